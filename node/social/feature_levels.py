@@ -11,9 +11,12 @@ import msgspec
 
 Kind = Literal["command", "message", "work"]
 
+# From this level on, apply functions enforce rules that level 8 lacked, and delete rows that it left behind.
+STRICT_LEVEL: Final = 9
+
 # (first tag, level): the tags of a new level begin above all tags in use, so the level of a type follows
 # from its tag.
-_BEGIN: Final = ((300, 6), (700, 7), (900, 8))
+_BEGIN: Final = ((300, 6), (700, 7), (900, 8), (1000, 9))
 # Below the first of them, tags were assigned by topic, and all others are of level 1.
 _EARLIER: Final[dict[Kind, dict[int, tuple[int, ...]]]] = {
     "command": {
