@@ -29,7 +29,18 @@ _MARK: Final = "[0-9]{1,4}(?:>[0-9]{1,4})?:[0-9]{1,20}"
 TOKEN_PATTERN: Final = f"{_MARK}(?:, ?{_MARK}){{0,{TOKEN_MARKS_MAX - 1}}}"
 _TOKEN: Final = re.compile(TOKEN_PATTERN)
 ALL_DESTINATIONS: Final = -1  # for `delivered_to`: all partitions to which the command sends messages
+BEHIND: Final = "this node may not have the newest data yet; try again, or ask another node"
 _COMMAND_ID_BYTES: Final = 16
+
+
+class Behind(Unavailable):
+    """No leader confirmed that this node has the newest rows, so their absence here proves nothing."""
+
+    def __init__(self, partition: int) -> None:
+        super().__init__(partition, 0, settled=True)
+
+    def __str__(self) -> str:
+        return BEHIND
 
 
 class Retry(msgspec.Struct, frozen=True):
@@ -221,7 +232,8 @@ class Database:
         the same user may have written since the token was issued.
 
         Returns False if reads may be stale, because no leader responded or this node lags; always True on a
-        single node. Raises ValueError for an invalid token.
+        single node. Callers must use the result, which a test of the sources checks; those that cannot go on
+        with stale rows call `require_current`. Raises ValueError for an invalid token.
         """
         router = self.router
         marks = parse_token(token) if token is not None else []
@@ -238,6 +250,26 @@ class Database:
             if router.is_single_node:
                 await router.visible(*own, *[mark[-2] for mark in marks])
         return router.is_single_node or (confirmed and not deadline.cancelled_caught)
+
+    async def require_current(self, *partitions: int) -> None:
+        """Wait until reads show all acknowledged writes of these partitions. Call it before a decision that
+        must not rest on old rows, and before saying that something does not exist. Partitions that do not
+        exist are skipped, because clients can send any id. Raises Behind."""
+        existing = (self._partitions | {META_PARTITION}).intersection(partitions)
+        if self.is_single_node:
+            await self.visible(*existing)
+            return
+        unconfirmed: list[int] = []
+
+        async def confirm(partition: int) -> None:
+            if not await self.router.confirm(partition):
+                unconfirmed.append(partition)
+
+        async with trio.open_nursery() as nursery:
+            for partition in existing:
+                nursery.start_soon(confirm, partition)
+        if unconfirmed:
+            raise Behind(min(unconfirmed))
 
     def is_current(self, partitions: Sequence[int] | None = None) -> bool:
         """Whether this node receives changes of these partitions (None: of all) without delay. Sends no

@@ -223,7 +223,7 @@ class Site(SiteReader):
 
     async def current_view(self) -> SiteView:
         """The settings after waiting for changes made on other nodes, for decisions that depend on them."""
-        await self._database.catch_up(None, (META_PARTITION, SITE_PARTITION))
+        await self._database.require_current(META_PARTITION, SITE_PARTITION)
         return self.view()
 
     def check_level(self, level: int = LEVEL) -> None:
@@ -236,7 +236,7 @@ class Site(SiteReader):
 
     async def change(self, changes: SiteChanges, by: int = 0) -> None:
         """Raises Refused `invalid_field`, and then changes nothing."""
-        await self._database.catch_up(None, (META_PARTITION, SITE_PARTITION))
+        await self._database.require_current(META_PARTITION, SITE_PARTITION)
         settings = self._changed(checked_settings(changes))
         rules = None if changes.rules is None else check_site_rules(changes.rules)
         is_new = settings.keys() - {_NAME, _SIGN_UP} or changes.sign_up == APPROVAL

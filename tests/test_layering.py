@@ -411,3 +411,17 @@ def test_every_package_is_installed():
     parser.read(ROOT / "setup.cfg")
     listed = set(parser["options"]["packages"].split())
     assert listed == {path.rsplit("/", 1)[0].replace("/", ".") for path in SOURCES}
+
+
+def test_no_caller_ignores_that_the_node_may_lag():
+    """These methods return whether the rows are current. `Database.require_current` raises instead."""
+    wrong = [
+        f"{path}:{node.lineno}: ignores the result of {call.func.attr}"
+        for path in SOURCES
+        for node in ast.walk(tree(path))
+        if isinstance(node, ast.Expr | ast.Assign) and isinstance(node.value, ast.Await)
+        if isinstance(node, ast.Expr) or ast.unparse(node.targets[0]) == "_"
+        if isinstance(call := node.value.value, ast.Call) and isinstance(call.func, ast.Attribute)
+        if call.func.attr in ("catch_up", "confirm_everywhere") or ast.unparse(call).count("router.confirm(")
+    ]
+    assert not wrong, named(wrong)

@@ -43,7 +43,7 @@ class BookingService:
         with self._database.read() as rows:
             is_known = find_event(rows, event_id) is not None
         if not is_known and partition_of(event_id) in self._partitions:
-            await self._database.catch_up(None, (partition_of(event_id),))
+            await self._database.require_current(partition_of(event_id))
 
     def rows_changed(self, keys: Iterable[bytes]) -> None:
         """Called by the engine after each commit."""

@@ -139,7 +139,7 @@ async def read_list(data: bytes) -> PeopleList:
 async def plan(services: Services, listed: PeopleList) -> list[Planned]:
     """Find the account of each person, or a free username."""
     services.site.check_level(new_accounts.LEVEL)
-    await services.database.catch_up(None, tuple(range(services.partitions)))
+    await services.database.require_current(*range(services.partitions))
     planned: list[Planned] = []
     taken = {folded(one.username) for one in listed.people if one.username}
     found: set[int] = set()  # accounts of people in the list

@@ -77,7 +77,7 @@ class AccountRecovery:
         check_length(password)
         await self._count(request, f"name:{folded(username)}:recovery")
         home = self._services.partition_of_name(username)
-        await self._services.database.catch_up(None, (home,))
+        await self._services.database.require_current(home)
         with self._services.database.read() as rows:
             user = self._services.find_user(rows, username) or 0
         await self._check_password(user, password)

@@ -100,7 +100,7 @@ async def _check_user(services: Services, viewer: int, other: int) -> None:
     if not _is_visible(services, viewer, other):
         home = partition_of(other)
         if home < services.partitions:  # another node may have signed this user up a moment ago
-            await services.database.catch_up(None, (home,))
+            await services.database.require_current(home)
         if not _is_visible(services, viewer, other):
             raise visibility.user_not_found(other)
 

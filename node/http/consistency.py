@@ -34,6 +34,7 @@ def add_token(request: Request, done: CommandResult[Any]) -> None:
 
 def mark_stale(request: Request) -> None:
     """Say that the response may be older than responses of other nodes."""
+    request.is_behind = True
     if request.method in SAFE:
         request.answer_headers[STALE_HEADER] = "true"
 

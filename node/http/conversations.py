@@ -189,7 +189,7 @@ async def require_visible(services: Services, viewer: int, others: Iterable[int]
     others = list(others)
     missing = _missing(services, viewer, others)
     if missing and all(partition_of(other) < services.partitions for other in missing):
-        await services.database.catch_up(None, [partition_of(other) for other in missing])
+        await services.database.require_current(*map(partition_of, missing))
         missing = _missing(services, viewer, others)
     if missing:
         raise user_not_found(missing[0])

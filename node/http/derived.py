@@ -78,7 +78,7 @@ async def _find(services: Services, post_id: int, media_id: int, viewer: int) ->
     Another node may have published the post a moment ago."""
     found = _look(services, post_id, media_id, viewer)
     if found is None and not services.database.is_single_node:
-        await services.database.catch_up(None, (partition_of(post_id),))
+        await services.database.require_current(partition_of(post_id))
         found = _look(services, post_id, media_id, viewer)
     if found is None:
         raise Problem("not_found")

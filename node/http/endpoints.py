@@ -4,6 +4,8 @@ from collections.abc import Awaitable, Callable
 
 import msgspec
 
+from node.database import BEHIND
+from node.http.conditions import SAFE
 from node.http.problem_mapping import problem_of
 from node.http.problems import Problem, answer
 from node.http.request import Request, Response
@@ -48,4 +50,7 @@ class Endpoint(msgspec.Struct, frozen=True):
             if problem is None:
                 log.error("request_failed", request_id=request.id, exc_info=error)
                 problem = Problem("internal")
+            elif problem.code == "not_found" and request.is_behind and request.method not in SAFE:
+                # Clients give up after a 404, and only responses to reads can be marked as stale.
+                problem = Problem("unavailable", BEHIND)
             return self.on_problem(request, problem)

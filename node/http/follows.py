@@ -190,7 +190,7 @@ async def block(
         home, other = partition_of(viewer), partition_of(user_id)
         if not is_blockable(services, viewer, user_id):
             if other < services.partitions:  # another node may have signed this user up a moment ago
-                await services.database.catch_up(None, (other,))
+                await services.database.require_current(other)
             if not is_blockable(services, viewer, user_id):
                 raise visibility.user_not_found(user_id)
         command = blocks.BlockUser(viewer, user_id)

@@ -97,7 +97,7 @@ async def resolve_current(
             raise
     digest = bytes.fromhex(match[1])
     if not services.database.is_single_node:
-        await services.database.catch_up(None, (blobs.blob_partition(digest),))
+        await services.database.require_current(blobs.blob_partition(digest))
     due = trio.current_time() + PUBLISHED_WITHIN_S
     while services.engine.messages_queued and _is_known(services, digest) and trio.current_time() < due:
         with suppress(Problem):

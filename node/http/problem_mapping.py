@@ -8,6 +8,7 @@ from cluster.partition.commands import Refused
 from cluster.replication.engine import Overloaded, Stopped
 from cluster.routing.router import StorageFull, Unavailable
 from node.auth.passwords import Busy
+from node.database import Behind
 from node.http.problems import Problem, refusal
 from node.media.accepted_types import TypeNotAccepted
 from node.media.part_receiver import ChecksumMismatch
@@ -45,7 +46,7 @@ def problem_of(error: BaseException) -> Problem | None:
             return Problem("checksum_mismatch", str(error))
         case TypeNotAccepted():
             return Problem("unsupported_media", str(error))
-        case Overloaded() | Busy() | NotEnoughCopies() | BlobUnavailable():
+        case Overloaded() | Busy() | NotEnoughCopies() | BlobUnavailable() | Behind():
             return Problem("unavailable", str(error))
         case Stopped():
             return Problem("unavailable", "this node is stopping")

@@ -102,7 +102,7 @@ async def make_report(
     with services.database.read() as rows:
         author = reports.reportable_author(rows, body.kind, subject, viewer)
     if author is None and home < services.partitions:  # it may be new on another node
-        await services.database.catch_up(None, (home,))
+        await services.database.require_current(home)
         with services.database.read() as rows:
             author = reports.reportable_author(rows, body.kind, subject, viewer)
     if author is None:

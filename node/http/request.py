@@ -84,6 +84,7 @@ class Request:
         # Set by the checks (request_checks.py).
         self.signed: Signed | None = None  # the session; None for visitors and for the node's operator
         self.by_cookie = False  # the session cookie was used, not an access token
+        self.is_behind = False  # no leader confirmed that this node has the writes that the client must see
         self.address = ""  # the client's address as a rate limit key
         self.counted: tuple[str, list[str]] | None = None  # a rate limit and its keys
         self.note = AuditNote()

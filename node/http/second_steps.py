@@ -91,7 +91,7 @@ class SecondSteps:
         services, first = self._services, read_token(self._services.signer, token)
         user = first.user
         await self._count(request, "sign_in", f"user:{user}:second_step")
-        await services.database.catch_up(None, (partition_of(user),))
+        await services.database.require_current(partition_of(user))
         secret = urandom(SECRET_BYTES)
         end = (blake3(secret).digest(), self._sessions.expires_ms())
         command: OpenWithApp | OpenWithRecoveryCode
@@ -154,7 +154,7 @@ class SecondSteps:
         home = partition_of(user)
         if home >= services.partitions:
             raise BadPasskey("this passkey belongs to no account")
-        await services.database.catch_up(None, (home,))
+        await services.database.require_current(home)
         with services.database.read() as rows:
             known = second_factors.passkeys(rows, user)
         found = next(

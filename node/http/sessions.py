@@ -80,7 +80,7 @@ class Sessions:
         services = self._services
         await self._count_sign_in(request, folded(username)[:NAME_CHARACTERS_MAX])
         # The account or its password may have been changed on another node a moment ago.
-        await services.database.catch_up(None, (services.partition_of_name(username),))
+        await services.database.require_current(services.partition_of_name(username))
         with services.database.read() as rows:
             user = services.find_user(rows, username)
         try:

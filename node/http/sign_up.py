@@ -117,7 +117,7 @@ class SignUps:
         if wanted.invitation:
             partition = partition_of_link(wanted.invitation)
             if partition is not None and partition < services.partitions:
-                await services.database.catch_up(None, (partition,))
+                await services.database.require_current(partition)
             with services.database.read() as rows:
                 found = read_invitation(services, rows, wanted.invitation)
                 account = USERS.get(rows, UserKey(found.account)) if found.account else None

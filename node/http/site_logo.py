@@ -12,6 +12,7 @@ import msgspec
 import trio
 from blake3 import blake3
 
+from node.database import Behind
 from node.http.admin_routes import AdminRoutes
 from node.http.bodies import read_whole
 from node.http.problems import Problem
@@ -48,7 +49,8 @@ async def logo_picture(services: ReadServices, version: str, name: str) -> Respo
     with services.database.read() as rows:
         data = read_picture(rows, version, name)
     if data is None:  # this node may know the setting, but not the pictures yet
-        await services.database.catch_up(None, (SITE_PARTITION,))
+        if not await services.database.catch_up(None, (SITE_PARTITION,)):
+            raise Behind(SITE_PARTITION)
         with services.database.read() as rows:
             data = read_picture(rows, version, name)
     if data is None:

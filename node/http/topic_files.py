@@ -127,7 +127,7 @@ async def _find_parts(services: Services, topic: TopicInfo, digest: bytes) -> Pa
                 return blobs.part_list(rows, digest, blob)
         if not is_last:
             homes = (services.topics.home(topic.name), blobs.blob_partition(digest))
-            await services.database.catch_up(None, homes)
+            await services.database.require_current(*homes)
     raise _file_not_found(topic.name)
 
 

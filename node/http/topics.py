@@ -190,7 +190,7 @@ async def find_topic(services: Services, name: str, viewer: int, *, writes: bool
         except Refused:
             if is_last:
                 raise
-            await services.database.catch_up(None, (services.topics.home(name),))
+            await services.database.require_current(services.topics.home(name))
     raise AssertionError("the second attempt returns or raises")
 
 

@@ -11,12 +11,13 @@ from typing import Final
 import msgspec
 
 from cluster.clock import now_ms, now_s
+from node.database import Behind
 from node.http.bodies import stream
 from node.http.consistency import add_token
 from node.http.forwarded import answer_problem as answer
 from node.http.idempotency import IdempotencyKeys
 from node.http.problems import Problem
-from node.http.request import STALE_HEADER, Request, Response, empty, render
+from node.http.request import Request, Response, empty, render
 from node.http.routes import Routes
 from node.media.accepted_types import TypeNotAccepted
 from node.media.part_receiver import CHECKSUMS, Checksum
@@ -257,12 +258,12 @@ def state_of(services: Services, viewer: int, upload: int) -> Resumable | None:
 
 async def find(services: Services, request: Request, viewer: int, upload: int) -> Resumable:
     """The upload. A node that may not know it yet must not deny it, because the client would begin again.
-    Raises Problem not_found, unavailable."""
+    Raises Problem not_found, and Behind."""
     found = state_of(services, viewer, upload)
     if found is None:
-        is_current = STALE_HEADER not in request.answer_headers
-        if not is_current or not await services.database.catch_up(None, (partition_of(viewer),)):
-            raise Problem("unavailable", "this node may not know this upload yet; try again")
+        if request.is_behind:
+            raise Behind(partition_of(viewer))
+        await services.database.require_current(partition_of(viewer))
         found = state_of(services, viewer, upload)
     if found is None:
         raise Problem("not_found", "this upload does not exist, has expired, or its medium was deleted")

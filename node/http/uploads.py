@@ -85,7 +85,7 @@ async def promise_upload(
 async def upload(services: Services, request: Request, query: UploadQuery, media_id: int) -> Response:
     check_url(services, request, media_id, query)
     if not is_promised(services, media_id, query):  # another node may have promised it a moment ago
-        await services.database.catch_up(None, (partition_of(query.owner),))
+        await services.database.require_current(partition_of(query.owner))
         if not is_promised(services, media_id, query):
             raise Problem("not_found", "this upload does not exist, or its post was deleted")
     received = await receive(services, request, query)
@@ -180,6 +180,6 @@ async def wait_for_variants(services: Services, media: int, timeout_s: float | N
     with job_runner.expected(media) as done:
         job_runner.wake(media)
         with trio.move_on_after(timeout_s or services.settings.media.photo_wait_s):
-            await services.database.catch_up(None, (partition_of(media),))
-            if job_runner.attempt_of(media) is not None:
+            is_current = await services.database.catch_up(None, (partition_of(media),))
+            if not is_current or job_runner.attempt_of(media) is not None:
                 await done.wait()

@@ -16,6 +16,7 @@ from cluster.clock import now_ms, now_s
 from node.auth.account_links import last_part
 from node.auth.passwords import PASSWORD_MAX, Match
 from node.auth.tokens import TokenError
+from node.database import Behind
 from node.feeds.rendering import PostView
 from node.http import guest_links
 from node.http.bundle_checksums import Checksums
@@ -72,12 +73,14 @@ async def find_guest(services: Services, token: str) -> Guest:
     user, link_id = guest_links.read_token(services.signer, token)
     home = partition_of(user)
     if home < services.partitions:
-        await services.database.catch_up(None, (home,))  # it may have been revoked on another node
+        is_current = await services.database.catch_up(None, (home,))  # another node may have revoked it
         with services.database.read() as rows:
             link = find_link(rows, user, link_id, now_ms())
             account = USERS.get(rows, UserKey(user))
         if link is not None and account is not None:
             return Guest(token, user, link_id, link, account)
+        if not is_current:
+            raise Behind(home)
     raise Problem("link_ended", "this link has expired, or was revoked")
 
 

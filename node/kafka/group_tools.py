@@ -41,7 +41,8 @@ async def list_groups(node: Node, call: Call, request: ListGroupsRequest) -> Lis
     with node.services.database.read() as rows:
         if not node.brokers.answers_for_all(rows, home):
             return ListGroupsResponse(0, Code.NONE, ())
-    await node.services.database.catch_up(None, (home,))
+    if not await node.services.database.catch_up(None, (home,)):
+        return ListGroupsResponse(0, Code.NOT_COORDINATOR, ())
     with node.services.database.read() as rows:
         for key, id in GROUP_NAMES.scan(rows, call.user, 0):
             group = kafka_groups.read(rows, id)

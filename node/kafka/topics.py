@@ -21,11 +21,14 @@ from node.kafka.messages import (
     MetadataResponsePartition,
     MetadataResponseTopic,
 )
+from node.logs import get_logger
 from node.social.topics.rows import OWN_TOPICS, TOPICS, TopicKey
 from node.social.topics.topics import check_name
 from node.topics import ownership
 from node.topics.service import TopicInfo
 from storage.ids import partition_of
+
+log = get_logger("kafka")
 
 CLUSTER: Final = "heliograph"
 _REFUSALS: Final = {
@@ -43,8 +46,9 @@ _FIELDS: Final = {  # of refusals with the code `invalid_field`
 async def metadata(node: Node, call: Call, request: MetadataRequest) -> MetadataResponse:
     wants_all = request.topics is None or (call.version == 0 and not request.topics)
     named = dict.fromkeys(topic.name for topic in request.topics or ())
-    if wants_all:
-        await node.services.database.catch_up(None, (partition_of(call.user),))
+    if wants_all and not await node.services.database.catch_up(None, (partition_of(call.user),)):
+        # The response has no code for this. It may lack the newest topics, and clients repeat the request.
+        log.info("topics_listed_while_behind")
     names = own_names(node, call.user) if wants_all else list(named)
     found = await node.find_all(names, call.user, writes=True)
     with node.services.database.read() as rows:

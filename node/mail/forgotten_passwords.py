@@ -12,7 +12,7 @@ from cluster.partition.commands import Refused
 from cluster.replication.engine import Overloaded, Stopped
 from cluster.routing.router import StorageFull, Unavailable
 from node.auth.cluster_secret import partition_of_name
-from node.database import Database
+from node.database import Behind, Database
 from node.logs import get_logger
 from node.mail.mailer import LINK, Mailer
 from node.social import mail_addresses, people, validation
@@ -20,6 +20,8 @@ from node.social.recovery import MailRecoveryLink
 from storage.ids import partition_of
 
 WAITING_MAX: Final = 100  # requests
+BEHIND_RETRIES_MAX: Final = 5
+BEHIND_PAUSE_S: Final = 1.0
 
 log = get_logger("mail")
 
@@ -45,15 +47,24 @@ class ForgottenPasswords:
         """Run until cancelled."""
         async for account in self._waiting:
             try:
-                for user in await self._find(account):
+                for user in await self._find_when_current(account):
                     await self._mail(user)
             except (Overloaded, StorageFull, Unavailable, Stopped) as error:
                 log.warning("recovery_not_mailed", reason=str(error))
 
+    async def _find_when_current(self, account: str) -> list[int]:
+        """Wait for an election, because the client was told that a mail will come."""
+        for _ in range(BEHIND_RETRIES_MAX):
+            try:
+                return await self._find(account)
+            except Behind:
+                await trio.sleep(BEHIND_PAUSE_S)
+        return await self._find(account)
+
     async def _find(self, account: str) -> list[int]:
         address = self._mailer.find_address(account)
         if address is not None:
-            await self._database.catch_up(None, (address.home,))
+            await self._database.require_current(address.home)
             with self._database.read() as rows:
                 return mail_addresses.owners(rows, address.home, address.digest)
         try:
@@ -61,7 +72,7 @@ class ForgottenPasswords:
         except Refused:
             return []
         home = partition_of_name(account, self._name_key, self._partitions)
-        await self._database.catch_up(None, (home,))
+        await self._database.require_current(home)
         with self._database.read() as rows:
             user = people.user_named(rows, home, account)
         return [user] if user else []

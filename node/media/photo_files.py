@@ -12,7 +12,7 @@ from typing import Final
 
 import trio
 
-from cluster.blob_replication.fetching import Fetching
+from cluster.blob_replication.fetching import BlobUnavailable, Fetching
 from cluster.routing.router import StorageFull
 from node.database import Database
 from node.social import blobs as blob_rows
@@ -53,7 +53,8 @@ class PhotoFiles:
                 blob = blob_rows.served(rows, original)
                 if blob is not None:
                     return blob_rows.part_list(rows, original, blob)
-            await self._database.catch_up(None, (blob_rows.blob_partition(original),))
+            if not await self._database.catch_up(None, (blob_rows.blob_partition(original),)):
+                raise BlobUnavailable(f"blob {original.hex()}: this node may not know it yet")
         return None
 
     async def _lend(self, digest: bytes, target: Path) -> None:

@@ -124,7 +124,8 @@ class LayoutAdmin:
 
     async def _read(self) -> tuple[LayoutState, dict[bytes, StagedRole]]:
         """Read what determines the next layout. Raises NotAllowed."""
-        await self._router.catch_up(META_PARTITION)  # if it is not confirmed, `apply` detects old rows
+        if not await self._router.catch_up(META_PARTITION):  # `apply` detects a plan from old rows
+            log.info("layout_read_while_behind")
         with self._router.read() as rows:
             if meta_rows.cluster(rows) is None:
                 raise NotAllowed("this node is not in a cluster; run `heliograph cluster init` first")

@@ -15,7 +15,7 @@ from typing import Final
 
 import trio
 
-from cluster.blob_replication.fetching import Fetching
+from cluster.blob_replication.fetching import BlobUnavailable, Fetching
 from node.database import Database
 from node.media.blob_index import had
 from node.media.uploads import first_error
@@ -36,7 +36,7 @@ class Originals:
         self._fetching = fetching
 
     async def parts_of(self, blob: bytes) -> tuple[Part, ...]:
-        """The parts of a blob; a file is its only part. Raises BlobMissing."""
+        """The parts of a blob; a file is its only part. Raises BlobMissing, BlobUnavailable."""
         for _ in range(2):
             with self._database.read() as rows:
                 found = blob_rows.served(rows, blob)
@@ -44,7 +44,8 @@ class Originals:
                     listed = blob_rows.part_list(rows, blob, found)
                     return listed.parts if listed else (Part(blob, found.size),)
             # This node may have applied the medium's row earlier than the blob's, in another partition.
-            await self._database.catch_up(None, (blob_rows.blob_partition(blob),))
+            if not await self._database.catch_up(None, (blob_rows.blob_partition(blob),)):
+                raise BlobUnavailable(f"blob {blob.hex()}: this node may not know it yet")
         raise BlobMissing(f"blob {blob.hex()} does not exist")
 
     async def lend(self, digest: bytes, target: Path) -> None:

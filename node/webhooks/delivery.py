@@ -110,8 +110,8 @@ class Delivery:
         """Read and send what is there, then wait for more. Returns whether this node still delivers."""
         topic = self._look_up()
         if topic is None or self._is_new(topic):  # perhaps this node does not know the newest state
-            await self._database.catch_up(None, (self._topics.home(self._webhook.topic),))
-            topic = self._look_up()
+            is_current = await self._database.catch_up(None, (self._topics.home(self._webhook.topic),))
+            topic = self._look_up() if is_current else None
         if topic is None or not self._follow(topic):
             await trio.sleep(CHECK_S)
             return True
