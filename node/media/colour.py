@@ -40,11 +40,6 @@ GAMMA_RANGE: Final = (0.2, 8.0)  # other values are errors
 STRONGER: Final = 0.03  # of the light of white: how far a primary must lie outside of sRGB
 TAGS_MAX: Final = 100  # of an ICC profile; they have about ten
 NEAR_GAMMA: Final = (2.1, 2.3)  # declared as sRGB's own curve
-# For `looks_like_pq`, as shares of the highest code. Measured on 86 photographs and drawings, each as sRGB
-# and as PQ.
-PQ_WHITE: Final = (0.53, 0.60)
-PQ_MEDIAN_MIN: Final = 0.40
-PQ_BLACK_MIN: Final = 0.15
 
 
 class Primaries(msgspec.Struct, frozen=True):
@@ -102,7 +97,6 @@ class Colours(msgspec.Struct, frozen=True):
 
 
 SRGB: Final = Colours(BT709)
-UNDECLARED_PQ: Final = Colours(BT2020, "pq")
 ADOBE_RGB_COLOURS: Final = Colours(ADOBE_RGB, "gamma", 563 / 256)
 
 
@@ -222,29 +216,6 @@ def declared_by(profile: bytes) -> Colours | None:
             found = from_code_points(*points) if len(points) == 2 else None
             return found if found and found.is_hdr else None
     return None
-
-
-def looks_like_pq(levels: Sequence[int]) -> bool:
-    """Return whether a picture with more than eight bits and no declared curve is PQ. `levels` counts the
-    pixels by the code of their brightest channel.
-
-    PQ has white at 58 % of its codes, mid grey at 41 %, and raises the shadows. Ordinary photographs reach
-    higher codes; dark ones have a lower median. The limits are narrow: a wrong "no" leaves a grey picture
-    grey, a wrong "yes" spoils a good one. Of the measured pictures they accept half of the PQ versions, and
-    no sRGB version, even if it is underexposed by one stop.
-    """
-    white, median, black = (_quantile(levels, share) for share in (0.999, 0.5, 0.01))
-    return PQ_WHITE[0] <= white <= PQ_WHITE[1] and median >= PQ_MEDIAN_MIN and black >= PQ_BLACK_MIN
-
-
-def _quantile(levels: Sequence[int], share: float) -> float:
-    """The code (0 to 1) that this share of the pixels does not exceed."""
-    left = share * sum(levels)
-    code = 0
-    while code < len(levels) - 1 and levels[code] < left:
-        left -= levels[code]
-        code += 1
-    return code / (len(levels) - 1)
 
 
 def light(colours: Colours, code: float) -> float:

@@ -21,7 +21,7 @@ import msgspec
 from PIL import Image, ImageChops, ImageFile, UnidentifiedImageError
 
 from node.media import exif, heif, jpeg, png, webp
-from node.media.colour import ADOBE_RGB_COLOURS, UNDECLARED_PQ, Colours, looks_like_pq, packing
+from node.media.colour import ADOBE_RGB_COLOURS, Colours, packing
 from node.media.probe import (
     AVIF,
     AVIF_BRANDS,
@@ -121,7 +121,6 @@ class Source(msgspec.Struct):
     orientation: int | None = None
     profile: bytes = b""
     colours: Colours | None = None
-    may_be_pq: bool = False
     passed_over: tuple[str, ...] = ()
 
 
@@ -166,18 +165,13 @@ def decode(data: bytes, edge: int = SCALED[-1].edge) -> Original:
 
 
 def _pixels(kind: MediaType, picture: Image.Image, source: Source) -> tuple[Image.Image, Colours | None]:
-    """Decode the pixels. Returns them and their colours, which may have to be detected from the pixels."""
+    """Decode the pixels. Returns them and their colours."""
     colours = source.colours
     can_be_deep = kind is HEIC and picture.width * picture.height <= DEEP_PIXELS_MAX
-    if not (can_be_deep and colours and colours.is_hdr):
-        picture.load()
-        plain = _plain(picture)
-        if not source.may_be_pq or not looks_like_pq(brightest_channel(plain).histogram()):
-            return plain, colours
-        colours = UNDECLARED_PQ
-        if not can_be_deep:
-            return plain, colours
-    return _deep(source.data, colours)
+    if can_be_deep and colours and colours.is_hdr:
+        return _deep(source.data, colours)
+    picture.load()
+    return _plain(picture), colours
 
 
 def brightest_channel(picture: Image.Image) -> Image.Image:
@@ -374,10 +368,7 @@ def _from_container(data: bytes) -> Source:
     readable = heif.without_metadata(data)
     if readable[8:12] not in OPENED_BRANDS:
         readable = readable[:8] + (b"avif" if sniff(data[:SNIFF_BYTES]) is AVIF else b"heic") + readable[12:]
-    return Source(
-        readable, found.lost, orientation=orientation, colours=found.colours,
-        may_be_pq=found.may_be_pq,
-    )  # fmt: skip
+    return Source(readable, found.lost, orientation=orientation, colours=found.colours)
 
 
 def _orientation_of_stored(exif: bytes, width: int, height: int) -> int:

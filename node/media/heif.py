@@ -27,7 +27,6 @@ METADATA: Final = frozenset((b"Exif", b"mime", b"uri "))
 ESSENTIAL: Final = frozenset((b"av1C", b"hvcC", b"irot", b"imir", b"clap", b"a1op", b"lsel"))
 IGNORED: Final = b"skip"  # as the type of an item or a box: decoders skip unknown ones
 UNDECLARED: Final[CodePoints] = (UNSPECIFIED, UNSPECIFIED)
-BT2020_PRIMARIES: Final = 9
 
 
 class Box(msgspec.Struct, frozen=True):
@@ -50,12 +49,11 @@ class Item(msgspec.Struct):
 
 class Heif(msgspec.Struct):
     """The primary picture. `is_turned`: the container sets the orientation, so EXIF does not count.
-    `may_be_pq`: the picture has more than eight bits and no declared curve. `exif` begins with the TIFF
-    header. `lost` names the missing picture data, "" if none is known to be missing."""
+    `exif` begins with the TIFF header. `lost` names the missing picture data, "" if none is known to be
+    missing."""
 
     is_turned: bool = False
     colours: Colours | None = None
-    may_be_pq: bool = False
     exif: bytes = b""
     lost: str = ""
     width: int = 0
@@ -273,8 +271,6 @@ class _Reader:
                 found.width, found.height = struct.unpack_from(">II", self._data, box.body + 4)
         if points := self._code_points([primary, *tiles[:1]]):
             found.colours = from_code_points(*points)
-            is_undeclared = points[1] == UNSPECIFIED and points[0] in (UNSPECIFIED, BT2020_PRIMARIES)
-            found.may_be_pq = is_undeclared and self._is_deep([primary, *tiles[:1]])
         found.exif = self._exif()
         found.lost = self._lost([primary, *tiles])
         return found
@@ -300,17 +296,6 @@ class _Reader:
                 at, size = item.extents[0]
                 return av1_code_points(data[at : at + min(size, HEADER_BYTES)]) or UNDECLARED
         return UNDECLARED
-
-    def _is_deep(self, items: list[Item]) -> bool:
-        """Return whether the codec's configuration gives more than eight bits per colour (ISO/IEC 14496-15,
-        §8.3.3.1; AV1 Codec ISO Media File Format Binding, §2.3.3)."""
-        for item in items:
-            for box in item.properties:
-                if box.kind == b"hvcC":
-                    return self._data[box.body + 17] & 7 > 0
-                if box.kind == b"av1C":
-                    return self._data[box.body + 2] & 0x40 > 0
-        return False
 
     def _exif(self) -> bytes:
         for kind, source, targets in self._references:

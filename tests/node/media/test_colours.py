@@ -9,7 +9,7 @@ import pytest
 from PIL import Image, ImageChops, ImageStat
 
 from node.media import heif
-from node.media.colour import BT2020, Colours, from_code_points, looks_like_pq, sdr_table
+from node.media.colour import BT2020, Colours, from_code_points, sdr_table
 from node.media.variants import make_variants
 from node.media.web_colours import P3_PROFILE, in_srgb
 from tests.node.media.sample_images import CORNERS, EXIF_ORIENTATION, corners, encode, photo, png_chunk
@@ -196,15 +196,17 @@ def without_colours(codes, size):
     changed = int(bits.replace(srgb, undeclared), 2).to_bytes(len(header), "big")
     data = data[:start] + changed + data[start + len(header) :]
     found = heif.read(data)
-    assert found.may_be_pq and found.colours is None
+    assert found.colours is None
     return data
 
 
-def test_a_pq_image_without_a_declared_colour_space_looks_like_its_sdr_version(tmp_path):
+def test_a_pale_image_without_a_declared_colour_space_is_not_taken_for_hdr(tmp_path):
+    """Its codes are those of a PQ image, but fog has them too."""
     picture = corners(160, 120)
-    expected = published(encode(picture, "png"), tmp_path).copy()
-    made = published(without_colours(as_hdr(picture, "pq"), picture.size), tmp_path)
-    assert difference(expected, made) < 3
+    codes = as_hdr(picture, "pq")
+    pale = Image.frombytes("RGB", picture.size, bytes(round(255 * code) for code in codes))
+    expected = published(encode(pale, "png"), tmp_path).copy()
+    assert difference(expected, published(without_colours(codes, picture.size), tmp_path)) < 3
 
 
 @pytest.mark.parametrize("stops", [0, 0.5, 1, 3])
@@ -215,23 +217,6 @@ def test_an_underexposed_image_without_a_declared_colour_space_is_unchanged(tmp_
     expected = published(encode(darker, "png"), tmp_path).copy()
     made = published(without_colours([code / 255 for code in darker.tobytes()], picture.size), tmp_path)
     assert difference(expected, made) < 3
-
-
-@pytest.mark.parametrize(
-    ("codes", "expected"),
-    [
-        ((0.2, 0.42, 0.58), True),
-        ((0.2, 0.42, 0.98), False),  # bright parts: an SDR photograph
-        ((0.2, 0.30, 0.58), False),  # mostly dark: a photograph taken at night
-        ((0.0, 0.42, 0.58), False),  # black parts, which are rare in PQ images
-        ((0.2, 0.42, 0.45), False),  # no white
-    ],
-)
-def test_pq_is_recognised_by_its_darkest_middle_and_brightest_codes(codes, expected):
-    levels = [0] * 1024
-    for code, count in zip(codes, (20, 900, 80), strict=True):
-        levels[round(1023 * code)] += count
-    assert looks_like_pq(levels) is expected
 
 
 DISPLAY_P3 = (180, 100, 100), (193, 96, 98)  # a colour in Display P3, and the same colour in sRGB
