@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 from hypothesis import settings
 
-from tests import proof_scale, quick
+from tests import late, proof_scale, quick
 from tests.node.node_fixture import spread_blobs
 
 COUNTED = "counted"
@@ -36,6 +36,7 @@ def is_worker(config):
 def pytest_configure(config):
     config.stash[PROOFS_LEFT_OUT] = 0
     quick.install()
+    late.install()
     if is_worker(config):
         return  # workers and the programs that tests start inherit the environment
     if proof_scale.IS_PART:
@@ -50,7 +51,9 @@ def pytest_configure(config):
     os.environ["TMPDIR"] = tempfile.tempdir = config.stash[TEMPORARY]
 
 
-def pytest_runtest_setup():
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_setup(item):
+    late.switch(not item.get_closest_marker("proof") and "browser" not in item.path.parts)
     spread_blobs()
 
 

@@ -1,5 +1,12 @@
 """`python -m tests.cli.heliograph`: the `heliograph` command, even if it is not on the PATH."""
 
+import sys
+
 from cli.main import main
+
+if sys.argv[1:3] == ["node", "run"]:
+    from tests import late
+
+    late.install()
 
 main(prog_name="heliograph")
