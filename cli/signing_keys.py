@@ -3,11 +3,13 @@
 import sys
 from pathlib import Path
 from typing import Any
+from urllib.parse import urlencode
 
 import click
 
 from cli.admin_client import Target, admin, data_option, target_options
 from cli.api_keys import create, delete, list_keys
+from cli.confirmation import confirm
 from cli.output import fail, json_option, note, print_fields, print_json
 from cli.stopped_node import stopped_node
 
@@ -23,16 +25,41 @@ keys.add_command(delete)
 
 
 @keys.command("rotate")
+@click.argument("purposes", nargs=-1, metavar="[PURPOSE]...")
 @target_options
 @json_option
-def rotate(target: Target, as_json: bool) -> None:
-    """Create a new signing key. Older tokens stay valid until they expire."""
+def rotate(purposes: tuple[str, ...], target: Target, as_json: bool) -> None:
+    """Replace this node's key for access tokens, and the cluster's keys for all or some purposes.
+
+    What the old keys signed keeps working: access tokens until they expire, everything else until `keys end`.
+    """
+    query = "?" + urlencode({"purposes": ",".join(purposes)}) if purposes else ""
     with admin(target) as client:
-        found: dict[str, Any] = client.post("/v1/admin/keys/rotate", dict)
+        found: dict[str, Any] = client.post("/v1/admin/keys/rotate" + query, dict)
     if as_json:
         print_json(found)
-    else:
-        print_fields({"new key": found["kid"], "valid keys": found["keys"]})
+        return
+    replaced = ", ".join(found.get("purposes", ()))
+    print_fields({"new key": found["kid"], "valid keys": found["keys"], "also replaced": replaced or "none"})
+    if not replaced:
+        note("the other keys can be replaced once all nodes are upgraded, and while they have fewer than 200")
+        note("generations; `heliograph keys end` removes earlier generations")
+
+
+@keys.command("end")
+@click.argument("purposes", nargs=-1, required=True, metavar="PURPOSE...")
+@click.option("--yes", is_flag=True, help="Do not ask for confirmation.")
+@target_options
+def end(purposes: tuple[str, ...], yes: bool, target: Target) -> None:
+    """End everything that was issued for these purposes before the last `keys rotate`.
+
+    The purposes are api-keys, authenticators, password-links, guest-links, invitations, tickets, webhooks,
+    sign-in, sessions and urls.
+    """
+    confirm(f"What earlier keys signed for {', '.join(purposes)} stops working for good. Continue?", yes)
+    with admin(target) as client:
+        client.post("/v1/admin/keys/end", type(None), {"purposes": purposes})
+    note("the earlier keys have ended")
 
 
 @keys.command("export")

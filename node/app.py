@@ -25,8 +25,10 @@ from node.audit import AuditLog
 from node.auth import cluster_secret
 from node.auth.cluster_secret import partition_of_name
 from node.auth.key_files import admin_token
+from node.auth.key_service import KeyService
 from node.auth.passwords import Passwords
-from node.auth.tokens import Keyring, Signer, derive, load_secret
+from node.auth.purpose_keys import PurposeSigner
+from node.auth.tokens import Keyring, derive, load_secret
 from node.blob_services import make_blob_services
 from node.cluster_services import make_cluster_services, public_keys
 from node.database import Database
@@ -246,6 +248,8 @@ async def _running_services(
             await tasks.start(services.snapshot_sender.run)
             await tasks.start(services.cluster_admin.run)
             await tasks.start(services.cluster.run)
+            is_new_site = directory.boots == 1 and not services.site.has_accounts()
+            await tasks.start(services.keys.run, is_new_site)
             tasks.start_soon(services.rebalancer.run)
             tasks.start_soon(services.copy_restorer.run)
             tasks.start_soon(services.reachability.run)
@@ -317,7 +321,8 @@ def _make_services(
     media = make_media_services(
         directory, settings.media, settings.moderation, engine, database, blobs, storing, pools
     )
-    signer = Signer(derive(secret, "urls"))
+    signer = PurposeSigner(secret, database, directory.keys)
+    keys = KeyService(signer, database)
     renderer = Renderer(partial(sign_view, signer), settings.http.public_url)
     feeds = Feeds(settings.feed, renderer, shards=identity.shard_count, rows_bytes=settings.feed.rows_bytes)
     engine.on_rows(feeds.hot.changed)
@@ -348,7 +353,7 @@ def _make_services(
         reachability,
         keyring,
         secret,
-        (media.job_runner, media.videos, attempts, readers),
+        (media.job_runner, media.videos, attempts, readers, keys),
         listening,
         start_check,
     )
@@ -411,6 +416,7 @@ def _make_services(
         passwords=Passwords(settings.accounts),
         keyring=keyring,
         signer=signer,
+        keys=keys,
         cursors=Cursors(derive(secret, "cursors")),
         limits=limits,
         proxies=Proxies(settings.http.trusted_proxies),

@@ -5,7 +5,7 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 from cluster.replication.engine import Engine
-from node.auth.tokens import Signer, derive, event_secret, webhook_secret
+from node.auth.tokens import Signer, derive, event_secret
 from node.booking.service import BookingService
 from node.database import Database
 from node.events.live_events import LiveEvents
@@ -71,7 +71,7 @@ def make_event_services(
     address = settings.http.public_url.rstrip("/")
     topics.built_in |= network_topics(database.read, lambda: address or cluster_admin.url, len(partitions))
     client = GuardedClient(settings.outgoing.allowed_hosts, connections_max=CONNECTIONS_MAX)
-    sender = MessageSender(client, webhook_secret(secret))
+    sender = MessageSender(client, signer)
     services = EventServices(
         live_events=live_events,
         push=push,

@@ -8,6 +8,7 @@ from cluster.partition.commands import Refused
 from cluster.replication.engine import Engine
 from node.audit import AuditLog
 from node.auth.cluster_secret import partition_of_name
+from node.auth.key_service import KeyService
 from node.auth.passwords import Passwords
 from node.auth.tokens import Keyring, Signer, TokenVerifier
 from node.blob_services import BlobServices
@@ -121,6 +122,7 @@ class Services(ReadServices):
     layout_admin: LayoutAdmin
     move_admin: MoveAdmin
     post_tracer: PostTracer
+    keys: KeyService
     departure: Departure  # of this node, if the layout removes it
     upload_receiver: UploadReceiver
     part_receiver: PartReceiver  # for uploads that can be continued

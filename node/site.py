@@ -26,7 +26,7 @@ from node.social import audit, invitations, new_accounts, site_texts, validation
 from node.social.invitations import SITE_PARTITION, SignUpInvitation
 from node.social.legal_retention import Periods
 from node.social.records import NAMES
-from storage.ids import IdError, parse_id
+from storage.ids import IdError, parse_id, time_of
 from storage.rows import Reader
 
 LEVEL: Final = 2  # the feature level from which all nodes support names, rules, modes and invitations
@@ -207,7 +207,7 @@ class SiteReader:
         token = last_part(token)
         id, signature = token[:_ID_CHARACTERS], token[_ID_CHARACTERS:]
         try:
-            self._signer.verify(_PURPOSE, (id,), 0, signature, -1)
+            self._signer.verify(_PURPOSE, (id,), 0, signature, -1, time_of(int(id, 16)))
             return int(id, 16)
         except (TokenError, ValueError):
             raise Refused("invitation_unknown", "this is not an invitation to this site") from None
@@ -275,7 +275,7 @@ class Site(SiteReader):
     def token(self, invitation: int) -> str:
         """The last part of an invitation's link."""
         id = f"{invitation:0{_ID_CHARACTERS}x}"
-        return id + self._signer.sign(_PURPOSE, (id,), 0)
+        return id + self._signer.sign(_PURPOSE, (id,), 0, time_of(int(id, 16)))
 
     async def invite(self, by: int, uses: int, days: float, note: str) -> int:
         """Create an invitation and return its id. Raises Refused `invalid_field`, `conflict`."""

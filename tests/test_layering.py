@@ -152,7 +152,7 @@ CORES = (
         )
     ),
     "node/feeds/*.py",
-    *(f"node/webhooks/{name}.py" for name in ("messages", "schedule", "signing", "stream_watch")),
+    *(f"node/webhooks/{name}.py" for name in ("messages", "schedule", "stream_watch")),
     *(
         f"node/discovery/{name}.py"
         for name in (

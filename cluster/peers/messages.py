@@ -288,6 +288,15 @@ class TaskDone(_PeerMessage, frozen=True, tag=34):
     result: bytes
 
 
+class GetKeys(_PeerMessage, frozen=True, tag=60):
+    """Return the application's keys to an edge node, which cannot derive them. Only sent from feature level 9
+    on."""
+
+
+class Keys(_PeerMessage, frozen=True, tag=61):
+    entries: tuple[tuple[str, bytes, bytes], ...]  # purpose, salt, key
+
+
 class Failed(_PeerMessage, frozen=True, tag=20):
     """A possible response to any request. `leader`: the node that can handle the request, if known
     (`not_leader`)."""
@@ -315,6 +324,7 @@ Request = (
     | CountAttempt
     | ConfirmBlobs
     | Trace
+    | GetKeys
     | FetchBlobs
     | RunTask
 )
@@ -332,6 +342,7 @@ Response = (
     | AttemptCounted
     | Confirmed
     | Traced
+    | Keys
     | TaskDone
     | Failed
 )
@@ -353,6 +364,7 @@ RESPONSES: Final[dict[type, type]] = {
     CountAttempt: AttemptCounted,
     ConfirmBlobs: Confirmed,
     Trace: Traced,
+    GetKeys: Keys,
     RunTask: TaskDone,
 }
 

@@ -8,6 +8,7 @@ import re
 from typing import Final
 
 from node.auth.tokens import Signer, TokenError
+from storage.ids import time_of
 
 _PURPOSE: Final = "account link"
 _ID_CHARACTERS: Final = 16  # an id in hexadecimal
@@ -21,7 +22,7 @@ _UP_TO_TOKEN: Final = re.compile(".*[A-Za-z0-9_-]", re.DOTALL)
 def make_token(signer: Signer, purpose: str, user: int, link: int) -> str:
     """The last part of a link."""
     head = f"{user:0{_ID_CHARACTERS}x}{link:0{_ID_CHARACTERS}x}"
-    return head + signer.sign(_PURPOSE, (purpose, head), 0)
+    return head + signer.sign(_PURPOSE, (purpose, head), 0, time_of(link))
 
 
 def last_part(link: str) -> str:
@@ -35,8 +36,9 @@ def read_token(signer: Signer, purpose: str, token: str) -> tuple[int, int]:
     """The user and the number of the link. `token` may be the whole link. Raises TokenError."""
     token = last_part(token)
     head, signature = token[:_HEAD], token[_HEAD:]
-    signer.verify(_PURPOSE, (purpose, head), 0, signature, -1)
     try:
-        return int(head[:_ID_CHARACTERS], 16), int(head[_ID_CHARACTERS:], 16)
+        user, link = int(head[:_ID_CHARACTERS], 16), int(head[_ID_CHARACTERS:], 16)
     except ValueError:
         raise TokenError("this link is not complete") from None
+    signer.verify(_PURPOSE, (purpose, head), 0, signature, -1, time_of(link))
+    return user, link

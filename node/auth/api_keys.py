@@ -1,7 +1,7 @@
 """API keys: long-lived credentials of programs, such as `hgk_AAAB…`.
 
-A key contains the ids of its account and of its row, and a secret that follows from both and from the
-cluster's secret. So no row contains a secret, and guesses are rejected without reading any rows. The row's id
+A key contains the ids of its account and of its row, and a secret that follows from both and from a key of
+the cluster. So no row contains a secret, and guesses are rejected without reading any rows. The row's id
 is never used again, so a key ends with its row.
 """
 
@@ -10,6 +10,7 @@ from base64 import urlsafe_b64decode, urlsafe_b64encode
 from typing import Final, NamedTuple
 
 from node.auth.tokens import Signer, TokenError
+from storage.ids import time_of
 
 PREFIX: Final = "hgk_"
 _PURPOSE: Final = "api key"
@@ -24,7 +25,7 @@ class KeyIds(NamedTuple):
 
 
 def key_text(signer: Signer, user: int, key: int) -> str:
-    secret = signer.secret(_PURPOSE, str(user), str(key))[:_SECRET_BYTES]
+    secret = signer.secret(_PURPOSE, str(user), str(key), issued_ms=time_of(key))[:_SECRET_BYTES]
     data = user.to_bytes(_ID_BYTES, "big") + key.to_bytes(_ID_BYTES, "big") + secret
     return PREFIX + urlsafe_b64encode(data).decode()
 

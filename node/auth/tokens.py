@@ -10,7 +10,7 @@ removed. `now` is in seconds since 1970, and always a parameter.
 import hmac
 import os
 from base64 import urlsafe_b64decode, urlsafe_b64encode
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 
 import blake3
@@ -347,28 +347,52 @@ class Signer:
             raise ValueError(f"a signing secret has {SECRET_BYTES} bytes, not {len(secret)}")
         self._secret = secret
 
-    def sign(self, purpose: str, fields: tuple[str, ...], expires: int) -> str:
+    def keys_for(self, use: str, issued_ms: int | None = None) -> Iterator[bytes]:
+        """The keys that are accepted for a use; the first one signs. `issued_ms` is the time at which the
+        signed thing was made, if it has one. This class has one key; `PurposeSigner` has many."""
+        yield self._secret
+
+    def starts_between(self, use: str, after_ms: int, until_ms: int) -> list[int]:
+        """The times in this period at which a key for the use was replaced, the latest first."""
+        return []
+
+    def sign(self, purpose: str, fields: tuple[str, ...], expires: int, issued_ms: int | None = None) -> str:
         """The signature: 22 characters that are allowed in URLs. `expires` is in seconds since 1970."""
-        return _to_text(self._mac(purpose, *fields, str(expires)).digest(SIGNATURE_BYTES))
+        return _signature(next(self.keys_for(purpose, issued_ms)), purpose, *fields, str(expires))
 
-    def secret(self, purpose: str, *fields: str) -> bytes:
+    def secret(self, purpose: str, *fields: str, issued_ms: int | None = None) -> bytes:
         """32 bytes that only the cluster's nodes can compute. Never use the same purpose for signatures."""
-        return self._mac(purpose, *fields).digest(SECRET_BYTES)
+        return _mac(next(self.keys_for(purpose, issued_ms)), purpose, *fields).digest(SECRET_BYTES)
 
-    def _mac(self, *words: str) -> blake3.blake3:
-        # The length before each part makes the message unambiguous: ("ab", "c") differs from ("a", "bc").
-        parts = [word.encode() for word in words]
-        message = b"".join([len(part).to_bytes(4, "big") + part for part in parts])
-        return blake3.blake3(message, key=self._secret)
-
-    def verify(self, purpose: str, fields: tuple[str, ...], expires: int, signature: str, now: int) -> None:
+    def verify(
+        self,
+        purpose: str,
+        fields: tuple[str, ...],
+        expires: int,
+        signature: str,
+        now: int,
+        issued_ms: int | None = None,
+    ) -> None:
         """Raises TokenError for a wrong signature, and Expired for a correct one that has expired. The
         signature is checked first, so that wrong ones reveal nothing."""
-        expected = self.sign(purpose, fields, expires)
-        if not hmac.compare_digest(expected.encode(), signature.encode("utf-8", "replace")):
+        given = signature.encode("utf-8", "replace")
+        if not any(
+            hmac.compare_digest(_signature(key, purpose, *fields, str(expires)).encode(), given)
+            for key in self.keys_for(purpose, issued_ms)
+        ):
             raise TokenError("the signature does not match this URL")
         if expires <= now:
             raise Expired(f"the URL expired {now - expires} s ago")
+
+
+def _signature(key: bytes, *words: str) -> str:
+    return _to_text(_mac(key, *words).digest(SIGNATURE_BYTES))
+
+
+def _mac(key: bytes, *words: str) -> blake3.blake3:
+    # The length before each part makes the message unambiguous: ("ab", "c") differs from ("a", "bc").
+    parts = [word.encode() for word in words]
+    return blake3.blake3(b"".join([len(part).to_bytes(4, "big") + part for part in parts]), key=key)
 
 
 def jwk_set(keys: Mapping[str, bytes]) -> dict[str, list[dict[str, str]]]:
@@ -412,7 +436,7 @@ def event_secret(secret: bytes) -> bytes:
 
 
 def webhook_secret(secret: bytes) -> bytes:
-    """The secret from which those of webhooks are computed, also on edge nodes, which show them to users."""
+    """The key of webhooks whose secrets the first releases made."""
     return derive(derive(secret, "cursors"), "webhooks")
 
 

@@ -1,6 +1,6 @@
 """Codes of authenticator apps (TOTP, RFC 6238): six digits that change every 30 seconds.
 
-The secret follows from the cluster's secret and a random number that is stored, so that no row contains it.
+The secret follows from a key of the cluster and a random number that is stored, so that no row contains it.
 """
 
 import hmac
@@ -14,12 +14,21 @@ DIGITS: Final = 6
 STEP_S: Final = 30
 DRIFT: Final = 1  # steps by which the clock of a phone may differ
 NUMBER_BYTES: Final = 16  # of the random number
+TIME_BYTES: Final = 8
 SECRET_BYTES: Final = 20  # of SHA-1, which all apps support
 _PURPOSE: Final = "authenticator app"
 
 
 def secret_of(signer: Signer, user: int, number: bytes) -> bytes:
-    return signer.secret(_PURPOSE, str(user), number.hex())[:SECRET_BYTES]
+    issued_ms = int.from_bytes(number[NUMBER_BYTES:], "big")
+    return signer.secret(_PURPOSE, str(user), number.hex(), issued_ms=issued_ms)[:SECRET_BYTES]
+
+
+def new_number(signer: Signer, random: bytes, now_ms: int) -> bytes:
+    """The number of a new app: NUMBER_BYTES random ones, and a time that selects the key, unless that is the
+    key of the first releases."""
+    starts = signer.starts_between(_PURPOSE, 0, now_ms)
+    return random + starts[0].to_bytes(TIME_BYTES, "big") if starts else random
 
 
 def code_at(secret: bytes, step: int) -> str:

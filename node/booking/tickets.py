@@ -11,6 +11,7 @@ from blake3 import blake3
 
 from node.auth.recovery_codes import ALPHABET, plain
 from node.auth.tokens import Signer
+from storage.ids import time_of
 
 GROUP: Final = 4
 CHARACTERS: Final = 2 * GROUP  # 40 bits: only organisers can try codes
@@ -22,7 +23,7 @@ class TicketCodes:
     """The codes of one event."""
 
     def __init__(self, signer: Signer, event: int) -> None:
-        self._key = signer.secret(_PURPOSE, str(event))
+        self._key = signer.secret(_PURPOSE, str(event), issued_ms=time_of(event))
 
     def code(self, reservation: int) -> str:
         """The code of a reservation, such as `k4tn-8wqe`."""

@@ -134,8 +134,10 @@ class AccountSecurity:
     def new_app(self, request: Request, setup: str = "") -> AppSetup:
         """A new secret, or again the one of `setup`."""
         self.check(request)
-        number = self._number(setup) if setup else urandom(totp.NUMBER_BYTES)
-        secret = totp.secret_of(self._services.signer, request.viewer, number)
+        signer = self._services.signer
+        random = urandom(totp.NUMBER_BYTES)
+        number = self._number(setup) if setup else totp.new_number(signer, random, now_ms())
+        secret = totp.secret_of(signer, request.viewer, number)
         site = self._services.site.view().name or "Heliograph"
         uri = totp.setup_uri(secret, self._username(request.viewer), site)
         return AppSetup(number.hex(), totp.key_text(secret), uri)
@@ -145,7 +147,7 @@ class AccountSecurity:
             number = bytes.fromhex(setup)
         except ValueError:
             number = b""
-        if len(number) != totp.NUMBER_BYTES:
+        if len(number) not in (totp.NUMBER_BYTES, totp.NUMBER_BYTES + totp.TIME_BYTES):
             raise Problem("invalid_field", "setup: send the value that belongs to the secret")
         return number
 

@@ -1,11 +1,12 @@
 """The admin routes of both listeners, and the node's own status among them."""
 
-from typing import Final
+from typing import Annotated, Final
 
 import msgspec
 
 from cluster.clock import now_s
 from cluster.members.meta import KEYS_PER_MEMBER_MAX
+from node.auth.purpose_keys import PURPOSES
 from node.http import (
     account_import,
     account_origins,
@@ -31,8 +32,8 @@ from node.http import (
     tags,
 )
 from node.http.admin_routes import AdminRoutes
-from node.http.problems import Problem
-from node.http.request import Response, empty, render
+from node.http.problems import Body, Problem
+from node.http.request import Request, Response, empty, render
 from node.http.routes import Routes
 from node.services import Services
 
@@ -70,6 +71,15 @@ class Status(msgspec.Struct, frozen=True):
 class Rotated(msgspec.Struct, frozen=True):
     kid: str  # the key that signs from now on
     keys: int  # that may still have valid tokens, including the new one
+    purposes: tuple[str, ...] = ()  # whose keys were replaced, too
+
+
+class RotateQuery(msgspec.Struct, frozen=True):
+    purposes: str = ""  # separated by commas; empty: all
+
+
+class EndedKeys(Body, frozen=True):
+    purposes: Annotated[tuple[str, ...], msgspec.Meta(min_length=1, max_length=len(PURPOSES))]
 
 
 @routes.add("GET", "/v1/admin/status", "The node's status", answers={200: Status})
@@ -113,18 +123,29 @@ def reindex(services: Services) -> Response:
 
 
 @routes.add(
-    "POST", "/v1/admin/keys/rotate", "Sign access tokens with a new key; existing tokens stay valid",
-    answers={200: Rotated}, problems=("conflict",),
+    "POST", "/v1/admin/keys/rotate", "Replace the signing keys; what the old ones signed stays valid",
+    query=RotateQuery, answers={200: Rotated}, problems=("conflict", "invalid_field"),
 )  # fmt: skip
-async def rotate(services: Services) -> Response:
+async def rotate(services: Services, query: RotateQuery) -> Response:
     keyring = services.keyring
     keyring.forget_expired(now_s())
     if len(keyring.public_keys()) >= KEYS_PER_MEMBER_MAX:
         detail = f"{KEYS_PER_MEMBER_MAX} keys may still have valid tokens: wait until some have expired"
         raise Problem("conflict", detail)
+    purposes = await services.keys.replace(query.purposes.split(",") if query.purposes else ())
     kid = keyring.rotate(now_s())
     await services.cluster.publish_keys()
-    return render(Rotated(kid, len(keyring.public_keys())))
+    return render(Rotated(kid, len(keyring.public_keys()), purposes))
+
+
+@routes.add(
+    "POST", "/v1/admin/keys/end", "End everything that replaced keys of these purposes have signed",
+    body=EndedKeys, answers={204: None}, problems=("conflict", "invalid_field"),
+)  # fmt: skip
+async def end_keys(services: Services, request: Request, body: EndedKeys) -> Response:
+    await services.keys.end(body.purposes)
+    request.note.detail = ", ".join(body.purposes)
+    return empty()
 
 
 ADMIN_ROUTES: Final[tuple[Routes, ...]] = (

@@ -16,6 +16,7 @@ from node.http.routes import Routes
 from node.services import Services
 from node.social import api_keys
 from node.social.api_keys import ApiKey, DeleteApiKey, Made, MakeApiKey
+from node.social.keys import SITE_PARTITION
 from node.social.people import rfc3339
 from storage.ids import partition_of
 from storage.rows import Reader
@@ -95,6 +96,7 @@ async def make_key(
     """The caller has checked that the user signed in recently. Raises Refused."""
     user = request.viewer
     command = MakeApiKey(user, name, scope)
+    await services.database.require_current(SITE_PARTITION)  # a key from an outdated generation is invalid
     done = await services.database.do(partition_of(user), command, Made, by=user, retry=retry)
     add_token(request, done)
     await services.mail.notify(user, "api_key_made", key=name)

@@ -10,10 +10,8 @@ which only pages of this session contain, and the same origin. The token is a si
 with new random bytes for each page, so that the size of compressed pages reveals nothing about it (BREACH).
 """
 
-import hmac
 from base64 import urlsafe_b64decode, urlsafe_b64encode
 from collections.abc import Callable
-from functools import lru_cache
 from os import urandom
 from typing import Final
 from urllib.parse import urlsplit
@@ -39,7 +37,6 @@ VISIT: Final = "heliograph-visit"  # for the forms of visitors: sign-in and sign
 SEPARATOR: Final = "~"  # does not occur in base64
 CSRF: Final = "csrf"  # the purpose of the signature in a token
 MASK_BYTES: Final = 16
-SIGNATURES_KEPT_MAX: Final = 4096
 # How long readers continue after their access token expired, if no leader is reachable. If the session was
 # ended elsewhere, this node does not know it yet.
 STALE_S_MAX: Final = 3600
@@ -208,24 +205,19 @@ def _expired_recently(expired: Claims | None, token: RefreshToken) -> bool:
 
 def masked(signer: Signer, subject: str, random: Callable[[int], bytes]) -> str:
     mask = random(MASK_BYTES)
-    return _text(mask + _xor(mask, _signature(signer, subject)))
+    return _text(mask + _xor(mask, urlsafe_b64decode(signer.sign(CSRF, (subject,), 0) + "==")))
 
 
 def unmasked(signer: Signer, subject: str, token: str) -> bool:
     """Whether `masked` made this token for this subject."""
     try:
         data = urlsafe_b64decode(token.encode("ascii") + b"=" * (-len(token) % 4))
-    except ValueError:
+        if len(data) != 2 * MASK_BYTES:
+            return False
+        signer.verify(CSRF, (subject,), 0, _text(_xor(data[:MASK_BYTES], data[MASK_BYTES:])), -1)
+    except (ValueError, TokenError):
         return False
-    mask, signature = data[:MASK_BYTES], data[MASK_BYTES:]
-    return len(signature) == MASK_BYTES and hmac.compare_digest(
-        _xor(mask, signature), _signature(signer, subject)
-    )
-
-
-@lru_cache(SIGNATURES_KEPT_MAX)  # every page of a session has the same signature under another mask
-def _signature(signer: Signer, subject: str) -> bytes:
-    return urlsafe_b64decode(signer.sign(CSRF, (subject,), 0) + "==")
+    return True
 
 
 def _xor(mask: bytes, data: bytes) -> bytes:

@@ -26,7 +26,7 @@ from node.services import Services
 from node.social import guest_links
 from node.social.guest_links import GuestLink, MakeGuestLink, RevokeGuestLink
 from node.social.people import rfc3339
-from storage.ids import partition_of
+from storage.ids import partition_of, time_of
 
 PATH: Final = "/p/shared"
 DAY_MS: Final = 24 * 3600 * 1000
@@ -97,15 +97,15 @@ async def delete_link(services: Services, request: Request, link_id: int) -> Res
 # --- addresses -----------------------------------------------------------------------------------------
 def token_of(signer: Signer, user: int, link: int) -> str:
     id = urlsafe_b64encode(_ID.pack(user, link)).rstrip(b"=").decode()
-    return id + signer.sign(_PURPOSE, (id,), 0)
+    return id + signer.sign(_PURPOSE, (id,), 0, time_of(link))
 
 
 def read_token(signer: Signer, token: str) -> tuple[int, int]:
     """The user and the link. Raises Problem link_ended."""
     id, signature = token[:_ID_CHARACTERS], token[_ID_CHARACTERS:]
     try:
-        signer.verify(_PURPOSE, (id,), 0, signature, -1)
         user, link = _ID.unpack(urlsafe_b64decode(id + "=="))
+        signer.verify(_PURPOSE, (id,), 0, signature, -1, time_of(link))
     except (TokenError, ValueError, struct.error):
         raise Problem("link_ended", "there is no such link") from None
     return user, link

@@ -19,7 +19,7 @@ from node.social import invitations, waiting_accounts
 from node.social.invitations import SignUpInvitation
 from node.social.keys import UserKey
 from node.social.records import USERS
-from storage.ids import ID_MAX, partition_of
+from storage.ids import ID_MAX, partition_of, time_of
 from storage.rows import Reader
 
 _LINK: Final = "personal invitation"
@@ -83,12 +83,13 @@ def _why_claimed(rows: Reader, account: int) -> str:
 def personal_token(signer: Signer, rows: Reader, account: int) -> str:
     """The last part of the link with which the owner of a waiting account chooses a password."""
     id = f"{account:0{_ID_CHARACTERS}x}"
-    return id + signer.sign(_LINK, (id, _created(rows, account)), 0)
+    return id + signer.sign(_LINK, (id, _created(rows, account)), 0, time_of(account))
 
 
 def one_time_password(signer: Signer, rows: Reader, account: int) -> str:
     """What the owner can type instead of opening the link, such as `k7pq-m2xv-h9ra`."""
-    number = int.from_bytes(signer.secret(_PASSWORD, str(account), _created(rows, account)), "big")
+    secret = signer.secret(_PASSWORD, str(account), _created(rows, account), issued_ms=time_of(account))
+    number = int.from_bytes(secret, "big")
     groups = []
     for _ in range(_GROUPS):
         letters = ""
@@ -114,7 +115,7 @@ def _account_of(services: ReadServices, rows: Reader, token: str) -> int:
     id, signature = token[:_ID_CHARACTERS], token[_ID_CHARACTERS:]
     try:
         account = int(id, 16)
-        services.signer.verify(_LINK, (id, _created(rows, account)), 0, signature, -1)
+        services.signer.verify(_LINK, (id, _created(rows, account)), 0, signature, -1, time_of(account))
     except (TokenError, ValueError):
         return 0
     return account

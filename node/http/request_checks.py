@@ -15,7 +15,7 @@ from node.http.known_sessions import KnownSessions
 from node.http.problems import Problem
 from node.http.request import Request
 from node.http.routes import Route
-from node.services import ReadServices
+from node.services import ReadServices, Services
 from node.site import MEMBERS
 from storage.ids import partition_of
 
@@ -38,6 +38,8 @@ class RequestChecks:
         """Fill in the request's `signed` and `address`. Raises Problem for a request that is rejected."""
         if not self._services.database.ready and route.tag != OPERATIONS:
             raise joining()
+        if isinstance(self._services, Services) and self._services.keys.is_incomplete():
+            await self._services.keys.receive()
         request.address = forwarded.client_key(self._services, request)
         if route.sign_in != "ignored":
             await self._identify(route, request)

@@ -239,7 +239,7 @@ def webhook_with_secret(services: Services, user: int, hook: int) -> WebhookWith
     with services.database.read() as rows:
         row = find_webhook(rows, user, hook)
         fields = _fields(hook, row, webhooks.state_of(rows, user, hook))
-    return WebhookWithSecret(**fields, secret=secret_text(services.webhooks.sender.key, row))
+    return WebhookWithSecret(**fields, secret=secret_text(services.signer, row))
 
 
 async def add_webhook(

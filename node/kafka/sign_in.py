@@ -69,6 +69,7 @@ class Verifiers:
             user = services.find_user(rows, username) or 0
             keys = list(keys_of(rows, user)) if user else []
         found, salt = {}, self.salt(username)
+        await _receive_keys(services)
         for key in keys:
             if (key, salt) not in self._made:
                 text = api_keys.key_text(services.signer, user, key)
@@ -78,6 +79,13 @@ class Verifiers:
                 self._made[key, salt] = made
             found[key] = self._made[key, salt]
         return user, found, is_current
+
+
+async def _receive_keys(services: Services) -> None:
+    """Raises Undecided on an edge node that cannot check API keys now."""
+    await services.keys.receive()
+    if services.keys.signer.lacks_keys():
+        raise Undecided("this edge node has not received its keys")
 
 
 class SignIn:
@@ -142,6 +150,7 @@ class SignIn:
         return found[1]
 
     async def _check_plain(self, message: bytes) -> bytes | None:
+        await _receive_keys(self._services)
         try:
             _, username, password = message.decode().split("\0")
             account = Account(*api_keys.parse(self._services.signer, password))

@@ -76,7 +76,7 @@ class Mailer:
     def words(self, language: str) -> Words:
         return self._catalogue.choose(language, None).named(self._site.view().name)
 
-    def letter(self, language: str, name: str, user: int, **values: object) -> Letter:
+    def letter(self, language: str, name: str, user: int, /, **values: object) -> Letter:
         """The texts `mail_NAME` and `mail_NAME_subject`, with a greeting and the site's address."""
         t = self.words(language)
         with self._database.read() as rows:
@@ -96,7 +96,7 @@ class Mailer:
         return with_digest(self.signer, address, self._partitions) if address else None
 
     # --- sending ---------------------------------------------------------------------------------------
-    async def notify(self, user: int, name: str, **values: object) -> bool:
+    async def notify(self, user: int, name: str, /, **values: object) -> bool:
         """Queue the mail `mail_NAME` (see `letter`). Returns False if the user gets none."""
         language = self._language_of(user)
         return language is not None and await self._queue(user, self.letter(language, name, user, **values))
@@ -106,7 +106,7 @@ class Mailer:
         return self._language_of(user) is not None and await self._queue(user, Letter(subject, text))
 
     async def answer_application(
-        self, user: int, email: str, language: str, name: str, **values: object
+        self, user: int, email: str, language: str, name: str, /, **values: object
     ) -> bool:
         """Queue the mail `mail_NAME` for somebody who asked for an account and gave this address. It is the
         only mail to an address that nobody has confirmed: a moderator's decision causes it, once."""

@@ -18,7 +18,8 @@ import trio
 
 from cluster.clock import now_ms
 from cluster.members import meta_rows
-from node.auth.tokens import MemberKeys, Signer, TokenVerifier, derive, load_secret
+from node.auth.purpose_keys import PurposeSigner
+from node.auth.tokens import MemberKeys, TokenVerifier, derive, load_secret
 from node.feeds.rendering import Renderer
 from node.http import (
     directory,
@@ -161,7 +162,7 @@ class Reader:
         ]
         database = ReaderDatabase(shards, memory, self._main)
         secret = load_secret(path / "keys" / "cluster.secret")
-        signer = Signer(derive(secret, "urls"))
+        signer = PurposeSigner(secret, database, path / "keys", on_missing=ask_main)
         renderer = Renderer(partial(sign_view, signer), settings.http.public_url)
         self._feeds = ReaderFeeds(settings.feed, renderer, begin.commits, self._channel.receive_waiting)
         self._feeds.with_tags(ask_main)
@@ -271,7 +272,7 @@ def is_local(route: Route, handler: Callable[..., Any], given: Mapping[str, Any]
 
 
 def ask_main(*_: object) -> NoReturn:
-    """Leave feeds with hashtags to the main process, which has the search index."""
+    """Leave a request to the main process, which has the search index and all keys."""
     raise ForMainProcess
 
 

@@ -35,7 +35,7 @@ class Words:
             self._named = Words(self.language, {**self.texts, "name": name})
         return self._named
 
-    def __call__(self, key: str, **values: object) -> str:
+    def __call__(self, key: str, /, **values: object) -> str:
         text = self.texts[key]
         if isinstance(text, dict):
             text = text["one" if values.get("count") == 1 else "other"]

@@ -7,6 +7,7 @@ from typing import Final, NamedTuple
 import trio
 
 from cluster.clock import now_ms
+from node.auth.tokens import Signer
 from node.guarded_client import GuardedClient, RequestFailed, UrlNotAllowed
 from node.social.webhooks import Webhook
 from node.webhooks.signing import sign
@@ -29,9 +30,9 @@ class Outcome(NamedTuple):
 
 
 class MessageSender:
-    def __init__(self, client: GuardedClient, key: bytes) -> None:
-        """`client`: one of its own, with room for CONNECTIONS_MAX. `key`: from which secrets are computed."""
-        self.key = key
+    def __init__(self, client: GuardedClient, signer: Signer) -> None:
+        """`client`: one of its own, with room for CONNECTIONS_MAX."""
+        self._signer = signer
         self.counts: Counter[str] = Counter()  # outcomes, as in `webhooks.Result`
         self._client = client
         self._limiter = trio.CapacityLimiter(CONNECTIONS_MAX)
@@ -53,7 +54,8 @@ class MessageSender:
     async def _send(self, webhook: Webhook, message_id: str, body: bytes) -> Outcome:
         async with self._limiter:
             at_ms, began = now_ms(), trio.current_time()
-            headers = {"Content-Type": "application/json", **sign(self.key, webhook, message_id, at_ms, body)}
+            signed = sign(self._signer, webhook, message_id, at_ms, body)
+            headers = {"Content-Type": "application/json", **signed}
             status, reason, retry_after = 0, "", ""
             try:
                 answer = await self._client.notify(

@@ -1,9 +1,11 @@
 """Makes the small data directory of a data format that `test_stored_data.py` opens in every later version.
 
     python -m tests.upgrade.make_data 0eb86d6 tests/fixtures/format-1
+    python -m tests.upgrade.make_data 310c4d2 tests/fixtures/format-1-level-8
 
 Runs that release, lets a few people use it, and kills it, so that the journal holds commands that the shards
 lack. Writes `data.tar.xz`, `backup.tar.xz` and `seen.json`: what each person was shown.
+Releases with API keys also write `issued.json`: secrets that must keep working.
 """
 
 import json
@@ -13,13 +15,14 @@ import tarfile
 import tempfile
 from pathlib import Path
 from random import Random
+from urllib.parse import urlsplit
 
 import httpx
 
 from tests.chaos.processes import heliograph
 from tests.crash.load_clients import photograph
 from tests.crash.node_process import NodeProcess
-from tests.upgrade.releases import unpacked
+from tests.upgrade.releases import FIRST_RELEASE, unpacked
 
 PASSWORDS = {
     "ada": "correct horse battery",
@@ -90,6 +93,21 @@ def use(node):
     return people, posts
 
 
+def use_later_features(people):
+    """Fill tables that the first release lacks, and return the secrets that were issued."""
+    ada, bruno, _ = people
+    conversation = ada.do("POST", "/v1/conversations", json={"user_ids": [bruno.id]})["id"]
+    ada.do("POST", f"/v1/conversations/{conversation}/messages", json={"text": "Shall we meet at the pier?"})
+    ada.do("POST", "/v1/topics", json={"name": "tides"})
+    app = ada.do("GET", "/v1/users/me/security/authenticator-app")
+    return {
+        "conversation": conversation,
+        "api_key": ada.do("POST", "/v1/api-keys", json={"name": "bot", "scope": "all"})["key"],
+        "guest_link": urlsplit(ada.do("POST", "/v1/guest-links", json={})["url"]).path,
+        "app": {"setup": app["setup"], "secret": app["secret"]},
+    }
+
+
 def addresses(people, posts):
     """What each person looks at."""
     users = (f"/v1/users/{one.id}{part}" for one in people for part in ("", "/photos", "/followers"))
@@ -123,6 +141,8 @@ def main(release, out):
         )
         with NodeProcess(data, *FLAGS, root=root) as node:
             people, posts = use(node)
+            if release != FIRST_RELEASE:
+                (out / "issued.json").write_text(json.dumps(use_later_features(people), indent=1) + "\n")
             Path(folder, "passphrase").write_text(PASSPHRASE)
             words = ("--passphrase-file", f"{folder}/passphrase", "--data", data)
             heliograph("backup", "create", backup, *words, root=root)

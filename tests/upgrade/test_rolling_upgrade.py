@@ -1,4 +1,4 @@
-"""Three nodes of the first release are upgraded one at a time while people use them.
+"""Three nodes of a release are upgraded one at a time while people use them.
 
 At each stage all replicas must be identical, so both versions apply the same commands in the same way. The
 feature level rises only when the last node is upgraded.
@@ -11,7 +11,7 @@ from cluster.partition.commands import FEATURE_LEVEL
 from tests.chaos import checks
 from tests.chaos.load_clients import LoadClients
 from tests.chaos.processes import ROOT, Cluster
-from tests.upgrade.releases import FIRST_RELEASE, unpacked
+from tests.upgrade.releases import FIRST_RELEASE, SECOND_RELEASE, unpacked
 
 pytestmark = pytest.mark.proof
 
@@ -24,8 +24,9 @@ def levels(node):
     return [member["level"] for member in node.ask("GET", "/v1/admin/cluster/members")["members"]]
 
 
-async def test_a_cluster_is_upgraded_node_by_node_under_load(tmp_path):
-    cluster = Cluster(tmp_path, root=unpacked(FIRST_RELEASE, tmp_path / "release"))
+@pytest.mark.parametrize("release", [FIRST_RELEASE, SECOND_RELEASE])
+async def test_a_cluster_is_upgraded_node_by_node_under_load(tmp_path, release):
+    cluster = Cluster(tmp_path, root=unpacked(release, tmp_path / "release"))
     clients = LoadClients(cluster, writers=4, readers=2, seed=11)
     with trio.fail_after(TIMEOUT_S):
         async with trio.open_nursery() as nursery:

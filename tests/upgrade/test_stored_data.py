@@ -10,6 +10,7 @@ from blake3 import blake3
 
 from tests.chaos.processes import heliograph
 from tests.crash.node_process import ROOT, NodeProcess
+from tests.node.http.api.test_second_factors import PATH, App
 from tests.upgrade.make_data import FLAGS, PASSPHRASE, PASSWORDS, Person, seen
 
 FORMATS = sorted((ROOT / "tests" / "fixtures").glob("format-*"))
@@ -66,3 +67,20 @@ def test_a_backup_is_restored(stored):
         ]
         (post,) = ada.do("GET", f"/v1/users/{ada.id}/photos")["photos"]
         assert post["comment_count"] == 2  # the third came after the backup
+
+
+def test_secrets_of_the_second_release_keep_working(tmp_path):
+    folder = ROOT / "tests" / "fixtures" / "format-1-level-8"
+    issued = json.loads((folder / "issued.json").read_text())
+    with tarfile.open(folder / "data.tar.xz") as archive:
+        archive.extractall(tmp_path, filter="data")
+    with NodeProcess(tmp_path / "data", *FLAGS) as node:
+        ada = Person(node.url, "ada")
+        heliograph("keys", "rotate", "--data", tmp_path / "data")
+        app = App(issued["app"])
+        ada.do("PUT", f"{PATH}/authenticator-app", json={"setup": app.setup, "code": app.code()})
+        assert ada.client.get(issued["guest_link"]).status_code == 200
+        ada.client.headers["Authorization"] = f"Bearer {issued['api_key']}"
+        assert ada.do("GET", "/v1/topics/tides")["name"] == "tides"
+        messages = ada.do("GET", f"/v1/conversations/{issued['conversation']}/messages")["messages"]
+        assert [message["text"] for message in messages] == ["Shall we meet at the pier?"]

@@ -10,11 +10,12 @@ from pathlib import Path
 from urllib.error import HTTPError, URLError
 from urllib.request import Request, urlopen
 
+from node.auth.tokens import Signer
 from node.social.webhooks import Webhook
 from node.webhooks.signing import secret_text, sign, signature
 
 TEXT = (Path(__file__).parents[3] / "docs" / "webhooks.md").read_text()
-KEY = b"k" * 32
+KEY = Signer(b"k" * 32)
 HOOK = Webhook("https://bot.example/", "network", b"salt", 0, secret=2, replaced_ms=int(time.time() * 1000))
 BODY = b'{"type":"liked","data":{"post_id":"7"}}'
 
