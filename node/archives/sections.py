@@ -10,7 +10,8 @@ neither in a section nor in EXCLUDED, with the reason.
             yield {"username": _name(rows, key.other), "since": rfc3339(block.since_ms)}
 
 A section is for answers to requests for a person's data; with `own`, also for the archives that people make
-themselves. It never contains the names of people who reported something, or secrets.
+themselves. It never contains the names of people who reported something, or secrets. Of other people, it
+shows only what the API shows to the person.
 """
 
 from collections.abc import Callable, Iterator
@@ -18,6 +19,7 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
+from cluster.partition.commands import Refused
 from node.archives.documents import archived_medium, usernames
 from node.social import (
     api_keys,
@@ -51,6 +53,8 @@ from node.social import reports as made_reports
 from node.social import resumable_uploads as uploads
 from node.social.audiences import NAMES
 from node.social.booking import rows as booking
+from node.social.booking.listings import has_ticket
+from node.social.conversation_lists import find_conversation, has_kept, is_hidden, name_of
 from node.social.keys import (
     SITE_PARTITION,
     CommentKey,
@@ -58,13 +62,15 @@ from node.social.keys import (
     CredentialKey,
     HeldCommentKey,
     MediaKey,
-    PostKey,
     UserKey,
 )
+from node.social.notifications import OF_OTHERS, EventList, is_shown
 from node.social.people import rfc3339
 from node.social.post_choices import ALL_RIGHTS_RESERVED
+from node.social.post_pages import visible_users
 from node.social.topics import offsets
 from node.social.topics import rows as topics
+from node.social.visibility import NOBODY, account_access, find_post, listed
 from storage.ids import time_of
 from storage.rows import Reader, Table
 
@@ -101,12 +107,25 @@ def _name(rows: Reader, user: int) -> str:
     return usernames(rows, {user}).get(user, "")
 
 
+def _is_visible(rows: Reader, other: int, user: int) -> bool:
+    return account_access(rows, other, user).account
+
+
+def _is_listed(rows: Reader, other: int, user: int) -> bool:
+    """Return whether lists of followers show the other account to the user."""
+    account = records.USERS.get(rows, UserKey(other))
+    return (
+        account is not None and _is_visible(rows, other, user) and bool(listed(rows, {other: account}, user))
+    )
+
+
 # --- what people also find in their own archives -------------------------------------------------------
 @section("following", records.FOLLOWING, records.FOLLOWING_LIST, records.FOLLOWING_PACKS, own=True)
 def following(rows: Reader, user: int) -> Iterator[Any]:
     for key, edge in records.FOLLOWING.scan(rows, user):
         state = "following" if edge.granted else "requested"
-        yield {"username": _name(rows, key.author), "state": state, "since": rfc3339(edge.since_ms)}
+        if _is_visible(rows, key.author, user):
+            yield {"username": _name(rows, key.author), "state": state, "since": rfc3339(edge.since_ms)}
 
 
 @section("saved", saved_posts.SAVED, saved_posts.SAVED_LIST, saved_posts.COLLECTIONS, own=True)
@@ -126,39 +145,43 @@ def hashtags(rows: Reader, user: int) -> Iterator[Any]:
 @section("followers", records.FOLLOWERS, records.FOLLOWER_LIST, own=True)
 def followers(rows: Reader, user: int) -> Iterator[Any]:
     for key, edge in records.FOLLOWERS.scan(rows, user):
-        yield {"username": _name(rows, key.viewer), "since": rfc3339(edge.since_ms)}
+        if _is_listed(rows, key.viewer, user):
+            yield {"username": _name(rows, key.viewer), "since": rfc3339(edge.since_ms)}
 
 
 @section("follow_requests", records.FOLLOW_REQUESTS, records.FOLLOW_REQUEST_LIST, own=True)
 def follow_requests(rows: Reader, user: int) -> Iterator[Any]:
     for key, edge in records.FOLLOW_REQUESTS.scan(rows, user):
-        yield {"username": _name(rows, key.viewer), "since": rfc3339(edge.since_ms)}
+        if _is_listed(rows, key.viewer, user):
+            yield {"username": _name(rows, key.viewer), "since": rfc3339(edge.since_ms)}
 
 
 @section("blocks", records.BLOCKS, records.BLOCK_LIST, own=True)
 def blocks(rows: Reader, user: int) -> Iterator[Any]:
     """Only those that the person made: who blocks them is a fact about others."""
     for key, block in records.BLOCKS.scan(rows, user):
-        if block.by_user:
+        if block.by_user and _is_visible(rows, key.other, NOBODY):
             yield {"username": _name(rows, key.other), "since": rfc3339(block.since_ms)}
 
 
 @section("close_friends", records.CLOSE_FRIENDS, own=True)
 def close_friends(rows: Reader, user: int) -> Iterator[Any]:
     for key, edge in records.CLOSE_FRIENDS.scan(rows, user):
-        yield {"username": _name(rows, key.viewer), "since": rfc3339(edge.since_ms)}
+        if _is_visible(rows, key.viewer, user):
+            yield {"username": _name(rows, key.viewer), "since": rfc3339(edge.since_ms)}
 
 
 @section("muted", records.MUTES, own=True)
 def muted(rows: Reader, user: int) -> Iterator[Any]:
     for key, edge in records.MUTES.scan(rows, user):
-        yield {"username": _name(rows, key.other), "since": rfc3339(edge.since_ms)}
+        if _is_visible(rows, key.other, user):
+            yield {"username": _name(rows, key.other), "since": rfc3339(edge.since_ms)}
 
 
 @section("likes", records.LIKES_GIVEN, own=True)
 def likes(rows: Reader, user: int) -> Iterator[Any]:
     for key, like in records.LIKES_GIVEN.scan(rows, user):
-        yield {"post": link(key.post), "by": _author_of(rows, key.post), "at": rfc3339(like.since_ms)}
+        yield {"post": link(key.post), "by": _author_of(rows, key.post, user), "at": rfc3339(like.since_ms)}
 
 
 @section("comments", records.COMMENTS_MADE, records.HELD_COMMENTS, own=True)
@@ -171,11 +194,16 @@ def comments(rows: Reader, user: int) -> Iterator[Any]:
             comment = held.comment if held else None
         if comment is not None:
             at = rfc3339(comment.created_ms)
-            yield {"post": link(of.post), "by": _author_of(rows, of.post), "text": comment.text, "at": at}
+            yield {
+                "post": link(of.post),
+                "by": _author_of(rows, of.post, user),
+                "text": comment.text,
+                "at": at,
+            }
 
 
-def _author_of(rows: Reader, post_id: int) -> str:
-    post = records.POSTS.get(rows, PostKey(post_id))
+def _author_of(rows: Reader, post_id: int, user: int) -> str:
+    post = find_post(rows, post_id, user)
     return _name(rows, post.author) if post else ""
 
 
@@ -187,23 +215,26 @@ def _author_of(rows: Reader, post_id: int) -> str:
     own=True,
 )
 def messages(rows: Reader, user: int) -> Iterator[Any]:
-    """The person's messages, the newest first in each conversation. Of groups that they left,
-    only their own messages."""
-    for key, membership in conversations.MEMBERSHIPS.scan(rows, user):
-        found = conversations.CONVERSATIONS.get(rows, conversations.ConversationKey(key.conversation))
-        me = conversations.find_member(found, user)
-        has_left, hidden = membership.left or me is None, me.hidden if me else 0
-        members = {one.user for one in found.members} if found else set()
-        names = usernames(rows, members)
-        with_names = sorted(name for other, name in names.items() if other != user)
+    """The messages that the person sees, the newest first in each conversation. Of conversations that they
+    have left, or that a block hides, only their own messages."""
+    for key, _ in conversations.MEMBERSHIPS.scan(rows, user):
+        try:
+            shown = find_conversation(rows, key.conversation, user)
+        except Refused:
+            shown = None
+        title = name_of(rows, shown) if shown else ""
+        others = [one.user for one in shown.conversation.members if one.user != user] if shown else []
+        with_names = sorted(_name(rows, other) for other in others if not is_hidden(rows, user, other))
         for message_key, one in conversations.MESSAGES_SENT.scan(rows, key.conversation):
             is_own = one.sender == user
-            if one.gone or one.event or (not is_own and (has_left or one.number <= hidden)):
+            if not is_own and (shown is None or is_hidden(rows, user, one.sender)):
+                continue
+            if not has_kept(rows, user, message_key, one):
                 continue
             yield {
-                "conversation": found.name if found and found.is_group else "",
+                "conversation": title,
                 "with": with_names,
-                "by": names.get(one.sender, "") or _name(rows, one.sender),
+                "by": _name(rows, one.sender),
                 "text": one.text,
                 "photos": _files_of(rows, user, one.photos) if is_own else [],
                 "post": link(one.attachment.id) if one.attachment and one.attachment.kind == "post" else None,
@@ -243,7 +274,7 @@ def settings(rows: Reader, user: int) -> Iterator[Any]:
 @section("notification_settings", notification_settings.NOTIFICATION_SETTINGS, own=True)
 def settings_of_notifications(rows: Reader, user: int) -> Iterator[Any]:
     chosen = notification_settings.read(rows, user)
-    people = usernames(rows, set(chosen.people_off))
+    people = usernames(rows, {other for other in chosen.people_off if _is_visible(rows, other, user)})
     yield {**msgspec.to_builtins(chosen), "people_off": sorted(people.values())}
 
 
@@ -301,8 +332,15 @@ def reports_made(rows: Reader, user: int) -> Iterator[Any]:
 )
 def notifications(rows: Reader, user: int) -> Iterator[Any]:
     """Without likes, comments and follows, which other sections contain."""
+    stored = EventList("mention", stored_notifications.STORED_NOTIFICATIONS, user)
     for key, one in stored_notifications.STORED_NOTIFICATIONS.scan(rows, user):
-        by, post = _name(rows, one.by), link(one.post) if one.post else None
+        event = stored.read(rows, key.notification)
+        if event.kind in OF_OTHERS and not visible_users(rows, user, {event.user}):
+            continue
+        if is_shown(rows, user, event) is None:
+            continue
+        by = _name(rows, one.by) if _is_visible(rows, one.by, user) else ""
+        post = link(one.post) if one.post else None
         yield {"type": one.kind, "by": by, "post": post, "at": rfc3339(time_of(key.notification))}
 
 
@@ -533,7 +571,9 @@ def bookings(rows: Reader, user: int) -> Iterator[Any]:
     for key, _ in booking.BOOKED_EVENTS.scan(rows, user):
         event = booking.BOOKING_EVENTS.get(rows, booking.EventKey(key.event))
         attendee = booking.ATTENDEES.get(rows, booking.AttendeeKey(key.event, user))
-        if event is not None and attendee is not None:
+        if event is None or attendee is None:
+            continue
+        if booking.may_book(rows, event, user) or has_ticket(rows, key.event, event, user):
             yield {
                 "event": event.terms.title,
                 "organiser": _name(rows, event.organiser),
@@ -582,7 +622,8 @@ EXCLUDED: Final[dict[str, str]] = {  # by the name of the table
     **dict.fromkeys(("OFFSETS", "MEMBERSHIPS", "LEASES"), "how far programs have read"),
     **dict.fromkeys(("QUEUES", "UNFINISHED_RECORDS", "RETURNED"), "how far programs have read"),
     **dict.fromkeys(("WEBHOOK_STATES", "WEBHOOK_RESULTS", "UNDELIVERED"), "how far webhooks are"),
-    "HIDDEN_MESSAGES": "which messages somebody deleted for themselves",
+    **dict.fromkeys(("HIDDEN_MESSAGES", "FORMER_MEMBERS"), "which messages somebody deleted for themselves"),
+    "GROUP_NAMES_CHOSEN": "names of groups, which are in the archive with their messages",
     "REPORTED_MESSAGES": _CASES,
     **dict.fromkeys(("LINKED_POSTS", "LINKED_OWNERS"), "posts that are being imported, and the results"),
     "MARKS": "which pictures are on a list; telling would help to get around it",

@@ -69,6 +69,18 @@ def find_session(services: ReadServices, known: KnownSessions, claims: Claims, *
     raise Problem("unauthenticated", "this session or API key has ended; sign in again")
 
 
+def check_accepted(services: ReadServices, signed: Signed | None) -> None:
+    """Let nobody publish before they have accepted the site's present texts. Reading and deleting go on, so
+    that old clients keep working. Raises Problem texts_not_accepted."""
+    site = services.site.view()
+    if signed is not None and signed.accepted_texts < site.accepted_version_min:
+        raise Problem(
+            "texts_not_accepted",
+            f"the texts of this site have changed: read them (GET /v1/site names them), then accept them "
+            f"with PUT /v1/site/accepted and texts_version {site.texts_version}",
+        )
+
+
 def is_admin(signed: Signed | None) -> bool:
     return signed is not None and signed.role == "admin"
 

@@ -9,7 +9,7 @@ from cluster.clock import now_ms
 from node.http.attachments import AttachedView, view_attachment
 from node.services import ReadServices
 from node.social import checked_media
-from node.social.conversation_lists import Listed, is_hidden, last_message, unread_messages
+from node.social.conversation_lists import Listed, is_hidden, last_message, name_of, unread_messages
 from node.social.conversation_rows import (
     ACCEPTED,
     MESSAGING,
@@ -99,7 +99,7 @@ def view_conversations(
             ConversationView(
                 id=str(one.id),
                 is_group=conversation.is_group,
-                name=conversation.name,
+                name=name_of(rows, one),
                 members=members,
                 unread=unread(conversation, me)
                 if any(unread_messages(rows, viewer, one, of_muted=True))
@@ -150,7 +150,7 @@ def _view_message(
     shown: dict[int, ShortUser],
 ) -> MessageView:
     sender = shown.get(message.sender)
-    has_content = not message.gone and (sender is not None or bool(message.event))
+    has_content = not message.gone and sender is not None
     attached = message.attachment if has_content else None
     return MessageView(
         id=str(message_id),

@@ -7,10 +7,12 @@ from collections.abc import Iterable
 from typing import Annotated, Final
 
 import msgspec
+import trio
 from msgspec import Meta
 
 from cluster.clock import now_ms
 from node.database import Retry
+from node.http.auth import check_accepted
 from node.http.consistency import add_token
 from node.http.conversation_views import ConversationView, view_conversations
 from node.http.idempotency import IdempotencyKeys
@@ -150,6 +152,7 @@ async def open_pair(services: Services, request: Request, other: int, retry: Ret
     with services.database.read() as rows:
         known = CONVERSATIONS.get(rows, ConversationKey(conversation_id))
     if find_member(known, viewer) is None:
+        await check_room(services, viewer, [viewer, other], is_group=False)
         command = OpenConversation(viewer, other, new_ms(services))
         home = partition_of(conversation_id)
         done = await services.database.do(
@@ -164,7 +167,9 @@ async def open_pair(services: Services, request: Request, other: int, retry: Ret
 async def make_group(
     services: Services, request: Request, others: list[int], name: str, retry: Retry | None
 ) -> int:
+    check_accepted(services, request.signed)
     await require_visible(services, request.viewer, others)
+    await check_room(services, request.viewer, [request.viewer, *others], is_group=True)
     command = CreateGroup(request.viewer, tuple(others), name.strip(), new_ms(services))
     done = await services.database.do(
         partition_of(request.viewer), command, int, by=request.viewer, retry=retry,
@@ -172,6 +177,14 @@ async def make_group(
     )  # fmt: skip
     add_token(request, done)
     return done.result
+
+
+async def check_room(services: Services, viewer: int, users: Iterable[int], *, is_group: bool) -> None:
+    """Raises Refused `conflict` if one of the users cannot have another conversation."""
+    for user in users:
+        with services.database.read() as rows:
+            conversation_lists.check_room(rows, user, viewer, is_group=is_group)
+        await trio.lowlevel.checkpoint()  # each user may have thousands of rows
 
 
 def new_ms(services: Services) -> int:
@@ -228,6 +241,7 @@ async def change(
     viewer, home = request.viewer, partition_of(conversation_id)
     commands: list[msgspec.Struct] = []
     if wanted.name is not None:
+        check_accepted(services, request.signed)
         commands.append(RenameGroup(viewer, conversation_id, wanted.name.strip()))
     if wanted.muted is not None or wanted.accepted is not None:
         until_ms = None if wanted.muted is None else FOREVER_MS * wanted.muted
@@ -254,7 +268,7 @@ async def clear_conversation(
     "POST", "/v1/conversations/<id:conversation_id>/members", "Add people to a group", body=NewMembers,
     answers={200: ConversationView},
     problems=("not_found", "invalid_field", "forbidden", "new_account_limit", "conflict"),
-    idempotent_by_key=True,
+    idempotent_by_key=True, publishes=True,
 )  # fmt: skip
 async def add_members(
     services: Services,
@@ -273,12 +287,22 @@ async def add_members(
     if len(group.members) + len(new) > MEMBERS_MAX:
         raise Problem("conflict", f"a group has at most {MEMBERS_MAX} members")
     await require_visible(services, viewer, others)
+    await check_room(services, viewer, new, is_group=True)
     async with idempotency.once(request, msgspec.json.encode(body)) as retry:
         command = AddMembers(viewer, conversation_id, tuple(others), new_ms(services))
         done = await services.database.do(
             partition_of(viewer), command, by=viewer, retry=retry, delivered_to=home
         )
     add_token(request, done)
+    if done.undelivered:
+        raise Problem("unavailable", "the members are being added; try again in a moment")
+    await services.database.require_visible(home)
+    with services.database.read() as rows:
+        group = find_conversation(rows, conversation_id, viewer).conversation
+    if len(group.members) == MEMBERS_MAX and not all(find_member(group, other) for other in new):
+        raise Problem(
+            "conflict", f"others were added meanwhile, and a group has at most {MEMBERS_MAX} members"
+        )
     return render(await show(services, viewer, conversation_id))
 
 

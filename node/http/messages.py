@@ -10,6 +10,7 @@ import msgspec
 from msgspec import Meta
 
 from node.database import Retry
+from node.http.auth import check_accepted
 from node.http.consistency import add_token
 from node.http.conversation_views import MessageView, view_messages
 from node.http.conversations import open_pair
@@ -138,6 +139,7 @@ async def send_to(
     services: Services, request: Request, user: int, wanted: NewMessage, retry: Retry | None = None
 ) -> MessageView:
     """Send a message to a user. Raises Problem, Refused."""
+    check_accepted(services, request.signed)
     check_content(services, request.viewer, wanted)  # before anything exists
     conversation = await open_pair(services, request, user, retry)
     return await send(services, request, conversation, wanted, retry)
@@ -148,6 +150,7 @@ async def send(
 ) -> MessageView:
     """Send a message to a conversation. Raises Problem, Refused."""
     viewer = request.viewer
+    check_accepted(services, request.signed)
     check_content(services, viewer, wanted)
     photos = tuple(checked_id("media_ids", text) for text in wanted.media_ids)
     if photos:

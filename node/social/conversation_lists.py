@@ -1,6 +1,6 @@
 """Lists of conversations with their unread counts, and pages of messages. Pure reads.
 
-A list is computed from the rows of all conversations of a user, of which there are at most CONVERSATIONS_MAX.
+A list is computed from the rows of all conversations of a user, of which there are at most MEMBERSHIPS_MAX.
 So sending a message changes no list, and a list can never disagree with the conversations.
 
 A conversation between two people is hidden while the other one is hidden from the reader: blocked, suspended
@@ -13,14 +13,21 @@ from typing import Final, NamedTuple
 
 from cluster.partition.commands import Refused
 from node.social.conversation_rows import (
+    ADDED_MAX,
     CONVERSATIONS,
+    CONVERSATIONS_MAX,
     DECLINED,
+    FORMER_MEMBERS,
+    GROUP_NAMES_CHOSEN,
     HIDDEN_MESSAGES,
     MEMBERSHIPS,
+    MEMBERSHIPS_MAX,
     MESSAGES_SENT,
     REQUESTED,
     Conversation,
     ConversationKey,
+    FormerMemberKey,
+    GroupNamesKey,
     HiddenMessageKey,
     Member,
     Message,
@@ -33,6 +40,7 @@ from node.social.conversation_rows import (
 from node.social.keys import BlockKey, UserKey
 from node.social.records import BLOCKS, USERS
 from node.social.visibility import muted
+from storage.ids import partition_of
 from storage.rows import Reader
 
 LIMIT_MAX: Final = 100  # of a page
@@ -104,6 +112,40 @@ def is_hidden(rows: Reader, user: int, other: int) -> bool:
     return account is None or account.state != "active" or BLOCKS.has(rows, BlockKey(user, other))
 
 
+def name_of(rows: Reader, listed: Listed) -> str:
+    """The name of a group for this member: the last one that no blocked person has chosen."""
+    names = GROUP_NAMES_CHOSEN.get(rows, GroupNamesKey(listed.id)) if listed.conversation.is_group else None
+    if names is None:
+        return listed.conversation.name
+    allowed = (name for by, name in names.later if not BLOCKS.has(rows, BlockKey(listed.me.user, by)))
+    return next(allowed, names.first)
+
+
+def check_room(rows: Reader, user: int, by: int, *, is_group: bool) -> None:
+    """Raise Refused `conflict` if `by` cannot begin another conversation with the user, who may be `by`.
+
+    It reads many partitions, so it runs before the command. Requests at the same time can exceed the limits;
+    their conversations are kept."""
+    added_by = {key.conversation: one.by for key, one in MEMBERSHIPS.scan(rows, user) if not one.left}
+    if is_group and sum(other == by for other in added_by.values()) >= ADDED_MAX:
+        raise Refused("conflict", f"you have added user {user} to {ADDED_MAX} groups: use one of them")
+    if len(added_by) < CONVERSATIONS_MAX:
+        return
+    if len(added_by) < MEMBERSHIPS_MAX:
+        blocked = {key.other for key, _ in BLOCKS.scan(rows, user)}
+        counted = sum(
+            one.me.standing != DECLINED
+            and added_by[one.id] not in blocked
+            and not {member.user for member in one.conversation.members} - {user} <= blocked
+            for one in conversations_of(rows, user)
+        )
+        if counted < CONVERSATIONS_MAX:
+            return
+    if user == by:
+        raise Refused("conflict", "you are in too many conversations: delete some, or leave some groups")
+    raise Refused("conflict", f"user {user} is in too many conversations to get another one")
+
+
 def count_unread(rows: Reader, user: int, now: int, at_most: int) -> int:
     """The number of conversations with unread messages, without requests, and without muted conversations and
     people; counting stops at `at_most`."""
@@ -161,6 +203,29 @@ def find_message(rows: Reader, listed: Listed, message_id: int) -> Message:
     if message is None or message.number <= listed.me.hidden or is_hidden:
         raise Refused("not_found", f"there is no message {message_id}")
     return message
+
+
+def has_kept(rows: Reader, user: int, key: MessageKey, message: Message) -> bool:
+    """Return whether the message has content that the user, a present or former member, has not deleted."""
+    member = find_member(CONVERSATIONS.get(rows, ConversationKey(key.conversation)), user)
+    known = member or FORMER_MEMBERS.get(rows, FormerMemberKey(key.conversation, user))
+    if message.gone or message.event or (known is not None and message.number <= known.hidden):
+        return False
+    return not HIDDEN_MESSAGES.has(rows, HiddenMessageKey(key.conversation, user, key.message))
+
+
+def kept_messages(rows: Reader, user: int, message_ids: Iterable[int]) -> set[int]:
+    """Those of the user's own messages that the user has not deleted."""
+    by_partition: dict[int, list[int]] = {}
+    for membership, _ in MEMBERSHIPS.scan(rows, user):
+        by_partition.setdefault(partition_of(membership.conversation), []).append(membership.conversation)
+    keys = [
+        MessageKey(conversation, message_id)
+        for message_id in message_ids
+        for conversation in by_partition.get(partition_of(message_id), ())
+    ]
+    messages = MESSAGES_SENT.get_many(rows, keys)
+    return {key.message for key, message in messages.items() if has_kept(rows, user, key, message)}
 
 
 def last_message(rows: Reader, listed: Listed) -> tuple[int, Message] | None:

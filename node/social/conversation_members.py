@@ -18,10 +18,16 @@ from node.social import changes
 from node.social.conversation_rows import (
     ACCEPTED,
     CONVERSATIONS,
+    FORMER_MEMBERS,
+    GROUP_NAMES_CHOSEN,
     MEMBERS_MAX,
     NAME_MAX,
     Conversation,
     ConversationKey,
+    FormerMember,
+    FormerMemberKey,
+    GroupNames,
+    GroupNamesKey,
     Member,
     Message,
     find_member,
@@ -32,11 +38,14 @@ from node.social.conversations import (
     Parted,
     add_message,
     end_conversation,
+    forget_unseen_later,
     introduce,
     new_member,
     replace,
+    require_accepted,
     require_room,
 )
+from node.social.feature_levels import STRICT_LEVEL
 from node.social.follows import require_active_user
 from node.social.media import check_text
 from node.social.records import User
@@ -160,7 +169,8 @@ def members_added(apply: Apply, _: int, message: MembersAdded) -> None:
 def remove_member(apply: Apply, command: RemoveMember) -> None:
     user, conversation_id, removed = command.user, command.conversation, command.member
     conversation, _ = _require_group(apply, conversation_id, user)
-    if find_member(conversation, removed) is None:
+    member = find_member(conversation, removed)
+    if member is None:
         return
     if removed != user and conversation.members[0].user != user:
         raise Refused("forbidden", "only the first member of a group can remove others")
@@ -171,14 +181,24 @@ def remove_member(apply: Apply, command: RemoveMember) -> None:
         return
     group, event = replace(conversation, members=rest), "left" if removed == user else "removed"
     _tell(apply, conversation_id, group, user, event, () if removed == user else (removed,))
+    if apply.level >= STRICT_LEVEL:
+        FORMER_MEMBERS.put(apply, FormerMemberKey(conversation_id, removed), FormerMember(member.hidden))
+        forget_unseen_later(apply, conversation_id, group, member)
 
 
 def rename_group(apply: Apply, command: RenameGroup) -> None:
     conversation, _ = _require_group(apply, command.conversation, command.user)
     check_text("name", command.name, NAME_MAX)
-    if command.name != conversation.name:
-        group = replace(conversation, name=command.name)
-        _tell(apply, command.conversation, group, command.user, "renamed", (), command.name)
+    if command.name == conversation.name:
+        return
+    require_accepted(apply, conversation, command.user)
+    group = replace(conversation, name=command.name)
+    _tell(apply, command.conversation, group, command.user, "renamed", (), command.name)
+    if apply.level >= STRICT_LEVEL:
+        key = GroupNamesKey(command.conversation)
+        names = GROUP_NAMES_CHOSEN.get(apply, key) or GroupNames(conversation.name, ())
+        later = ((command.user, command.name), *(one for one in names.later if one[0] != command.user))
+        GROUP_NAMES_CHOSEN.put(apply, key, GroupNames(names.first, later[:MEMBERS_MAX]))
 
 
 def _require_group(apply: Apply, conversation_id: int, user: int) -> tuple[Conversation, Member]:

@@ -15,7 +15,7 @@ from cluster.partition.commands import Refused
 from node.social.keys import USER_ROWS
 from storage.ids import SEQUENCE_MAX, compose, partition_of
 from storage.keys import U16, U64, Descending, Id, Key
-from storage.records import Codec
+from storage.records import Codec, GrownCodec
 from storage.rows import Present, Reader, Table
 
 LEVEL: Final = 7  # the feature level that introduced conversations
@@ -25,7 +25,9 @@ MEMBERS_MAX: Final = 32  # of a group: their row is written with each message
 TEXT_MAX: Final = 4000  # characters of a message
 PHOTOS_MAX: Final = 10  # of a message
 NAME_MAX: Final = 100  # characters of a group's name
-CONVERSATIONS_MAX: Final = 1000  # of a person: a list reads the rows of all of them
+CONVERSATIONS_MAX: Final = 1000  # in a person's list and requests
+MEMBERSHIPS_MAX: Final = 4000  # with deleted, declined and blocked ones: a list reads the rows of all of them
+ADDED_MAX: Final = 100  # groups to which one person has added another, so that nobody fills somebody's list
 FOREVER_MS: Final = (1 << 53) - 1  # muted until then; the largest number that JavaScript can hold
 
 # What a member has decided about a conversation.
@@ -63,6 +65,17 @@ class HiddenMessageKey(Key, kind=0x03, family=CONVERSATION_ROWS):
     conversation: Id
     user: U64
     message: U64
+
+
+class FormerMemberKey(Key, kind=0x04, family=CONVERSATION_ROWS):
+    """People who have left a group, and whose messages may still be there."""
+
+    conversation: Id
+    user: U64
+
+
+class GroupNamesKey(Key, kind=0x05, family=CONVERSATION_ROWS):
+    conversation: Id
 
 
 class MembershipKey(Key, kind=0x68, family=USER_ROWS):
@@ -122,6 +135,18 @@ class Message(msgspec.Struct, array_like=True, frozen=True):
 class Membership(msgspec.Struct, array_like=True, frozen=True):
     # The user has left the group, but their messages are still there: they end with the account.
     left: bool
+    by: int = 0  # who added the user to the group; 0: nobody else, or unknown
+
+
+class FormerMember(msgspec.Struct, array_like=True, frozen=True):
+    hidden: int  # as in `Member`, when they left
+
+
+class GroupNames(msgspec.Struct, array_like=True, frozen=True):
+    """The names of a renamed group, so that nobody sees one from a person whom they block."""
+
+    first: str
+    later: tuple[tuple[int, str], ...]  # the last name that each person chose, the newest first
 
 
 class Messaging(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -143,7 +168,9 @@ class ReportedMessage(msgspec.Struct, array_like=True, frozen=True):
 CONVERSATIONS: Final = Table(ConversationKey, Codec(Conversation))
 MESSAGES_SENT: Final = Table(MessageKey, Codec(Message))
 HIDDEN_MESSAGES: Final = Table(HiddenMessageKey, Codec(Present))
-MEMBERSHIPS: Final = Table(MembershipKey, Codec(Membership))
+MEMBERSHIPS: Final = Table(MembershipKey, GrownCodec(Membership))
+FORMER_MEMBERS: Final = Table(FormerMemberKey, Codec(FormerMember))
+GROUP_NAMES_CHOSEN: Final = Table(GroupNamesKey, Codec(GroupNames))
 MESSAGING: Final = Table(MessagingKey, Codec(Messaging))
 REPORTED_MESSAGES: Final = Table(ReportedMessageKey, Codec(ReportedMessage))
 

@@ -27,9 +27,13 @@ from node.social.conversation_rows import (
     CONVERSATIONS_MAX,
     DECLINED,
     DELETED,
+    FORMER_MEMBERS,
+    GROUP_NAMES_CHOSEN,
     HERE,
     HIDDEN_MESSAGES,
+    MEMBERS_MAX,
     MEMBERSHIPS,
+    MEMBERSHIPS_MAX,
     MESSAGES_SENT,
     MESSAGING,
     PHOTOS_MAX,
@@ -39,6 +43,8 @@ from node.social.conversation_rows import (
     Attachment,
     Conversation,
     ConversationKey,
+    FormerMemberKey,
+    GroupNamesKey,
     HiddenMessageKey,
     Member,
     Membership,
@@ -48,6 +54,7 @@ from node.social.conversation_rows import (
     Messaging,
     MessagingKey,
     ReportedMessageKey,
+    find_member,
     messaging_of,
     not_found,
     pair_id,
@@ -55,6 +62,7 @@ from node.social.conversation_rows import (
     require_message,
     with_member,
 )
+from node.social.feature_levels import STRICT_LEVEL
 from node.social.follows import require_active_user
 from node.social.keys import BlockKey, CountsKey, FollowerKey
 from node.social.media import check_text
@@ -185,6 +193,14 @@ class ForgetMessages(msgspec.Struct, array_like=True, frozen=True, tag=800):
     beyond: int
 
 
+class ForgetUnseen(msgspec.Struct, array_like=True, frozen=True, tag=1000):
+    """Work: delete the messages that no member sees, of those older than `beyond`."""
+
+    conversation: int
+    beyond: int
+    above: int  # the number at which the search ends
+
+
 # --- beginning -----------------------------------------------------------------------------------------
 def open_conversation(apply: Apply, command: OpenConversation) -> int:
     user, other = command.user, command.other
@@ -202,14 +218,14 @@ def open_conversation(apply: Apply, command: OpenConversation) -> int:
 
 def require_room(apply: Apply, user: int) -> None:
     if is_full(apply, user):
-        detail = f"you are in {CONVERSATIONS_MAX} conversations: leave some groups first"
-        raise Refused("conflict", detail)
+        raise Refused("conflict", "you are in too many conversations: leave some groups first")
 
 
 def is_full(apply: Apply, user: int) -> bool:
-    """Return whether the user is in as many conversations as somebody can be."""
-    scan = MEMBERSHIPS.scan(apply, user)
-    return sum(not one.left for _, one in scan) >= CONVERSATIONS_MAX
+    """Return whether the user is in as many conversations as somebody can be. Which of them are in the list
+    is known only in their partitions, so callers check that with `conversation_lists.check_room`."""
+    most = MEMBERSHIPS_MAX if apply.level >= STRICT_LEVEL else CONVERSATIONS_MAX
+    return sum(not one.left for _, one in MEMBERSHIPS.scan(apply, user)) >= most
 
 
 def introduce(apply: Apply, account: User, user: int, other: int, new_ms: int) -> str:
@@ -255,10 +271,14 @@ def joined(apply: Apply, _: int, message: Joined) -> None:
     block = BLOCKS.get(apply, BlockKey(user, message.by))
     is_blocked = block is not None and block.by_user
     is_refused = message.is_group and is_blocked
-    if not COUNTS.has(apply, CountsKey(user)) or is_refused or is_full(apply, user):
+    # Messages may have been acknowledged already, so a full list is no reason to refuse.
+    is_strict = apply.level >= STRICT_LEVEL
+    if not COUNTS.has(apply, CountsKey(user)) or is_refused or (not is_strict and is_full(apply, user)):
         apply.send(partition_of(conversation), encode(MemberGone(conversation, user)))
         return
-    MEMBERSHIPS.put(apply, MembershipKey(user, conversation), HERE)
+    was_added = is_strict and message.is_group and message.by != user
+    membership = Membership(False, message.by) if was_added else HERE
+    MEMBERSHIPS.put(apply, MembershipKey(user, conversation), membership)
     if is_blocked:
         apply.send(partition_of(conversation), encode(PairBlocked(conversation, user, True)))
 
@@ -276,15 +296,23 @@ def send_message(apply: Apply, command: SendMessage) -> Sent:
         raise Refused("invalid_field", f"media_ids: want at most {PHOTOS_MAX} different ones")
     if command.attachment is not None and command.attachment.kind not in ATTACHMENTS:
         raise Refused("invalid_field", f"attachment: want one of {', '.join(ATTACHMENTS)}")
-    waits = any(one.standing != ACCEPTED for one in conversation.members if one.user != sender)
-    if waits and not conversation.is_group and conversation.number >= WAITING_MAX:
-        raise Refused("conflict", "wait until the other person has accepted your messages")
+    require_accepted(apply, conversation, sender)
     number = conversation.number + 1
     conversation = with_member(conversation, replace(me, standing=ACCEPTED, read=number))
     message = Message(number, sender, command.text, command.photos, command.attachment)
     message_id = add_message(apply, conversation_id, conversation, message)
     message_photos.send_photos(apply, sender, message_id, command.photos)
     return Sent(message_id, number)
+
+
+def require_accepted(apply: Apply, conversation: Conversation, sender: int) -> None:
+    """Raise Refused `conflict` if nobody else has accepted the conversation, and it has as many messages as
+    a request can have."""
+    standings = {one.standing for one in conversation.members if one.user != sender}
+    if not standings or ACCEPTED in standings or (conversation.is_group and apply.level < STRICT_LEVEL):
+        return
+    if conversation.number - conversation.is_group >= WAITING_MAX:  # a group begins with a line about it
+        raise Refused("conflict", "wait until the other person has accepted your messages")
 
 
 def add_message(apply: Apply, conversation_id: int, conversation: Conversation, message: Message) -> int:
@@ -299,10 +327,12 @@ def add_message(apply: Apply, conversation_id: int, conversation: Conversation, 
 
 def delete_message(apply: Apply, command: DeleteMessage) -> None:
     user, conversation_id, message_id = command.user, command.conversation, command.message
-    _, me = require_member(apply, conversation_id, user)
+    conversation, me = require_member(apply, conversation_id, user)
     message = require_message(apply, conversation_id, me, message_id)
     if not command.for_everyone:
         HIDDEN_MESSAGES.put(apply, HiddenMessageKey(conversation_id, user, message_id), PRESENT)
+        if apply.level >= STRICT_LEVEL:
+            _forget_if_unseen(apply, conversation, MessageKey(conversation_id, message_id), message)
     elif message.sender != user or message.event:
         raise Refused("forbidden", f"message {message_id} is not yours")
     elif message.gone != DELETED:
@@ -315,6 +345,45 @@ def erase(apply: Apply, conversation_id: int, message_id: int, message: Message)
     erased = Message(message.number, message.sender, "", gone=DELETED)
     MESSAGES_SENT.put(apply, MessageKey(conversation_id, message_id), erased)
     changes.announce(apply, changes.MessageWithdrawn(conversation_id, message_id))
+
+
+def _forget_if_unseen(apply: Apply, conversation: Conversation, key: MessageKey, message: Message) -> None:
+    """Delete a message if all members have deleted it for themselves, or joined after it."""
+    marks = {one: HiddenMessageKey(key.conversation, one.user, key.message) for one in conversation.members}
+    if all(message.number <= one.hidden or HIDDEN_MESSAGES.has(apply, mark) for one, mark in marks.items()):
+        _release(apply, key.conversation, key.message, message)
+        MESSAGES_SENT.delete(apply, key)
+        for mark in HIDDEN_MESSAGES.get_many(apply, list(marks.values())):
+            HIDDEN_MESSAGES.delete(apply, mark)
+
+
+def forget_unseen_later(
+    apply: Apply, conversation_id: int, conversation: Conversation, member: Member
+) -> None:
+    """Delete the messages that only this member still saw. `conversation` is the row after the member has
+    deleted them or left, and `member` is from before."""
+    oldest = next((one for _, one in MESSAGES_SENT.scan(apply, conversation_id, reverse=True)), None)
+    if oldest is not None:
+        # Lower feature levels leave older messages behind.
+        has_older = all(oldest.number <= one.hidden for one in conversation.members)
+        work = ForgetUnseen(conversation_id, conversation.newest + 1, 0 if has_older else member.hidden)
+        apply.add_work(encode(work))
+
+
+def forget_unseen(apply: Apply, work: ForgetUnseen) -> ForgetUnseen | None:
+    conversation = CONVERSATIONS.get(apply, ConversationKey(work.conversation))
+    if conversation is None:
+        return None
+    scan = MESSAGES_SENT.scan(apply, work.conversation, beyond=MessageKey(work.conversation, work.beyond))
+    messages = list(islice(scan, SCANNED_PER_PIECE))
+    for key, message in messages:
+        if message.number <= work.above:
+            return None
+        if not apply.has_room(ROWS_PER_MESSAGE + MEMBERS_MAX):
+            return work
+        _forget_if_unseen(apply, conversation, key, message)
+        work = replace(work, beyond=key.message)
+    return work if len(messages) == SCANNED_PER_PIECE else None
 
 
 def _release(apply: Apply, conversation_id: int, message_id: int, message: Message) -> None:
@@ -354,7 +423,10 @@ def arrange_conversation(apply: Apply, command: ArrangeConversation) -> None:
     conversation = with_member(conversation, after)
     CONVERSATIONS.put(apply, ConversationKey(command.conversation), conversation)
     changes.announce(apply, changes.ConversationChanged(command.conversation))
-    if command.clears and number and all(one.hidden == number for one in conversation.members):
+    if apply.level >= STRICT_LEVEL:
+        if after.hidden > me.hidden:
+            forget_unseen_later(apply, command.conversation, conversation, me)
+    elif command.clears and number and all(one.hidden == number for one in conversation.members):
         apply.add_work(encode(ForgetMessages(command.conversation, 0, conversation.newest + 1)))
 
 
@@ -401,6 +473,21 @@ def member_gone(apply: Apply, _: int, message: MemberGone) -> None:
         CONVERSATIONS.put(apply, ConversationKey(conversation_id), replace(conversation, members=rest))
         changes.announce(apply, changes.ConversationChanged(conversation_id))
     apply.add_work(encode(ForgetMessages(conversation_id, user, conversation.newest + 1)))
+    if apply.level >= STRICT_LEVEL:
+        group = replace(conversation, members=rest)
+        _forget_member(apply, conversation_id, group, user)
+        if member := find_member(conversation, user):
+            forget_unseen_later(apply, conversation_id, group, member)
+
+
+def _forget_member(apply: Apply, conversation_id: int, group: Conversation, user: int) -> None:
+    FORMER_MEMBERS.delete(apply, FormerMemberKey(conversation_id, user))
+    key = GroupNamesKey(conversation_id)
+    if names := GROUP_NAMES_CHOSEN.get(apply, key):
+        later = tuple(one for one in names.later if one[0] != user)
+        GROUP_NAMES_CHOSEN.put(apply, key, replace(names, later=later))
+        name = later[0][1] if later else names.first
+        CONVERSATIONS.put(apply, ConversationKey(conversation_id), replace(group, name=name))
 
 
 def end_conversation(
@@ -408,6 +495,8 @@ def end_conversation(
 ) -> None:
     """Delete a conversation. `members`: those who are still in it."""
     CONVERSATIONS.delete(apply, ConversationKey(conversation_id))
+    if apply.level >= STRICT_LEVEL:
+        GROUP_NAMES_CHOSEN.delete(apply, GroupNamesKey(conversation_id))
     for one in members:
         apply.send(partition_of(one.user), encode(Parted(one.user, conversation_id, True)))
     apply.add_work(encode(ForgetMessages(conversation_id, 0, conversation.newest + 1)))
@@ -441,7 +530,14 @@ def forget_messages(apply: Apply, work: ForgetMessages) -> ForgetMessages | None
     hidden = [key for key, _ in islice(scan, SCANNED_PER_PIECE)]
     for one in hidden:
         HIDDEN_MESSAGES.delete(apply, one)
-    return work if len(hidden) == SCANNED_PER_PIECE else None
+    if len(hidden) == SCANNED_PER_PIECE:
+        return work
+    if user or apply.level < STRICT_LEVEL or CONVERSATIONS.has(apply, ConversationKey(conversation)):
+        return None
+    for former, _ in list(islice(FORMER_MEMBERS.scan(apply, conversation), SCANNED_PER_PIECE)):
+        if apply.has_room(1):
+            FORMER_MEMBERS.delete(apply, former)
+    return work if next(FORMER_MEMBERS.scan(apply, conversation), None) else None
 
 
 def leave_conversations_piece(apply: Apply, user: int, most: int) -> bool:
@@ -475,4 +571,4 @@ MESSAGES: Final[_Functions] = {
     Parted: parted,
     PairBlocked: pair_blocked,
 }
-WORK: Final[_Functions] = {ForgetMessages: forget_messages}
+WORK: Final[_Functions] = {ForgetMessages: forget_messages, ForgetUnseen: forget_unseen}

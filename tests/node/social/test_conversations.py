@@ -5,11 +5,12 @@ import pytest
 from node.archives import sections
 from node.archives.evidence_documents import EvidenceDocuments
 from node.push.news import find_news
-from node.social import changes, legal_holds
+from node.social import changes, conversation_lists, conversations, legal_holds
 from node.social.account_deletion import DeleteAccount
 from node.social.blocks import BlockUser, UnblockUser
 from node.social.cases import MESSAGE
 from node.social.conversation_lists import (
+    check_room,
     conversation_page,
     count_requests,
     count_unread,
@@ -18,7 +19,15 @@ from node.social.conversation_lists import (
     message_page,
 )
 from node.social.conversation_members import AddMembers, CreateGroup, RemoveMember, RenameGroup
-from node.social.conversation_rows import MEMBERS_MAX, MESSAGES_SENT, Attachment, pair_id
+from node.social.conversation_rows import (
+    FORMER_MEMBERS,
+    GROUP_NAMES_CHOSEN,
+    HIDDEN_MESSAGES,
+    MEMBERS_MAX,
+    MESSAGES_SENT,
+    Attachment,
+    pair_id,
+)
 from node.social.conversations import (
     REQUESTS_PER_DAY,
     WAITING_MAX,
@@ -30,6 +39,7 @@ from node.social.conversations import (
     Sent,
 )
 from node.social.decisions import DeleteRemoved, UndoDecision
+from node.social.feature_levels import STRICT_LEVEL
 from node.social.follows import Follow
 from node.social.imports import MARK_BYTES, ImportedFile, ImportPost
 from node.social.message_reports import ReportMessage, find_reported
@@ -358,3 +368,114 @@ def test_archives_have_what_a_person_sees_and_legal_holds_what_they_delete(netwo
     found = legal_holds.list_all(network.rows)[0]
     documents = EvidenceDocuments(network.rows, *found, network.now)
     assert [(one.state, one.text) for one in dict(documents.all())["messages"]] == [("deleted", "a threat")]
+
+
+def stored_texts(network):
+    return sorted(one.text for _, one in all_rows(network.rows, MESSAGES_SENT) if not one.event)
+
+
+def group_of(network, maker, *others, name="Family"):
+    for other in others:
+        talk(network, maker, other)
+    group = network.run(maker, CreateGroup(maker, others, name, 0), int)
+    network.settle()
+    return group
+
+
+@pytest.mark.parametrize("level", [STRICT_LEVEL - 1, STRICT_LEVEL])
+def test_a_full_list_loses_no_acknowledged_message(network, ann, bob, cat, monkeypatch, level):
+    network.level = level
+    for limit in ("CONVERSATIONS_MAX", "MEMBERSHIPS_MAX"):
+        monkeypatch.setattr(conversations, limit, 1)
+    talk(network, ann, bob)
+    conversation = talk(network, cat, ann)
+    if level < STRICT_LEVEL:  # as older nodes do
+        refused("not_found", send, network, cat, conversation)
+        return
+    send(network, cat, conversation)
+    network.settle()
+    assert listed(network, ann) == [(conversation, 1)]
+
+
+def test_one_person_cannot_fill_a_list_and_blocks_and_deletions_make_room(
+    network, ann, bob, cat, monkeypatch
+):
+    monkeypatch.setattr(conversation_lists, "ADDED_MAX", 2)
+    monkeypatch.setattr(conversation_lists, "CONVERSATIONS_MAX", 2)
+    groups = [group_of(network, bob, ann, cat), group_of(network, bob, ann)]
+    assert "2 groups" in refused("conflict", check_room, network.rows, ann, bob, is_group=True)
+    refused("conflict", check_room, network.rows, ann, cat, is_group=False)
+    network.run(ann, BlockUser(ann, bob))
+    check_room(network.rows, ann, cat, is_group=False)
+    network.run(ann, UnblockUser(ann, bob))
+    network.run(groups[0], ArrangeConversation(ann, groups[0], clears=True))
+    check_room(network.rows, ann, cat, is_group=False)
+
+
+def test_a_group_that_nobody_has_accepted_is_limited_like_a_request(network, ann, bob, cat):
+    group = network.run(ann, CreateGroup(ann, (bob, cat), "", 0), int)
+    network.settle()
+    for _ in range(WAITING_MAX):
+        send(network, ann, group)
+    refused("conflict", send, network, ann, group)
+    refused("conflict", network.run, group, RenameGroup(ann, group, "One more message"))
+    network.run(group, ArrangeConversation(bob, group, accepts=True))
+    send(network, ann, group)
+
+
+def test_a_message_that_no_member_sees_is_deleted(network, ann, bob):
+    conversation, photo = talk(network, ann, bob), network.ready_medium(ann)
+    first = send(network, ann, conversation, "first", (photo,))
+    send(network, ann, conversation, "second")
+    for user in (ann, bob):
+        assert stored_texts(network) == ["first", "second"]
+        network.run(conversation, DeleteMessage(user, conversation, first, False))
+    network.settle()
+    assert stored_texts(network) == ["second"] and network.medium(ann, photo) is None
+    network.run(conversation, ArrangeConversation(ann, conversation, clears=True))
+    third = send(network, bob, conversation, "third")
+    send(network, bob, conversation, "fourth")
+    network.run(conversation, DeleteMessage(ann, conversation, third, False))
+    network.run(conversation, ArrangeConversation(bob, conversation, clears=True))
+    network.settle()
+    assert stored_texts(network) == ["fourth"] == texts(network, ann, conversation)
+    assert not list(all_rows(network.rows, HIDDEN_MESSAGES))
+
+
+@pytest.mark.parametrize("is_deleted", [False, True])
+def test_messages_end_with_the_last_member_who_sees_them(network, ann, bob, is_deleted):
+    group = group_of(network, ann, bob)
+    send(network, ann, group)
+    network.run(group, RenameGroup(bob, group, "Bob's"))
+    network.run(group, ArrangeConversation(ann, group, clears=True))
+    network.settle()
+    assert stored_texts(network) == ["Hello"]
+    network.run(*((bob, DeleteAccount(bob)) if is_deleted else (group, RemoveMember(bob, group, bob))))
+    network.settle()
+    assert stored_texts(network) == []
+    network.run(group, RemoveMember(ann, group, ann))
+    network.settle()
+    assert not [*all_rows(network.rows, FORMER_MEMBERS), *all_rows(network.rows, GROUP_NAMES_CHOSEN)]
+
+
+def test_an_archive_has_only_the_messages_that_its_owner_sees(network, ann, bob, cat):
+    def archived():
+        return [
+            (one["conversation"], one["with"], one["text"]) for one in sections.messages(network.rows, ann)
+        ]
+
+    group = group_of(network, ann, bob, cat)
+    send(network, ann, group, "cleared")
+    network.run(group, ArrangeConversation(ann, group, clears=True))
+    for sender in (ann, cat):
+        network.run(group, DeleteMessage(ann, group, send(network, sender, group, "deleted"), False))
+    for sender, text in ((ann, "own"), (bob, "by the blocker"), (cat, "seen")):
+        send(network, sender, group, text)
+    send(network, bob, pair_id(ann, bob), "before the block")
+    network.run(bob, BlockUser(bob, ann))
+    network.run(group, RenameGroup(bob, group, "Without Ann"))
+    network.settle()
+    assert archived() == [("Family", ["cat"], "seen"), ("Family", ["cat"], "own")]
+    network.run(group, RemoveMember(ann, group, ann))
+    network.settle()
+    assert archived() == [("", [], "own")]
