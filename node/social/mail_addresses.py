@@ -14,6 +14,7 @@ import msgspec
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
 from node.social import mail_queue, throttle
+from node.social.feature_levels import STRICT_LEVEL
 from node.social.follows import require_active_user
 from node.social.keys import USER_ROWS
 from node.social.mail_queue import Letter
@@ -58,6 +59,7 @@ class MailAddress(msgspec.Struct, frozen=True, omit_defaults=True):
     until_ms: int = 0  # when the link ends
     language: str = ""  # of mails to this user
     mails_due_ms: int = 0  # limits mails to addresses that are not confirmed (`throttle.py`)
+    since: int = 0  # minted when the address was confirmed or removed; older mailed links are not valid
 
 
 MAIL_ADDRESSES: Final = Table(MailAddressKey, Codec(MailAddress))
@@ -130,7 +132,9 @@ def confirm_address(apply: Apply, command: ConfirmAddress) -> None:
     if before.wanted is None or before.link != command.link or before.until_ms <= apply.now:
         raise Refused("link_ended", "this link was used, replaced or has expired: enter the address again")
     _forget(apply, user, before.confirmed, command.notice)
-    after = msgspec.structs.replace(before, confirmed=before.wanted, wanted=None, link=0, until_ms=0)
+    after = msgspec.structs.replace(
+        before, confirmed=before.wanted, wanted=None, link=0, until_ms=0, since=_since(apply)
+    )
     MAIL_ADDRESSES.put(apply, MailAddressKey(user), after)
     apply.send(before.wanted.home, encode(AddressAdded(before.wanted.digest, user)))
 
@@ -140,7 +144,21 @@ def remove_address(apply: Apply, command: RemoveAddress) -> None:
     require_active_user(apply, user)
     _forget(apply, user, before.confirmed, command.notice)
     # The limit stays, otherwise removing an address would reset it.
-    MAIL_ADDRESSES.put(apply, MailAddressKey(user), MailAddress(mails_due_ms=before.mails_due_ms))
+    after = MailAddress(mails_due_ms=before.mails_due_ms, since=_since(apply))
+    MAIL_ADDRESSES.put(apply, MailAddressKey(user), after)
+
+
+def _since(apply: Apply) -> int:
+    return apply.mint() if apply.level >= STRICT_LEVEL else 0
+
+
+def cancel_replacement(apply: Apply, user: int) -> None:
+    """End the link for an address that is not confirmed. Called when the password changes, because whoever
+    knew the old one could have entered the address, and would recover the account with it."""
+    before = read(apply, user)
+    if apply.level >= STRICT_LEVEL and before.wanted is not None:
+        after = msgspec.structs.replace(before, wanted=None, link=0, until_ms=0)
+        MAIL_ADDRESSES.put(apply, MailAddressKey(user), after)
 
 
 def _forget(apply: Apply, user: int, address: Address | None, notice: Letter | None) -> None:

@@ -33,7 +33,7 @@ class RecoveryKey(Key, kind=0x61, family=USER_ROWS):
 
 
 class Link(msgspec.Struct, array_like=True, frozen=True):
-    """Ends with the password that the user had when it was made."""
+    """Ends with the password that the user had when it was made; a mailed one also with the address."""
 
     number: int
     until_ms: int
@@ -122,7 +122,12 @@ def _password_ms(apply: Apply, user: int) -> int:
 
 def use_recovery_link(apply: Apply, command: UseRecoveryLink) -> None:
     user, row = command.user, _read(apply, command.user)
-    links = [link for link in (row.mailed, row.by_admin) if link is not None and link.number == command.link]
+    is_current = row.mailed is not None and row.mailed.number > mail_addresses.read(apply, user).since
+    links = [
+        link
+        for link in (row.mailed if is_current else None, row.by_admin)
+        if link is not None and link.number == command.link
+    ]
     if not links or links[0].until_ms <= apply.now or links[0].password_ms != _password_ms(apply, user):
         raise Refused("link_ended", "this link was used, replaced or has expired: ask for a new one")
     _reset(apply, user, command.password_hash)

@@ -16,7 +16,7 @@ import msgspec
 
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
-from node.social import api_keys, push_subscriptions, second_factors, session_details
+from node.social import api_keys, mail_addresses, push_subscriptions, second_factors, session_details
 from node.social.follows import require_active_user
 from node.social.keys import CredentialKey, KnownAddressesKey, SessionKey, UserKey
 from node.social.records import (
@@ -283,6 +283,7 @@ def _set_password(apply: Apply, user: int, password_hash: str, before: Credentia
     # The time identifies the password, so two changes within a millisecond must still differ.
     changed_ms = max(apply.now, before.changed_ms + 1)
     CREDENTIALS.put(apply, CredentialKey(user), Credential(password_hash, changed_ms))
+    mail_addresses.cancel_replacement(apply, user)
 
 
 COMMANDS = {

@@ -196,6 +196,27 @@ def test_a_mailed_link_expires_and_is_replaced_by_the_next(network, user):
     refused("link_ended", network.run, user, UseRecoveryLink(user, second, "$"))
 
 
+@pytest.mark.parametrize("is_replaced", [True, False])
+def test_a_mailed_link_ends_with_its_address(network, user, is_replaced):
+    confirm(network, user)
+    network.run(user, MailRecoveryLink(user, LETTER))
+    link = due(network, user)[-1][2].number
+    if not is_replaced:
+        network.run(user, RemoveAddress(user, LETTER))
+        refused("link_ended", network.run, user, UseRecoveryLink(user, link, "$"))
+    confirm(network, user, "new@example.org")
+    refused("link_ended", network.run, user, UseRecoveryLink(user, link, "$"))
+    network.run(user, MailRecoveryLink(user, LETTER))
+    network.run(user, UseRecoveryLink(user, due(network, user)[-1][2].number, "$"))
+
+
+def test_an_unconfirmed_address_ends_with_the_password(network, user):
+    network.run(user, SetAddress(user, address("thief@example.org"), "", LETTER))
+    link = mail_addresses.read(network.rows, user).link
+    network.run(user, UseRecoveryLink(user, network.run(user, MakeRecoveryLink(user, False), Made).link, "$"))
+    refused("link_ended", network.run, user, ConfirmAddress(user, link, LETTER))
+
+
 def test_others_cannot_flood_somebody_with_links(network, user):
     confirm(network, user)
     for _ in range(MAILS_MAX):
