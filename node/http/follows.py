@@ -1,6 +1,7 @@
 """Follows, follow requests and blocks."""
 
 from functools import partial
+from typing import Final
 
 import msgspec
 
@@ -15,10 +16,15 @@ from node.http.routes import Routes
 from node.services import ReadServices, Services
 from node.social import blocks, follows, listings, people, visibility
 from node.social.follow_edges import FOLLOWS_MAX
+from node.social.keys import CountsKey
 from node.social.newcomers import FOLLOWS
+from node.social.records import COUNTS
 from node.social.retries import NoteRequest
 from storage.ids import IdError, parse_id, partition_of
 from storage.rows import Reader
+
+# So close to the limit, follows that are still on their way may exceed it.
+NEAR_LIMIT_FOLLOWS: Final = 500
 
 routes = Routes("follows")
 
@@ -77,7 +83,15 @@ async def follow(services: Services, request: Request, author: int, retry: Retry
     if not done.undelivered:
         await database.visible(partition_of(viewer))
         check_follow_limit(services, viewer, author)  # the viewer's partition may have declined the follow
+    elif _is_near_limit(services, viewer):
+        raise Problem("unavailable", "the follow is not confirmed yet; try again in a moment")
     return render(FollowStatus("SUCCESS" if done.result.granted else "REQUESTED"))
+
+
+def _is_near_limit(services: Services, viewer: int) -> bool:
+    with services.database.read() as rows:
+        counts = COUNTS.get(rows, CountsKey(viewer))
+    return counts is not None and counts.following + counts.requested >= FOLLOWS_MAX - NEAR_LIMIT_FOLLOWS
 
 
 def check_follow_limit(services: Services, viewer: int, author: int) -> None:

@@ -5,6 +5,7 @@ from typing import Annotated, Literal
 import msgspec
 from msgspec import Meta
 
+from cluster.clock import now_ms
 from cluster.partition.commands import Refused
 from node.database import ALL_DESTINATIONS, Retry
 from node.http import decision_access
@@ -17,8 +18,9 @@ from node.http.problems import Body, Problem
 from node.http.request import Request, Response, render
 from node.http.routes import Routes
 from node.services import Services
-from node.social import decisions, message_reports, reports
+from node.social import cases, decisions, message_reports, reports
 from node.social.cases import MESSAGE
+from node.social.conversation_rows import MESSAGES_SENT, MessageKey
 from node.social.decisions import Appeal
 from node.social.keys import UserKey
 from node.social.message_reports import ReportMessage
@@ -108,6 +110,7 @@ async def make_report(
     if author is None:
         raise Refused("not_found", f"there is no {body.kind} {subject} of somebody else")
     require_level(services)
+    _check_room(services, viewer, body, subject, author)
     command = MakeReport(viewer, body.kind, subject, body.category, body.text)
     return await send_report(services, request, viewer, subject, command, retry)
 
@@ -120,8 +123,19 @@ async def report_message(
         known = any(subject == message for subject, _ in reports.reports_of(rows, viewer))
         if not known and not message_reports.is_reportable(rows, conversation, message, viewer):
             raise Refused("not_found", f"there is no message {message} of somebody else")
+        reported = MESSAGES_SENT.get(rows, MessageKey(conversation, message))
+    if reported is not None:
+        _check_room(services, viewer, body, message, reported.sender)
     command = ReportMessage(viewer, conversation, message, body.category, body.text)
     return await send_report(services, request, viewer, message, command, retry)
+
+
+def _check_room(services: Services, viewer: int, body: NewReport, subject: int, author: int) -> None:
+    """Raises Refused `conflict` if the queue of the moderators has no room for a new report."""
+    finding = cases.Finding(body.kind, subject, author, cases.REPORT, body.category, by=viewer)
+    with services.database.read() as rows:
+        if not reports.REPORTS.has(rows, reports.ReportKey(viewer, subject)):
+            cases.check_room(rows, finding, now_ms())
 
 
 async def send_report(

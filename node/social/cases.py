@@ -18,6 +18,7 @@ from typing import Any, Final, NamedTuple
 import msgspec
 
 from cluster.partition.apply import Apply
+from cluster.partition.commands import Refused
 from node.social import changes
 from node.social.keys import SITE_PARTITION, CountsKey
 from node.social.legal_rows import HOLDS
@@ -323,6 +324,25 @@ def add_finding(apply: Apply, _: int, finding: Finding) -> None:
     CASE_ITEMS.put(apply, CaseItemKey(case_id, finding.subject), item)
     put(apply, case_id, case, replace(after, due_ms=min(case.due_ms, _due_ms(item))))
     changes.announce(apply, changes.Reported(case_id, finding.by, source.number, finding.subject))
+
+
+def check_room(rows: Reader, report: Finding, now_ms: int) -> None:
+    """Raise Refused `conflict` if `add_finding` would drop a user's report."""
+    case_id = case_of(rows, report.author)
+    case = find(rows, case_id) if case_id else None
+    if (
+        case_id
+        and case
+        and case.state == OPEN
+        and (case.kind == ACCOUNT or report.kind not in _NEVER_IN_GROUP)
+    ):
+        if case.items >= ITEMS_MAX and not CASE_ITEMS.has(rows, CaseItemKey(case_id, report.subject)):
+            raise Refused("conflict", "the moderators cannot accept more reports now; try again later")
+    elif counts(rows).open >= OPEN_MAX:
+        last, _ = next(QUEUE.scan(rows, SITE_PARTITION, _STATES[OPEN], reverse=True))
+        patience_ms = CATEGORIES[report.category] * HOUR_MS
+        if last.at_ms <= now_ms + patience_ms * 100 // reporter_weight(rows, report.by):
+            raise Refused("conflict", "the moderators cannot accept more reports now; try again later")
 
 
 def _forget_message(apply: Apply, kind: str, subject: int) -> None:

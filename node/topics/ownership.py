@@ -38,12 +38,13 @@ async def create_topic(
     done = await services.database.do(
         home, command, int, by=owner, retry=retry, delivered_to=ALL_DESTINATIONS
     )
+    await services.database.require_visible(partition_of(owner))
     with services.database.read() as rows:
-        if not done.undelivered and not OWN_TOPICS.has(rows, OwnTopicKey(owner, done.result)):
-            raise Refused(
-                "quota_reached", "you have created several topics at once, and may not have so many"
-            )
-    return done
+        if OWN_TOPICS.has(rows, OwnTopicKey(owner, done.result)):
+            return done
+    if done.undelivered:  # the owner's partition may still delete it, with records that were acknowledged
+        raise Refused("unavailable", "the topic is being created; try again in a moment")
+    raise Refused("quota_reached", "you have created several topics at once, and may not have so many")
 
 
 async def change_topic(
