@@ -31,6 +31,7 @@ from node.http.routes import Routes
 from node.services import Services
 from node.social.booking import box_office
 from node.social.booking.bookings import ConfirmBooking, LeaveWaitingList, ReleaseBooking
+from node.social.booking.listings import has_ticket
 from node.social.booking.rows import (
     ATTENDEES,
     BOOKINGS,
@@ -99,7 +100,6 @@ REFUSALS: Final = {
     box_office.TOO_MANY: ("quota_reached", "you cannot have more seats at this event"),
     box_office.LIMITED: ("forbidden", "your account is limited, so it cannot book seats"),
     box_office.CLOSED: ("conflict", "booking has closed"),
-    box_office.HIDDEN: ("not_found", ""),
     box_office.PLAN_CHANGED: ("conflict", "the plan of the seats has changed; load it again"),
 }
 
@@ -133,6 +133,10 @@ async def reserve_seats(
     if (body.count is None) == (body.seats is None):
         raise Problem("invalid_field", "count: expected a number, or the names of seats in `seats`")
     await services.booking.look_for(event_id)
+    if not _sees(services, event_id, viewer):  # before any answer that depends on the event
+        await services.database.require_current(partition_of(event_id))  # the user may just have followed
+        if not _sees(services, event_id, viewer):
+            raise event_not_found(event_id)
     async with idempotency.once(request) as retry:
         mark = int.from_bytes(retry.command_id("seats")[:MARK_BYTES], "big") if retry else 0
         now_us = now_ms() * 1000
@@ -156,6 +160,14 @@ async def reserve_seats(
     home = partition_of(event_id)
     request.answer_headers[TOKEN_HEADER] = f"{home}:{services.database.version(home)}"
     return _answer(services, event_id, sale, outcome, token)
+
+
+def _sees(services: Services, event_id: int, viewer: int) -> bool:
+    """Return whether the event is visible to the user. Raises Refused `not_found` if there is none."""
+    with services.database.read() as rows:
+        event, _ = services.booking.requests.find(rows, event_id)
+        may_book = services.booking.open_events.may_book(rows, event_id, event, viewer)
+        return may_book or has_ticket(rows, event_id, event, viewer)
 
 
 def _place(
@@ -243,6 +255,8 @@ def _answer(services: Services, event: int, sale: Sale, outcome: Outcome, token:
         return render(SalePlaceView("waiting", outcome.count), 202)
     if outcome.what == box_office.ENTERED:
         return render(SalePlaceView("entered", outcome.count), 202)
+    if outcome.what == box_office.HIDDEN:
+        raise event_not_found(event)
     code, detail = REFUSALS[outcome.what]
     raise NoSeats(code, detail, token)
 
