@@ -16,7 +16,7 @@ from node.membership.cluster_admin import ClusterAdmin
 from node.push.sender import PushSender
 from node.push.vapid import Vapid
 from node.settings import Settings
-from node.site import Site
+from node.site import MEMBERS, Site
 from node.topics.appends import BackgroundAppends
 from node.topics.network import network_topics
 from node.topics.service import Topics
@@ -67,7 +67,7 @@ def make_event_services(
         renderer.avatar_url,
         partitions,
     )
-    topics = Topics(database, partition_of_name)
+    topics = Topics(database, partition_of_name, lambda: site.view().readers != MEMBERS)
     address = settings.http.public_url.rstrip("/")
     topics.built_in |= network_topics(database.read, lambda: address or cluster_admin.url, len(partitions))
     client = GuardedClient(settings.outgoing.allowed_hosts, connections_max=CONNECTIONS_MAX)

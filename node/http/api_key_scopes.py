@@ -7,7 +7,7 @@ from node.http.routes import Route
 from node.social.api_keys import TOPICS
 from node.social.people import Signed
 
-TOPICS_TAG: Final = "topics"  # of routes for keys with this scope. Webhooks would outlive a key.
+TOPICS_TAG: Final = "topics"  # of routes for keys with this scope
 SESSION_TAGS: Final = ("security", "web")  # how the account signs in, and pages for browsers
 
 

@@ -110,3 +110,4 @@ async def delete_key(services: Services, request: Request, key: int) -> None:
     """Raises Refused not_found."""
     command = DeleteApiKey(request.viewer, key)
     add_token(request, await services.database.do(partition_of(request.viewer), command, grows=False))
+    await services.database.visible(partition_of(request.viewer))  # open streams read the rows

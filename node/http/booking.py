@@ -199,6 +199,7 @@ def find_own(rows: Reader, event_id: int, organiser: int) -> tuple[Event, Sale]:
 @routes.add(
     "POST", EVENTS, "Create an event that people can book", body=NewEvent, answers={201: EventView},
     problems=("invalid_field", "text_not_allowed", "conflict", "not_found"), idempotent_by_key=True,
+    publishes=True,
 )  # fmt: skip
 async def create_booking_event(
     services: Services, request: Request, viewer: int, idempotency: IdempotencyKeys, body: NewEvent
@@ -239,7 +240,7 @@ async def create_booking_event(
 
 @routes.add(
     "PATCH", PATH, "Change an event", body=EventChange, answers={200: EventView},
-    problems=("invalid_field", "text_not_allowed", "conflict", "not_found"),
+    problems=("invalid_field", "text_not_allowed", "conflict", "not_found"), publishes=True,
 )  # fmt: skip
 async def change_booking_event(
     services: Services, request: Request, viewer: int, body: EventChange, event_id: int

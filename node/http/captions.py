@@ -36,7 +36,7 @@ class CaptionsQuery(Body, frozen=True):
 @routes.add(
     "PUT", PATH, "Add captions to a video, or replace those in the same language", upload="text/vtt",
     query=CaptionsQuery, answers={204: None}, limit="uploads",
-    problems=("not_found", "conflict", "invalid_field", "unsupported_media"),
+    problems=("not_found", "conflict", "invalid_field", "unsupported_media"), publishes=True,
 )  # fmt: skip
 async def set_captions(
     services: Services, request: Request, viewer: int, query: CaptionsQuery, media_id: int, language: str

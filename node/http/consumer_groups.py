@@ -200,6 +200,7 @@ async def read_as_member(
         viewer,
         group_id,
         number,
+        session=request.session.session,
         limit=query.limit,
         wait_s=query.wait,
         stopping=services.stopping,

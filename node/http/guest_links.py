@@ -73,7 +73,7 @@ def list_links(services: Services, viewer: int) -> Response:
 @routes.add(
     "POST", "/v1/guest-links", "Make a link for people without an account, to a post or to your profile",
     body=NewGuestLink, answers={201: GuestLinkView}, problems=("not_found", "invalid_field", "conflict"),
-    idempotent_by_key=True,
+    idempotent_by_key=True, publishes=True,
 )  # fmt: skip
 async def add_link(
     services: Services, request: Request, viewer: int, idempotency: IdempotencyKeys, body: NewGuestLink

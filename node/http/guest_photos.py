@@ -81,6 +81,7 @@ def guest_photos(services: ReadServices, rows: Reader, viewer: int, post_id: int
 @routes.add(
     "PATCH", f"{PATH}/<id:photo_id>", "Accept a photo of a guest, so that others see it",
     body=GuestPhotoChange, answers={204: None}, problems=("not_found", "forbidden", "in_review"),
+    publishes=True,
 )  # fmt: skip
 async def accept_photo(
     services: Services, request: Request, viewer: int, post_id: int, photo_id: int

@@ -70,6 +70,7 @@ def highlight(services: ReadServices, rows: Reader, viewer: int, user_id: int, h
 @routes.add(
     "POST", "/v1/highlights", "Keep stories on your profile, beyond their 24 hours", body=NewHighlight,
     answers={201: MadeHighlight}, problems=("invalid_field", "conflict"), idempotent_by_key=True,
+    publishes=True,
 )  # fmt: skip
 async def add_highlight(
     services: Services, request: Request, idempotency: IdempotencyKeys, viewer: int, body: NewHighlight
@@ -83,7 +84,7 @@ async def add_highlight(
 
 @routes.add(
     "PUT", PATH, "Change the title, the cover or the stories of a highlight", body=NewHighlight,
-    answers={204: None}, problems=("not_found", "invalid_field"),
+    answers={204: None}, problems=("not_found", "invalid_field"), publishes=True,
 )  # fmt: skip
 async def change_highlight(
     services: Services, request: Request, viewer: int, body: NewHighlight, highlight_id: int

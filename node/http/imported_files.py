@@ -75,6 +75,7 @@ class StoredFile(msgspec.Struct, frozen=True):
     "POST", "/v1/imports/files", "Upload a photo or video for an imported post",
     upload="application/octet-stream", answers={201: StoredFile}, limit="imports",
     problems=("unsupported_media", "too_large", "quota_reached", "too_slow"), idempotent_by_key=True,
+    publishes=True,
 )  # fmt: skip
 async def upload_file(
     services: Services, request: Request, idempotency: IdempotencyKeys, viewer: int
@@ -109,7 +110,7 @@ async def store_file(services: Services, viewer: int, chunks: AsyncIterator[byte
 @routes.add(
     "POST", "/v1/imports/captions", "Upload subtitles for a video of an imported post", upload="text/vtt",
     answers={201: StoredFile}, limit="imports", problems=("unsupported_media", "too_large"),
-    idempotent_by_key=True,
+    idempotent_by_key=True, publishes=True,
 )  # fmt: skip
 async def upload_captions(
     services: Services, request: Request, idempotency: IdempotencyKeys, viewer: int
@@ -128,7 +129,7 @@ class StoredFiles(msgspec.Struct, frozen=True):
     "POST", "/v1/imports/photos", "Upload several photos for imported posts in one body",
     upload="application/octet-stream", answers={201: StoredFiles}, limit="imports",
     problems=("unsupported_media", "too_large", "quota_reached", "too_slow", "size_mismatch"),
-    idempotent_by_key=True,
+    idempotent_by_key=True, publishes=True,
 )  # fmt: skip
 async def upload_photos(
     services: Services, request: Request, idempotency: IdempotencyKeys, viewer: int

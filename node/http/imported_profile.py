@@ -45,7 +45,7 @@ class ImportedFields(msgspec.Struct, frozen=True):
 @routes.add(
     "POST", "/v1/imports/profile", "Take over name, text and picture of a profile, if the account has none",
     body=ImportedProfile, answers={200: ImportedFields}, limit="uploads",
-    problems=("text_not_allowed", "new_account_limit"), idempotent_by_key=True,
+    problems=("text_not_allowed", "new_account_limit"), idempotent_by_key=True, publishes=True,
 )  # fmt: skip
 async def import_profile(
     services: Services, request: Request, viewer: int, body: ImportedProfile

@@ -123,7 +123,7 @@ def documents(services: Services) -> Response:
 @routes.add(
     "POST", "/v1/imports/plan", "Which posts the items of a document are", body=ImportedItems,
     answers={200: ImportPlan}, problems=("not_found", "invalid_field"), limit="reads",
-    idempotent_by_key=True,
+    idempotent_by_key=True, publishes=True,
 )  # fmt: skip
 async def plan(services: Services, viewer: int, body: ImportedItems) -> Response:
     check_level(services)
@@ -269,6 +269,7 @@ class ImportResults(msgspec.Struct, frozen=True):
 @routes.add(
     "POST", "/v1/imports/posts", "Create imported posts: in no feed, and ordered by their own dates",
     body=ImportedPosts, answers={200: ImportResults}, limit="imports", idempotent_by_key=True,
+    publishes=True,
 )  # fmt: skip
 async def import_posts(services: Services, request: Request, viewer: int, body: ImportedPosts) -> Response:
     check_level(services)

@@ -101,6 +101,7 @@ class Photos(msgspec.Struct, frozen=True):
     "POST", "/v1/photos", "Post a photo", upload="multipart/form-data", form=PHOTO_FORM,
     form_required=("photo",), answers={201: Photo}, limit="uploads",
     problems=("malformed_form", "unknown_field", "invalid_field", *CHECKED, *DELETED), idempotent_by_key=True,
+    publishes=True,
 )  # fmt: skip
 async def post_photo(services: Services, request: Request, idempotency: IdempotencyKeys) -> Response:
     received, fields = await receive_photo(services, request)
@@ -138,7 +139,7 @@ async def create_photo(
     "POST", "/v1/posts", "Create a post: for a photo that is uploaded next, or from uploaded media",
     body=NewPost, answers={201: PostView | PromisedPost}, limit="uploads",
     problems=("invalid_field", "conflict", "too_large", "unsupported_media", *CHECKED, *DELETED),
-    idempotent_by_key=True,
+    idempotent_by_key=True, publishes=True,
 )  # fmt: skip
 async def create_post(
     services: Services, request: Request, idempotency: IdempotencyKeys, body: NewPost
@@ -210,7 +211,7 @@ def why_removed(rows: Reader, viewer: int, post_id: int) -> str:
 @routes.add(
     "PATCH", "/v1/posts/<id:post_id>", "Change a post: its texts, photos and options, or publish a draft",
     body=PostChange, answers={200: PostView},
-    problems=("not_found", "forbidden", "invalid_field", "conflict", *CHECKED),
+    problems=("not_found", "forbidden", "invalid_field", "conflict", *CHECKED), publishes=True,
 )  # fmt: skip
 async def edit_post(
     services: Services, request: Request, viewer: int, body: PostChange, post_id: int

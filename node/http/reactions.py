@@ -50,7 +50,7 @@ class Threads(msgspec.Struct, frozen=True):
 # --- likes ---------------------------------------------------------------------------------------------
 @routes.add(
     "POST", "/v1/posts/<id:post_id>/like", "Like a post", answers={200: LikeState},
-    problems=("not_found", "conflict"), idempotent_by_key=True,
+    problems=("not_found", "conflict"), idempotent_by_key=True, publishes=True,
 )  # fmt: skip
 async def like(
     services: Services, request: Request, idempotency: IdempotencyKeys, viewer: int, post_id: int
@@ -90,7 +90,7 @@ def likers(services: ReadServices, rows: Reader, viewer: int, query: PageQuery, 
     "POST", "/v1/posts/<id:post_id>/comments", "Comment on a post", body=NewComment,
     answers={201: CommentView},
     problems=("not_found", "conflict", "invalid_field", "text_not_allowed", "new_account_limit"),
-    idempotent_by_key=True,
+    idempotent_by_key=True, publishes=True,
 )  # fmt: skip
 async def add_comment(
     services: Services,

@@ -20,9 +20,6 @@ from node.site import MEMBERS
 from storage.ids import partition_of
 
 OPERATIONS: Final = "operations"  # the tag of routes that report the node's state, whatever it is
-# The tags of routes with which people publish: posts, comments and likes, and imports of posts.
-PUBLISHING_TAGS: Final = ("posts", "imports")
-PUBLISHING: Final = ("POST", "PUT", "PATCH")
 WEB: Final = "web"  # the tag of pages and their forms, which check CSRF tokens themselves
 JOINING_RETRY_AFTER_S: Final = "5"
 COUNTED_BY_HANDLERS: Final = ("sign_up", "sign_in")  # limits that depend on the username
@@ -48,8 +45,8 @@ class RequestChecks:
             await consistency.catch_up_with_scripts(self._services, request)
         if route.admins_only or route.moderators_only:
             self._check_admin(route, request)
-        if route.tag in PUBLISHING_TAGS and request.method in PUBLISHING:
-            self._check_accepted(request)
+        if route.publishes:
+            auth.check_accepted(self._services, request.signed)
 
     async def _identify(self, route: Route, request: Request) -> None:
         required = route.sign_in == "required" or self._is_for_members(route, request)
@@ -99,17 +96,6 @@ class RequestChecks:
             verdict = self._services.limits.take(limit, keys, now_s())
             request.counted = limit, keys
             request.answer_headers.update(verdict.headers())
-
-    def _check_accepted(self, request: Request) -> None:
-        """Let nobody publish before they have accepted the site's present texts. Reading and deleting go on,
-        so that old clients keep working. Raises Problem texts_not_accepted."""
-        site, signed = self._services.site.view(), request.signed
-        if signed is not None and signed.accepted_texts < site.accepted_version_min:
-            raise Problem(
-                "texts_not_accepted",
-                f"the texts of this site have changed: read them (GET /v1/site names them), then accept them "
-                f"with PUT /v1/site/accepted and texts_version {site.texts_version}",
-            )
 
     def _check_admin(self, route: Route, request: Request) -> None:
         try:

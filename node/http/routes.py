@@ -69,6 +69,7 @@ class Route(msgspec.Struct, frozen=True):
     needs_newest: bool = True
     admins_only: bool = False
     moderators_only: bool = False  # for moderators and admins
+    publishes: bool = False  # only for users who have accepted the site's present texts
     is_logged: bool = False  # whether the audit log contains reads, too: they show private content
     limit: str | None = None  # a name of limits.Limits; None: reads or writes, by the method; "none"
     problems: tuple[str, ...] = ()

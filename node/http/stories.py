@@ -68,7 +68,7 @@ class StoryViewers(msgspec.Struct, frozen=True):
 @routes.add(
     "POST", "/v1/stories", "Post a story: others see it for 24 hours", body=NewStory,
     answers={201: StoryView}, limit="uploads", problems=("invalid_field", "conflict", "not_found", *CHECKED),
-    idempotent_by_key=True,
+    idempotent_by_key=True, publishes=True,
 )  # fmt: skip
 async def create_story(
     services: Services, request: Request, idempotency: IdempotencyKeys, viewer: int, body: NewStory
@@ -175,7 +175,7 @@ async def see_story(
 
 @routes.add(
     "PUT", f"{PATH}/reaction", "React to a story", body=NewReaction, answers={204: None},
-    problems=("not_found", "invalid_field"),
+    problems=("not_found", "invalid_field"), publishes=True,
 )  # fmt: skip
 async def react(
     services: Services, request: Request, viewer: int, body: NewReaction, story_id: int

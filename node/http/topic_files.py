@@ -57,6 +57,7 @@ class StoredTopicFile(msgspec.Struct, frozen=True):
     "POST", f"{PATH}/<name>/files", "Store a file for records", upload=ANY_TYPE,
     answers={201: StoredTopicFile}, limit="topic_writes", idempotent_by_key=True,
     problems=("not_found", "forbidden", "quota_reached", "invalid_field", "too_large", "too_slow"),
+    publishes=True,
 )  # fmt: skip
 async def store_file(
     services: Services, request: Request, viewer: int, idempotency: IdempotencyKeys, name: str

@@ -9,7 +9,7 @@ import msgspec
 import trio
 from msgspec import Meta
 
-from cluster.clock import now_ms, now_s
+from cluster.clock import now_s
 from node.events.event_streams import EventBody, EventStream
 from node.http.events import EVENT_STREAM, HEADERS, RETRY_AFTER_S
 from node.http.moments import Moment, moment_ms
@@ -18,7 +18,6 @@ from node.http.request import Request, Response, render
 from node.http.routes import Routes
 from node.http.topics import PATH, find_topic, with_cors
 from node.services import Services
-from node.social.people import check_session
 from node.topics import positions
 from node.topics.keyed import log_of
 from node.topics.pages import Page, read_page
@@ -165,10 +164,7 @@ async def _read(
                     await trio.sleep(PAUSE_S)
                 await appended.wait()
         with services.database.read() as rows:
-            topics.check_again(rows, topic, viewer)
-            signed = request.signed
-            if signed and check_session(rows, signed.user, signed.session, now_ms()) is None:
-                raise Problem("unauthenticated", "this session or API key has ended; sign in again")
+            topics.check_again(rows, topic, viewer, request.signed.session if request.signed else 0)
 
 
 # --- what a request reads ------------------------------------------------------------------------------

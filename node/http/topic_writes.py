@@ -78,7 +78,7 @@ class WrittenRecords(msgspec.Struct, frozen=True):
     "POST", f"{PATH}/<name>/records", "Write records", body=NewRecords, large_body=LARGE_BODY,
     query=WriteQuery, answers={201: WrittenRecords, 202: None}, limit="topic_writes", idempotent_by_key=True,
     needs_newest=False,
-    problems=("not_found", "forbidden", "conflict", "invalid_field", "too_large"),
+    problems=("not_found", "forbidden", "conflict", "invalid_field", "too_large"), publishes=True,
 )  # fmt: skip
 async def write_records(
     services: Services,

@@ -116,6 +116,7 @@ def list_topics(services: Services, rows: Reader, viewer: int) -> Response:
 @routes.add(
     "POST", PATH, "Create a topic", body=NewTopic, answers={201: TopicView},
     problems=("conflict", "forbidden", "quota_reached", "invalid_field"), idempotent_by_key=True,
+    publishes=True,
 )  # fmt: skip
 async def create_topic(
     services: Services, request: Request, viewer: int, idempotency: IdempotencyKeys, body: NewTopic

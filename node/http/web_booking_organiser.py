@@ -74,7 +74,7 @@ def form_page(
     )  # fmt: skip
 
 
-@routes.add("POST", NEW, "Create an event")
+@routes.add("POST", NEW, "Create an event", publishes=True)
 async def create_event(
     services: Services, web: Web, request: Request, viewer: int, idempotency: IdempotencyKeys
 ) -> Response:
@@ -104,7 +104,7 @@ def edit_event_form(
     return form_page(services, web, request, rows, fields, event=event)
 
 
-@routes.add("POST", f"{EVENT}/edit", "Change an event")
+@routes.add("POST", f"{EVENT}/edit", "Change an event", publishes=True)
 async def change_event(
     services: Services, web: Web, request: Request, viewer: int, event_id: int
 ) -> Response:

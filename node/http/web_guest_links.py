@@ -9,6 +9,7 @@ from cluster.partition.commands import Refused
 from node.auth.qr_code import qr_code
 from node.http import guest_links
 from node.http.admin_routes import log_action
+from node.http.auth import check_accepted
 from node.http.guest_links import PASSWORD_MIN, NewGuestLink
 from node.http.guest_photos import remove_as_moderator
 from node.http.problems import Problem
@@ -54,7 +55,7 @@ def show_links(
     )  # fmt: skip
 
 
-@routes.add("POST", PAGE, "Make a link")
+@routes.add("POST", PAGE, "Make a link", publishes=True)
 async def make_link(services: Services, web: Web, request: Request) -> Response:
     fields = await web.session_form(request, *STALE)
     t, post = web.words(request), fields.get("post", "")
@@ -114,6 +115,8 @@ async def decide_photo(
 ) -> Response:
     fields = await web.session_form(request, f"/p/{post_id}", "go_back")
     command = AcceptGuestPhoto if fields.get("do") == "accept" else RemoveGuestPhoto
+    if command is AcceptGuestPhoto:
+        check_accepted(services, request.signed)
     home = partition_of(post_id)
     await services.database.do(home, command(viewer, post_id, photo_id), grows=False)
     await services.database.visible(home)

@@ -15,6 +15,8 @@ from node.http.request import Request, Response, empty, render
 from node.http.routes import Routes
 from node.services import Services
 from node.social import webhooks
+from node.social.api_keys import WriteWebhookWithKey
+from node.social.feature_levels import STRICT_LEVEL
 from node.social.people import rfc3339
 from node.social.topics.rows import NAME_MAX, NETWORK
 from node.social.webhooks import (
@@ -296,7 +298,10 @@ async def _do(
     retry: Retry | None = None,
     result: type | None = None,
 ) -> Any:
-    home = partition_of(request.viewer)
+    home, signed = partition_of(request.viewer), request.session
+    is_tracked = signed.key_scope and services.database.level >= STRICT_LEVEL
+    if is_tracked and isinstance(command, CreateWebhook | ChangeWebhook):
+        command = WriteWebhookWithKey(signed.session, command)
     done = await services.database.do(home, command, result, by=request.viewer, retry=retry)
     add_token(request, done)
     await services.database.require_visible(home)

@@ -102,7 +102,9 @@ async def take(
     topic = await find_topic(services, name, viewer)
     async with idempotency.once(request, msgspec.json.encode(body)) as retry:
         group_id = await _open_queue(services, topic, viewer, group, body.from_)
-        order = Order(viewer, group_id, body.count, body.hold_s * 1000, body.attempts)
+        order = Order(
+            viewer, request.session.session, group_id, body.count, body.hold_s * 1000, body.attempts
+        )
         work = await queue_taker.take(
             topic, order, wait_s=body.wait, retry=retry, stopping=services.stopping, end_turn=request.end_turn
         )

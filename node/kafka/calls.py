@@ -91,6 +91,7 @@ class Call:
     version: int
     client: str  # chosen by the client
     host: str
+    may_publish: bool = False  # the user has accepted the site's present texts
 
 
 # --- requests that name many topics or partitions ------------------------------------------------------

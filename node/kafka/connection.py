@@ -241,7 +241,7 @@ class Connection:
             return False
         if not self._sign_in.is_valid() or self._sign_in.account is None:
             raise HangUp("a request without signing in")
-        call = Call(self._sign_in.account.user, version, client, self._host)
+        call = Call(self._sign_in.account.user, version, client, self._host, self._sign_in.may_publish())
         cost = 1 + (ELEMENTS_MAX - source.elements) // PER_REQUEST
         if isinstance(request, ProduceRequest):
             await self._node.pace("topic_writes", f"user:{call.user}", cost)
@@ -251,7 +251,7 @@ class Connection:
             return True
         with self._until_left() if isinstance(request, LASTING) else nullcontext():
             response, occupied = await self._respond(call, request, cost)
-            if not self._sign_in.is_valid(checks_now=isinstance(request, LASTING)):
+            if not self._sign_in.is_valid():
                 raise HangUp("the API key was deleted")
             await self._answer(answers, api, version, number, response, occupied)
         return False

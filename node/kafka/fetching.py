@@ -28,7 +28,6 @@ from storage.ids import partition_of
 
 FETCH_BYTES_MAX: Final = 4 << 20  # of one response, unless a single batch is larger
 WAIT_S_MAX: Final = 30.0  # for new records
-RIGHTS_S: Final = 0.05  # after which the right to read is checked again, because the client has waited
 COLLECT_S: Final = 0.05  # between looks, if a client wants more than the first new records
 CONVERTED_AT_ONCE: Final = 200  # records of the API: 1 ms. A thread converts more
 LATEST: Final = -1  # instead of a time
@@ -41,7 +40,7 @@ Places = list[tuple[TopicInfo | None, FetchPartition]]
 async def fetch(node: Node, call: Call, request: FetchRequest) -> tuple[FetchResponse, Held]:
     """Returns the response, and the memory that it occupies. Raises Malformed."""
     check_places((topic.topic, one.partition) for topic in request.topics for one in topic.partitions)
-    names, begun = [topic.topic for topic in request.topics], trio.current_time()
+    names = [topic.topic for topic in request.topics]
     found = await node.find_all(names, call.user)
     places = [(found.get(topic.topic), one) for topic in request.topics for one in topic.partitions]
     await _wait(node, request, places)
@@ -49,8 +48,7 @@ async def fetch(node: Node, call: Call, request: FetchRequest) -> tuple[FetchRes
     held = await node.responses.take(limit, call.user)
     size = 0
     try:
-        if trio.current_time() - begun > RIGHTS_S:
-            found = await node.find_all(names, call.user)
+        found = await node.find_all(names, call.user)  # rights may have ended while the client waited
         topics = []
         for turn, topic in enumerate(request.topics):
             await pause_at(turn)

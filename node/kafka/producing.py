@@ -85,7 +85,7 @@ class Producer:
 
             async def append(topic: str, data: PartitionProduceData) -> None:
                 place = topic, data.index
-                code = _check(request, found, topic, data)
+                code = _check(request, found, topic, data) if call.may_publish else Code.POLICY_VIOLATION
                 if code is Code.NONE:
                     results[place] = await self._append(call, request, found[topic], data, turns[place])
                 else:

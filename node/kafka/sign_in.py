@@ -27,10 +27,10 @@ from node.logs import get_logger
 from node.services import Services
 from node.social.api_keys import keys_of
 from node.social.people import check_session
+from storage.ids import partition_of
 
 PLAIN: Final = "PLAIN"
 VERIFIERS_KEPT_MAX: Final = 10_000  # about 2 MB; making one takes 2 ms
-CHECK_INTERVAL_MS: Final = 1000  # how long a deleted key may still be used
 FAILURES: Final = "sign_in_wide"  # the limit of failed attempts from an address
 PACE_S: Final = 0.2  # until an address with too many is looked at again
 _SALT: Final = "kafka salt"
@@ -100,7 +100,8 @@ class SignIn:
         self._source = f"kafka:{address_key(host)}"  # does not keep people from signing in with a browser
         self._mechanism = ""
         self._started: Started | None = None
-        self._checked_ms = 0  # when the key was last read
+        self._version: int | None = None  # of the account's partition, when the key was last read
+        self._accepted_texts = 0
 
     def handshake(self, request: SaslHandshakeRequest) -> SaslHandshakeResponse:
         if request.mechanism not in self._mechanisms:
@@ -163,15 +164,23 @@ class SignIn:
         return b"" if is_accepted else None
 
     def _accept(self, account: Account) -> bool:
-        self.account, self._checked_ms = account, 0
+        self.account, self._version = account, None
         return self.is_valid()
 
-    def is_valid(self, *, checks_now: bool = False) -> bool:
-        """Whether the client has signed in, and its key still exists. `checks_now`: not only a second ago."""
-        now = now_ms()
-        if self.account is not None and (checks_now or now - self._checked_ms >= CHECK_INTERVAL_MS):
+    def is_valid(self) -> bool:
+        """Whether the client has signed in, and its key still exists."""
+        if self.account is None:
+            return False
+        version = self._services.database.version(partition_of(self.account.user))
+        if version != self._version:
             with self._services.database.read() as rows:
-                if check_session(rows, *self.account, now) is None:
-                    self.account = None
-            self._checked_ms = now
-        return self.account is not None
+                signed = check_session(rows, self.account.user, self.account.key, now_ms())
+            if signed is None:
+                self.account = None
+                return False
+            self._version, self._accepted_texts = version, signed.accepted_texts
+        return True
+
+    def may_publish(self) -> bool:
+        """Whether the user has accepted the site's present texts."""
+        return self._accepted_texts >= self._services.site.view().accepted_version_min

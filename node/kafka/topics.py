@@ -86,6 +86,8 @@ async def create_topics(node: Node, call: Call, request: CreateTopicsRequest) ->
         await node.pace("writes", f"user:{call.user}")
         count = len(topic.assignments) or max(topic.num_partitions, 1)
         try:
+            if not call.may_publish:
+                raise Refused("forbidden", "the texts of this site have changed: accept them first")
             settings = settings_of(topic)
             check_name(topic.name)
             if not request.validate_only:

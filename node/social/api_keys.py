@@ -11,8 +11,10 @@ import msgspec
 
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
+from node.social import webhooks
 from node.social.follows import require_active_user
 from node.social.keys import USER_ROWS
+from node.social.webhooks import ChangeWebhook, CreateWebhook
 from storage.keys import U64, Id, Key
 from storage.records import Codec
 from storage.rows import Reader, Table
@@ -58,6 +60,14 @@ class DeleteApiKey(msgspec.Struct, array_like=True, frozen=True, tag=956):
     key: int
 
 
+class WriteWebhookWithKey(msgspec.Struct, array_like=True, frozen=True, tag=1000):
+    """Executes the command for an API key; if it chooses a URL, the webhook ends with the key. Refused
+    `unauthenticated`, and as the command."""
+
+    key: int
+    command: CreateWebhook | ChangeWebhook
+
+
 def keys_of(rows: Reader, user: int) -> dict[int, ApiKey]:
     """An account's keys by id, the oldest first."""
     return {key.key: row for key, row in API_KEYS.scan(rows, user)}
@@ -82,12 +92,29 @@ def delete_api_key(apply: Apply, command: DeleteApiKey) -> None:
     if not API_KEYS.has(apply, key):
         raise Refused("not_found", f"there is no API key {command.key}")
     API_KEYS.delete(apply, key)
+    webhooks.end_with_keys(apply, command.user, (command.key,))
+
+
+def write_webhook_with_key(apply: Apply, with_key: WriteWebhookWithKey) -> int | None:
+    command, key = with_key.command, with_key.key
+    if not API_KEYS.has(apply, ApiKeyKey(command.owner, key)):
+        raise Refused("unauthenticated", "this API key has ended")
+    if isinstance(command, CreateWebhook):
+        return webhooks.create_webhook(apply, command, key)
+    webhooks.change_webhook(apply, command, key)
+    return None
 
 
 def clear(apply: Apply, user: int) -> None:
-    for key in keys_of(apply, user):
+    keys = tuple(keys_of(apply, user))
+    for key in keys:
         API_KEYS.delete(apply, ApiKeyKey(user, key))
+    webhooks.end_with_keys(apply, user, keys)
 
 
 _Functions = dict[type, Callable[..., Any]]
-COMMANDS: Final[_Functions] = {MakeApiKey: make_api_key, DeleteApiKey: delete_api_key}
+COMMANDS: Final[_Functions] = {
+    MakeApiKey: make_api_key,
+    DeleteApiKey: delete_api_key,
+    WriteWebhookWithKey: write_webhook_with_key,
+}

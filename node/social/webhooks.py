@@ -43,6 +43,7 @@ SAVED_MAX: Final = 500  # undelivered records that one command adds, and that it
 GIVEN_UP_MAX: Final = 100  # that one command adds
 # Dead letters until a webhook is paused: admins should not have to sort out more.
 LETTERS_MAX: Final = 100
+ENDED_PER_PIECE: Final = 10  # webhooks of deleted API keys; four rows each
 
 # Why a webhook is paused.
 BY_OWNER: Final = "owner"
@@ -96,6 +97,7 @@ class Webhook(msgspec.Struct, frozen=True, omit_defaults=True):
     replaced_ms: int = 0  # when it was; the secret before remains valid for a while
     paused: str = ""  # why; empty: it is active
     changes: int = 0
+    api_key: int = 0  # that chose the URL; the webhook ends with it
 
 
 class WebhookState(msgspec.Struct, array_like=True, frozen=True):
@@ -220,8 +222,15 @@ class ForgetUndelivered(msgspec.Struct, array_like=True, frozen=True, tag=946):
     hook: int
 
 
+class EndKeyWebhooks(msgspec.Struct, array_like=True, frozen=True, tag=1001):
+    """Work: delete the webhooks of API keys that were deleted."""
+
+    owner: int
+    api_keys: tuple[int, ...]
+
+
 # --- what owners do ------------------------------------------------------------------------------------
-def create_webhook(apply: Apply, command: CreateWebhook) -> int:
+def create_webhook(apply: Apply, command: CreateWebhook, api_key: int = 0) -> int:
     owner = command.owner
     require_active_user(apply, owner)
     _check(command.url, command.types, command.keys, command.description)
@@ -236,6 +245,7 @@ def create_webhook(apply: Apply, command: CreateWebhook) -> int:
         types=command.types,
         keys=command.keys,
         description=command.description,
+        api_key=api_key,
     )
     state = WebhookState(0, command.topic_id, command.positions, 0, 0, 0, 0)
     WEBHOOK_STATES.put(apply, WebhookStateKey(apply.partition, owner, hook), state)
@@ -253,11 +263,13 @@ def _check(url: str, types: tuple[str, ...], keys: tuple[str, ...], description:
             check_text(name, value, FILTER_MAX)
 
 
-def change_webhook(apply: Apply, command: ChangeWebhook) -> None:
+def change_webhook(apply: Apply, command: ChangeWebhook, api_key: int = 0) -> None:
     before = _own(apply, command.owner, command.hook)
     names = ("url", "types", "keys", "description")
     given = {name: getattr(command, name) for name in names if getattr(command, name) is not None}
     after = replace(before, **given)
+    if after.url != before.url:
+        after = replace(after, api_key=api_key)
     _check(after.url, after.types, after.keys, after.description)
     if command.paused is not None and command.paused != bool(before.paused):
         after = replace(after, paused=BY_OWNER if command.paused else "")
@@ -301,6 +313,19 @@ def _delete(apply: Apply, owner: int, hook: int) -> None:
         WEBHOOK_RESULTS.delete(apply, results)
     if next(UNDELIVERED.scan(apply, apply.partition, hook), None) is not None:
         apply.add_work(encode(ForgetUndelivered(hook)))
+
+
+def end_with_keys(apply: Apply, owner: int, api_keys: tuple[int, ...]) -> None:
+    """Delete the webhooks of deleted API keys: some at once, the others as work."""
+    if rest := end_key_webhooks(apply, EndKeyWebhooks(owner, api_keys)):
+        apply.add_work(encode(rest))
+
+
+def end_key_webhooks(apply: Apply, work: EndKeyWebhooks) -> EndKeyWebhooks | None:
+    hooks = [hook for hook, row in webhooks_of(apply, work.owner) if row.api_key in work.api_keys]
+    for hook in hooks[:ENDED_PER_PIECE]:
+        _delete(apply, work.owner, hook)
+    return work if len(hooks) > ENDED_PER_PIECE else None
 
 
 def delete_webhooks_piece(apply: Apply, owner: int, most: int) -> bool:
@@ -395,4 +420,8 @@ COMMANDS: Final[_Functions] = {
     DeleteWebhook: delete_webhook,
     SaveDeliveries: save_deliveries,
 }
-WORK: Final[_Functions] = {DeliverAgain: deliver_again, ForgetUndelivered: forget_undelivered}
+WORK: Final[_Functions] = {
+    DeliverAgain: deliver_again,
+    ForgetUndelivered: forget_undelivered,
+    EndKeyWebhooks: end_key_webhooks,
+}

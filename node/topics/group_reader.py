@@ -84,6 +84,7 @@ async def read_own(
     group: int,
     number: int,
     *,
+    session: int,
     limit: int,
     wait_s: float,
     stopping: trio.Event,
@@ -101,7 +102,7 @@ async def read_own(
 
     while True:
         with database.read() as rows:
-            topics.check_again(rows, topic, viewer)
+            topics.check_again(rows, topic, viewer, session)
             state = _look(rows, topics, topic, group, number)
         if state.is_leaving or state.must_renew(reserve):
             await renew(is_idle=True)

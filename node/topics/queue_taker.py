@@ -49,6 +49,7 @@ class Order(NamedTuple):
     """What a worker asks for."""
 
     user: int
+    session: int  # or the API key
     group: int
     most: int  # records
     hold_ms: int
@@ -126,7 +127,7 @@ class QueueTaker:
         search on."""
         first, position = next(self._first), Position()
         with self._database.read() as rows:
-            self._topics.check_again(rows, topic, order.user)
+            self._topics.check_again(rows, topic, order.user, order.session)
             offsets = offsets_of(rows, order.group, id_of(topic))
             for place in range(topic.logs):
                 log = (first + place) % topic.logs

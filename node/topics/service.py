@@ -14,8 +14,10 @@ from typing import Final, NamedTuple, Protocol
 import msgspec
 import trio
 
+from cluster.clock import now_ms
 from cluster.partition.commands import Refused
 from node.database import CommandResult, Database, Retry
+from node.social.people import check_session
 from node.social.topics.logs import (
     TOO_FAST,
     AppendBatch,
@@ -35,7 +37,7 @@ from node.social.topics.rows import (
     may_write,
     topic_not_found,
 )
-from node.social.visibility import account_access
+from node.social.visibility import NOBODY, account_access
 from node.topics import log_rows
 from node.topics.batches import KAFKA, PACKED, compress, reader_bytes
 from node.topics.log_counts import LogCounter
@@ -89,7 +91,10 @@ class TopicInfo(msgspec.Struct, frozen=True):
 
 
 class Topics:
-    def __init__(self, database: Database, partition_of_name: Callable[[str], int]) -> None:
+    def __init__(
+        self, database: Database, partition_of_name: Callable[[str], int], allows_visitors: Callable[[], bool]
+    ) -> None:
+        self.allows_visitors = allows_visitors  # false while only members may read the site
         self.signals = AppendSignals()
         self.built_in: dict[str, TopicInfo] = {}
         self.logs = LogReader(database)
@@ -126,8 +131,13 @@ class Topics:
             created_ms=topic.created_ms,
         )  # fmt: skip
 
-    def check_again(self, rows: Reader, topic: TopicInfo, viewer: int) -> None:
-        """Raise Refused `not_found` if the topic was closed or deleted while a request waited."""
+    def check_again(self, rows: Reader, topic: TopicInfo, viewer: int, session: int) -> None:
+        """Check the rights of a request that has waited. Raises Refused `unauthenticated` if its session or
+        API key has ended, or visitors may not read any more; `not_found` if the topic is hidden or gone."""
+        if viewer == NOBODY and not self.allows_visitors():
+            raise Refused("unauthenticated", "only members may read this site; sign in")
+        if viewer != NOBODY and check_session(rows, viewer, session, now_ms()) is None:
+            raise Refused("unauthenticated", "this session or API key has ended; sign in again")
         if self.find(rows, topic.name, viewer).id != topic.id:
             raise topic_not_found(topic.name)
 

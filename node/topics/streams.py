@@ -13,16 +13,15 @@ from typing import Final
 
 import trio
 
-from cluster.clock import now_ms
 from cluster.partition.commands import Refused
 from node.database import Database
 from node.events.event_streams import SLOW, EventStream, HeldSockets
 from node.logs import get_logger
-from node.social.people import check_session
 from node.topics.event_text import Chunk, Seal, chunks, id_line
 from node.topics.pages import Page, read_page
 from node.topics.positions import Position
 from node.topics.service import TopicInfo, Topics
+from storage.ids import partition_of
 from storage.rows import Reader as Rows
 
 BEAT_S: Final = 20.0  # proxies end connections on which nothing happens for 30 to 60 s
@@ -47,7 +46,7 @@ log = get_logger("topics")
 class TopicReader:
     """One stream, and what it reads."""
 
-    __slots__ = ("feed", "keys", "position", "stream", "who")
+    __slots__ = ("checked", "feed", "keys", "position", "stream", "who")
 
     def __init__(
         self,
@@ -62,6 +61,7 @@ class TopicReader:
         self.who = who  # for the limit of each client
         self.position = position  # meaningless while the feed serves it, except for its partitions
         self.keys = keys
+        self.checked: tuple[int, int] | None = None  # the versions of the rows that its rights were read from
 
     def ended(self, _: EventStream, reason: str) -> None:
         self.feed.ended(self, reason)
@@ -233,7 +233,7 @@ class TopicStreams:
                 data = b"".join(
                     [event.data for event in chunk.events if _is_for(reader, event.partition, event.key)]
                 )
-            if data and reader in feed.live:
+            if data and reader in feed.live and self._still_reads(reader):
                 self._write_live(reader, data, chunk.before)
         feed.is_writing = False
 
@@ -261,19 +261,28 @@ class TopicStreams:
         if topic is not None and topic.id == feed.topic.id:
             feed.topic = topic
 
+    def _still_reads(self, reader: TopicReader) -> bool:
+        """Like `_check`, but reads rows only if the partition of the reader or of the topic's owner has
+        changed. The topic's own row is left to `_check_changes`."""
+        user, version = reader.stream.user, self._database.version
+        if not user and self._topics.allows_visitors():
+            return True
+        versions = version(partition_of(user)), version(partition_of(reader.feed.topic.owner))
+        if user and versions == reader.checked:
+            return True
+        reader.checked = versions
+        with self._database.read() as rows:
+            return self._check(rows, reader)
+
     def _check(self, rows: Rows, reader: TopicReader) -> bool:
         """End the stream if its session has ended, or its reader may not read the topic any more."""
-        stream, topic = reader.stream, reader.feed.topic
-        is_signed_in = (
-            not stream.user or check_session(rows, stream.user, stream.session, now_ms()) is not None
-        )
+        stream = reader.stream
         try:
-            if is_signed_in and self._topics.find(rows, topic.name, stream.user).id == topic.id:
-                return True
+            self._topics.check_again(rows, reader.feed.topic, stream.user, stream.session)
         except Refused:
-            pass
-        stream.end()
-        return False
+            stream.end()
+            return False
+        return True
 
     # --- those that are behind -------------------------------------------------------------------------
     async def _catch_up(self, reader: TopicReader) -> None:
@@ -309,19 +318,24 @@ class TopicStreams:
             reader.position = chunk.after
             if len(data) > LARGE_BYTES:
                 async with self._large:
-                    stream.write(data)
+                    self._write_checked(reader, data)
                     with trio.move_on_after(LARGE_S) as limit:
                         await _until_read(stream)
                 if limit.cancelled_caught:
                     stream.end(SLOW)
             else:
-                stream.write(data)
+                self._write_checked(reader, data)
                 with trio.move_on_after(PATIENCE_S) as limit:
                     await _until_read(stream)
             if limit.cancelled_caught or not stream.is_open:
                 return
             await trio.lowlevel.checkpoint()
         reader.position = page.position
+
+    def _write_checked(self, reader: TopicReader, data: bytes) -> None:
+        with self._database.read() as rows:
+            if self._check(rows, reader):
+                reader.stream.write(data)
 
     async def _read(
         self,

@@ -14,6 +14,7 @@ from cluster.routing.router import StorageFull, Unavailable
 from node.database import Database
 from node.logs import get_logger
 from node.social import webhooks
+from node.social.api_keys import API_KEYS, ApiKeyKey
 from node.social.keys import UserKey
 from node.social.records import USERS
 from node.social.webhooks import (
@@ -144,6 +145,8 @@ class Delivery:
         with self._database.read() as rows:
             owner = USERS.get(rows, UserKey(self.owner))
             if owner is None or owner.state != "active":
+                return None
+            if self._webhook.api_key and not API_KEYS.has(rows, ApiKeyKey(self.owner, self._webhook.api_key)):
                 return None
             try:
                 return self._topics.find(rows, self._webhook.topic, self.owner)

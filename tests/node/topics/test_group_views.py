@@ -42,7 +42,7 @@ def test_groups_of_kafka_have_members_and_lag(network, ann, committed):
     network.run(ann, SyncKafkaGroup(ann, group, "m", 1, (("m", ASSIGNMENT),)))
     if committed:
         network.run(ann, CommitOffsets(ann, group, "m", 1, (LogOffset(topic, 1, 2),)))
-    topics = Topics(None, lambda _: topic >> 10 & 0x1FFF)
+    topics = Topics(None, lambda _: topic >> 10 & 0x1FFF, lambda: True)
     info = topics.find(network.rows, "matches", ann)
     view = view_group(network.rows, topics, info, *find_group(network.rows, ann, 0, "billing"), None)
     assert (view.kind, view.members[0].name, view.lag) == ("kafka", "kcat", 3 * committed)

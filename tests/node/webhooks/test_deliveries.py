@@ -7,6 +7,7 @@ import trio
 
 from node.webhooks import delivery, runner, schedule, sending
 from tests.node.http.api.answers import problem
+from tests.node.http.api.test_ended_rights import with_key
 from tests.node.http.api.test_mail import confirm
 from tests.node.mail_server import mail_server
 from tests.node.node_fixture import running
@@ -218,3 +219,14 @@ async def test_slow_receivers_delay_only_the_webhooks_of_their_account(tmp_path,
             with trio.fail_after(5):
                 assert (await bob.call("PUT", f"/v1/webhooks/{quick['id']}/test"))["delivered"]
             goes_on.set()
+
+
+async def test_a_webhook_ends_with_the_key_that_chose_its_url(node, receiver):
+    ada = await node.sign_up("ada")
+    program, key = await with_key(ada, "all")
+    kept, redirected = await hooked(ada, receiver), await hooked(ada, receiver)
+    await hooked(program, receiver)
+    await program.call("PATCH", f"/v1/webhooks/{kept['id']}", json={"description": "only described"})
+    await program.call("PATCH", f"/v1/webhooks/{redirected['id']}", json={"url": receiver.url + "/other"})
+    await ada.call("DELETE", key)
+    assert [one["id"] for one in (await ada.call("GET", "/v1/webhooks"))["webhooks"]] == [kept["id"]]
