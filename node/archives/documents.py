@@ -12,6 +12,7 @@ from blake3 import blake3
 
 from node.social import grids, guest_photos
 from node.social.audiences import NAMES, AudienceName, audience_of
+from node.social.conversation_lists import kept_messages
 from node.social.drafts import drafts
 from node.social.grids import Place
 from node.social.imports import MARK_BYTES
@@ -20,6 +21,7 @@ from node.social.media import focus_of, message_of
 from node.social.media import get as get_medium
 from node.social.people import rfc3339
 from node.social.post_choices import ALL_RIGHTS_RESERVED
+from node.social.post_pages import visible_users
 from node.social.publication import is_imported
 from node.social.records import COMMENTS, MEDIA, POSTS, USERS, Media, Post, User
 from node.social.story_rows import every_story
@@ -70,7 +72,7 @@ class ArchivedMedium(msgspec.Struct, frozen=True):
 
 
 class ArchivedComment(msgspec.Struct, frozen=True, omit_defaults=True):
-    username: str  # "" if the account was deleted
+    username: str
     text: str
     created_at: str
     own: bool = False  # by the author of the post
@@ -253,8 +255,9 @@ def sent_photos(rows: Reader, owner: int, beyond: int, most: int) -> tuple[list[
     that was read, None at the end."""
     files: list[OriginalFile] = []
     found = list(islice(MEDIA.scan(rows, owner, beyond=MediaKey(owner, beyond) if beyond else None), most))
+    kept = kept_messages(rows, owner, {message_of(medium) for _, medium in found} - {0})
     for key, medium in found:
-        if message_of(medium):
+        if message_of(medium) in kept:
             archived_medium(key.media, medium, medium.alt, files)
     return files, found[-1][0].media if len(found) == most else None
 
@@ -273,13 +276,14 @@ def _guest_photos(
 
 
 def comments_of(rows: Reader, post_id: int, author: int) -> Iterator[ArchivedComment]:
-    """The comments of a post, the newest first."""
+    """The comments of a post that its author sees, the newest first."""
     scan = COMMENTS.scan(rows, post_id, beyond=CommentKey(post_id, ID_MAX))
     while found := [comment for _, comment in islice(scan, NAMES_AT_ONCE)]:
-        names = usernames(rows, {comment.author for comment in found})
+        names = usernames(rows, {author, *visible_users(rows, author, {one.author for one in found}, author)})
         for one in found:
-            name = names.get(one.author, "")
-            yield ArchivedComment(name, one.text, rfc3339(one.created_ms), one.author == author)
+            if one.author in names:
+                at = rfc3339(one.created_ms)
+                yield ArchivedComment(names[one.author], one.text, at, one.author == author)
 
 
 def usernames(rows: Reader, users: set[int]) -> dict[int, str]:
