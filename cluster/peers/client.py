@@ -5,12 +5,16 @@ that it dialled, and the responses arrive there. Without a link, a caller gets a
 
 If links are opened on demand, one that was not used for UNUSED_TIMEOUT_S is closed. It does not count as
 lost, and the next use opens it again.
+
+If the node cannot be reached directly, or its link falls silent, the link is made through another node
+(`cluster.peers.tunnels`), until a direct connection works again.
 """
 
 import os
 import random
 import ssl
-from collections.abc import Awaitable, Callable
+from collections import deque
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import AbstractAsyncContextManager
 from typing import Any, Final, NamedTuple
 
@@ -18,7 +22,7 @@ import msgspec
 import outcome
 import trio
 
-from cluster.peers import frames, hello, messages
+from cluster.peers import frames, hello, messages, tunnels
 from cluster.peers.bulk import Pool
 from cluster.peers.errors import PeerRefused, PeerSilent, PeerUnreachable
 from cluster.peers.frames import Frame
@@ -36,6 +40,14 @@ RECONNECT_GRACE_S: Final = 0.3  # a link that is restored within this time does 
 CALLS_MAX: Final = 1024  # pending requests to one node; half of what it processes at once
 UNUSED_TIMEOUT_S: Final = 60.0  # opening a link takes a few milliseconds
 IDLE: Final = "idle"  # the code of links that ended for this reason
+REROUTED: Final = "rerouted"  # … and of those that ended because another route works
+DIRECT: Final = b""  # in place of the node through which a tunnel leads
+DIRECT_RETRY_DELAY_S: Final = 2.0  # between two attempts to replace a tunnel
+CALLS_END_S: Final = 1.0  # how long a tunnel that is no longer needed waits for pending requests
+CALLS_POLL_S: Final = 0.01
+ROUND_TRIP_S_MAX: Final = 2.0  # longer ones are pauses of a process, and must not lengthen timeouts further
+REQUEST_ROUND_TRIPS: Final = 2  # added to the timeout of a request: its own, and as much for variation
+DIAL_ROUND_TRIPS: Final = 8  # TCP, TLS and Hello take three, and seven through a tunnel
 
 Transport = Callable[[str], Awaitable[trio.abc.Stream]]
 
@@ -54,6 +66,7 @@ class PeerContext(NamedTuple):
     on_refusal: Callable[[Refusal], None]
     on_gossip: Callable[[bytes, bytes], None]
     is_on_demand: Callable[[], bool]  # whether unused links are closed
+    helpers: Callable[[bytes], Sequence["Peer"]]  # the peers through which a tunnel to a node may lead
 
 
 class PeerStatistics(msgspec.Struct, frozen=True):
@@ -71,6 +84,7 @@ class PeerStatistics(msgspec.Struct, frozen=True):
     pulled_bytes: int
     links_made: int
     last_error: str
+    through: bytes = DIRECT  # the node through which the link leads
 
 
 class Peer:
@@ -81,7 +95,10 @@ class Peer:
         self.address = address
         self.link: Link | None = None
         self.hello: Hello | None = None  # the last Hello of the node
+        self.through = DIRECT  # the route of the link, or of the last one
         self._context = context
+        self._tunnel_attempts = 0
+        self._round_trips_s: deque[float] = deque(maxlen=2)
         self._pool = Pool(self._open_bulk)
         self._calls: dict[int, trio.lowlevel.Task] = {}
         self._number = 0
@@ -101,6 +118,11 @@ class Peer:
         self._used_at = trio.current_time()
         self._used.set()
 
+    def dialled_us(self) -> None:
+        """Note that the node has connected to this one. A lost link is tried again, even if it is unused."""
+        if self.is_lost:
+            self._use()
+
     def send_gossip(self, frame: bytes) -> None:
         """Send a frame that may get lost: without a link, it only causes one to be opened."""
         self._use()
@@ -116,14 +138,14 @@ class Peer:
             self._raft_dropped += 1
 
     async def call(self, request: Any, deadline_s: float) -> Any:
-        """Send a request and return the response. Raises PeerUnreachable, PeerSilent, PeerRefused."""
+        """Send a request and return the response. The node has `deadline_s` to respond; the time in transit
+        is added. Raises PeerUnreachable, PeerSilent, PeerRefused."""
         deadline_s = max(0.0, deadline_s)  # the rest of a caller's own deadline may be negative
         self._use()
         if self.link is None and self._reported and self._context.is_on_demand():
-            started = trio.current_time()
-            with trio.move_on_after(deadline_s):
+            with trio.move_on_after(deadline_s + DIAL_ROUND_TRIPS * self.round_trip_s) as dialling:
                 await self._dialled.wait()
-            deadline_s = max(0.0, started + deadline_s - trio.current_time())
+            deadline_s = max(0.0, min(deadline_s, dialling.deadline - trio.current_time()))
         number = self._number = self._number + 1
         link = await self._queue(request, number, deadline_s)
 
@@ -132,7 +154,7 @@ class Peer:
             link.withdraw(number)
             return trio.lowlevel.Abort.SUCCEEDED
 
-        with trio.move_on_after(deadline_s):
+        with trio.move_on_after(deadline_s + REQUEST_ROUND_TRIPS * self.round_trip_s):
             self._calls[number] = trio.lowlevel.current_task()
             response = self._decode(await trio.lowlevel.wait_task_rescheduled(abort))
             if isinstance(response, messages.Failed):
@@ -160,7 +182,7 @@ class Peer:
         raise PeerUnreachable(f"node {self.node.hex()}: {reason}")
 
     def stream(self, request: Any, idle_s: float) -> AbstractAsyncContextManager[Any]:
-        return self._pool.stream(messages.encode(request), idle_s)
+        return self._pool.stream(messages.encode(request), idle_s + REQUEST_ROUND_TRIPS * self.round_trip_s)
 
     # --- the link -------------------------------------------------------------------------------------
     async def run(self) -> None:
@@ -202,8 +224,11 @@ class Peer:
         """Dial, and serve the link until it ends. Returns how long it lasted. `is_restoring`: the last link
         has just broken, and counts as lost unless there is soon a new one."""
         wire: Wire | None = None
-        with trio.move_on_after(RECONNECT_GRACE_S) if is_restoring else trio.CancelScope():
-            wire = await self._dial(hello.CONTROL)
+        if is_restoring:  # only on the known route, so that the loss of a node is reported soon
+            with trio.move_on_after(RECONNECT_GRACE_S + DIAL_ROUND_TRIPS * self.round_trip_s):
+                wire = await self._dial(hello.CONTROL, self.through)
+        else:
+            wire, self.through = await self._dial_any_route(hello.CONTROL)
         if wire is None:
             self._dialled.set()
             return 0.0
@@ -215,16 +240,22 @@ class Peer:
         since = trio.current_time()
         self._report(True)
         self._dialled.set()
-        log.info("link_opened", peer=self.node.hex(), address=self.address, boot=wire.peer.boot)
+        route = {"through": self.through.hex()} if self.through else {}
+        log.info("link_opened", peer=self.node.hex(), address=self.address, boot=wire.peer.boot, **route)
         try:
-            ended = await link.run()
+            async with trio.open_nursery() as nursery:
+                nursery.start_soon(self._avoid_silence, link)
+                if self.through:
+                    nursery.start_soon(self._leave_tunnel, link)
+                ended = await link.run()
+                nursery.cancel_scope.cancel()
         finally:
             self.link = None
             self._dialled = trio.Event()
             self._fail_calls(link)
             await self._pool.aclose()  # its idle connections have probably broken too
         self._last_error = ended.detail
-        event = "link_closed" if ended.code == IDLE else "link_lost"
+        event = "link_closed" if ended.code in (IDLE, REROUTED) else "link_lost"
         log.info(event, peer=self.node.hex(), code=ended.code, detail=ended.detail)
         return trio.current_time() - since
 
@@ -236,14 +267,75 @@ class Peer:
             trio.lowlevel.reschedule(task, outcome.Error(error))
         self._calls.clear()
 
-    async def _dial(self, lane: str) -> Wire | None:
+    # --- routes ---------------------------------------------------------------------------------------
+    async def _avoid_silence(self, link: Link) -> None:
+        """Replace a silent link if the node responds through a tunnel. That is before writes time out, and
+        long before the link counts as broken."""
+        while True:
+            await link.checked()
+            helper = self._next_helper() if link.is_silent else None
+            if helper is not None and await self._responds(helper) and link.is_silent:
+                return self._reroute(link, helper)
+
+    async def _leave_tunnel(self, link: Link) -> None:
+        """Replace a link in a tunnel when the node responds directly."""
+        await trio.sleep(DIRECT_RETRY_DELAY_S)
+        while not await self._responds(DIRECT):
+            await trio.sleep(DIRECT_RETRY_DELAY_S)
+        with trio.move_on_after(CALLS_END_S):
+            while self._calls:
+                await trio.sleep(CALLS_POLL_S)
+        self._reroute(link, DIRECT)
+
+    def _reroute(self, link: Link, through: bytes) -> None:
+        self.through = through
+        link.end(REROUTED, f"it responds through node {through.hex()}" if through else "it responds directly")
+
+    async def _responds(self, through: bytes) -> bool:
+        """Try a route. It uses the bulk lane, because a new control link would replace the present one."""
+        wire = await self._dial(hello.BULK, through)
+        if wire is not None:
+            await wire.aclose()
+        return wire is not None
+
+    def _next_helper(self) -> bytes | None:
+        """Return the node through which to try a tunnel: the nearest one, and after failures each in turn."""
+        helpers = self._context.helpers(self.node)
+        if not helpers:
+            return None
+        self._tunnel_attempts += 1
+        return helpers[(self._tunnel_attempts - 1) % len(helpers)].node
+
+    async def _dial_any_route(self, lane: str) -> tuple[Wire | None, bytes]:
+        """Try the last route, the direct one, and a tunnel. Returns the connection and its route."""
+        for through in dict.fromkeys((self.through, DIRECT)):
+            if (wire := await self._dial(lane, through)) is not None:
+                return wire, through
+        helper = self._next_helper()
+        if helper is not None and (wire := await self._dial(lane, helper)) is not None:
+            return wire, helper
+        return None, DIRECT
+
+    async def connect(self) -> trio.abc.Stream:
+        """Open a direct connection, without a handshake. Raises OSError, trio.TooSlowError."""
+        with trio.fail_after(CONNECT_TIMEOUT_S):
+            return await self._context.transport(self.address)
+
+    async def _tunnel(self, through: bytes) -> trio.abc.Stream:
+        """Open a connection through another node, without a handshake. Raises LinkBroken."""
+        helper = next((peer for peer in self._context.helpers(self.node) if peer.node == through), None)
+        wire = await helper._dial(hello.BULK, DIRECT) if helper is not None else None
+        if wire is None:
+            raise LinkBroken(BROKEN, f"no tunnel through node {through.hex()}")
+        return await tunnels.open_tunnel(wire, self.node)
+
+    async def _dial(self, lane: str, through: bytes) -> Wire | None:
         """Connect and do the handshake. Returns None if that fails; `_last_error` and the log have the
         reason."""
         context = self._context
         try:
             mine = msgspec.structs.replace(context.me, lane=lane)
-            with trio.fail_after(CONNECT_TIMEOUT_S):
-                transport = await context.transport(self.address)
+            transport = await (self._tunnel(through) if through else self.connect())
             return await open_wire(transport, context.tls_context(), mine, self.node, context.admits)
         except trio.TooSlowError:
             code, detail = BROKEN, f"no connection within {CONNECT_TIMEOUT_S:g} s"
@@ -255,12 +347,13 @@ class Peer:
             code, detail = refused.refusal.code, refused.refusal.detail
             if refused.by_peer and refused.name == Name(context.me.cluster, self.node):
                 context.on_refusal(refused.refusal)  # only if the refusing node is really this peer
-        self._last_error = f"{code}: {detail}"
+        if not through:  # operators need to know why there is no direct connection
+            self._last_error = f"{code}: {detail}"
         context.rejections.note("link_failed", code, detail, self.node.hex())
         return None
 
     async def _open_bulk(self) -> Wire:
-        wire = await self._dial(hello.BULK)
+        wire, _ = await self._dial_any_route(hello.BULK)
         if wire is None:
             raise PeerUnreachable(f"node {self.node.hex()}: {self._last_error}")
         return wire
@@ -281,7 +374,7 @@ class Peer:
             self._context.on_gossip(self.node, frame.body)
         elif self.link is not None:
             if frame.kind == frames.PONG:
-                self.link.pong_received()
+                self._round_trips_s.append(min(self.link.pong_received(frame.request), ROUND_TRIP_S_MAX))
                 if self._is_idle():
                     self.link.end(IDLE, f"not used for {UNUSED_TIMEOUT_S:g} s")
             else:
@@ -322,6 +415,16 @@ class Peer:
             link.end(refusal.code, refusal.detail, refusal)
 
     @property
+    def round_trip_s(self) -> float:
+        """The longer of the last two round trips; 0 before the first."""
+        return max(self._round_trips_s, default=0.0)
+
+    @property
+    def is_direct(self) -> bool:
+        """Whether a direct connection probably works."""
+        return self._reported and not self.through and not (self.link is not None and self.link.is_silent)
+
+    @property
     def is_lost(self) -> bool:
         """Whether there is no link, although this node tried to open one."""
         return not self._reported
@@ -349,4 +452,5 @@ class Peer:
             pulled_bytes=self._pool.pulled_bytes,
             links_made=self._links_made,
             last_error=self._last_error,
+            through=self.through if self._reported else DIRECT,
         )

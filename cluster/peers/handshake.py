@@ -85,6 +85,11 @@ class Wire:
             raise LinkBroken(BAD_FRAME, str(error)) from None
 
     @property
+    def stream(self) -> trio.abc.Stream:
+        """The connection itself, for a tunnel, which carries bytes instead of frames."""
+        return self._stream
+
+    @property
     def needs_new_keys(self) -> bool:
         """Whether its keys have encrypted so much data that the link should be replaced."""
         return self.transferred_bytes > KEY_BYTES_MAX

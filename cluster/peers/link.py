@@ -44,7 +44,9 @@ class Link:
         self.round_trip_s: float | None = None  # of the last ping
         self._handle_frame = handle
         self._pings = pings
-        self._pinged_at = 0.0
+        self._opened_at = trio.current_time()
+        self._missed = 0  # ping intervals in a row in which nothing arrived
+        self._checked = trio.Event()
         self._queue: list[bytes] = []
         self._last_request = 0  # number of the last queued request
         self._written_request = 0  # number of the last request that has left the queue
@@ -158,22 +160,36 @@ class Link:
     async def _check_alive(self) -> None:
         """Send pings, and end the link if nothing arrives any more. A half-open connection looks like an idle
         one."""
-        missed = 0
-        while missed < PINGS_MISSED_MAX:
+        while self._missed < PINGS_MISSED_MAX:
             self._received = False
             if self._pings:
                 if self.wire.needs_new_keys:
                     # The dialling side replaces the link at once.
                     return self.end(WORN, "its keys have encrypted enough data")
-                self._pinged_at = trio.current_time()
-                self.send(frames.encode(frames.PING))
+                self.send(frames.encode(frames.PING, b"", self._age_us()))
             await trio.sleep(PING_INTERVAL_S)
-            missed = 0 if self._received else missed + 1
+            self._missed = 0 if self._received else self._missed + 1
+            checked, self._checked = self._checked, trio.Event()
+            checked.set()
         self.end(SILENT, f"nothing received for {PINGS_MISSED_MAX * PING_INTERVAL_S:g} s")
 
-    def pong_received(self) -> None:
-        """Measure the round trip of the last ping."""
-        self.round_trip_s = trio.current_time() - self._pinged_at
+    async def checked(self) -> None:
+        """Wait for the end of the present ping interval."""
+        await self._checked.wait()
+
+    @property
+    def is_silent(self) -> bool:
+        """Whether nothing has arrived for a whole ping interval, or since."""
+        return self._missed > 0 and not self._received
+
+    def pong_received(self, sent_us: int) -> float:
+        """Measure the round trip of a ping. Its response repeats the time at which it was sent, because
+        several can be under way."""
+        self.round_trip_s = max(0, self._age_us() - sent_us) / 1e6
+        return self.round_trip_s
+
+    def _age_us(self) -> int:
+        return round((trio.current_time() - self._opened_at) * 1e6)
 
 
 def _pieces(queue: list[bytes]) -> list[tuple[bytes, int]]:

@@ -2,7 +2,7 @@
 
 They transport Raft frames, typed requests with their responses, and streams. Each node sends requests on the
 link that it dialled, and receives them on those it accepted. So nodes need not agree on which one dials. If
-the network blocks connections in one direction, only requests in that direction fail.
+the network blocks the connections between two nodes, these lead through a third one (`allow_tunnels`).
 
 At first, a node keeps a link to every other member, and another node is reachable while there is one. After
 `ask_membership`, links are opened on demand, and membership by gossip says who is reachable.
@@ -14,7 +14,7 @@ import ssl
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
 from functools import partial
-from typing import TypeVar
+from typing import Final, TypeVar
 
 import msgspec
 import trio
@@ -27,10 +27,13 @@ from cluster.peers.hello import Admits, Hello, Refusal
 from cluster.peers.messages import Request, Response
 from cluster.peers.rejections import Rejections
 from cluster.peers.server import PeerServer
+from cluster.peers.tunnels import NO_ROUTE, TUNNEL_LEVEL
 
 __all__ = ["Links", "LinksStatistics", "PeerRefused", "PeerSilent", "PeerUnreachable", "introduction", "tcp"]
 
 R = TypeVar("R", bound=Request)
+
+NEAR_S: Final = 0.05  # helpers are ordered by their round trips in steps of this size, so the order is stable
 
 
 class LinksStatistics(msgspec.Struct, frozen=True):
@@ -85,7 +88,9 @@ class Links:
         self._on_refused = on_refused
         self._connected_listeners: list[Callable[[bytes, bool], None]] = []
         self._is_alive: Callable[[bytes], bool] | None = None  # the opinion of membership by gossip
-        self._acceptor = PeerServer(me, admits, self.rejections, self._refused)
+        self._allows_tunnels: Callable[[], bool] = lambda: False
+        self._acceptor = PeerServer(me, admits, self.rejections, self._refused, self._connect_for_tunnel)
+        self._acceptor.hello_listeners.append(self._hello_received)
         self._context = PeerContext(
             me=me,
             tls_context=lambda: self._client,
@@ -97,6 +102,7 @@ class Links:
             on_refusal=self._refused,
             on_gossip=self._acceptor.gossip_received,
             is_on_demand=lambda: self._is_alive is not None,
+            helpers=self._helpers,
         )
         self._peers: dict[bytes, Peer] = {}
         self._scopes: dict[bytes, trio.CancelScope] = {}
@@ -137,6 +143,38 @@ class Links:
         for listener in self._connected_listeners:
             listener(node, is_connected)
 
+    def _hello_received(self, theirs: Hello) -> None:
+        if (peer := self._peers.get(theirs.node)) is not None:
+            peer.dialled_us()
+
+    # --- tunnels --------------------------------------------------------------------------------------
+    def allow_tunnels(self, is_allowed: Callable[[], bool]) -> None:
+        """While `is_allowed` returns True, connect through other nodes to those that cannot be reached
+        directly."""
+        self._allows_tunnels = is_allowed
+
+    def _helpers(self, node: bytes) -> list[Peer]:
+        """Return the peers through which a tunnel to `node` may lead, the nearest first. There are none if
+        gossip says that no other node reaches it either."""
+        if not self._allows_tunnels() or (self._is_alive is not None and not self._is_alive(node)):
+            return []
+        helpers = [
+            peer
+            for peer in self._peers.values()
+            if peer.node != node and peer.is_direct and peer.hello and peer.hello.level >= TUNNEL_LEVEL
+        ]
+        return sorted(helpers, key=lambda peer: (int(peer.round_trip_s / NEAR_S), peer.node))
+
+    async def _connect_for_tunnel(self, node: bytes) -> trio.abc.Stream:
+        """Connect to a member for another one. Raises PeerRefused."""
+        peer = self._peers.get(node)
+        if peer is None or not peer.is_direct:
+            raise PeerRefused(NO_ROUTE, "this node has no direct link to it")
+        try:
+            return await peer.connect()
+        except (OSError, trio.TooSlowError) as error:
+            raise PeerRefused(NO_ROUTE, str(error) or "no connection in time") from None
+
     # --- requests to others ---------------------------------------------------------------------------
     def send_raft(self, node: bytes, frame: bytes) -> None:
         """Send a frame of Raft messages. It is dropped, and counted, if there is no link or its queue is
@@ -156,7 +194,8 @@ class Links:
             peer.send_gossip(frame)
 
     async def call(self, node: bytes, request: Request, *, deadline_s: float) -> Response:
-        """Send a request and return the response. Raises PeerUnreachable, PeerSilent, PeerRefused."""
+        """Send a request and return the response. The node has `deadline_s` to respond; the measured time in
+        transit is added. Raises PeerUnreachable, PeerSilent, PeerRefused."""
         response: Response = await self._peer(node).call(request, deadline_s)
         return response
 
@@ -193,6 +232,11 @@ class Links:
         nodes."""
         peer = self._peers.get(node)
         return peer.unreachable_s if peer else 0.0
+
+    def round_trip_s(self, node: bytes) -> float:
+        """Return the measured round trip to `node`; 0 if there is none, as for this node itself."""
+        peer = self._peers.get(node)
+        return peer.round_trip_s if peer else 0.0
 
     def last_hello(self, node: bytes) -> Hello | None:
         """Return the Hello of the last connection to `node`."""

@@ -297,6 +297,13 @@ class Keys(_PeerMessage, frozen=True, tag=61):
     entries: tuple[tuple[str, bytes, bytes], ...]  # purpose, salt, key
 
 
+class OpenTunnel(_PeerMessage, frozen=True, tag=1100):
+    """Connect to this member, respond with an empty stream, and then copy bytes between the two connections
+    (`cluster.peers.tunnels`). Only sent from feature level 9 on."""
+
+    node: bytes
+
+
 class Failed(_PeerMessage, frozen=True, tag=20):
     """A possible response to any request. `leader`: the node that can handle the request, if known
     (`not_leader`)."""
@@ -327,6 +334,7 @@ Request = (
     | GetKeys
     | FetchBlobs
     | RunTask
+    | OpenTunnel
 )
 Response = (
     Proposed

@@ -13,13 +13,13 @@ from typing import Any, Final
 import msgspec
 import trio
 
-from cluster.peers import bulk, frames, hello, messages
+from cluster.peers import bulk, frames, hello, messages, tunnels
 from cluster.peers.errors import PeerRefused
 from cluster.peers.frames import Frame
 from cluster.peers.handshake import BAD_FRAME, LinkBroken, LinkRefused, Wire, accept_wire
 from cluster.peers.hello import Admits, Hello, Refusal
 from cluster.peers.link import OVERFULL, Link
-from cluster.peers.messages import OVERLOADED, UNKNOWN_REQUEST, Describe, Failed, Join
+from cluster.peers.messages import OVERLOADED, UNKNOWN_REQUEST, Describe, Failed, Join, OpenTunnel
 from cluster.peers.rate_limit import RateLimit
 from cluster.peers.rejections import Rejections, log
 
@@ -42,8 +42,14 @@ class PeerServer:
     """The handlers, and the accepted links."""
 
     def __init__(
-        self, me: Hello, admits: Admits, rejections: Rejections, on_refusal: Callable[[Refusal], None]
+        self,
+        me: Hello,
+        admits: Admits,
+        rejections: Rejections,
+        on_refusal: Callable[[Refusal], None],
+        connect: Callable[[bytes], Awaitable[trio.abc.Stream]],
     ) -> None:
+        """`connect` opens a connection to a member, for a tunnel, or raises PeerRefused."""
         self.handlers: dict[type, Handler] = {}
         self.stream_handlers: dict[type, StreamHandler] = {}
         self.raft_listeners: list[Callable[[bytes, bytes], None]] = []
@@ -57,6 +63,8 @@ class PeerServer:
         self._on_refusal = on_refusal  # a peer refused this node
         self._links: dict[bytes, Link] = {}  # the latest link of each node
         self._bulk: dict[Wire, trio.CancelScope] = {}
+        self._connect = connect
+        self._tunnels: set[Wire] = set()  # the bulk connections that have become tunnels
         self._handshakes: Counter[str] = Counter()
         self._rate_limit = RateLimit()
         self._unauthenticated_links = 0
@@ -218,7 +226,7 @@ class PeerServer:
     # --- the bulk lane --------------------------------------------------------------------------------
     async def _serve_bulk(self, wire: Wire) -> None:
         node = wire.peer.node
-        if sum(other.peer.node == node for other in self._bulk) >= BULK_OF_NODE_MAX:
+        if sum(other.peer.node == node for other in self._bulk.keys() - self._tunnels) >= BULK_OF_NODE_MAX:
             refusal = Refusal(
                 hello.BUSY, f"{BULK_OF_NODE_MAX} bulk connections of this node are open already"
             )
@@ -230,15 +238,20 @@ class PeerServer:
                 self._bulk[wire] = scope
                 while (frame := await _next(wire, bulk.REQUEST_TIMEOUT_S)) is not None:
                     await self._serve_stream(wire, frame)
+                    if wire in self._tunnels:
+                        break
         except LinkBroken as broken:
             self._rejections.counts[broken.code] += 1
         finally:
             del self._bulk[wire]
+            self._tunnels.discard(wire)
 
     async def _serve_stream(self, wire: Wire, frame: Frame) -> None:
         node = wire.peer.node
         try:
             request = messages.decode_request(frame.body)
+            if isinstance(request, OpenTunnel):
+                return await self._serve_tunnel(wire, request.node)
             handler = self.stream_handlers.get(type(request))
             if handler is None:
                 raise PeerRefused(UNKNOWN_REQUEST, f"{type(request).__name__} is not served here")
@@ -258,6 +271,13 @@ class PeerServer:
         except Exception as error:  # noqa: BLE001  # logged in full, and counted
             failed = self._internal_error(node, error)
         await bulk.send_frame(wire, frames.encode(frames.FAILED, messages.encode(failed), frame.request))
+
+    async def _serve_tunnel(self, wire: Wire, target: bytes) -> None:
+        """Raises PeerRefused, LinkBroken."""
+        self._tunnels.add(wire)
+        if len(self._tunnels) > tunnels.TUNNELS_MAX:
+            raise PeerRefused(OVERLOADED, f"{tunnels.TUNNELS_MAX} tunnels lead through this node already")
+        await tunnels.carry(wire, await self._connect(target))
 
     def _count_streamed(self, size: int) -> None:
         self.streamed_bytes += size

@@ -21,7 +21,9 @@ from cluster.gossip.membership import Effect, Membership, MembershipStatistics, 
 from cluster.gossip.messages import Description, State
 from cluster.members import meta_rows
 from cluster.partition.commands import FEATURE_LEVEL
+from cluster.partition.keys import META_PARTITION
 from cluster.peers.links import Links
+from cluster.peers.tunnels import TUNNEL_LEVEL
 from cluster.replication.engine import Engine
 from node.logs import get_logger
 
@@ -56,6 +58,12 @@ class Reachability:
         self._links = links
         links.on_gossip(self._message_received)
         links.on_connected(self._link_changed)
+        links.allow_tunnels(self._allows_tunnels)
+
+    def _allows_tunnels(self) -> bool:
+        """A joining node does not know the feature level yet, and may need a tunnel to learn it. Links only
+        use helpers that support tunnels."""
+        return self._engine.level >= TUNNEL_LEVEL or not self._engine.committed_index(META_PARTITION)
 
     def members_changed(self) -> None:
         """Note that the members or the feature level may have changed."""

@@ -70,9 +70,9 @@ class Node:
         await self.until(lambda: self.links.connected(node) == is_connected)
 
 
-def make_node(directory, node, *, boot=1, start=None, given=None, cluster=CLUSTER, **more):
+def make_node(directory, node, *, boot=1, start=None, given=None, cluster=CLUSTER, level=1, **more):
     one = Node.__new__(Node)
-    me = introduction(cluster, node, boot, start or node[:8], 1)
+    me = introduction(cluster, node, boot, start or node[:8], level)
     Node.__init__(
         one,
         Links(

@@ -11,7 +11,12 @@ RESPONSES = messages.Response.__args__
 
 
 def test_every_request_except_those_for_streams_has_a_response_type():
-    assert set(messages.RESPONSES) == set(REQUESTS) - {FetchBlob, FetchBlobs, FetchSnapshot}
+    assert set(messages.RESPONSES) == set(REQUESTS) - {
+        FetchBlob,
+        FetchBlobs,
+        FetchSnapshot,
+        messages.OpenTunnel,
+    }
     assert set(messages.RESPONSES.values()) <= set(RESPONSES)
 
 

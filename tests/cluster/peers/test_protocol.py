@@ -19,6 +19,7 @@ from cluster.peers import (
     messages,
     rate_limit,
     server,
+    tunnels,
 )
 from cluster.raft import messages as raft_messages
 from cluster.raft import quiescence as raft_quiet
@@ -28,7 +29,7 @@ from cluster.snapshots import state_stream
 TEXT = Path(__file__).resolve().parents[3].joinpath("docs/protocol.md").read_text()
 MODULES = (
     *(bulk, certificates, client, frames, handshake, hello, link, messages, server, rate_limit),
-    *(snapshots, state_stream, gossip_messages),
+    *(snapshots, state_stream, gossip_messages, tunnels),
 )
 
 
