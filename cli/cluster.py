@@ -114,6 +114,7 @@ def _show_status(found: dict[str, Any]) -> None:
             "partitions to move": found["changing"],
         }
     )
+    is_mixed = len({(one["version"], one["level"]) for one in found["members"] if one["heard"]}) > 1
     print_table(
         (
             *("node", "address", "zone", "reachable", "leads", "votes in", "behind", "lag", "load"),
@@ -133,7 +134,7 @@ def _show_status(found: dict[str, Any]) -> None:
                 size(one.get("blob_bytes", 0)) if one["heard"] else "",
                 size(one["disk_free_bytes"]) if one["heard"] else "",
                 _clock(one) if one["heard"] else "",
-                ", ".join(_remarks(one, found["node_id"])),
+                ", ".join(_remarks(one, found["node_id"], shows_version=is_mixed)),
             )
             for one in found["members"]
         ],
@@ -147,13 +148,17 @@ def _show_status(found: dict[str, Any]) -> None:
         note("no problems")
 
 
-def _remarks(member: dict[str, Any], me: str) -> Iterator[str]:
+def _remarks(member: dict[str, Any], me: str, *, shows_version: bool) -> Iterator[str]:
     if member["node_id"] == me:
         yield "this node"
     if member.get("edge"):
         yield "edge"
     if member["full"]:
         yield "FULL"
+    if member.get("switched_off"):
+        yield "drained"
+    if shows_version and member["heard"]:
+        yield f"version {member['version']}, level {member['level']}"
 
 
 def _clock(member: dict[str, Any]) -> str:

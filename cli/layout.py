@@ -213,6 +213,15 @@ def _stage(target: Target, node: str, successor: str | None = None, **change: An
         found = node_named(client, node)
         client.post(f"{LAYOUT}/nodes/{found}", type(None), change)
         nodes = client.get(LAYOUT, dict)["nodes"]
+        members = client.get(f"{PATH}/members", dict)["members"]
+    unreachable = {one["node_id"] for one in members if one["state"] == "not linked"}
+    if change.get("leaving") == "remove" and found in unreachable:
+        note(
+            f"node {found[:ID_SHOWN]} is unreachable. After `layout apply`, its data is copied from other "
+            f"nodes, and then it is revoked. `{called()} cluster revoke {found[:ID_SHOWN]}` does not wait"
+        )
+    if change.get("successor") in unreachable:
+        note(f"node {change['successor'][:ID_SHOWN]} is unreachable, and gets nothing until it is back")
     if any(one["staged"] for one in nodes if one["node_id"] == found):
         note(f"staged; `{called()} cluster layout plan` shows what it would move")
     else:

@@ -36,6 +36,7 @@ def rebalance(watch: bool, pause: bool | None, rate: int | None, target: Target,
         with admin(target) as client:
             client.post(REBALANCE, type(None), {"paused": pause, "rate": rate})
     last = ""
+    noted: set[str] = set()
     while True:
         found = _progress(target, watch)
         if found is not None and (line := _line(found)) != last:
@@ -46,8 +47,14 @@ def rebalance(watch: bool, pause: bool | None, rate: int | None, target: Target,
                 click.echo(printable(line))
             else:
                 _show(found, line, clears=watch)
+                noted.clear()
         if not watch or (found is not None and found["is_done"]):
             break
+        if found is not None and not as_json:  # they say why it waits, and what to do about it
+            for sentence in found["notes"]:
+                if sentence not in noted:
+                    note(sentence)
+            noted = set(found["notes"])
         try:
             time.sleep(WATCH_INTERVAL_S)
         except KeyboardInterrupt:

@@ -18,6 +18,7 @@ from cluster.raft.ready import RaftStatistics
 
 BEHIND_ENTRIES: Final = 256  # a replica is behind if it lacks more; fewer may just be on their way
 CLOCK_OFF_MS_MAX: Final = 500  # a node whose clock is further from the median of its peers leads nothing
+STARVED_PERCENT: Final = 50  # a node that was paused for more of the last seconds lacks processor time
 NAMED_MAX: Final = 8  # partitions named in one sentence
 NAME_LETTERS: Final = 8
 
@@ -83,6 +84,9 @@ class NodeReport(msgspec.Struct, frozen=True):
     blob_bytes: int = 0  # of all stored blobs
     committed: int = 0  # sum of the indexes up to which its partitions are readable
     cache: CacheReport = CacheReport()
+    reaches: tuple[str, ...] | None = None  # the nodes to which it can send requests; None: it does not say
+    tunnels: dict[str, str] = {}  # node that it cannot reach directly → the node through which it does
+    paused_percent: int = 0  # of the last seconds, in which its event loop did not run
 
 
 class Seen(msgspec.Struct, frozen=True):
@@ -112,6 +116,7 @@ class Seen(msgspec.Struct, frozen=True):
     blob_bytes: int = 0  # of its photographs
     edge: bool = False  # it serves readers, but never votes or stores photographs
     cache: CacheReport = CacheReport()
+    switched_off: bool = False  # it is unreachable, which is no problem, because it was drained
 
 
 class CopiesStatus(msgspec.Struct, frozen=True):
@@ -176,13 +181,19 @@ def picture(
     owners: Iterable[Collection[str]] = (),
     copies: int = 0,
     edges: Collection[str] = (),
+    switched_off: Collection[str] = (),
+    removed: Collection[str] = (),
+    levels: Mapping[str, int] = {},
 ) -> Picture:
     """Derive the status. `addresses`: of all members; `reports`: of the reachable ones, including this node;
     `unreachable`: why the others are unreachable; `notes`: about the layout; `gossip`: what is known about
     members by gossip; `owners`: the nodes that should store the photographs of each partition; `copies`: how
-    many of them are enough; `edges`: the members that are edge nodes."""
+    many of them are enough; `edges`: the members that are edge nodes; `switched_off`: the drained ones,
+    which need not be reachable; `removed`: those that the layout removes; `levels`: the feature levels with
+    which the members last started."""
     leaderless = sorted(set(groups) - set(leaders(reports)))
-    behind = _behind(reports)
+    switched_off = set(switched_off).difference(reports)
+    behind = {node: count for node, count in _behind(reports).items() if node not in switched_off}
     lag = _lag(reports, gossip)
     members = tuple(
         msgspec.structs.replace(
@@ -192,6 +203,7 @@ def picture(
             layout=gossip[node].layout if node in gossip else 0,
             lag=lag.get(node, 0),
             edge=node in edges,
+            switched_off=node in switched_off,
         )
         for node in sorted(addresses)
     )
@@ -199,7 +211,13 @@ def picture(
     changing = sum(report.changing for report in reports.values())
     words = (
         *_group_problems(leaderless, len(groups), len(reports), len(addresses)),
-        *(word for member in members for word in _member_problems(member, reports.get(member.node_id))),
+        *(
+            _absence(member, reports, is_removed=member.node_id in removed, has_leaders=not leaderless)
+            for member in members
+            if not member.heard and not member.switched_off
+        ),
+        *(word for member in members if member.heard for word in _problems(member, reports[member.node_id])),
+        *_link_problems(reports),
         *_copy_problems(stored),
         *sorted({difference for report in reports.values() for difference in report.differences}),
     )
@@ -222,7 +240,8 @@ def picture(
         notes=(
             *notes,
             *(_drained(node) for node in sorted(reports) if reports[node].is_drained),
-            *_version_notes(reports),
+            *(f"{_name(member)} is drained and switched off" for member in members if member.switched_off),
+            *_version_notes(members, levels),
         ),
         copies=stored,
     )
@@ -291,14 +310,22 @@ def _copy_problems(found: CopiesStatus) -> list[str]:
     return [f"photographs of {partitions} have too few reachable copies: {found.least} of {found.wanted}"]
 
 
-def _version_notes(reports: Mapping[str, NodeReport]) -> list[str]:
-    nodes: dict[str, int] = {}
-    for report in reports.values():
-        if report.version:
-            nodes[report.version] = nodes.get(report.version, 0) + 1
+def _version_notes(members: Sequence[Seen], levels: Mapping[str, int]) -> list[str]:
+    """Programs with the same version number can differ in their feature level. An unreachable node with a low
+    one holds back new features too."""
+    newest = max((member.level for member in members), default=0)
+    nodes: dict[tuple[int, str], list[str]] = {}
+    for member in members:
+        if member.version:
+            nodes.setdefault((member.level, member.version), []).append(member.node_id)
+        elif not member.heard and (level := levels.get(member.node_id, newest)) < newest:
+            nodes.setdefault((level, "an older one"), []).append(member.node_id)
     if len(nodes) < 2:
         return []
-    shown = ", ".join(f"{version} on {_count(count, 'node')}" for version, count in sorted(nodes.items()))
+    shown = "; ".join(
+        f"{version} (feature level {level}) on {_name_nodes(running)}"
+        for (level, version), running in sorted(nodes.items())
+    )
     return [f"the nodes run different versions: {shown}. Upgrade them all to use everything that is new"]
 
 
@@ -345,15 +372,61 @@ def _group_problems(leaderless: list[int], groups: int, heard: int, nodes: int) 
     words += ". Writes to them are paused until a majority of voters is back; reads still work"
     if heard < nodes:
         words += f". {nodes - heard} of {nodes} nodes are unreachable"
+        words += ". If they are lost forever, `heliograph cluster recover` shows what the others can save"
     return [words]
 
 
-def _member_problems(member: Seen, report: NodeReport | None) -> list[str]:
+def _name(member: Seen) -> str:
     name = f"node {member.node_id[:NAME_LETTERS]}"
-    if member.address:  # a single node has none
-        name += f" ({member.address})"
-    if report is None:
-        return [f"{name} is unreachable: {member.why}"]
+    return f"{name} ({member.address})" if member.address else name  # a single node has no address
+
+
+def _name_nodes(nodes: Sequence[str]) -> str:
+    named = [node[:NAME_LETTERS] for node in nodes[:NAMED_MAX]] + ["…"] * (len(nodes) > NAMED_MAX)
+    return f"node{'s' * (len(nodes) > 1)} {', '.join(named)}"
+
+
+def _absence(member: Seen, reports: Mapping[str, NodeReport], *, is_removed: bool, has_leaders: bool) -> str:
+    """Describe an unreachable node, and say what to do."""
+    words = f"{_name(member)} is unreachable: {member.why}"
+    revoke = f"`heliograph cluster revoke {member.node_id[:NAME_LETTERS]}`"
+    reaching = sorted(node for node, report in reports.items() if member.node_id in (report.reaches or ()))
+    if reaching:
+        return f"{words}. It still has contact with {_name_nodes(reaching)}: check its network and its load"
+    if is_removed:
+        return f"{words}. It is removed once the others have all its data; {revoke} does not wait for that"
+    return f"{words}. Start it, or run {revoke} if it is lost forever" if has_leaders else words
+
+
+def broken_links(reports: Mapping[str, NodeReport]) -> dict[tuple[str, str], str]:
+    """Return the pairs of running nodes without a direct connection, each with the node through which they
+    communicate; empty if there is none."""
+    broken: dict[tuple[str, str], str] = {}
+    for node, report in reports.items():
+        for other in reports.keys() - {node}:
+            pair = (min(node, other), max(node, other))
+            if report.reaches is not None and other not in report.reaches:
+                broken[pair] = ""
+            elif other in report.tunnels:
+                broken.setdefault(pair, report.tunnels[other])
+    return dict(sorted(broken.items()))
+
+
+def _link_problems(reports: Mapping[str, NodeReport]) -> list[str]:
+    return [
+        f"the link between nodes {first[:NAME_LETTERS]} and {second[:NAME_LETTERS]} is cut, so "
+        + (
+            f"they communicate through node {through[:NAME_LETTERS]}"
+            if through
+            else "writes at one of them fail where the other leads"
+        )
+        + ". Check the network between them"
+        for (first, second), through in broken_links(reports).items()
+    ]
+
+
+def _problems(member: Seen, report: NodeReport) -> list[str]:
+    name = _name(member)
     words = []
     if report.rebuilding:
         words.append(f"{name} serves nothing until a damaged shard is rebuilt: {report.rebuilding}")
@@ -385,6 +458,11 @@ def _member_problems(member: Seen, report: NodeReport | None) -> list[str]:
 def _warnings(report: NodeReport) -> list[str]:
     name = f"node {report.node_id[:NAME_LETTERS]}"
     warnings = []
+    if report.paused_percent >= STARVED_PERCENT:
+        warnings.append(
+            f"{name} is short of processor time: it was paused for {report.paused_percent} % of the last "
+            "seconds. Reduce the load on its machine"
+        )
     if report.disk_warning:
         warnings.append(f"{name} is running out of space: {report.disk_warning}")
     if report.shards_repaired:

@@ -11,7 +11,7 @@ clock is right.
 
 On busy machines, frames wait on both sides, and then every node seems to be ahead of all others. If they all
 gave up their leaderships for that, they would become busier still. So an offset counts only as far as it is
-longer than the usual round trip.
+longer than the usual round trip. Frames also wait while only this process is paused, which `Pauses` measures.
 """
 
 from collections import deque
@@ -22,6 +22,29 @@ SAMPLE_INTERVAL_MS: Final = 1000  # per peer
 SAMPLES: Final = 8
 STALE_MS: Final = 20_000  # samples of a peer that was silent for this long are ignored
 PEERS_MIN: Final = 2  # with fewer, it is impossible to tell which clock is right
+PAUSE_MS_MIN: Final = 100  # a timer that is later than this shows that the process did not run
+SHARE_MS: Final = 10_000  # the time over which the share of pauses is computed
+
+
+class Pauses:
+    """The recent times in which this process did not run. `ticks` is the time of any steady clock (ms)."""
+
+    def __init__(self) -> None:
+        self._pauses: deque[tuple[int, int]] = deque(maxlen=STALE_MS // PAUSE_MS_MIN)  # (end, length)
+
+    def timer_fired(self, due: int, ticks: int) -> None:
+        if ticks - due >= PAUSE_MS_MIN:
+            self._pauses.append((ticks, ticks - due))
+
+    def delay_ms(self, ticks: int) -> int:
+        """Return how long the frames of the present samples may have waited: for the longest pause, and for
+        another one between their arrival and their processing."""
+        return 2 * max((length for end, length in self._pauses if ticks - end <= STALE_MS), default=0)
+
+    def percent(self, ticks: int) -> int:
+        """Return the share of the last SHARE_MS in which the process was paused."""
+        start = ticks - SHARE_MS
+        return 100 * sum(min(length, end - start) for end, length in self._pauses if end > start) // SHARE_MS
 
 
 class Clocks:

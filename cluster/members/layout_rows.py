@@ -90,6 +90,12 @@ def applied(rows: Reader) -> tuple[int, AppliedLayout] | None:
     return None
 
 
+def leaving(rows: Reader, how: str) -> frozenset[bytes]:
+    """Return the nodes that the valid layout drains (DRAIN) or removes (REMOVE). They may have left."""
+    valid = applied(rows)
+    return frozenset(role.node for role in (valid[1].roles if valid else ()) if role.leaving == how)
+
+
 def history(rows: Reader) -> dict[int, AppliedLayout]:
     """Return the stored layouts by version, the newest first."""
     return {key.version: layout for key, layout in LAYOUTS.scan(rows, META_PARTITION, reverse=True)}

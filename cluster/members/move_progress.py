@@ -9,6 +9,7 @@ from typing import Final
 
 import msgspec
 
+from cluster.members.layout_rows import REMOVE
 from cluster.members.move_settings import MoveSettings
 from cluster.status import NAME_LETTERS, CopiesStatus, NodeReport
 
@@ -63,7 +64,10 @@ def move_progress(
     changing = [] if unreachable else [node for node, report in reports.items() if report.changing]
     returned = set(replaced).difference(unreachable)
     moving = [node.node_id for node in nodes if not _is_done(node)]
-    waits_for = sorted({*awaited, *returned, *changing, *moving})
+    removed = {node for node in unreachable if leaving.get(node) == REMOVE}
+    # These are revoked soon, unless files are missing or another node is unreachable too.
+    is_complete = all(map(leaving.get, unreachable)) and not any(one.blobs_absent for one in reports.values())
+    waits_for = sorted({*awaited, *returned, *changing, *moving, *(removed if is_complete else ())})
     is_done = not waits_for
     lacking = copies.partitions_lacking
     return MoveProgress(
@@ -77,7 +81,7 @@ def move_progress(
         lacking_partitions=lacking,
         nodes=nodes,
         notes=(
-            *_node_notes(settings, unreachable, awaited, replaced),
+            *_node_notes(settings, unreachable, awaited, replaced, leaving),
             *_notes(settings, nodes, is_done=is_done, lacking=lacking),
             *_absent_notes(reports),
         ),
@@ -106,12 +110,23 @@ def _is_done(node: MovingNode) -> bool:
 
 
 def _node_notes(
-    settings: MoveSettings, unreachable: Collection[str], awaited: Collection[str], replaced: Collection[str]
+    settings: MoveSettings,
+    unreachable: Collection[str],
+    awaited: Collection[str],
+    replaced: Collection[str],
+    leaving: Mapping[str, str],
 ) -> list[str]:
     found = []
     for node in sorted({*unreachable, *replaced}):
         if node not in unreachable:
             what = "has returned, and is fetching the photographs that it lacks"
+        elif leaving.get(node) == REMOVE:
+            what = (
+                "is unreachable, and is removed once the others have all its data. "
+                f"`heliograph cluster revoke {node[:NAME_LETTERS]}` does not wait for that"
+            )
+        elif leaving.get(node):
+            what = "is switched off or unreachable. The layout drains it, so other nodes store its share"
         elif node in replaced:
             what = "is unreachable. Until it is back, other nodes store its photographs"
         elif node in awaited:

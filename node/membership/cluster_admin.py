@@ -20,6 +20,7 @@ from cluster.members.move_settings import MOVE_SETTINGS, check_setting
 from cluster.members.next_layout import COPIES_MIN, LayoutState
 from cluster.partition.commands import FEATURE_LEVEL, Refused
 from cluster.partition.keys import META_PARTITION
+from cluster.peers.client import PeerStatistics
 from cluster.peers.errors import PeerRefused, PeerSilent, PeerUnreachable
 from cluster.peers.links import LinksStatistics
 from cluster.peers.messages import NodeStatus, Order, Ordered, Status
@@ -196,6 +197,7 @@ class ClusterAdmin:
         for number, group in (await engine.group_statistics(led)).items():
             for node in _lagging(group):
                 behind.setdefault(node.hex(), []).append(number)
+        peers = self._peers()
         return self._complete_report(
             NodeReport(
                 up_s=trio.current_time() - self._started_at,
@@ -214,8 +216,28 @@ class ClusterAdmin:
                 behind={node: tuple(partitions) for node, partitions in behind.items()},
                 changing=self._rebalancer.changing,
                 clock_off_ms=self._rebalancer.clock_off_ms,
+                reaches=tuple(node.hex() for node in sorted(engine.peers) if self._may_respond(node, peers)),
+                tunnels={node.hex(): peer.through.hex() for node, peer in peers.items() if peer.through},
+                paused_percent=self._rebalancer.paused_percent if peers else 0,
             )
         )
+
+    def _peers(self) -> dict[bytes, PeerStatistics]:
+        return self._links.statistics().peers if self._links is not None else {}
+
+    def _may_respond(self, node: bytes, peers: Mapping[bytes, PeerStatistics]) -> bool:
+        """A busy node may seem to be dead for a moment, although it still answers on an open link."""
+        return self._is_reachable(node) or (node in peers and peers[node].connected)
+
+    def _switched_off(self) -> frozenset[bytes]:
+        """Return the unreachable nodes that nothing depends on: the layout drains them, and they have no
+        vote. Photographs that only they have are reported by the nodes that lack them."""
+        with self._router.read() as rows:
+            drained = layout_rows.leaving(rows, layout_rows.DRAIN)
+        nodes = {node for node in drained if not self._is_reachable(node)}
+        for number in self._engine.partitions if nodes else ():
+            nodes.difference_update(self._engine.configuration(number).voters)
+        return frozenset(nodes)
 
     async def _serve_status(self, _: bytes, _request: NodeStatus) -> Status:
         return Status(msgspec.json.encode(await self.report()))
@@ -230,6 +252,7 @@ class ClusterAdmin:
         with self._router.read() as rows:
             row, members = meta_rows.cluster(rows), meta_rows.members(rows)
             state, staged = meta_rows.layout_state(rows), layout_rows.staged(rows)
+            removed = layout_rows.leaving(rows, layout_rows.REMOVE)
         addresses = {node.hex(): member.address for node, member in members.items()}
         addresses.setdefault(self.me.hex(), "")
         reports, unreachable = await self._collect_reports([node for node in members if node != self.me])
@@ -257,6 +280,9 @@ class ClusterAdmin:
                 owners=owners,
                 copies=copies,
                 edges=frozenset(node.hex() for node, member in state.members.items() if member.is_edge),
+                switched_off=[node.hex() for node in self._switched_off()],
+                removed=[node.hex() for node in removed],
+                levels={node.hex(): member.level for node, member in members.items()},
             ),
             reports=reports,
             zones=zones,
@@ -274,7 +300,7 @@ class ClusterAdmin:
     async def _collect_reports(self, others: Iterable[bytes]) -> tuple[dict[str, NodeReport], dict[str, str]]:
         """Return the reports of this node and of the reachable others, and why the rest are unreachable."""
         reports, unreachable = {self.me.hex(): await self.report()}, {}
-        peers = self._links.statistics().peers if self._links is not None else {}
+        peers = self._peers()
 
         async def ask(node: bytes) -> None:
             try:
@@ -285,8 +311,7 @@ class ClusterAdmin:
 
         async with trio.open_nursery() as nursery:
             for node in others:
-                # A busy node may seem to be dead for a moment, although it still answers on an open link.
-                if self._is_reachable(node) or (node in peers and peers[node].connected):
+                if self._may_respond(node, peers):
                     nursery.start_soon(ask, node)
                 else:
                     error = peers[node].last_error if node in peers else ""
@@ -389,12 +414,14 @@ class ClusterAdmin:
 
     async def digest(self) -> ComparisonResult:
         """Compare the replicas of all reachable nodes."""
-        return await self._digests.compare()
+        return await self._digests.compare(self._switched_off())
 
     async def order(self, what: str) -> StartResult:
         """Start an operation, such as REPAIR, on all members."""
         with self._router.read() as rows:
             members = meta_rows.addresses(rows)
+        for node in self._switched_off():
+            members.pop(node, None)
         members.setdefault(self.me, "")
         errors: dict[bytes, str] = {}
 

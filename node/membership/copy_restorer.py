@@ -6,7 +6,9 @@ The leader of the meta group proposes the layouts for this, without an admin:
 - If a node is unreachable for longer than a restart takes, its partitions get substitutes, until it has
   returned with all its photographs (`cluster.members.substitutes`).
 
-Both change nothing else. A minority of the nodes cannot do this, because it has no such leader.
+Both change nothing else. It also revokes a node that the layout removes, but that is unreachable and so
+cannot leave by itself, once the others have all its data. A minority of the nodes cannot do any of this,
+because it has no such leader.
 """
 
 from collections.abc import Awaitable, Callable, Collection
@@ -39,6 +41,7 @@ CHECK_INTERVAL_S: Final = 2.0  # without changes of the members
 REPORT_TIMEOUT_S: Final = 2.0
 # Between two searches for further nodes that can replace copies: they were full or busy at the last one.
 RETRY_INTERVAL_S: Final = 30.0
+REMOVE_AFTER_S: Final = 10.0  # a node that is only restarting is back by then, and leaves by itself
 
 
 class CopyRestorer:
@@ -77,6 +80,7 @@ class CopyRestorer:
                 self._absences.observe(unreachable, trio.current_time())
                 if self._engine.leads(META_PARTITION):
                     await self._check(self._links)
+                    await self._remove_lost(self._links)
             with trio.move_on_after(CHECK_INTERVAL_S):
                 await self._wake.wait()
 
@@ -94,6 +98,32 @@ class CopyRestorer:
         layout = await self._next(links, state, *applied, lost)
         if layout is not None:
             await self._propose(state, layout)
+
+    async def _remove_lost(self, links: Links) -> None:
+        """Revoke the unreachable nodes that the layout removes, if nothing depends on them."""
+        lost = self._absences.lost(REMOVE_AFTER_S)
+        if not lost:
+            return
+        with self._router.read() as rows:
+            applied, members = layout_rows.applied(rows), meta_rows.members(rows)
+            removed = set(lost & layout_rows.leaving(rows, layout_rows.REMOVE)).intersection(members)
+        for number in self._engine.partitions if removed else ():
+            removed.difference_update(self._engine.configuration(number).voters)
+        if applied is None or not removed:
+            return
+        version, layout = applied
+        owners = layout.named(bytes(set().union(*layout.owners)))
+        reports = await self._reports(links, owners)
+        if not all(_is_complete(reports.get(node), version) for node in owners):
+            return
+        if any(report.blobs_absent for report in reports.values()):
+            return  # a removed node may have the only copy, so the admin decides
+        for node in sorted(removed):
+            try:
+                await self._router.execute(META_PARTITION, meta.encode(meta.Revoke(node)), grows=False)
+                log.info("removed_node_revoked", node=node.hex())
+            except (Refused, Unavailable, Overloaded, StorageFull) as error:
+                log.info("removed_node_not_revoked", reason=str(error))  # the next check retries
 
     def _settle(self, version: int, lost: frozenset[bytes], until: float = inf) -> None:
         self._settled, self._settled_until = (version, lost), until

@@ -11,6 +11,7 @@ accept writes again after the one round trip of a transfer, without waiting for 
 import os
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
+from statistics import median_low
 from typing import Any, Final
 
 import msgspec
@@ -18,6 +19,7 @@ import trio
 
 from cluster.clock import now_ms
 from cluster.members import meta, meta_rows
+from cluster.members.clock_offsets import Pauses
 from cluster.members.failure_detector import ClockChanged, Event, State, StateChanged
 from cluster.members.layout import Layout
 from cluster.members.next_layout import present_layout
@@ -66,6 +68,7 @@ class Rebalancer:
         self._partitions = partitions  # without the meta group
         self._round_trip_ms = round_trip_ms
         self._planner = RebalancePlanner(me)
+        self._pauses = Pauses()
         self._links: Any = None
         self._layout: Layout | None = None
         self._hindrances: list[Callable[[], str]] = [lambda: engine.lack]
@@ -107,13 +110,29 @@ class Rebalancer:
     async def _watch(self) -> None:
         detector = self._planner.detector
         while True:
+            due = _monotonic_ms() + WATCH_INTERVAL_MS
             await trio.sleep(WATCH_INTERVAL_MS / 1000)
+            self._pauses.timer_fired(due, _monotonic_ms())
             if self._links is not None and self._links.asks_membership:
                 # Only nodes that share a group exchange frames, so gossip says who else is alive.
                 for node in filter(self._links.reachable, self._engine.peers):
                     self._report(detector.frame_received(node, _monotonic_ms()))
-            self._report(detector.tick(_monotonic_ms(), self._round_trip_ms()))
+            self._report(detector.tick(_monotonic_ms(), self._frame_delay_ms()))
             self.clock_off_ms = detector.clock_off_ms(_monotonic_ms())
+
+    def _frame_delay_ms(self) -> int:
+        """Return how long frames may have waited, so that clocks seem to differ. Gossip does not measure
+        round trips that are longer than its timeout, but the pings of links do."""
+        if self._links is None:
+            return 0
+        pings_s = [self._links.round_trip_s(node) for node in self._engine.peers] or [0.0]
+        own_ms = self._pauses.delay_ms(_monotonic_ms())
+        return max(self._round_trip_ms(), round(1000 * median_low(pings_s)), own_ms)
+
+    @property
+    def paused_percent(self) -> int:
+        """The share of the last seconds in which the event loop did not run."""
+        return self._pauses.percent(_monotonic_ms())
 
     def _report(self, events: list[Event]) -> None:
         for event in events:

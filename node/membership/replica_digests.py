@@ -76,12 +76,14 @@ class ReplicaDigests:
         links = self._links
         return node != self._me and (links is None or not (links.reachable(node) or links.connected(node)))
 
-    async def compare(self) -> ComparisonResult:
+    async def compare(self, switched_off: frozenset[bytes] = frozenset()) -> ComparisonResult:
         """Compare the replicas of all reachable nodes. Nothing is compared while a node has damaged data,
-        because reading them could stop that node before it has repaired them."""
+        because reading them could stop that node before it has repaired them. The nodes that are
+        `switched_off` are not missed."""
         started_at = trio.current_time()
         with self._router.read() as rows:
             members = {node: member.address for node, member in meta_rows.members(rows).items()}
+        members = {node: address for node, address in members.items() if node not in switched_off}
         comparison = Comparison(members or {self._me: ""})
         self._leave_out_dead(comparison)
         if damaged := await self._check_shards(comparison.nodes):

@@ -15,11 +15,13 @@ from cluster.partition.keys import META_PARTITION
 from cluster.status import (
     CLOCK_OFF_MS_MAX,
     NAME_LETTERS,
+    STARVED_PERCENT,
     CacheReport,
     NodeReport,
     Overview,
     Picture,
     Seen,
+    broken_links,
     lagging,
     leaders,
 )
@@ -119,9 +121,10 @@ def cluster_view(
     letter_of = letters(overview.zones)
     ring, meta = segments(overview, letter_of)
     nodes = tuple(_node(seen, overview, letter_of, now_ms) for seen in sorted_by(picture.members, letter_of))
-    away = [letter_of[seen.node_id] for seen in picture.members if not seen.heard]
-    since = [age_text(overview.unreachable_s[seen.node_id]) for seen in picture.members
-             if not seen.heard and seen.node_id in overview.unreachable_s]  # fmt: skip
+    missed = [seen for seen in picture.members if not seen.heard and not seen.switched_off]
+    away = [letter_of[seen.node_id] for seen in missed]
+    since = [age_text(overview.unreachable_s[seen.node_id]) for seen in missed
+             if seen.node_id in overview.unreachable_s]  # fmt: skip
     tone, sentence = verdict(picture, sorted(away), since[0] if since else "")
     return ClusterView(
         alone=picture.alone,
@@ -191,6 +194,12 @@ def _notes(overview: Overview, letter_of: Mapping[str, str]) -> tuple[Line, ...]
     elif copies.partitions_lacking:
         lacking: Values = {"count": copies.partitions_lacking, "least": copies.least, "wanted": copies.wanted}
         found.append(Line("cluster_few_copies", lacking))
+    for pair, through in broken_links(overview.reports).items():
+        ends: Values = {"nodes": _listed(sorted(letter_of.get(node, "?") for node in pair))}
+        key = "cluster_note_tunnel" if through else "cluster_note_cut"
+        found.append(Line(key, {**ends, "node": letter_of.get(through, "?")} if through else ends))
+    if len({(seen.version, seen.level) for seen in picture.members if seen.heard}) > 1:
+        found.append(Line("cluster_note_versions"))
     for seen in sorted_by(picture.members, letter_of):
         values: Values = {"node": letter_of[seen.node_id]}
         if seen.full:
@@ -198,6 +207,8 @@ def _notes(overview: Overview, letter_of: Mapping[str, str]) -> tuple[Line, ...]
         if abs(seen.clock_off_ms) > CLOCK_OFF_MS_MAX:
             found.append(Line("cluster_note_clock", {**values, "off": f"{seen.clock_off_ms:+d}"}))
         if report := overview.reports.get(seen.node_id):
+            if report.paused_percent >= STARVED_PERCENT:
+                found.append(Line("cluster_note_starved", values))
             if report.is_drained:
                 found.append(Line("cluster_note_drained", values))
             found += [

@@ -36,7 +36,49 @@ def test_a_dead_node_is_reported_as_unreachable():
     )
     assert not found.healthy and found.writes == "taken"
     assert found.replicas_behind == 3 and found.members[2].behind == 3
-    assert found.words == (f"node {C[:8]} (10.0.0.3:8002) is unreachable: no link",)
+    assert found.words == (
+        f"node {C[:8]} (10.0.0.3:8002) is unreachable: no link. "
+        f"Start it, or run `heliograph cluster revoke {C[:8]}` if it is lost forever",
+    )
+
+
+def test_a_drained_node_may_be_switched_off():
+    reports = {A: NodeReport(A, leads=GROUPS, behind={C: (0, 1)}), B: NodeReport(B)}
+    found = picture(A, "0c" * 16, ADDRESSES, reports, {}, GROUPS, switched_off=[C])
+    assert found.healthy and found.members[2].switched_off
+    assert found.notes == (f"node {C[:8]} (10.0.0.3:8002) is drained and switched off",)
+
+
+def test_a_dead_node_that_is_being_removed_gets_advice():
+    reports = {A: NodeReport(A, leads=GROUPS), B: NodeReport(B)}
+    (word,) = picture(A, "0c" * 16, ADDRESSES, reports, {}, GROUPS, removed=[C]).words
+    assert "removed once the others have all its data" in word and f"revoke {C[:8]}" in word
+
+
+def test_a_cut_link_is_named_at_every_node():
+    helper = NodeReport(C, leads=GROUPS, reaches=(A, B))
+    found = seen(NodeReport(A, reaches=(B, C), tunnels={B: C}), NodeReport(B, tunnels={A: C}), helper)
+    (word,) = found.words
+    assert f"between nodes {A[:8]} and {B[:8]} is cut" in word and f"through node {C[:8]}" in word
+    (word,) = seen(NodeReport(A, reaches=(C,)), NodeReport(B), helper).words
+    assert "is cut, so writes at one of them fail" in word
+    (word,) = seen(NodeReport(A, reaches=(C,)), helper).words
+    assert f"still has contact with node {C[:8]}" in word and "revoke" not in word
+
+
+def test_versions_that_differ_only_in_their_feature_level_are_shown():
+    reports = {A: NodeReport(A, "1", 9, leads=GROUPS), B: NodeReport(B, "1", 9), C: NodeReport(C, "1", 8)}
+    found = seen(*reports.values())
+    assert found.healthy and f"1 (feature level 8) on node {C[:8]}; 1 (feature level 9)" in found.notes[0]
+    del reports[C]
+    found = picture(A, "0c" * 16, ADDRESSES, reports, {}, GROUPS, levels={C: 8})
+    assert f"an older one (feature level 8) on node {C[:8]}" in found.notes[0]
+    assert not picture(A, "0c" * 16, ADDRESSES, reports, {}, GROUPS, levels={C: 9}).notes
+
+
+def test_a_starved_node_is_a_warning():
+    found = seen(NodeReport(A, leads=GROUPS), NodeReport(B, paused_percent=90), NodeReport(C))
+    assert found.healthy and f"node {B[:8]} is short of processor time" in found.warnings[0]
 
 
 def test_a_lost_majority_is_reported_as_stopped_writes():
@@ -139,8 +181,8 @@ def test_gossip_describes_nodes_that_cannot_be_asked():
         (0, 3, 200, "attic"),
     ]
     assert found.notes == (
-        "the nodes run different versions: 1 on 1 node, 2 on 1 node. "
-        "Upgrade them all to use everything that is new",
+        "the nodes run different versions: 1 (feature level 1) on node bbbbbbbb; "
+        "2 (feature level 1) on node aaaaaaaa. Upgrade them all to use everything that is new",
     )
 
 
