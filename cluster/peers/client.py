@@ -97,6 +97,7 @@ class Peer:
         self.hello: Hello | None = None  # the last Hello of the node
         self.through = DIRECT  # the route of the link, or of the last one
         self._context = context
+        self._grace_s = RECONNECT_GRACE_S  # for restoring the last link
         self._tunnel_attempts = 0
         self._round_trips_s: deque[float] = deque(maxlen=2)
         self._pool = Pool(self._open_bulk)
@@ -225,7 +226,7 @@ class Peer:
         has just broken, and counts as lost unless there is soon a new one."""
         wire: Wire | None = None
         if is_restoring:  # only on the known route, so that the loss of a node is reported soon
-            with trio.move_on_after(RECONNECT_GRACE_S + DIAL_ROUND_TRIPS * self.round_trip_s):
+            with trio.move_on_after(self._grace_s + DIAL_ROUND_TRIPS * self.round_trip_s):
                 wire = await self._dial(hello.CONTROL, self.through)
         else:
             wire, self.through = await self._dial_any_route(hello.CONTROL)
@@ -255,6 +256,8 @@ class Peer:
             self._fail_calls(link)
             await self._pool.aclose()  # its idle connections have probably broken too
         self._last_error = ended.detail
+        # After a change of the route, the node is known to respond.
+        self._grace_s = CONNECT_TIMEOUT_S if ended.code == REROUTED else RECONNECT_GRACE_S
         event = "link_closed" if ended.code in (IDLE, REROUTED) else "link_lost"
         log.info(event, peer=self.node.hex(), code=ended.code, detail=ended.detail)
         return trio.current_time() - since

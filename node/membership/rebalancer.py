@@ -125,7 +125,7 @@ class Rebalancer:
         round trips that are longer than its timeout, but the pings of links do."""
         if self._links is None:
             return 0
-        pings_s = [self._links.round_trip_s(node) for node in self._engine.peers] or [0.0]
+        pings_s: list[float] = [self._links.round_trip_s(node) for node in self._engine.peers] or [0.0]
         own_ms = self._pauses.delay_ms(_monotonic_ms())
         return max(self._round_trip_ms(), round(1000 * median_low(pings_s)), own_ms)
 
