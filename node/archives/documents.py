@@ -50,6 +50,10 @@ EXTENSIONS: Final = {
     "video/webm": "webm",
     "video/x-msvideo": "avi",
     "video/3gpp": "3gp",
+    "video/mp2t": "mts",
+    "video/mpeg": "mpg",
+    "video/x-ms-wmv": "wmv",
+    "video/x-flv": "flv",
 }
 
 

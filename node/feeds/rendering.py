@@ -57,6 +57,10 @@ EXTENSIONS: Final = {
     "video/webm": "webm",
     "video/x-msvideo": "avi",
     "video/3gpp": "3gp",
+    "video/mp2t": "mts",
+    "video/mpeg": "mpg",
+    "video/x-ms-wmv": "wmv",
+    "video/x-flv": "flv",
 }
 
 # Maps (viewer, file name, expiry in seconds since 1970) to the query string that gives the viewer access to

@@ -24,7 +24,7 @@ from node.social.encodings import FIRST, STREAMS
 from node.social.keys import PostKey
 from node.social.records import POSTS, VIDEO_PIECES, Video
 from node.video.fragments import Fragment, index_of, without_user_data
-from node.video.playlists import HLS_TYPE, Segments, Source, early_playlist
+from node.video.playlists import HLS_TYPE, Segments, Source, early_playlist, target_s
 from node.video.recipes import first_pieces, segment_ms
 from node.video.tasks import Medium
 from storage.ids import time_of
@@ -87,7 +87,8 @@ async def early(
     part, _, extension = name.partition(".")
     if FOLDER + name == NAME:
         segments = Segments(_lengths(video), f"{HEAD}.mp4{same_query}", "", f".mp4{same_query}")
-        text = early_playlist(segments)
+        sounds = [await read_file_index(services, video.sound)] if video.sound else []
+        text = early_playlist(segments, target_s(sounds))
         return Response(200, text.encode(), [("Content-Type", HLS_TYPE), ("Cache-Control", CHANGING)])
     numbers = map(str, range(first_pieces(video.duration_ms)))
     if extension != "mp4" or part not in (HEAD, *numbers):

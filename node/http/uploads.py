@@ -1,4 +1,4 @@
-"""Uploads of photos to signed URLs, for a new post, an album or an avatar.
+"""Uploads of photos and videos to signed URLs, for a new post, an album or an avatar.
 
 An upload URL needs no access token. Its signature allows one upload with a certain size and type, and
 expires.
@@ -18,8 +18,9 @@ from node.http.idempotency import IdempotencyKeys
 from node.http.problems import Body, Problem
 from node.http.request import Request, Response, render
 from node.http.routes import Routes
-from node.media.probe import BY_MIME, declared
-from node.media.uploads import Received
+from node.media.accepted_types import TypeNotAccepted
+from node.media.probe import BY_MIME, MP4, VIDEO, VIDEO_TYPES, declared
+from node.media.uploads import Received, TooLarge
 from node.services import Services
 from node.social import media, uploads
 from node.social.people import rfc3339
@@ -58,7 +59,7 @@ class StoredUpload(msgspec.Struct, frozen=True):
 
 
 @routes.add(
-    "POST", "/v1/media/upload", "Get a URL to upload a photo for an album or an avatar", body=NewUpload,
+    "POST", "/v1/media/upload", "Get a URL to upload a photo or a video", body=NewUpload,
     answers={201: PromisedUpload}, limit="uploads",
     problems=("invalid_field", "too_large", "unsupported_media"), idempotent_by_key=True,
 )  # fmt: skip
@@ -74,7 +75,7 @@ async def promise_upload(
 
 
 @routes.add(
-    "PUT", "/v1/uploads/<id:media_id>", "Upload a photo to its URL",
+    "PUT", "/v1/uploads/<id:media_id>", "Upload a photo or a video to its URL",
     upload="application/octet-stream", query=UploadQuery, answers={200: StoredUpload}, sign_in="ignored",
     limit="reads",
     problems=(
@@ -122,18 +123,21 @@ def is_promised(services: Services, media_id: int, query: UploadQuery) -> bool:
 
 
 async def receive(services: Services, request: Request, query: UploadQuery) -> Received:
-    """Receive the body, which must have the announced size and type. Raises Problem, and then deletes the
-    file."""
+    """Receive the body, which must have the announced size and type. Raises Problem, TypeNotAccepted or
+    TooLarge, and then deletes the file."""
     # One byte more is accepted, to tell the client that there are too many.
     received = await services.upload_receiver.receive(stream(request, query.size + 1), query.size + 1)
     try:
         if received.size != query.size:
             raise Problem("size_mismatch", f"announced {query.size} bytes, sent {received.size} or more")
+        if services.engine.level >= uploads.MORE_VIDEOS_LEVEL:
+            kind = services.part_receiver.types.check(received.head, received.size)
+            return msgspec.structs.replace(received, type=kind, refusal="")
         if received.type is None:
             raise Problem("unsupported_media", received.refusal)
         if received.type.mime != query.type and services.engine.level < uploads.TYPE_BY_CONTENT_LEVEL:
             raise Problem("type_mismatch", f"announced {query.type}, but this is {received.type.mime}")
-    except Problem:
+    except (Problem, TypeNotAccepted, TooLarge):
         received.staged.abandon()
         raise
     return received
@@ -146,17 +150,26 @@ def upload_lifetime_ms(services: Services) -> int:
 
 
 def declared_upload(services: Services, content_type: str | None, size: int | None) -> tuple[str, int]:
-    """The declared type and size, checked. Raises Problem invalid_field, unsupported_media, too_large."""
+    """The declared type and size, checked. Raises Problem invalid_field, unsupported_media, too_large,
+    and the errors of `AcceptedTypes`."""
     if content_type is None or size is None:
         raise Problem("invalid_field", "want content_type and size, or media_ids")
+    if size < 1:
+        raise Problem("invalid_field", "size: a file has at least one byte")
+    name = content_type.partition(";")[0].strip().lower()
+    if name.startswith(VIDEO):
+        if services.engine.level < uploads.MORE_VIDEOS_LEVEL:
+            advice = "until all nodes are upgraded, upload videos with tus at /v1/uploads"
+            raise Problem("unsupported_media", f"content_type: {advice}")
+        services.part_receiver.types.check_declared(name, size)
+        # Videos have many other names, and the content decides once it is there.
+        return next((kind for kind in VIDEO_TYPES if kind.mime == name), MP4).mime, size
     kind = declared(content_type)
     if kind is None:
-        raise Problem("unsupported_media", f"content_type: want one of {', '.join(BY_MIME)}")
+        raise Problem("unsupported_media", f"content_type: want one of {', '.join(BY_MIME)}, or video/*")
     most = services.settings.media.photo_bytes_max
     if size > most:
         raise Problem("too_large", f"size: a photo has at most {most} bytes")
-    if size < 1:
-        raise Problem("invalid_field", "size: a photo has at least one byte")
     return kind.mime, size
 
 

@@ -5,6 +5,7 @@ those of its sizes, which name byte ranges of the files (`media.py`). For privat
 are signed for their viewer, and so are the URLs in them.
 """
 
+import re
 from typing import Final
 
 from cluster.clock import now_ms
@@ -21,15 +22,18 @@ from node.social.records import Video
 from node.video.playlists import (
     DASH_TYPE,
     HLS_TYPE,
+    TARGET_S_MIN,
     Captions,
     Source,
     captions_playlist,
     manifest,
     master_playlist,
     media_playlist,
+    target_s,
 )
 
 PLAYLIST: Final = "m3u8"
+FILE_PLAYLIST: Final = re.compile(rf"(\w+\.(?:mp4|m4a))(?:\.([0-9]{{1,5}}))?\.{PLAYLIST}")
 ROOT: Final = "../../.."  # /media, from the playlists of a post
 
 routes = Routes("videos")
@@ -90,19 +94,18 @@ async def captions(
     answers={200: HLS_TYPE}, sign_in="ignored", limit="none", problems=("not_found",),
 )  # fmt: skip
 async def playlist(services: Services, request: Request, query: ViewQuery, name: str) -> Response:
-    """`name` is that of the file with another extension, and the signature is that of the file."""
-    file, _, extension = name.rpartition(".")
-    if extension != PLAYLIST:
+    """`name` is that of the file, then the target duration of its video unless that is the usual one, and
+    another extension. The signature is that of the file."""
+    found = FILE_PLAYLIST.fullmatch(name)
+    if found is None:
         raise Problem("not_found")
+    file, target = found[1], int(found[2] or 0)
     digest, _, headers, _ = await resolve_current(services, request, file)
     url = f"../{file}"
     if request.query_string:
         url += "?" + request.query_string.decode("latin-1")
-    if not file.endswith((".mp4", ".m4a")):
-        raise Problem("not_found")
-    return _answer(
-        media_playlist(await read_file_index(services, digest), url), HLS_TYPE, headers["Cache-Control"]
-    )
+    text = media_playlist(await read_file_index(services, digest), url, target)
+    return _answer(text, HLS_TYPE, headers["Cache-Control"])
 
 
 def _query_of(request: Request) -> str:
@@ -123,9 +126,10 @@ class _Links:
         name = f"{blob.hex()}.{extension}"
         return f"{ROOT}/{name}{self._query(name)}"
 
-    def playlist(self, blob: bytes, extension: str) -> str:
+    def playlist(self, blob: bytes, extension: str, target: int) -> str:
         name = f"{blob.hex()}.{extension}"
-        return f"{ROOT}/playlists/{name}.{PLAYLIST}{self._query(name)}"
+        longer = f".{target}" if target > TARGET_S_MIN else ""
+        return f"{ROOT}/playlists/{name}{longer}.{PLAYLIST}{self._query(name)}"
 
     def _query(self, name: str) -> str:
         if self._viewer is None:
@@ -135,14 +139,15 @@ class _Links:
 
 async def _sources(services: Services, video: Video, links: _Links) -> tuple[list[Source], Source | None]:
     """The files of a video, the smallest size first: with that, playback starts soonest."""
-    sizes = []
-    for one in sorted(video.renditions, key=lambda one: one.width * one.height):
-        index = await read_file_index(services, one.blob)
-        sizes.append(Source(index, links.file(one.blob, "mp4"), links.playlist(one.blob, "mp4")))
-    if not video.sound:
-        return sizes, None
-    index = await read_file_index(services, video.sound)
-    return sizes, Source(index, links.file(video.sound, "m4a"), links.playlist(video.sound, "m4a"))
+    files = [(one.blob, "mp4") for one in sorted(video.renditions, key=lambda one: one.width * one.height)]
+    files += [(video.sound, "m4a")] if video.sound else []
+    indexes = [await read_file_index(services, blob) for blob, _ in files]
+    target = target_s(indexes)
+    sources = [
+        Source(index, links.file(*file), links.playlist(*file, target))
+        for file, index in zip(files, indexes, strict=True)
+    ]
+    return (sources[:-1], sources[-1]) if video.sound else (sources, None)
 
 
 def _answer(text: str, kind: str, caching: str) -> Response:

@@ -40,11 +40,18 @@ MKV = MediaType("Matroska", "video/x-matroska", "mkv")
 WEBM = MediaType("WebM", "video/webm", "webm")
 AVI = MediaType("AVI", "video/x-msvideo", "avi")
 THREE_GP = MediaType("3GP", "video/3gpp", "3gp")
+MPEG_TS = MediaType("MPEG-TS", "video/mp2t", "mts")
+MPEG = MediaType("MPEG", "video/mpeg", "mpg")
+WMV = MediaType("WMV", "video/x-ms-wmv", "wmv")
+FLV = MediaType("FLV", "video/x-flv", "flv")
 
 MEDIA_TYPES = (JPEG, PNG, WEBP, AVIF, GIF, HEIC)
 BY_MIME = {kind.mime: kind for kind in MEDIA_TYPES}
 VIDEO = "video/"  # how the types of videos begin
-VIDEO_TYPES = (MP4, MOV, MKV, WEBM, AVI, THREE_GP)
+VIDEO_TYPES = (MP4, MOV, MKV, WEBM, AVI, THREE_GP, MPEG_TS, MPEG, WMV, FLV)
+VIDEO_SIGNATURES = {b"\x00\x00\x01\xba": MPEG, b"0&\xb2u\x8ef\xcf\x11": WMV, b"FLV\x01": FLV}
+# Where the first two packets of a transport stream have their sync byte: camcorders put a time before each.
+TS_SYNC_BYTES = ((0, 188), (4, 196))
 EBML_SIGNATURE = b"\x1aE\xdf\xa3"  # RFC 8794 §8.1
 # QuickTime files from before 2001 have no file type box. They begin with one of these.
 OLD_QUICKTIME_BOXES = (b"moov", b"mdat", b"wide", b"free", b"skip", b"pnot")
@@ -108,7 +115,9 @@ def sniff_video(head: bytes) -> MediaType | None:
         return WEBM if b"webm" in head else MKV
     if head[:4] == b"RIFF" and head[8:12] == b"AVI ":
         return AVI
-    return None
+    if any(head[at : at + 1] == head[to : to + 1] == b"G" for at, to in TS_SYNC_BYTES) and not _is_text(head):
+        return MPEG_TS
+    return next((kind for start, kind in VIDEO_SIGNATURES.items() if head.startswith(start)), None)
 
 
 def _by_brands(head: bytes) -> MediaType | None:
@@ -131,6 +140,7 @@ def _brands(head: bytes) -> list[bytes]:
     return [head[8:12], *(head[at : at + BRAND_BYTES] for at in compatible)]
 
 
+CONVERT = " (convert it to MP4 with H.264)"
 # First bytes of other files that people upload.
 OTHERS: tuple[tuple[bytes, str], ...] = (
     (b"%PDF-", "a PDF document"),
@@ -147,6 +157,15 @@ OTHERS: tuple[tuple[bytes, str], ...] = (
     (b"8BPS", "a Photoshop document"),
     (b"\x00\x00\x01\x00", "an icon"),
     (b"\x1aE\xdf\xa3", "a film (Matroska or WebM)"),
+    (b"OggS", f"an Ogg file{CONVERT}"),
+    (b"\x06\x0e+4\x02\x05\x01\x01", f"an MXF file{CONVERT}"),
+    (b".RMF", f"a RealMedia file{CONVERT}"),
+    (b"\x1f\x07\x00", f"a DV stream{CONVERT}"),
+    (b"\xb7\xd8\x00 7I\xda\x11", f"a TV recording of Windows (WTV){CONVERT}"),
+    (b"\x00\x00\x01\xb3", f"an MPEG stream without a container{CONVERT}"),
+    (b"\x00\x00\x00\x01", f"an H.264 or HEVC stream without a container{CONVERT}"),
+    *((start, "a Flash animation") for start in (b"FWS", b"CWS")),
+    *((start, "a sound file") for start in (b"ID3", b"fLaC", b"\xff\xfb")),
     (b"<svg", "an SVG drawing"),
     (b"Rar!", "an archive"),
     (b"7z\xbc\xaf", "an archive"),
@@ -160,11 +179,11 @@ def name_of(head: bytes) -> str:
         return f"a {kind.name} image"
     if head[4:8] == b"ftyp":
         return "a camera's raw file" if head[8:11] == b"crx" else "a film (MP4 or QuickTime)"
-    if head[:4] == b"RIFF" and head[8:12] == b"AVI ":
-        return "a film (AVI)"
     for start, name in OTHERS:
         if head.startswith(start):
             return name
+    if (video := sniff_video(head)) is not None:
+        return f"a film ({video.name})"
     text = head.lstrip(b"\xef\xbb\xbf \t\r\n").lower()
     if text.startswith((b"<!doctype html", b"<html")):
         return "a web page"

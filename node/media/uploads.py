@@ -21,7 +21,7 @@ from cluster.blob_replication.placement import Placement
 from cluster.clock import now_ms
 from cluster.routing.router import StorageFull
 from node.database import Database
-from node.media.probe import SNIFF_BYTES, SUPPORTED_TYPES, MediaType, name_of, sniff
+from node.media.probe import SNIFF_BYTES, SUPPORTED_TYPES, MediaType, name_of, sniff, sniff_video
 from node.social import blobs as blob_rows
 from node.social.blobs import PROVISIONAL, Reference, ReferenceParts, Reserve, Reserved, blob_partition
 from node.social.resumable_uploads import check_quota
@@ -57,6 +57,7 @@ class Received(msgspec.Struct, frozen=True):
     size: int
     type: MediaType | None  # None: not supported
     refusal: str = ""  # in that case: what it is, and which types are supported
+    head: bytes = b""  # the first SNIFF_BYTES, for callers that accept more than photos
 
 
 class UploadReceiver:
@@ -279,7 +280,9 @@ def _received(staged: Staged | StagedParts, digest: bytes, size: int, head: byte
     """A finished upload, which begins with `head`."""
     kind = sniff(head)
     wrong = f"this is {name_of(head)}; send an image in one of these formats: {SUPPORTED_TYPES}"
-    return Received(staged, digest, size, kind, "" if kind else wrong)
+    if sniff_video(head):
+        wrong += ". Videos for posts are uploaded with POST /v1/media/upload, or with tus at /v1/uploads"
+    return Received(staged, digest, size, kind, "" if kind else wrong, head)
 
 
 async def _sync(staged: Staged) -> None:

@@ -60,9 +60,8 @@ from node.social.records import (
     Video,
     WaitingMedium,
 )
-from node.social.resumable_uploads import MEDIA_TYPES
 from node.social.state_machine import encode
-from node.social.uploads import check_medium, new_medium
+from node.social.uploads import check_medium, media_types, new_medium
 from node.social.uploads import store as store_medium
 from node.social.videos import CAPTIONS_MAX, LABEL_MAX, LANGUAGE_MAX
 from node.social.visibility import require_own_post
@@ -259,7 +258,7 @@ def _album(
 
 def _waiting(apply: Apply, owner: int, file: ImportedFile) -> tuple[int, Media]:
     """Mint a medium that waits for its job; the caller writes its row."""
-    check_medium(file.mime, file.size, file.alt, MEDIA_TYPES)
+    check_medium(file.mime, file.size, file.alt, media_types(apply.level))
     media_id = apply.mint()
     WAITING_MEDIA.put(apply, WaitingMediaKey(apply.partition, media_id), WaitingMedium(owner))
     add_bytes(apply, owner, file.size)

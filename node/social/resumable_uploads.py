@@ -29,7 +29,7 @@ from node.social.keys import USER_ROWS, CountsKey
 from node.social.media import ALT_MAX, STORED, add_bytes, check_text, delete_medium, replace
 from node.social.records import COUNTS
 from node.social.state_machine import encode
-from node.social.uploads import TYPES, check_medium, new_medium
+from node.social.uploads import check_medium, media_types, new_medium
 from storage.keys import U16, U64, Id, Key
 from storage.part_list import PART_BYTES, PARTS_MAX, Part, PartList
 from storage.records import Codec
@@ -41,10 +41,6 @@ METADATA_MAX: Final = 8192  # characters as the client sent them: a description 
 JOINED_MAX: Final = 100  # partial uploads of one file
 PARTS_PER_ROW: Final = 32  # rows above 2 KB are slow
 EXPIRED_AT_ONCE_MAX: Final = 40  # each changes up to 40 rows
-VIDEO_TYPES: Final = frozenset(
-    {"video/mp4", "video/quicktime", "video/x-matroska", "video/webm", "video/x-msvideo", "video/3gpp"}
-)
-MEDIA_TYPES: Final = TYPES | VIDEO_TYPES
 
 WHOLE: Final = "whole"
 PARTIAL: Final = "partial"  # will be joined with others
@@ -348,7 +344,7 @@ def _make_medium(
     apply: Apply, owner: int, media: int, size: int, metadata: str, blob: bytes, mime: str, provisional: int
 ) -> None:
     alt = described(metadata).get("alt", "")
-    check_medium(mime, size, alt, MEDIA_TYPES)
+    check_medium(mime, size, alt, media_types(apply.level))
     make_job(apply, owner, media)
     add_bytes(apply, owner, size)
     medium = new_medium(apply, STORED, mime, size, alt, 0, blob)

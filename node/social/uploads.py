@@ -13,6 +13,7 @@ import msgspec
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
 from node.social import media as media_rows
+from node.social.feature_levels import STRICT_LEVEL
 from node.social.follows import require_active_user
 from node.social.jobs import make_job
 from node.social.keys import UploadExpiryKey
@@ -23,6 +24,12 @@ from storage.rows import Reader
 
 UPLOAD_PROMISE_MS: Final = 15 * 60 * 1000  # unless the command sets another time
 TYPES: Final = frozenset({"image/jpeg", "image/png", "image/webp", "image/avif", "image/gif", "image/heic"})
+VIDEO_TYPES: Final = frozenset(
+    {"video/mp4", "video/quicktime", "video/x-matroska", "video/webm", "video/x-msvideo", "video/3gpp"}
+)
+MORE_VIDEO_TYPES: Final = frozenset({"video/mp2t", "video/mpeg", "video/x-ms-wmv", "video/x-flv"})
+# The feature level from which those types are accepted, and from which upload URLs take videos.
+MORE_VIDEOS_LEVEL: Final = STRICT_LEVEL
 # The feature level from which a medium gets the type of its content, not the declared one.
 TYPE_BY_CONTENT_LEVEL: Final = 2
 EXPIRED_AT_ONCE_MAX: Final = 100  # promises per sweep; each may fail a few posts
@@ -77,7 +84,7 @@ class Expired(msgspec.Struct, array_like=True, frozen=True):
 
 def promise(apply: Apply, owner: int, mime: str, size: int, alt: str, lives_ms: int) -> tuple[int, Media]:
     """Mint a medium that awaits its bytes; the caller writes its row."""
-    check_medium(mime, size, alt)
+    check_medium(mime, size, alt, _promised_types(apply.level))
     media_id = apply.mint()
     expires = apply.now + lives_ms
     key = UploadExpiryKey(apply.partition, expires, media_id)
@@ -92,6 +99,15 @@ def store(apply: Apply, owner: int, blob: bytes, mime: str, size: int, alt: str)
     make_job(apply, owner, media_id)
     add_bytes(apply, owner, size)
     return media_id, new_medium(apply, STORED, mime, size, alt, 0, blob)
+
+
+def media_types(level: int) -> frozenset[str]:
+    """The types of photos and videos that all nodes know at this feature level."""
+    return TYPES | VIDEO_TYPES | (MORE_VIDEO_TYPES if level >= MORE_VIDEOS_LEVEL else frozenset())
+
+
+def _promised_types(level: int) -> frozenset[str]:
+    return media_types(level) if level >= MORE_VIDEOS_LEVEL else TYPES
 
 
 def check_medium(mime: str, size: int, alt: str, types: frozenset[str] = TYPES) -> None:
@@ -150,7 +166,7 @@ def store_upload(apply: Apply, command: StoreUpload) -> Stored:
         raise Refused("size_mismatch", f"upload {media_id}: {command.size} bytes, declared {medium.size}")
     if command.mime != medium.type and apply.level < TYPE_BY_CONTENT_LEVEL:
         raise Refused("type_mismatch", f"upload {media_id}: {command.mime}, declared {medium.type}")
-    check_medium(command.mime, command.size, medium.alt)
+    check_medium(command.mime, command.size, medium.alt, _promised_types(apply.level))
     require_active_user(apply, owner)
     UPLOAD_EXPIRIES.delete(apply, UploadExpiryKey(apply.partition, medium.expires_ms, media_id))
     make_job(apply, owner, media_id)

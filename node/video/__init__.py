@@ -10,6 +10,7 @@ leader of the medium's partition hands to idle nodes.
 | `fragments.py`, `playlists.py` | fragmented MP4 files, and the HLS and DASH playlists made from them |
 | `parts_file.py` | in a worker process: the parts of an original as one file |
 | `streams.py`, `filters.py` | … opens originals, and turns, scales and converts their pictures |
+| `sound.py` | … chooses their sound, and mixes it to stereo |
 | `inspection.py`, `encoder.py`, `repackager.py`, `segments.py` | … the kinds of jobs |
 | `originals.py` | brings the parts of an original that a worker reads |
 | `tasks.py`, `brake.py` | run a worker and store its files; pause it while photos are processed |

@@ -3,9 +3,16 @@
 All pieces of a size can be joined: they have key frames at the same times, the same settings, and absolute
 times. Filters see some frames before and after the piece, so the pictures at its ends are those that one run
 over the whole video would make.
+
+Frames keep their times. Recorders write none while the screen is still, so such a picture is repeated each
+second: then every segment has a frame at its beginning.
 """
 
+from collections import deque
+from collections.abc import Iterator
 from fractions import Fraction
+from itertools import pairwise
+from math import ceil, floor
 from pathlib import Path
 from typing import Final
 
@@ -21,7 +28,7 @@ from node.video.inspection import frames
 from node.video.jobs import EncodedPiece, EncodePiece, OutputFile
 from node.video.parts_file import PartsFile
 from node.video.recipes import FRAMES_PER_S_MAX, quality_of, segment_of
-from node.video.streams import BT709, LATE_S_MAX, PLAIN, THREADS, opened, refusing
+from node.video.streams import BT709, LATE_S_MAX, PLAIN, STILL_S, THREADS, Original, opened, refusing
 
 PRESET: Final = "veryfast"  # half the bytes of superfast for a fifth more work
 TIME_BASE: Final = Fraction(1, 90_000)
@@ -33,6 +40,13 @@ FRAGMENTED: Final = "+cmaf+delay_moov+frag_keyframe+frag_discont+skip_trailer"
 # No other key frames than those at the beginning of segments, and the same head for all pieces.
 X264: Final = "scenecut=0:keyint=100000:min-keyint=1:open-gop=0:stitchable=1"
 TV_RANGE: Final = 1
+# Frames that are further apart are not reordered: players expect that a frame is shown soon after its
+# decoding.
+REORDERED_S_MAX: Final = Fraction(1, 8)
+DECODED_EARLIER_S: Final = 1  # than shown, for the muxer, which takes the difference off again
+MATROSKA_SEGMENT: Final = b"\x18\x53\x80\x67\x01"  # its id, and the first of the eight bytes of its size
+MATROSKA_HEAD_BYTES: Final = 256
+UNKNOWN_SIZE: Final = b"\xff" * 7
 
 
 def encode_piece(job: EncodePiece) -> EncodedPiece:
@@ -50,18 +64,10 @@ def encode_piece(job: EncodePiece) -> EncodedPiece:
             outputs = [
                 _Output(path, *size, rate, job.kbit_s_max) for path, size in zip(paths, sizes, strict=True)
             ]
-            pictures = Pictures(stream, sizes, "yuv420p", job.into)
-            shift = round(original.begin / stream.time_base) if stream.time_base else 0
-            for frame in frames(original, max(Fraction(0), start - SEEK_MARGIN_S) if start else start):
-                if frame.pts is None or frame.time_base is None:
-                    continue
-                frame.pts -= shift
-                at = frame.pts * frame.time_base
-                if at >= end + MARGIN_S:
-                    break
-                if at >= start - MARGIN_S:
-                    for number, finished in pictures.push(frame):
-                        outputs[number].add(finished, start, end)
+            pictures = Pictures(original, sizes, "yuv420p", job.into)
+            for frame in _steady(original, file, start, end):
+                for number, finished in pictures.push(frame):
+                    outputs[number].add(finished, start, end)
             for number, finished in pictures.finish():
                 outputs[number].add(finished, start, end)
             for output in outputs:
@@ -69,6 +75,57 @@ def encode_piece(job: EncodePiece) -> EncodedPiece:
     finally:
         file.close()
     return EncodedPiece(tuple(described(path) for path in job.paths()))
+
+
+def _steady(original: Original, file: PartsFile, start: Fraction, end: Fraction) -> Iterator[VideoFrame]:
+    """The frames of a piece and of its margins, with repeated ones. Their times count from the beginning of
+    the video, and each lasts until the next one."""
+    time_base = original.video.time_base or TIME_BASE
+    for frame, at, until in _shown(original, file, start):
+        repeats = range(max(floor(at) + 1, floor(start) - 1), floor(min(until, end + 2)) + 1, STILL_S)
+        times = [at, *(Fraction(second) for second in repeats if second + MARGIN_S < until), until]
+        for begins, ends in pairwise(times):
+            if ends > start - MARGIN_S:
+                frame.pts = ceil(begins / time_base)
+                frame.duration = ceil(ends / time_base) - frame.pts
+                if frame.duration:
+                    yield frame
+            if ends > end + MARGIN_S:
+                return
+
+
+def _shown(
+    original: Original, file: PartsFile, start: Fraction
+) -> Iterator[tuple[VideoFrame, Fraction, Fraction]]:
+    """The frames from before `start` on, with the seconds from and until which each is shown."""
+    time_base = original.video.time_base or TIME_BASE
+    shift = round(original.begin / time_base)
+    last, since, step = None, Fraction(0), Fraction(1, FRAMES_PER_S_MAX)
+    for frame in frames(original, max(Fraction(0), start - SEEK_MARGIN_S)):
+        at = since + step if frame.pts is None else (frame.pts - shift) * time_base
+        if last is None:
+            # If the sound comes first, the first picture is shown meanwhile: browsers wait for both.
+            at = start if at > start + LATE_S_MAX else at
+        elif at > since:
+            yield last, since, at
+        else:  # damaged times
+            continue
+        last, since, step = frame, at, frame.duration * time_base or step
+    if last is not None:
+        end = since + step
+        if not _is_cut_off(original, file) and abs((whole := original.duration(since)) - end) > STILL_S / 2:
+            end = whole if whole > since else end
+        yield last, since, end
+
+
+def _is_cut_off(original: Original, file: PartsFile) -> bool:
+    """Whether the file is shorter than its head says. Then its duration says nothing about the last frame."""
+    entries = original.video.index_entries
+    if len(entries) and entries[len(entries) - 1].pos >= file.size:
+        return True
+    head = file.head(MATROSKA_HEAD_BYTES)
+    size = head.partition(MATROSKA_SEGMENT)[2][: len(UNKNOWN_SIZE)]
+    return size != UNKNOWN_SIZE and int.from_bytes(size, "big") > file.size
 
 
 def described(path: Path) -> OutputFile:
@@ -89,21 +146,34 @@ class _Output:
         self._kbit_s = min(quality_of(width, height).kbit_s_max, kbit_s_max)
         self._container: OutputContainer | None = None
         self._segment = -1
+        self._held: VideoFrame | None = None  # until the next frame tells how long it lasts
+        self._follows_pause = False
+        self._spans: deque[tuple[int, int]] = deque()  # time and duration of the frames in the encoder
 
     def add(self, frame: VideoFrame, start: Fraction, end: Fraction) -> None:
         """Encode the frame if it belongs to the piece."""
         if frame.pts is None or frame.time_base is None:
             return
         at = frame.pts * frame.time_base
-        if not start <= at < end:
-            return
+        if self._held is not None:
+            self._encode_held(at)
+        if start <= at < end:
+            self._held = frame
+
+    def _encode_held(self, until: Fraction | None) -> None:
+        frame, self._held = self._held, None
+        assert frame is not None and frame.pts is not None and frame.time_base is not None
+        at = frame.pts * frame.time_base
+        until = until or at + (frame.duration * frame.time_base or 1 / self._rate)
         if self._container is None:
             self._open()
-            if not start and at > LATE_S_MAX:
-                frame.pts = 0
-        segment = segment_of(at)
-        frame.pict_type = PictureType.I if segment != self._segment else PictureType.NONE
-        self._segment = segment
+        segment, is_pause = segment_of(at), until - at > REORDERED_S_MAX
+        frame.pict_type = PictureType.P if is_pause or self._follows_pause else PictureType.NONE
+        if segment != self._segment:
+            frame.pict_type = PictureType.I
+        self._segment, self._follows_pause = segment, is_pause
+        frame.pts, frame.time_base = round(at / TIME_BASE), TIME_BASE
+        self._spans.append((frame.pts, round(until / TIME_BASE) - frame.pts))
         self._write(frame)
 
     def _open(self) -> None:
@@ -133,9 +203,14 @@ class _Output:
     def _write(self, frame: VideoFrame | None) -> None:
         assert self._container is not None
         for packet in self._stream.encode(frame):
+            # The encoder's own decoding times depend on the first frames, so pieces could overlap.
+            shown, packet.duration = self._spans.popleft()
+            packet.dts = shown - int(DECODED_EARLIER_S / TIME_BASE)
             self._container.mux(packet)
 
     def close(self) -> None:
+        if self._held is not None:
+            self._encode_held(None)
         if self._container is not None:
             self._write(None)
             self._container.close()

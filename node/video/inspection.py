@@ -2,11 +2,15 @@
 processes."""
 
 from collections.abc import Iterable, Iterator
+from contextlib import suppress
 from fractions import Fraction
+from heapq import heappop, heappush
+from itertools import chain, pairwise
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 import av.error
+from av.packet import Packet
 from av.video.frame import VideoFrame
 from blake3 import blake3
 from PIL import Image, ImageStat
@@ -21,6 +25,8 @@ from node.video.recipes import SECONDS_MAX, VideoFacts
 from node.video.streams import (
     HDR,
     MICROSECONDS,
+    STILL_S,
+    UNINDEXED,
     Original,
     is_sideways,
     opened,
@@ -42,6 +48,10 @@ KEY_FRAMES_S_MAX: Final = 10  # between key frames of a video that is copied: pl
 COPIED_RATE_MAX: Final = 62  # frames per second; phones do not play slow motion as it was recorded
 UNIT_TYPE: Final = 31  # bits of the first byte of a unit of H.264; IDR pictures have the type 5
 IDR: Final = 5
+PARAMETERS: Final = 7  # the type of the unit with the size of the pictures
+KEY_FRAMES_COMPARED: Final = 8  # to find a change of size; each may need another part of the original
+PLACES_COMPARED: Final = 16  # in a file without an index, to find times that start again
+TIMED_BYTES_MAX: Final = 16 << 20  # at the end of a file, in which still pictures are looked for
 UNREADABLE: Final = "No picture of this video can be read. It may be incomplete; upload it again"
 # Frames that are compared with lists of forbidden pictures, besides the poster. Each may need another part of
 # the original.
@@ -59,8 +69,8 @@ def inspect(job: InspectVideo) -> Inspected:
     try:
         with opened(file, job.mime) as original:
             poster = _poster(original)
-            facts = _facts(original, poster)
             with refusing(UNREADABLE):
+                facts = _facts(original, poster)
                 processed = _variants(original, poster, facts, job.into)
                 preview = None
                 if job.has_preview:
@@ -86,12 +96,14 @@ def make_preview(job: MakePreview) -> MadePreview:
 
 def _facts(original: Original, frame: VideoFrame) -> VideoFacts:
     stream = original.video
-    width, height = square_size(frame, stream.sample_aspect_ratio)
+    width, height = square_size(original, frame)
     if frame.width * frame.height > PIXELS_MAX:
         raise ImageRefused(f"This video has {frame.width} × {frame.height} pixels; at most 5K is supported.")
     if is_sideways(turning(frame)):
         width, height = height, width
-    duration = _duration(original)
+    if original.container.format.name in UNINDEXED and _starts_again(original):
+        raise ImageRefused("This file has several recordings with their own times; convert it to MP4.")
+    duration = original.duration()
     if duration > SECONDS_MAX:
         raise ImageRefused(f"This video is longer than {SECONDS_MAX // 3600} hours; upload it in parts.")
     kbit_s = (stream.bit_rate or original.container.bit_rate or 0) // 1000
@@ -99,40 +111,47 @@ def _facts(original: Original, frame: VideoFrame) -> VideoFacts:
         width,
         height,
         max(1, round(duration * 1000)),
-        original.sound is not None,
+        bool(original.sounds),
         _can_copy(original, frame, duration),
         kbit_s,
     )
 
 
-def _duration(original: Original) -> Fraction:
-    """Seconds. Recordings of browsers do not name their length, so all of it is read."""
-    if original.container.duration:
-        duration = Fraction(original.container.duration, MICROSECONDS)
-        # That of Matroska counts from 0, even if the recording begins later.
-        is_absolute = original.container.format.name.startswith("matroska")
-        return duration - original.begin if is_absolute and 0 < original.begin < duration else duration
-    last = Fraction(0)
-    with refusing(UNREADABLE):
-        original.seek(Fraction(0))
-        for packet in original.container.demux(original.video):
-            if packet.pts is not None:
-                end = packet.pts + (packet.duration or 0)
-                last = max(last, original.time(end, packet.time_base))
-    return last
+def _starts_again(original: Original) -> bool:
+    """Whether the times go back, as in files that were joined byte by byte. Most of those would be lost."""
+    times, size = [], original.container.size or 0
+    for place in range(PLACES_COMPARED):
+        original.container.seek(size * place // PLACES_COMPARED, unsupported_byte_offset=True)
+        packet = next((one for one in original.packets(original.video) if one.dts is not None), None)
+        if packet is not None and packet.dts is not None:
+            times.append(packet.dts * packet.time_base)
+    return any(after < at - STILL_S for at, after in pairwise(times))
+
+
+def is_repackaged(original: Original) -> bool:
+    """Whether the container has H.264 as MP4 files need it, with an index, and hides nothing of it."""
+    codec = original.video.codec_context
+    return (
+        original.container.format.name.startswith(("mov", "matroska"))
+        and codec.name == "h264"
+        and (codec.extradata or b"").startswith(b"\x01")  # an `avcC` box
+        and not any(original.crop)
+    )
 
 
 def _can_copy(original: Original, frame: VideoFrame, duration: Fraction) -> bool:
-    """Whether browsers can play and seek the pictures as they are."""
+    """Whether browsers can play and seek the pictures as they are. Firefox and iOS ignore the display matrix
+    of streams, so turned pictures are encoded."""
     stream = original.video
     codec = stream.codec_context
     if (
-        codec.name != "h264"
+        not is_repackaged(original)
+        or turning(frame)
         or frame.format.name not in ("yuv420p", "yuvj420p")
         or int(frame.color_trc) in HDR
     ):
         return False
-    if frame.interlaced_frame or codec.field_order not in PROGRESSIVE or not codec.extradata:
+    if frame.interlaced_frame or codec.field_order not in PROGRESSIVE:
         return False
     if (stream.sample_aspect_ratio or 1) != 1 or stream.time_base is None:
         return False
@@ -151,21 +170,52 @@ def _can_copy(original: Original, frame: VideoFrame, duration: Fraction) -> bool
             keys.append(at)
     if not keys or duration - last > KEY_FRAMES_S_MAX:
         return False
-    return len(keys) == 1 or _starts_anew(original, keys[1])
+    # In streams with open groups of pictures, browsers can only start at the beginning.
+    if len(keys) > 1 and IDR not in _units(original, _key_frame(original, keys[1])):
+        return False
+    return not _changes_size(original, keys) and not _has_stills(original, duration)
 
 
-def _starts_anew(original: Original, at: Fraction) -> bool:
-    """Whether nothing after the key frame at this time needs pictures before it. In streams with open groups
-    of pictures, browsers can only start at the beginning."""
+def _key_frame(original: Original, at: Fraction) -> "Packet[Any]":
     original.seek(at)
-    packet = next(original.container.demux(original.video))
+    return next(original.packets(original.video), Packet())
+
+
+def _units(original: Original, packet: "Packet[Any]") -> dict[int, bytes]:
+    """The units of H.264 in a packet, by their type."""
     data, size = bytes(packet), ((original.video.codec_context.extradata or bytes(5))[4] & 3) + 1
-    start = 0
+    units, start = {}, 0
     while start + size < len(data):
-        if data[start + size] & UNIT_TYPE == IDR:
+        end = start + size + int.from_bytes(data[start : start + size], "big")
+        units[data[start + size] & UNIT_TYPE] = data[start + size : end]
+        start = end
+    return units
+
+
+def _changes_size(original: Original, keys: list[Fraction]) -> bool:
+    """Whether some key frames bring other parameters than the head of the file has."""
+    head = original.video.codec_context.extradata or b""
+    for at in keys[:: -(1 + len(keys) // KEY_FRAMES_COMPARED)]:
+        packet = _key_frame(original, at)
+        if packet.has_sidedata("new_extradata") or _units(original, packet).get(PARAMETERS, b"") not in head:
             return True
-        start += size + int.from_bytes(data[start : start + size], "big")
     return False
+
+
+def _has_stills(original: Original, duration: Fraction) -> bool:
+    """Whether a picture is shown for longer than STILL_S. The index of Matroska has only key frames, so the
+    end of such a file is read."""
+    stream = original.video
+    assert stream.time_base is not None
+    if original.container.format.name.startswith("mov"):
+        stamps = [entry.timestamp for entry in stream.index_entries]
+        late = (stream.start_time or 0) - stamps[0]  # frames are decoded earlier than they are shown
+    else:
+        original.seek(duration * max(0, 1 - Fraction(TIMED_BYTES_MAX, original.container.size)))
+        stamps, late = sorted(one.pts for one in original.packets(stream) if one.pts is not None), 0
+    stamps.append(int((duration + original.begin) / stream.time_base) - late)
+    longest = int(STILL_S / stream.time_base)
+    return any(after - at > longest for at, after in pairwise(stamps))
 
 
 # --- the poster ----------------------------------------------------------------------------------------
@@ -194,22 +244,48 @@ def _most_contrast(original: Original, start: Fraction) -> VideoFrame | None:
 
 def frames(original: Original, start: Fraction) -> Iterator[VideoFrame]:
     """Decode from the key frame at or before `start`. Damaged packets are passed over."""
-    try:
-        original.seek(start)
-    except av.error.FFmpegError:
-        return
-    packets = original.container.demux(original.video)
-    while True:
+    # AVI has no times of showing, and FFmpeg's guesses may be in the order of decoding, and a frame late. So
+    # they are sorted.
+    is_untimed = original.container.format.name == "avi"
+    stamps: list[int] = []
+    for packet in _from_key_frame(original, start):
+        if is_untimed and packet.dts is not None:
+            late = int(original.video.codec_context.has_b_frames)
+            packet.pts = packet.dts if packet.pts is None else max(packet.pts - late, 0)
+            heappush(stamps, packet.pts)
         try:
-            packet = next(packets)
-        except (StopIteration, av.error.FFmpegError):  # a file that was cut off
-            return
-        try:
-            yield from packet.decode()
-        except av.error.InvalidDataError:
-            continue
+            decoded = packet.decode()
         except av.error.EOFError:
             return
+        except (av.error.InvalidDataError, av.error.PermissionError):  # older decoders return -1
+            continue
+        for frame in decoded:
+            while frame.key_frame and stamps and stamps[0] < (frame.pts or 0):  # of packets without a frame
+                heappop(stamps)
+            if stamps:
+                frame.pts = heappop(stamps)
+            yield frame
+
+
+def _from_key_frame(original: Original, start: Fraction) -> "Iterator[Packet[Any]]":
+    """The packets from a key frame at or before `start`. A seek may end after it, so earlier ones follow."""
+    earlier = 0
+    while earlier < start:
+        with suppress(av.error.FFmpegError):
+            original.seek(start - earlier)
+            packets = original.packets(original.video)
+            for packet in packets:
+                stamp = packet.dts if packet.pts is None else packet.pts
+                if stamp is not None and original.time(stamp, packet.time_base) > start:
+                    break
+                if packet.is_keyframe:
+                    return chain([packet], packets)
+        earlier = 2 * earlier + 1
+    try:
+        original.seek(Fraction(0))
+    except av.error.FFmpegError:
+        return iter(())
+    return original.packets(original.video)
 
 
 def _variants(original: Original, poster: VideoFrame, facts: VideoFacts, into: Path) -> Processed:
@@ -230,7 +306,7 @@ def _variants(original: Original, poster: VideoFrame, facts: VideoFacts, into: P
 def _pictures(
     original: Original, shown: Iterable[VideoFrame], size: tuple[int, int], folder: Path
 ) -> Iterator[Image.Image]:
-    pictures = Pictures(original.video, [size], "rgb24", folder, limits_rate=False)
+    pictures = Pictures(original, [size], "rgb24", folder, limits_rate=False)
     for frame in shown:
         for _, finished in pictures.push(frame):
             yield _picture(finished)

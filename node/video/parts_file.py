@@ -43,6 +43,10 @@ class PartsFile:
         self._at += len(data)
         return data
 
+    def head(self, size: int) -> bytes:
+        """Up to `size` bytes from the beginning. The position stays."""
+        return os.pread(self._part(0).fileno(), size, 0)
+
     def seek(self, offset: int, whence: int = os.SEEK_SET) -> int:
         start = {os.SEEK_SET: 0, os.SEEK_CUR: self._at, os.SEEK_END: self.size}[whence]
         self._at = max(0, start + offset)

@@ -5,7 +5,7 @@ Each size of a video is one file, and so is its sound. HLS gets their fragments 
 read the index at the head of each file themselves.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from itertools import accumulate, pairwise
 from math import ceil
 from typing import Final, NamedTuple
@@ -17,6 +17,9 @@ HLS_TYPE: Final = "application/vnd.apple.mpegurl"
 DASH_TYPE: Final = "application/dash+xml"
 MS_PER_S: Final = 1000
 SHORT_S: Final = 0.5  # a shorter fragment at the end says nothing about the bit rate
+# All playlists of pictures and sound have the same target duration (RFC 8216 §6.2.4, which exempts those of
+# finished captions). Only copies have longer segments than this.
+TARGET_S_MIN: Final = 5
 
 
 class Segments(NamedTuple):
@@ -48,13 +51,18 @@ class Captions(NamedTuple):
     playlist: str
 
 
-def media_playlist(index: Index, url: str) -> str:
-    """The HLS playlist of one file."""
-    longest = max(one.duration for one in index.fragments) / index.timescale
+def target_s(indexes: Iterable[Index]) -> int:
+    """The target duration for the playlists of these files."""
+    longest = (max(one.duration for one in index.fragments) / index.timescale for index in indexes)
+    return max([TARGET_S_MIN, *map(ceil, longest)])
+
+
+def media_playlist(index: Index, url: str, target: int = 0) -> str:
+    """The HLS playlist of one file. `target`: the target duration of its video."""
     lines = [
         "#EXTM3U",
         "#EXT-X-VERSION:7",
-        f"#EXT-X-TARGETDURATION:{max(1, ceil(longest))}",
+        f"#EXT-X-TARGETDURATION:{max(target, target_s([index]))}",
         "#EXT-X-PLAYLIST-TYPE:VOD",
         "#EXT-X-INDEPENDENT-SEGMENTS",
         f'#EXT-X-MAP:URI="{url}",BYTERANGE="{index.head_size}@0"',
@@ -68,12 +76,12 @@ def media_playlist(index: Index, url: str) -> str:
     return "\n".join([*lines, "#EXT-X-ENDLIST", ""])
 
 
-def early_playlist(segments: Segments) -> str:
+def early_playlist(segments: Segments, target: int = TARGET_S_MIN) -> str:
     """The HLS playlist of segments that are made now, or on request."""
     lines = [
         "#EXTM3U",
         "#EXT-X-VERSION:7",
-        f"#EXT-X-TARGETDURATION:{max(1, ceil(max(segments.seconds)))}",
+        f"#EXT-X-TARGETDURATION:{max(target, ceil(max(segments.seconds)))}",
         "#EXT-X-PLAYLIST-TYPE:VOD",
         "#EXT-X-INDEPENDENT-SEGMENTS",
         f'#EXT-X-MAP:URI="{segments.head}"',
@@ -100,10 +108,15 @@ def master_playlist(sizes: Sequence[Source], sound: Source | None, captions: Seq
             '#EXT-X-MEDIA:TYPE=AUDIO,GROUP-ID="sound",NAME="sound",DEFAULT=YES,AUTOSELECT=YES,'
             f'URI="{sound.playlist}"'
         )
+    names: set[str] = set()
     for text in captions:
+        name = _plain(text.label)
+        while name in names:  # §4.3.4.1.1
+            name += f" ({_plain(text.language)})"
+        names.add(name)
         more = (',AUDIO="sound"' if sound else "") + ',SUBTITLES="captions"'
         lines.append(
-            f'#EXT-X-MEDIA:TYPE=SUBTITLES,GROUP-ID="captions",NAME="{_plain(text.label)}",DEFAULT=NO,'
+            f'#EXT-X-MEDIA:TYPE=SUBTITLES,GROUP-ID="captions",NAME="{name}",DEFAULT=NO,'
             f'AUTOSELECT=YES,LANGUAGE="{_plain(text.language)}",URI="{text.playlist}"'
         )
     for size in sizes:

@@ -18,15 +18,16 @@ from av.audio.frame import AudioFrame
 from av.audio.stream import AudioStream
 from av.bitstream import BitStreamFilterContext
 from av.container import InputContainer, OutputContainer
-from av.filter import Graph
 from av.packet import Packet
 from av.stream import Stream
 
+from node.media.variant_specs import ImageRefused
 from node.video.encoder import described
 from node.video.fragments import without_user_data
 from node.video.jobs import CopyStreams, MadePlain, MakePlain, StreamFiles
 from node.video.parts_file import PartsFile
 from node.video.recipes import SEGMENT_S
+from node.video.sound import SAMPLES_PER_S, Mixer
 from node.video.streams import LATE_S_MAX, MICROSECONDS, PLAIN, Original, opened, refusing
 
 FRAGMENTED: Final = "+cmaf+delay_moov+skip_trailer"
@@ -36,10 +37,8 @@ SEGMENT_US_MIN: Final = SEGMENT_US - MICROSECONDS // 2
 # Table 7-1 of H.264: slices, their parameters, and the ends of pictures and of the stream.
 ONLY_PICTURES: Final = "filter_units=pass_types=1-5|7-11"
 PLAIN_HEAD_BYTES: Final = 4 << 20  # of an ordinary file; for a minute, 100 KB would do
-SAMPLES_PER_S: Final = 48_000
 SOUND_BIT_S: Final = 128_000
 SOUND_CHANNELS_MAX: Final = 2  # of sound that is copied
-PACKET_SAMPLES: Final = 1024  # of AAC
 # What decoders need before the first sample that is heard. Editors keep more of what was cut off.
 PRIMING_S_MAX: Final = Fraction(1, 10)
 
@@ -54,37 +53,43 @@ def copy_streams(job: CopyStreams) -> StreamFiles:
             writers: dict[int, StreamCopy | SoundEncoder] = {}
             if job.copies_video:
                 writers[original.video.index] = StreamCopy(original, original.video, video)
-            if original.sound is not None:
-                make = StreamCopy if can_copy_sound(original, original.sound) else SoundEncoder
-                writers[original.sound.index] = make(original, original.sound, sound)
+            if can_copy_sound(original):
+                writers[original.sounds[0].index] = StreamCopy(original, original.sounds[0], sound)
+            elif original.sounds:
+                writers |= dict.fromkeys(
+                    (one.index for one in original.sounds), SoundEncoder(original, sound)
+                )
             _copy(original, writers)
     finally:
         file.close()
-    return StreamFiles(described(video), described(sound))
+    files = StreamFiles(described(video), described(sound))
+    if job.copies_video and not files.video.size:
+        raise ImageRefused("No picture of this video can be copied.")
+    return files
 
 
 def _copy(original: Original, writers: "dict[int, StreamCopy | SoundEncoder]") -> None:
-    streams = [stream for stream in original.container.streams if stream.index in writers]
-    packets = original.container.demux(streams)  # of all streams if there are none
-    while writers:
-        try:
-            packet = next(packets)
-        except (StopIteration, av.error.FFmpegError):  # a file that was cut off
-            break
+    if not writers:
+        return
+    for packet in original.packets(*(original.container.streams[index] for index in writers)):
         if packet.dts is not None or packet.pts is not None:
             writers[packet.stream.index].add(packet)
-    for writer in writers.values():
+    for writer in set(writers.values()):
         writer.close()
 
 
-def can_copy_sound(original: Original, sound: AudioStream) -> bool:
+def can_copy_sound(original: Original) -> bool:
     """Whether browsers can play the sound as it is. If it begins late, silence must be added before it."""
+    if len(original.sounds) != 1:
+        return False
+    sound = original.sounds[0]
     codec = sound.codec_context
     late = original.time(sound.start_time, sound.time_base) if sound.start_time and sound.time_base else 0
     return (
         codec.name == "aac"
         and codec.profile == "LC"
         and bool(codec.extradata)
+        and original.container.format.name.startswith(("mov", "matroska"))  # others have inexact times
         and codec.channels <= SOUND_CHANNELS_MAX
         and late <= LATE_S_MAX
     )
@@ -163,67 +168,31 @@ class SoundEncoder:
     audible. `first`: the sample with which it begins, of SAMPLES_PER_S. `kept`: the times of the packets to
     write, in samples; all if it is None."""
 
-    def __init__(
-        self,
-        original: Original,
-        stream: AudioStream,
-        path: Path,
-        first: int = 0,
-        kept: range | None = None,
-    ) -> None:
+    def __init__(self, original: Original, path: Path, first: int = 0, kept: range | None = None) -> None:
         self._container = open_fragmented(path, starts_at_key_frames=False, keeps_start=kept is not None)
-        self._first = first
         self._kept = kept
         self.is_whole = False  # everything in `kept` is written
         encoder = self._container.add_stream("aac", rate=SAMPLES_PER_S, layout="stereo")
         assert isinstance(encoder, AudioStream)
         encoder.bit_rate = SOUND_BIT_S
         self._encoder = encoder
-        self._stream = stream
         self._begin = original.begin
-        self._source: Any = None
+        self._mixer = Mixer([one.index for one in original.sounds], first)
+        self._has_frames = False
 
     def add(self, packet: "Packet[Any]") -> None:
         try:
             decoded = cast(list[AudioFrame], packet.decode())
-        except (av.error.InvalidDataError, av.error.EOFError):
+        except av.error.MemoryError:
+            raise
+        except av.error.FFmpegError:  # damaged; decoders have many codes for that
             return
         for frame in decoded:
             if frame.pts is not None and frame.time_base:
                 frame.pts -= round(self._begin / frame.time_base)
-            if self._source is None:
-                self._build(frame)
-            self._source.push(frame)
-            self._encode()
-
-    def _build(self, frame: AudioFrame) -> None:
-        graph = Graph()
-        self._source = graph.add_abuffer(
-            sample_rate=frame.sample_rate,
-            format=frame.format.name,
-            layout=frame.layout.name,
-            time_base=frame.time_base or Fraction(1, frame.sample_rate),
-        )
-        last = self._source
-        for name, arguments in (
-            ("aresample", f"{SAMPLES_PER_S}:async=1:first_pts={self._first}"),  # fills gaps with silence
-            ("aformat", "sample_fmts=fltp:channel_layouts=stereo"),
-            ("asetnsamples", f"{PACKET_SAMPLES}:p=0"),
-            ("abuffersink", None),
-        ):
-            following = graph.add(name, arguments)
-            last.link_to(following)
-            last = following
-        graph.configure()
-        self._sink = last
-
-    def _encode(self) -> None:
-        while True:
-            try:
-                frame = self._sink.pull()
-            except (av.error.BlockingIOError, av.error.EOFError):
-                return
-            self._write(self._encoder.encode(frame))
+            self._has_frames = True
+            for mixed in self._mixer.push(packet.stream.index, frame):
+                self._write(self._encoder.encode(mixed))
 
     def _write(self, packets: "list[Packet[Any]]") -> None:
         for packet in packets:
@@ -233,9 +202,9 @@ class SoundEncoder:
                 self.is_whole = True
 
     def close(self) -> None:
-        if self._source is not None:
-            self._source.push(None)
-            self._encode()
+        if self._has_frames:
+            for mixed in self._mixer.finish():
+                self._write(self._encoder.encode(mixed))
             self._write(self._encoder.encode(None))
         self._container.close()
 

@@ -10,24 +10,17 @@ from itertools import pairwise
 from pathlib import Path
 from typing import Any, Final
 
-import av.error
 from av.audio.stream import AudioStream
 from av.packet import Packet
 
 from node.media.variant_specs import ImageRefused
 from node.video.encoder import described
 from node.video.fragments import InvalidFragments, scan, with_index
+from node.video.inspection import is_repackaged
 from node.video.jobs import CopySegment, PlanSegments, StreamFiles
 from node.video.parts_file import PartsFile
-from node.video.repackager import (
-    PACKET_SAMPLES,
-    SAMPLES_PER_S,
-    SEGMENT_US_MIN,
-    SOUND_BIT_S,
-    SoundEncoder,
-    StreamCopy,
-    can_copy_sound,
-)
+from node.video.repackager import SEGMENT_US_MIN, SOUND_BIT_S, SoundEncoder, StreamCopy, can_copy_sound
+from node.video.sound import PACKET_SAMPLES, SAMPLES_PER_S
 from node.video.streams import MICROSECONDS, Original, opened, refusing
 
 # Sound that is encoded begins so many packets earlier, which are not written: then the segments join almost
@@ -50,8 +43,8 @@ def plan_segments(job: PlanSegments) -> StreamFiles:
             durations = [end - start for start, end in pairwise(starts)]
             _keep_head(video, starts[0], sizes, durations)
             bit_s = SOUND_BIT_S
-            if original.sound is not None and can_copy_sound(original, original.sound):
-                bit_s = original.sound.bit_rate or SOUND_BIT_S
+            if can_copy_sound(original):
+                bit_s = original.sounds[0].bit_rate or SOUND_BIT_S
             heard = [max(1, bit_s * one // (8 * MICROSECONDS)) for one in durations]
             _keep_head(sound, starts[0], heard, durations)
     finally:
@@ -75,7 +68,7 @@ def _segments(original: Original, duration_ms: int) -> tuple[list[int], list[int
     """The microseconds at which each segment begins, and at which the last one ends; and their sizes."""
     stream = original.video
     assert stream.time_base is not None
-    if stream.codec_context.name != "h264" or any(entry.is_discard for entry in stream.index_entries):
+    if not is_repackaged(original) or any(entry.is_discard for entry in stream.index_entries):
         raise ImageRefused("The pictures of this video are not copied.")
     starts: list[int] = []
     sizes: list[int] = []
@@ -114,23 +107,19 @@ def _copy(original: Original, start_us: int, end_us: int | None, video: Path, so
         original.video.index: _Pictures(original, start_us, end_us, video)
     }
     margin = Fraction(0) if original.container.format.name.startswith(WITH_DECODING_TIMES) else MARGIN_S
-    if original.sound is not None:
-        if can_copy_sound(original, original.sound):
-            writers[original.sound.index] = _Copied(original, original.sound, start_us, end_us, sound)
-        else:
-            writers[original.sound.index] = _Encoded(original, original.sound, start_us, end_us, sound)
-            margin = MARGIN_S
+    if can_copy_sound(original):
+        writers[original.sounds[0].index] = _Copied(original, original.sounds[0], start_us, end_us, sound)
+    elif original.sounds:
+        encoded = _Encoded(original, start_us, end_us, sound)
+        writers |= dict.fromkeys((one.index for one in original.sounds), encoded)
+        margin = MARGIN_S
     original.seek(max(Fraction(0), Fraction(start_us, MICROSECONDS) - margin))
-    streams = [stream for stream in original.container.streams if stream.index in writers]
-    packets = original.container.demux(streams)
-    while not all(writer.is_whole for writer in writers.values()):
-        try:
-            packet = next(packets)
-        except (StopIteration, av.error.FFmpegError):  # a file that was cut off
-            break
+    for packet in original.packets(*(original.container.streams[index] for index in writers)):
         if packet.dts is not None or packet.pts is not None:
             writers[packet.stream.index].add(packet)
-    for writer in writers.values():
+        if all(writer.is_whole for writer in writers.values()):
+            break
+    for writer in set(writers.values()):
         writer.close()
 
 
@@ -187,13 +176,11 @@ class _Encoded:
     """The same for sound that must be encoded. All segments have packets at the same multiples of
     PACKET_SAMPLES."""
 
-    def __init__(
-        self, original: Original, stream: AudioStream, start_us: int, end_us: int | None, path: Path
-    ) -> None:
+    def __init__(self, original: Original, start_us: int, end_us: int | None, path: Path) -> None:
         start = _packet_at(start_us)
         end = _packet_at(end_us) if end_us is not None else 1 << 62
         first = max(0, start - EARLIER_PACKETS * PACKET_SAMPLES)
-        self._encoder = SoundEncoder(original, stream, path, first, range(start, end))
+        self._encoder = SoundEncoder(original, path, first, range(start, end))
 
     @property
     def is_whole(self) -> bool:

@@ -6,21 +6,24 @@ are lists that name other files.
 
 import errno
 import os
+import re
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from fractions import Fraction
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 import av
 import av.error
-from av.audio.stream import AudioStream
+import av.logging
 from av.container import InputContainer
+from av.packet import Packet
 from av.sidedata.sidedata import Type
 from av.video.frame import VideoFrame
 from av.video.stream import VideoStream
 
 from node.media.variant_specs import ImageRefused
 from node.video.recipes import WORKER_PROCESSORS_MAX
+from node.video.sound import heard_tracks
 
 FORMATS: Final = {  # MIME type → FFmpeg's demuxer
     "video/mp4": "mov",
@@ -29,7 +32,15 @@ FORMATS: Final = {  # MIME type → FFmpeg's demuxer
     "video/x-matroska": "matroska",
     "video/webm": "matroska",
     "video/x-msvideo": "avi",
+    "video/mp2t": "mpegts",
+    "video/mpeg": "mpeg",
+    "video/x-ms-wmv": "asf",
+    "video/x-flv": "flv",
 }
+# Files of these demuxers have no index. Their first frame is decoded up to so many seconds before they begin.
+UNINDEXED: Final = ("mpegts", "mpeg")
+UNINDEXED_EARLIER_S: Final = 10
+STILL_S: Final = 1  # a picture that is shown for longer is repeated; players would take it for a gap
 THREADS: Final = min(WORKER_PROCESSORS_MAX, len(os.sched_getaffinity(0)))
 # A track that begins later than the other one is extended, because browsers wait for both at the beginning.
 LATE_S_MAX: Final = Fraction(1, 5)
@@ -54,15 +65,29 @@ def refusing(reason: str) -> Iterator[None]:
         raise ImageRefused(f"{reason} ({error.strerror or type(error).__name__})") from error
 
 
+class Crop(NamedTuple):
+    """The pixels that the container hides at each edge of a frame, before it is turned."""
+
+    left: int = 0
+    right: int = 0
+    top: int = 0
+    bottom: int = 0
+
+    def size(self, frame: VideoFrame) -> tuple[int, int]:
+        """Width and height of what remains."""
+        return max(1, frame.width - self.left - self.right), max(1, frame.height - self.top - self.bottom)
+
+
 class Original:
     """An open original with the streams that are shown."""
 
     def __init__(self, container: InputContainer) -> None:
         self.container = container
         self.video = _main_video(container)
+        self.crop = _crop(container, self.video)
         self.video.thread_type = "AUTO"
         self.video.codec_context.thread_count = THREADS
-        self.sound = _main_sound(container)
+        self.sounds = heard_tracks(container)
         # Recordings may begin at any time; here they begin at 0.
         self.begin = Fraction(container.start_time or 0, MICROSECONDS)
 
@@ -71,9 +96,30 @@ class Original:
         return stamp * time_base - self.begin
 
     def seek(self, seconds: Fraction) -> None:
-        """Continue with a key frame at or before this time."""
+        """Continue at or before this time; with a key frame, if the file has an index."""
+        if not seconds and self.container.format.name in UNINDEXED:
+            seconds -= UNINDEXED_EARLIER_S
         time_base = self.video.time_base or Fraction(1, MICROSECONDS)
         self.container.seek(int((seconds + self.begin) / time_base), stream=self.video, backward=True)
+
+    def packets(self, *streams: Any) -> "Iterator[Packet[Any]]":
+        """The packets of these streams, up to the end or to where the file was cut off."""
+        with suppress(av.error.FFmpegError):
+            yield from self.container.demux(streams)
+
+    def duration(self, at_least: Fraction = Fraction(0)) -> Fraction:
+        """Seconds. Recordings of browsers do not name their length, so all after `at_least` is read."""
+        if self.container.duration:
+            duration = Fraction(self.container.duration, MICROSECONDS)
+            # That of Matroska counts from 0, even if the recording begins later.
+            is_absolute = self.container.format.name.startswith("matroska")
+            return duration - self.begin if is_absolute and 0 < self.begin < duration else duration
+        last = at_least
+        self.seek(at_least)
+        for packet in self.packets(self.video, *self.sounds):
+            if packet.pts is not None:
+                last = max(last, self.time(packet.pts + (packet.duration or 0), packet.time_base))
+        return last
 
 
 @contextmanager
@@ -99,10 +145,18 @@ def _main_video(container: InputContainer) -> VideoStream:
     return max(found, key=lambda stream: (stream.frames, stream.width * stream.height))
 
 
-def _main_sound(container: InputContainer) -> AudioStream | None:
-    """The first stream that can be decoded. Phones add others for their own players."""
-    found = [stream for stream in container.streams.audio if stream.codec_context is not None]
-    return found[0] if found else None
+def _crop(container: InputContainer, stream: VideoStream) -> Crop:
+    """The clean aperture of MP4 and QuickTime, or the pixel crop of Matroska. Decoders ignore both, and PyAV
+    shows them only in its description of the file, which it takes from FFmpeg's log."""
+    level = av.logging.get_level()
+    av.logging.set_level(av.logging.INFO)
+    try:
+        description: str = container.dumps_format()  # type: ignore[attr-defined]
+    finally:
+        av.logging.set_level(level)
+    own = re.search(rf"^  Stream #0:{stream.index}\b.*(?:\n    .*)*", description, re.MULTILINE)
+    found = re.search(r"\n +Frame cropping: (\d+)/(\d+)/(\d+)/(\d+)", own[0] if own else "", re.IGNORECASE)
+    return Crop(*map(int, found.groups())) if found else Crop()
 
 
 def declare_colours(frame: VideoFrame) -> None:
@@ -111,9 +165,10 @@ def declare_colours(frame: VideoFrame) -> None:
         frame.colorspace = BT709 if frame.height >= HD_HEIGHT else BT601
 
 
-def square_size(frame: VideoFrame, aspect: Fraction | None) -> tuple[int, int]:
-    """Width and height of a frame with square pixels, before it is turned. `aspect`: of one pixel."""
-    return max(1, round(frame.width * (aspect or 1))), frame.height
+def square_size(original: Original, frame: VideoFrame) -> tuple[int, int]:
+    """Width and height of a cropped frame with square pixels, before it is turned."""
+    width, height = original.crop.size(frame)
+    return max(1, round(width * (original.video.sample_aspect_ratio or 1))), height
 
 
 def turning(frame: VideoFrame) -> tuple[str, ...]:

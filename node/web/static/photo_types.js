@@ -23,6 +23,9 @@ const OTHERS = [
   ["MM\0*", "kind_tiff"],
   ["FUJIFILM", "kind_tiff"],
   ["\x1aE\xdf\xa3", "kind_film"],
+  ["\0\0\x01\xba", "kind_film"], // MPEG
+  ["0&\xb2u\x8ef\xcf\x11", "kind_film"], // WMV
+  ["FLV\x01", "kind_film"],
   ["PK\x03\x04", "kind_archive"],
 ];
 
@@ -35,6 +38,8 @@ function kindOf(head) {
   if (starts("GIF87a") || starts("GIF89a")) return { type: "image/gif" };
   if (starts("RIFF") && starts("WEBP", 8)) return { type: "image/webp" };
   if ((starts("RIFF") && starts("AVI ", 8)) || OLD_QUICKTIME.some((box) => starts(box, 4))) return { type: "", word: "kind_film" };
+  const isTransportStream = (starts("G") && starts("G", 188)) || (starts("G", 4) && starts("G", 196));
+  if (isTransportStream && head.includes("\0") && !starts("ftyp", 4)) return { type: "", word: "kind_film" };
   if (starts("ftyp", 4)) {
     const size = [0, 1, 2, 3].reduce((sum, at) => sum * 256 + head.charCodeAt(at), 0);
     const brands = [head.slice(8, 12)];

@@ -163,3 +163,33 @@ async def test_captions_are_checked(tmp_path, monkeypatch):
         for method in ("PUT", "DELETE"):  # some nodes have an older version
             refused = await ada.ask(method, path, content=CAPTIONS if method == "PUT" else b"")
             assert refused.status_code == 409 and "newer version" in refused.json()["detail"]
+
+
+async def test_videos_are_uploaded_to_upload_urls_too(tmp_path, monkeypatch):
+    async with running(tmp_path / "node") as node:
+        ada = await node.sign_up("ada")
+        data = video(tmp_path / "clip.flv", (64, 36), 0.5, 10, sound=None).read_bytes()
+        body = {"content_type": "video/mp4", "size": len(data)}
+        promise = await ada.call("POST", "/v1/media/upload", json=body)
+        assert (await node.http.put(promise["upload_url"], content=bytes(len(data)))).status_code == 415
+        assert (await node.http.put(promise["upload_url"], content=data)).status_code == 200
+        made = await ada.call("POST", "/v1/posts", json={"media_ids": [promise["media_id"]]})
+        (medium,) = (await complete(ada, made["id"]))["media"]
+        assert medium["type"] == "video/x-flv" and medium["video"]["mp4"]
+        assert (await ada.ask("POST", "/v1/media/upload", json=body | {"size": 1 << 50})).status_code == 413
+        monkeypatch.setattr("node.social.uploads.MORE_VIDEOS_LEVEL", FEATURE_LEVEL + 1)
+        refused = await ada.ask("POST", "/v1/media/upload", json=body)
+        assert refused.status_code == 415 and "tus" in refused.json()["detail"]
+
+
+async def test_playlists_share_their_target_duration_and_captions_have_different_names(tmp_path):
+    async with running(tmp_path / "node") as node:
+        ada = await node.sign_up("ada")
+        post = await post_video(ada, video(tmp_path / "clip.mp4", (64, 36), 9, 2, key_every_s=8))
+        for language in ("en", "en-GB"):
+            path = f"/v1/media/{post['media'][0]['id']}/captions/{language}?label=English"
+            await ada.call("PUT", path, content=CAPTIONS)
+        master, found = await playlists(node.http, post["media"][0]["video"]["hls"])
+        assert 'NAME="English"' in master and 'NAME="English (en-GB)"' in master
+        played = [text for url, text in found.items() if "/captions/" not in str(url)]
+        assert len(played) == 2 and all("#EXT-X-TARGETDURATION:8\n" in text for text in played)

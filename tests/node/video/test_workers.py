@@ -182,7 +182,8 @@ def test_a_variable_frame_rate_keeps_its_times(tmp_path):
     times = [0, 40, 80, 500, 540, 1700, 1740, 2900]
     shop = Workshop(tmp_path, video(tmp_path / "a.mp4", (64, 36), times=times, sound=None))
     found = frames_of(tmp_path / "v.mp4", joined(*shop.encode(0, 20, (64, 36))))
-    assert [round(at * 1000) for at, _ in found] == times
+    repeated = [1000, 2000]
+    assert [round(at * 1000) for at, _ in found] == sorted(times + repeated)
 
 
 def test_slow_motion_is_encoded_and_has_a_poster(tmp_path):

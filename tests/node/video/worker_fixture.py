@@ -1,20 +1,24 @@
 """Runs the functions of worker processes in the test's own process, on one original."""
 
 import struct
+from collections import namedtuple
 from contextlib import suppress
 from fractions import Fraction
 
 import av
+from PIL import Image
 
-from node.video import fragments
+from node.social.encodings import ENCODED
+from node.video import fragments, recipes
 from node.video.encoder import encode_piece
 from node.video.inspection import inspect
-from node.video.jobs import CopyStreams, EncodePiece, InspectVideo
+from node.video.jobs import CopyStreams, EncodePiece, InspectVideo, MakePlain
 from node.video.parts_file import part_path
-from node.video.repackager import copy_streams
+from node.video.repackager import copy_streams, make_plain
 
 MIME = {"mp4": "video/mp4", "mov": "video/quicktime", "mkv": "video/x-matroska", "webm": "video/webm",
-        "avi": "video/x-msvideo", "3gp": "video/3gpp"}  # fmt: skip
+        "avi": "video/x-msvideo", "3gp": "video/3gpp", "mts": "video/mp2t", "mpg": "video/mpeg",
+        "wmv": "video/x-ms-wmv", "flv": "video/x-flv"}  # fmt: skip
 
 
 class Workshop:
@@ -28,7 +32,7 @@ class Workshop:
         pieces = [data[at : at + part_bytes] for at in range(0, len(data), part_bytes)]
         for number, piece in enumerate(pieces):
             part_path(self.source, number).write_bytes(piece)
-        self.original = self.source, self.into, tuple(map(len, pieces)), MIME[path.suffix[1:]]
+        self.original = self.source, self.into, tuple(map(len, pieces)), MIME[path.suffix[1:].lower()]
 
     def inspect(self):
         return inspect(InspectVideo(*self.original))
@@ -43,6 +47,31 @@ class Workshop:
         for file in encoded.sizes:
             file.path.unlink()
         return found
+
+    def publish(self):
+        """Carry out the steps of the recipe. Returns the facts, the poster, and the finished files of the
+        pictures, of the sound (None without any) and with both."""
+        inspected = self.inspect()
+        facts = inspected.facts
+        with Image.open(inspected.poster.variants[-1].path) as file:
+            poster = file.convert("RGB")
+        copied = self.copy(facts.can_copy)
+        if facts.can_copy:
+            pictures = joined(copied.video.path.read_bytes())
+        else:
+            step = next(step for step in recipes.steps(facts) if step.kind in ENCODED)
+            spans = (recipes.span_ms(step, piece) for piece in range(step.pieces))
+            pictures = joined(*(self.encode(a // 1000, b // 1000, step.sizes[0])[0] for a, b in spans))
+        sound = joined(copied.sound.path.read_bytes()) if copied.sound.size else None
+        files = {name: data for name, data in (("video", pictures), ("sound", sound)) if data}
+        for name, data in files.items():
+            (self.source / name).mkdir()
+            part_path(self.source / name, 0).write_bytes(data)
+        job = MakePlain(self.source, self.into, tuple((name, (len(data),)) for name, data in files.items()))
+        return Published(facts, poster, pictures, sound, make_plain(job).file.path)
+
+
+Published = namedtuple("Published", "facts poster pictures sound plain")
 
 
 def joined(*pieces):
