@@ -27,6 +27,11 @@ class Batch(msgspec.Struct, frozen=True):
     is_build: bool = False
 
 
+def note_deleted_words(tables: sqlite3.Connection) -> None:
+    """Request `IndexFile.scrub`. Call it in the transaction that deletes words."""
+    tables.execute("INSERT OR REPLACE INTO about VALUES ('deleted', 'waiting')")
+
+
 class Feature(Protocol):
     """Tables in the index. Their names begin with that of the feature, and so do those of SQL indexes."""
 

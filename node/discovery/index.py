@@ -10,6 +10,8 @@ requests would then wait for a thread that does not get its turn.
 
 A database that is damaged, has an older format or lies behind the streams is replaced. `rebuild` makes a new
 one next to the present one, which answers until the new one is complete.
+
+Deleted words are scrubbed from the files. That rewrites all words, so a large index is scrubbed less often.
 """
 
 import sqlite3
@@ -39,6 +41,7 @@ REST_RATIO: Final = 1.0  # seconds of rest for each second of such work
 LOOK_INTERVAL_S: Final = 60.0  # without changes, all streams are compared in case a report was missed
 RETRY_DELAY_S: Final = 10.0  # after a failure, such as a full disk
 LATE_S: Final = 30.0  # new posts are usually found within a second
+SCRUB_REST_RATIO: Final = 100  # seconds between two scrubs for each second that the first one took
 READS_MAX: Final = 4  # at the same time; further ones wait
 READ_CACHE_KIB: Final = 8 << 10  # of each connection that reads
 _DAMAGE: Final = ("SQLITE_CORRUPT", "SQLITE_NOTADB")  # beginnings of SQLite's names for damaged files
@@ -130,6 +133,9 @@ class DiscoveryIndex:
         self._rebuilds = 0
         self._statistics = IndexStatistics(0, 0, partitions)
         self._bytes = 0
+        self._scrubbed_s = 0.0  # of work in the scrub that is under way
+        self._scrub_at = 0.0  # the earliest time for the next one
+        self._idle_s = LOOK_INTERVAL_S  # until the next step, if nothing changes
 
     # --- events ----------------------------------------------------------------------------------------
     def changed(self, records: Iterable[StreamRecord]) -> None:
@@ -224,7 +230,7 @@ class DiscoveryIndex:
                 self._woken.wait(RETRY_DELAY_S)
                 continue
             if not is_busy:
-                self._woken.wait(LOOK_INTERVAL_S)
+                self._woken.wait(self._idle_s)
                 time.sleep(REST_S)
         for index in self._files:
             index.close()
@@ -236,7 +242,7 @@ class DiscoveryIndex:
         if not self._files:
             self._open()
         newest = self._files[-1]
-        if newest.is_built and (self._rebuild or newest.lacks_changes(self._level())):
+        if newest.is_built and (self._rebuild or self._is_outdated(newest)):
             self._files.append(self._make(newest.number + 1))
             self._rebuilds += 1
         self._rebuild = False
@@ -258,9 +264,37 @@ class DiscoveryIndex:
         self._build()
         while len(self._files) > 1 and self._files[-1].is_built:
             self._remove(self._files.pop(0))
+        is_scrubbing = self._scrub()
         self._statistics = self._files[-1].statistics()
         self._bytes = sum(index.size() for index in self._files)
-        return bool(self._changed) or not self._files[-1].is_built
+        return is_scrubbing or bool(self._changed) or not self._files[-1].is_built
+
+    def _is_outdated(self, index: IndexFile) -> bool:
+        try:
+            return index.lacks_changes(self._level()) or index.is_worn()
+        except sqlite3.DatabaseError as error:
+            if not is_lost(error):
+                raise
+            return True
+
+    def _scrub(self) -> bool:
+        """Remove deleted words from the disk, if it is time to. Returns whether there is more to do now."""
+        newest, began = self._files[-1], time.monotonic()
+        self._idle_s = LOOK_INTERVAL_S
+        with self._replaced_if_unusable(newest):
+            if not newest.is_built or not newest.needs_scrub():
+                return False
+            if began < self._scrub_at:
+                self._idle_s = min(LOOK_INTERVAL_S, self._scrub_at - began)
+                return False
+            while (has_more := newest.scrub()) and time.monotonic() - began < STEP_S:
+                pass
+            self._scrubbed_s += time.monotonic() - began
+            if not has_more:
+                self._scrub_at = time.monotonic() + self._scrubbed_s * SCRUB_REST_RATIO
+                self._scrubbed_s = 0.0
+            rest_after(began)
+        return True
 
     def _follow(self, partition: int) -> bool:
         """Process new changes of a partition. Returns whether there may be more."""

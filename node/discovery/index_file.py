@@ -33,6 +33,9 @@ OBJECTS_MAX: Final = 50  # built in one transaction
 CACHE_KIB: Final = 16 << 10  # for the connection that writes
 CHECKPOINT_PAGES: Final = 2000  # 8 MB of changes are copied into the file at once
 BUSY_TIMEOUT_S: Final = 5.0  # of a checkpoint that waits for readers
+MERGED_PAGES: Final = 200  # in one step of `scrub`: about 10 ms
+# Each merge of all segments adds levels to an FTS5 table, and SQLite 3.40 reports one with 2,000 as damaged.
+SCRUBS_MAX: Final = 300
 
 _SCHEMA: Final = """
 CREATE TABLE about(name TEXT PRIMARY KEY, value TEXT NOT NULL) WITHOUT ROWID;
@@ -81,6 +84,7 @@ class IndexFile:
         self._has_all_changes = level >= changes.OPEN_LEVEL
         self._features = features
         self._records = 0
+        self._merging: list[tuple[str, int]] = []  # the steps that are left of a scrub: table and pages
         self.tables = sqlite3.connect(
             path, isolation_level=None, check_same_thread=False, timeout=BUSY_TIMEOUT_S
         )
@@ -105,10 +109,11 @@ class IndexFile:
         )  # a power failure may undo the last changes, which are then repeated
         run(f"PRAGMA cache_size = -{CACHE_KIB}")
         run(f"PRAGMA wal_autocheckpoint = {CHECKPOINT_PAGES}")
+        run("PRAGMA secure_delete = ON")
         if not run("SELECT 1 FROM sqlite_master LIMIT 1").fetchone():
             schema = "".join((_SCHEMA, *(feature.schema for feature in self._features)))
             self.tables.executescript(f"BEGIN;{schema}")
-            run("INSERT INTO about VALUES ('features', ?)", (description,))
+            run("INSERT INTO about VALUES ('features', ?), ('scrubs', '0')", (description,))
             run("COMMIT")
             return
         try:
@@ -144,6 +149,39 @@ class IndexFile:
         """Return whether the database was begun before the streams had all changes, and they have them
         now."""
         return level >= changes.OPEN_LEVEL and not self._has_all_changes
+
+    def is_worn(self) -> bool:
+        """Return whether the database must be replaced instead of being scrubbed again. So must one that was
+        written without scrubs."""
+        scrubs = self.tables.execute("SELECT value FROM about WHERE name = 'scrubs'").fetchone()
+        return scrubs is None or int(scrubs[0]) >= SCRUBS_MAX
+
+    def needs_scrub(self) -> bool:
+        return self.tables.execute("SELECT 1 FROM about WHERE name = 'deleted'").fetchone() is not None
+
+    def scrub(self) -> bool:
+        """Do a step of removing deleted words from the disk. Returns whether more steps follow.
+
+        FTS5 only marks words as deleted until it merges their segments, and the write-ahead log keeps old
+        pages until it is truncated."""
+        run = self.tables.execute
+        if not self._merging:
+            with _Transaction(self.tables):
+                run("UPDATE about SET value = 'begun' WHERE name = 'deleted'")
+                run("UPDATE about SET value = value + 1 WHERE name = 'scrubs'")
+            names = run("SELECT name FROM sqlite_master WHERE sql LIKE '%USING fts5%'").fetchall()
+            self._merging = [(name, -MERGED_PAGES) for (name,) in names]  # negative: begin with all segments
+        if self._merging:
+            (name, pages), before = self._merging[-1], self.tables.total_changes
+            run(f"INSERT INTO {name}({name}, rank) VALUES ('merge', ?)", (pages,))
+            has_merged = self.tables.total_changes - before > 1
+            self._merging[-1:] = [(name, MERGED_PAGES)] if has_merged else []
+        if self._merging:
+            return True
+        is_busy, *_ = run("PRAGMA wal_checkpoint(TRUNCATE)").fetchone()
+        if not is_busy:
+            run("DELETE FROM about WHERE name = 'deleted' AND value = 'begun'")
+        return False
 
     def size(self) -> int:
         """The bytes of the file."""
@@ -241,7 +279,7 @@ def changed_objects(partition: int, found: Sequence[Change | changes.Unknown]) -
                 continue
             case changes.Restricted() | changes.Followed() | changes.Unfollowed():
                 users[change.author] = None
-            case changes.ProfileChanged():
+            case changes.ProfileChanged() | changes.AccountDeleted():
                 users[change.user] = None
             case changes.Commented() | changes.CommentWithdrawn():
                 comments[change.comment] = None

@@ -11,7 +11,7 @@ import sqlite3
 from collections import Counter
 from typing import Final, NamedTuple
 
-from node.discovery.feature import Batch
+from node.discovery.feature import Batch, note_deleted_words
 from node.discovery.text import TYPO_LETTERS_MIN, WORD_MAX, folded, words
 from node.social.audiences import audience_of
 from node.social.keys import CommentKey, CommentPostKey, CountsKey, PostKey, UserKey
@@ -94,6 +94,7 @@ class _Update:
     """One batch of changes."""
 
     def __init__(self, tables: sqlite3.Connection, rows: Reader) -> None:
+        self._tables = tables
         self._run = tables.execute
         self._run_many = tables.executemany
         self._rows = rows
@@ -106,6 +107,7 @@ class _Update:
             return
         if old is not None:
             self._run(f"DELETE FROM search_{kind}_words WHERE rowid = ?", (number,))
+            note_deleted_words(self._tables)
             self._counts.subtract(set(old.split(" ")))
         if new is not None:
             self._run(f"INSERT INTO search_{kind}_words(rowid, words) VALUES (?, ?)", (number, new))
@@ -152,6 +154,15 @@ class _Update:
             self._run("DELETE FROM search_people WHERE id = ?", (user,))
         if closed != (old is None or bool(old[0])):
             self._publish_posts(user, is_public=not closed)
+        if account is None or account.state == "deleted":  # the change streams do not name its posts
+            for (post,) in self._run("SELECT id FROM search_posts WHERE author = ?", (user,)).fetchall():
+                self.post(post)
+
+    def _find_post(self, number: int) -> Post | None:
+        """None also if the post or its author is being deleted."""
+        post = POSTS.get(self._rows, PostKey(number))
+        author = USERS.get(self._rows, UserKey(post.author)) if post else None
+        return None if post is None or is_gone(post) or author is None or author.state == "deleted" else post
 
     def _publish_posts(self, author: int, *, is_public: bool) -> None:
         """Change what everybody may see of an author's posts."""
@@ -171,7 +182,7 @@ class _Update:
 
     # --- posts -----------------------------------------------------------------------------------------
     def post(self, number: int) -> None:
-        post = POSTS.get(self._rows, PostKey(number))
+        post = self._find_post(number)
         find = """
             SELECT post.public, post.place, found.words, post.closed, coalesce(place.name, '')
             FROM search_posts AS post JOIN search_posts_words AS found ON found.rowid = post.id
@@ -179,9 +190,9 @@ class _Update:
         """
         found = self._run(find, (number,)).fetchone()
         old = _Indexed(*found) if found else None
-        if post is None or is_gone(post):
+        if post is None:
             self._remove_comments(number)
-        if post is None or is_gone(post) or not post.published:
+        if post is None or not post.published:
             if old is not None:
                 self._untag(number, old)
                 self._replace_words("posts", number, old.words, None)
@@ -247,9 +258,9 @@ class _Update:
     def comment(self, number: int) -> None:
         of = COMMENT_POSTS.get(self._rows, CommentPostKey(number))
         comment = COMMENTS.get(self._rows, CommentKey(of.post, number)) if of else None
-        post = POSTS.get(self._rows, PostKey(of.post)) if of and comment else None
+        post = self._find_post(of.post) if of and comment else None
         old = self._words_of("comments", number)
-        if of is None or comment is None or post is None or is_gone(post):
+        if of is None or comment is None or post is None:
             if old is not None:
                 self._remove_comment(number, old)
         elif old is None:

@@ -1,8 +1,9 @@
 """The index of a running node survives damage, is built again on request, and follows after a restart."""
 
+from node.discovery import index
 from tests.node.cluster_fixture import running_cluster
 from tests.node.discovery.test_search import captions, until
-from tests.node.node_fixture import picture, running
+from tests.node.node_fixture import PASSWORD, picture, running
 
 
 async def state(node):
@@ -59,3 +60,23 @@ async def test_a_node_that_joins_finds_what_was_there_before(tmp_path):
         await there.call("PATCH", f"/v1/posts/{post['id']}", json={"caption": "edited"})
         await until(lambda: captions(here, "edited"))
         assert await captions(here, "later") == []
+
+
+async def test_the_words_of_a_deleted_account_leave_the_disk(tmp_path, monkeypatch):
+    monkeypatch.setattr(index, "SCRUB_REST_RATIO", 0)
+    async with running(tmp_path / "node") as node:
+        ada, bob = await node.sign_up("qqzebra"), await node.sign_up("bob")
+        kept = await bob.post_photo(picture((1, 0, 0)), caption="kept")
+        await ada.call("POST", f"/v1/posts/{kept['id']}/comments", json={"text": "wwokapi"})
+        post = await ada.post_photo(picture((2, 0, 0)), caption="xxgiraffe #yytapir", location="Zzlemur")
+        await bob.call("POST", f"/v1/posts/{post['id']}/comments", json={"text": "vvwombat"})
+        words = {b"zebra", b"okapi", b"giraffe", b"tapir", b"lemur", b"wombat"}
+
+        async def on_disk(expected):
+            stored = b"".join(path.read_bytes() for path in (node.data / "cache" / "discovery").iterdir())
+            return {word for word in words if word in stored} == expected
+
+        await until(lambda: on_disk(words))
+        await ada.call("POST", "/v1/users/me/delete", json={"password": PASSWORD})
+        await until(lambda: on_disk(set()))
+        assert await captions(bob, "kept") == ["kept"]
