@@ -1,7 +1,8 @@
 """The files of photos and their variants.
 
 Files of public posts are public. The URLs of other files need a signature, which names the viewer for whom it
-was made. Whoever has such a URL can read the file until the signature expires.
+was made. Whoever has such a URL can read the file until the signature expires, or until what showed
+the file is deleted or hidden by moderators.
 """
 
 import re
@@ -28,6 +29,7 @@ from node.media.blob_index import had
 from node.media.probe import MEDIA_TYPES, VIDEO_TYPES
 from node.services import ReadServices, Services
 from node.social import blobs
+from node.social.withheld_files import is_withheld
 from node.video.recipes import SECONDS_MAX
 from storage.blobs import BlobDamaged, BlobMissing
 from storage.part_list import PartList
@@ -179,8 +181,7 @@ def resolve(
     with services.database.read() as rows:
         served = blobs.served(rows, digest)
         parts = blobs.part_list(rows, digest, served) if served else None
-        is_hidden = served is not None and not served.public and blobs.is_only_held(rows, digest)
-    if served is None or is_hidden or served.type != EXTENSIONS[match[2]]:
+    if served is None or served.type != EXTENSIONS[match[2]]:
         raise Problem("not_found")
     if served.public and arguments:  # other sites add arguments of their own to links, such as `fbclid`
         arguments = {name: text for name, text in arguments.items() if name in ViewQuery.__struct_fields__}
@@ -190,6 +191,9 @@ def resolve(
         raise Problem("not_found") from None
     if not served.public:
         check_signature(services.signer, name, query)
+        with services.database.read() as rows:
+            if is_withheld(rows, digest, query.viewer or 0, is_moderator=query.viewer == MODERATORS):
+                raise Problem("not_found")
     headers = {
         "Content-Type": served.type,
         "Cache-Control": PUBLIC if served.public else PRIVATE,

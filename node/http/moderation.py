@@ -1,6 +1,7 @@
 """The queue of everything that was reported, and decisions about it: for moderators and admins.
 
-Each look at a case is in the audit log, because cases show what private accounts posted.
+Each look at a case is in the audit log, because cases show what private accounts posted. Nobody sees a
+case or a logged decision about themselves, because these name reporters and moderators.
 """
 
 from typing import Annotated, Final
@@ -121,8 +122,8 @@ def read_cases(services: Services, request: Request, rows: Reader, query: CasesQ
     if len(found) > query.limit:
         following = "{}-{}".format(*cases.place_in_queue(*page[-1]))
     view = moderated(services, request, rows)
-    summaries = tuple(view.summary(case_id, case) for case_id, case in page)
-    return Cases(summaries, cases.counts(rows).open, following)
+    summaries = tuple(view.summary(*one) for one in page if not cases.is_about(rows, *one, request.viewer))
+    return Cases(summaries, cases.count_open(rows, request.viewer), following)
 
 
 @routes.add(
@@ -136,6 +137,8 @@ def show_case(services: Services, request: Request, rows: Reader, query: CaseQue
 def read_case(services: Services, request: Request, rows: Reader, query: CaseQuery, case_id: int) -> CaseView:
     """Raises Problem not_found. The caller logs the look."""
     case = require_case(rows, case_id)
+    if cases.is_about(rows, case_id, case, request.viewer):
+        raise Problem("not_found", f"there is no case {case_id}")
     after = checked_id("after", query.after) if query.after else 0
     found = moderated(services, request, rows).case(case_id, case, after, query.limit)
     request.note = AuditNote(name_of(found.case), f"case {case_id}")
@@ -160,6 +163,8 @@ async def decide(services: Services, request: Request, case_id: int, wanted: Cas
     """Raises Problem not_found, invalid_field; Refused as `Decide` does."""
     with services.database.read() as rows:
         case = require_case(rows, case_id)
+        if cases.is_about(rows, case_id, case, request.viewer):
+            raise Refused("forbidden", "nobody decides about their own account")
         items = choose_items(rows, case_id, wanted)
         request.note = AuditNote(name_of(moderated(services, request, rows).summary(case_id, case)))
     if case.state == cases.DECIDED and not items and case.kind == cases.ACCOUNT:
@@ -304,6 +309,8 @@ async def undo(services: Services, request: Request, decision: int) -> LoggedDec
         logged = decision_log.find(rows, decision)
         if logged is None:
             raise Problem("not_found", f"there is no decision {decision}")
+        if _concerns(rows, logged, request.viewer):
+            raise Refused("forbidden", "nobody decides about their own account")
         request.note = AuditNote(moderated(services, request, rows).username(logged.user), str(decision))
         notice = decisions.find_notice(rows, logged.user, decision) if logged.user else None
     command: msgspec.Struct
@@ -334,8 +341,16 @@ def read_decisions(services: Services, request: Request, rows: Reader, query: De
     after = checked_id("after", query.after) if query.after else None
     found = decision_log.log(rows, after, query.limit + 1)
     view = moderated(services, request, rows)
-    page = tuple(view.logged(decision, logged) for decision, logged in found[: query.limit])
-    return Decisions(page, page[-1].id if len(found) > query.limit else None)
+    page = found[: query.limit]
+    shown = tuple(view.logged(*one) for one in page if not _concerns(rows, one[1], request.viewer))
+    return Decisions(shown, str(page[-1][0]) if len(found) > query.limit else None)
+
+
+def _concerns(rows: Reader, logged: Logged, user: int) -> bool:
+    """Return whether the decision is about the user, or about a group with the user."""
+    if logged.user:
+        return logged.user == user
+    return cases.CASE_MEMBERS.has(rows, cases.CaseMemberKey(logged.case, user))
 
 
 # --- shared with the web app ---------------------------------------------------------------------------

@@ -14,7 +14,7 @@ from node.http.conversation_views import MessagePhoto, view_photos
 from node.http.guest_photos import GuestPhotoView, view_guest_photos
 from node.http.media import MODERATORS
 from node.services import ReadServices
-from node.social import cases, decisions, people
+from node.social import cases, decision_log, decisions, people
 from node.social.audiences import CLOSE, ME, audience_of
 from node.social.booking.rows import BOOKING_EVENTS, EventKey
 from node.social.cases import Case, CaseItem
@@ -34,6 +34,7 @@ from node.social.media import album_of
 from node.social.message_reports import find_reported
 from node.social.notices import Notice, NoticeItem
 from node.social.people import rfc3339
+from node.social.publication import is_draft
 from node.social.records import (
     COMMENT_POSTS,
     COMMENTS,
@@ -46,7 +47,8 @@ from node.social.records import (
     Comment,
     User,
 )
-from node.social.visibility import is_limited
+from node.social.visibility import account_access, is_addressed, is_limited, story_of
+from node.social.withheld_files import is_evidence
 from storage.ids import time_of
 from storage.rows import Reader
 
@@ -91,7 +93,7 @@ class CaseSummary(msgspec.Struct, frozen=True):
     opened_at: str
     due_at: str  # by when it should be decided; the queue has this order
     decided_at: str | None
-    may_decide: bool  # False if it is about the reader, or for a moderator about another one
+    may_decide: bool  # False for a moderator if it is about another one, or an admin
 
 
 class CaseReport(msgspec.Struct, frozen=True):
@@ -270,16 +272,20 @@ class Moderated:
             latest=self._latest(case.account) if any(item.kind == cases.USER for _, item in page) else (),
         )
 
-    def _reports(self, case_id: int, wanted: set[int]) -> dict[int, list[CaseReport]]:
-        found: dict[int, list[CaseReport]] = {}
+    def _reports(self, case_id: int, wanted: set[int]) -> dict[int, list[tuple[int, CaseReport]]]:
+        """The reports of these items, each with its reporter."""
+        found: dict[int, list[tuple[int, CaseReport]]] = {}
         for key, report in cases.reports(self._rows, case_id):
             if key.item in wanted:
                 source, at = cases.SOURCE_NAMES[key.source], rfc3339(report.at_ms)
                 view = CaseReport(self.username(key.by), source, report.category, report.text, at)
-                found.setdefault(key.item, []).append(view)
+                found.setdefault(key.item, []).append((key.by, view))
         return found
 
-    def _item(self, case: Case, item_id: int, item: CaseItem, reports: list[CaseReport]) -> ReportedItem:
+    def _item(
+        self, case: Case, item_id: int, item: CaseItem, found: list[tuple[int, CaseReport]]
+    ) -> ReportedItem:
+        reporters, reports = [by for by, _ in found], [report for _, report in found]
         post = comment = appeal = waiting = event = None
         guest_photos: tuple[GuestPhotoView, ...] = ()
         if item.kind == cases.POST:
@@ -287,25 +293,26 @@ class Moderated:
         elif item.kind == cases.GUEST_PHOTO:
             medium = MEDIA.get(self._rows, MediaKey(case.account, item_id))
             post_id = album_of(medium) if medium else 0
-            post = self.post(post_id)
+            post = self._related_post(post_id, reporters)
             guest_photos = tuple(one for one in self._guest_photos(post_id) if one.id == str(item_id))
         elif item.kind == cases.USER:
             held = HELD_PROFILES.get(self._rows, HeldProfileKey(item_id))
             waiting = WaitingTexts(held.display_name, held.bio) if held else None
         elif item.kind == cases.COMMENT:
             post_id, found = find_comment(self._rows, item_id)
-            post, comment = self.post(post_id), found.text if found else None
+            post, comment = self._related_post(post_id, reporters), found.text if found else None
         elif item.kind == cases.EVENT:
             booked = BOOKING_EVENTS.get(self._rows, EventKey(item_id))
             if booked is not None:
                 terms = booked.terms
-                post = self.post(terms.post) if terms.post else None
+                post = self._related_post(terms.post, reporters) if terms.post else None
                 event = SeenEvent(terms.title, terms.text, terms.place, rfc3339(terms.starts_ms))
         elif item.kind == cases.DECISION:
             notice = decisions.find_notice(self._rows, case.account, item_id)
             if notice is not None:
                 appeal = self.notice(case.account, item_id, notice)
-                post = next((self.post(one.id) for one in notice.items if one.kind == cases.POST), None)
+                posts = (one for one in notice.items if one.kind == cases.POST and self._shows(item_id, one))
+                post = next((self.post(one.id) for one in posts), None)
         return ReportedItem(
             kind=item.kind,
             id=str(item_id),
@@ -345,6 +352,23 @@ class Moderated:
         view = self._services.feeds.renderer.view(post_id, post, _closed(user), MODERATORS, False, now_ms())
         return msgspec.structs.replace(view, media=tuple(_existing(medium) for medium in view.media))
 
+    def _related_post(self, post_id: int, reporters: list[int]) -> PostView | None:
+        """The post that belongs to something reported, if the moderator or a reporter may see it."""
+        return self.post(post_id) if self._is_for(post_id, [self._viewer, *reporters]) else None
+
+    def _is_for(self, post_id: int, viewers: list[int]) -> bool:
+        """Return whether the author shared the post with one of these people, whatever was decided since."""
+        post = POSTS.get(self._rows, PostKey(post_id))
+        author = USERS.get(self._rows, UserKey(post.author)) if post else None
+        if post is None or author is None or audience_of(post) == ME or is_draft(post):
+            return False
+        if not (author.private or audience_of(post) or story_of(post)):
+            return True
+        return any(
+            account_access(self._rows, post.author, viewer).posts and is_addressed(self._rows, post, viewer)
+            for viewer in viewers
+        )
+
     def _latest(self, user: int) -> tuple[PostView, ...]:
         """Without those for close friends or the author alone, which nobody has reported."""
         ids = [entry.post for _, entry in islice(TIMELINES.scan(self._rows, user), LATEST_MAX)]
@@ -360,7 +384,23 @@ class Moderated:
 
     # --- decisions -------------------------------------------------------------------------------------
     def notice(self, user: int, decision: int, notice: Notice) -> DecisionNotice:
-        return view_notice(self._services, self._rows, user, decision, notice)
+        view = view_notice(self._services, self._rows, user, decision, notice)
+        items = tuple(
+            _notice_item(self._services, self._rows, user, item, MODERATORS)
+            if self._shows(decision, item)
+            else DecisionItem(item.kind, str(item.id), "", None)
+            for item in notice.items[:TEXTS_MAX]
+        )
+        return msgspec.structs.replace(view, items=items)
+
+    def _shows(self, decision: int, item: NoticeItem) -> bool:
+        """Return whether the moderator sees the content of an item. A decision about an id, without a case,
+        reveals nothing that was hidden from the moderator."""
+        logged = decision_log.find(self._rows, decision)
+        if (logged is not None and logged.case) or item.kind not in (cases.POST, cases.COMMENT, cases.EVENT):
+            return True
+        post_id = find_comment(self._rows, item.id)[0] if item.kind == cases.COMMENT else item.id
+        return item.kind != cases.EVENT and self._is_for(post_id, [self._viewer])
 
     def logged(self, decision: int, logged: Logged) -> LoggedDecision:
         return LoggedDecision(
@@ -389,7 +429,7 @@ def view_notice(
         actions=_actions(notice.actions),
         reason=notice.reason,
         at=rfc3339(notice.at_ms),
-        items=tuple(_notice_item(services, rows, user, item) for item in notice.items[:TEXTS_MAX]),
+        items=tuple(_notice_item(services, rows, user, item, user) for item in notice.items[:TEXTS_MAX]),
         item_count=len(notice.items),
         appeal_until=rfc3339(notice.appeal_until_ms) if can_appeal else None,
         appealed_at=rfc3339(notice.appealed_ms) if notice.appealed_ms else None,
@@ -399,12 +439,15 @@ def view_notice(
     )
 
 
-def _notice_item(services: ReadServices, rows: Reader, user: int, item: NoticeItem) -> DecisionItem:
+def _notice_item(
+    services: ReadServices, rows: Reader, user: int, item: NoticeItem, viewer: int
+) -> DecisionItem:
     url = None
     if item.kind == cases.POST:
         post = POSTS.get(rows, PostKey(item.id))
         if post is not None and post.author == user and not post.deleting:
-            url = services.feeds.renderer.thumbnail_url(post, user, True, now_ms())
+            is_served = viewer == MODERATORS or not is_evidence(post)
+            url = services.feeds.renderer.thumbnail_url(post, viewer, True, now_ms()) if is_served else None
     return DecisionItem(item.kind, str(item.id), item.text, url)
 
 

@@ -120,7 +120,7 @@ class Web:
             "csrf": self.cookies.token(f"session:{request.session.session}"),
             "unread": conversation_lists.count_unread(rows, viewer, now_ms(), REQUESTS_COUNTED_MAX),
             "asking": listings.count_follow_requests(rows, viewer, REQUESTS_COUNTED_MAX),
-            "cases": cases.counts(rows).open if moderates else 0,
+            "cases": cases.count_open(rows, viewer) if moderates else 0,
         }
 
     def must_accept(self, request: Request) -> bool:

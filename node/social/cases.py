@@ -563,6 +563,20 @@ def case_of(rows: Reader, account: int) -> int | None:
     return found.case if found else None
 
 
+def is_about(rows: Reader, case_id: int, case: Case, user: int) -> bool:
+    """Return whether the user is the accused account of the case, or a member of its group."""
+    if case.kind == ACCOUNT:
+        return case.account == user
+    return CASE_MEMBERS.has(rows, CaseMemberKey(case_id, user))
+
+
+def count_open(rows: Reader, moderator: int) -> int:
+    """The number of open cases, without the one about the moderator."""
+    case_id = case_of(rows, moderator)
+    own = find(rows, case_id) if case_id else None
+    return counts(rows).open - (own is not None and own.state == OPEN)
+
+
 def queue(rows: Reader, state: str, beyond: tuple[int, int] | None, limit: int) -> list[tuple[int, Case]]:
     """Open cases, the most urgent first; or decided ones, the newest first. `beyond`: the `place_in_queue` of
     the last one seen."""

@@ -143,7 +143,14 @@ async def test_moderators_have_fewer_rights_than_admins(tmp_path):
         found = {
             case["account"]["username"]: case for case in (await mod.call("GET", "/v1/admin/cases"))["cases"]
         }
-        assert not any(case["may_decide"] for case in found.values())
+        assert found.keys() == {"other", "root"} and not any(case["may_decide"] for case in found.values())
+        found["mod"] = next(
+            case
+            for case in (await admin.call("GET", "/v1/admin/cases"))["cases"]
+            if case["account"]["id"] == mod.id
+        )
+        assert code(await mod.ask("GET", f"/v1/admin/cases/{found['mod']['id']}")) == (404, "not_found")
+        assert (await mod.call("GET", "/v1/admin/cases"))["open"] == 2
         warning = {"actions": ["warn"], "reason": "Hm."}
         for case in found.values():
             answer = await mod.ask("POST", f"/v1/admin/cases/{case['id']}/decide", json=warning)
@@ -154,6 +161,66 @@ async def test_moderators_have_fewer_rights_than_admins(tmp_path):
             await admin.ask("POST", own.replace(found["root"]["id"], found["mod"]["id"]), json=warning)
         ).is_success
         assert (await node.admin.post(own, json=warning)).is_success
+        await node.settled()
+        logged = (await mod.call("GET", "/v1/admin/decisions"))["decisions"]
+        assert [one["username"] for one in logged] == ["root"]
+
+
+async def test_moderators_see_no_private_post_that_nobody_reported(tmp_path):
+    async with running(tmp_path / "node") as node:
+        mod = await with_role(node, "mod", "moderator")
+        ada, ben = await node.sign_up("ada"), await node.sign_up("ben")
+        post = await ada.post_photo(caption="my secret", audience="me")
+        comment = await ada.call("POST", f"/v1/posts/{post['id']}/comments", json={"text": "secret too"})
+        new = {"title": "Walk", "starts_at": "2099-01-02T18:00:00Z", "seats": 9, "post_id": post["id"]}
+        await reported(node, ben, "event", (await ada.call("POST", "/v1/booking/events", json=new))["id"])
+        for kind, subject in (("comment", comment), ("post", post)):
+            hide = {"kind": kind, "id": subject["id"], "actions": ["hide"], "reason": "Curious."}
+            decision = await mod.call("POST", "/v1/admin/decisions", json=hide)
+        await ada.call("POST", f"/v1/decisions/{decision['id']}/appeal", json={"text": "Why?"})
+        await node.settled()
+        [case] = (await mod.call("GET", "/v1/admin/cases"))["cases"]
+        seen = await mod.ask("GET", f"/v1/admin/cases/{case['id']}")
+        assert len(seen.json()["items"]) == len(seen.json()["decisions"]) == 2
+        assert "secret" not in seen.text and "/media/" not in seen.text
+        own = (await ada.call("GET", "/v1/decisions"))["decisions"][0]["items"][0]
+        assert own["text"] == "my secret" and (await node.http.get(own["thumbnail_url"])).is_success
+
+
+async def test_only_moderators_get_the_photos_of_what_was_reported_and_deleted(tmp_path):
+    async with running(tmp_path / "node") as node:
+        mod = await with_role(node, "mod", "moderator")
+        ada, ben = await node.sign_up("ada"), await node.sign_up("ben")
+        await ben.follow(ada)
+        body = {"media_ids": [await ada.upload(picture((1, 0, 0)))]}
+        message = await ada.call("POST", f"/v1/users/{ben.id}/messages", json=body)
+        path = f"/v1/conversations/{message['conversation_id']}/messages/{message['id']}"
+        story = await ada.call(
+            "POST", "/v1/stories", json={"media_id": await ada.upload(picture((90, 0, 0)))}
+        )
+        post = await ada.post_photo(picture((0, 90, 0)), audience="followers")
+        await node.settled()
+        urls = [(await ben.call("GET", f"/v1/posts/{post['id']}"))["media"][0]["urls"]["large"]["jpeg"]]
+        for reader in (ada, ben):
+            urls.append((await reader.call("GET", path))["photos"][0]["large_url"])
+            urls.append(
+                (await reader.call("GET", f"/v1/stories/{story['id']}"))["media"]["urls"]["large"]["jpeg"]
+            )
+        await reported(node, ben, "message", message["id"], conversation_id=message["conversation_id"])
+        await reported(node, ben, "post", story["id"])
+        assert [(await node.http.get(url)).status_code for url in urls] == [200] * 5
+        await ada.call("DELETE", path)
+        await ada.call("DELETE", f"/v1/stories/{story['id']}")
+        remove = {"kind": "post", "id": post["id"], "actions": ["remove"], "reason": "No."}
+        await mod.call("POST", "/v1/admin/decisions", json=remove)
+        await node.settled()
+        assert [(await node.http.get(url)).status_code for url in urls] == [404] * 5
+        [case] = (await mod.call("GET", "/v1/admin/cases"))["cases"]
+        items = {
+            one["kind"]: one for one in (await mod.call("GET", f"/v1/admin/cases/{case['id']}"))["items"]
+        }
+        assert (await node.http.get(items["message"]["messages"][0]["photos"][0]["large_url"])).is_success
+        assert (await node.http.get(items["post"]["post"]["media"][0]["urls"]["large"]["jpeg"])).is_success
 
 
 async def test_bad_requests_are_refused(tmp_path):
