@@ -436,7 +436,7 @@ def event_secret(secret: bytes) -> bytes:
 
 
 def webhook_secret(secret: bytes) -> bytes:
-    """The key of webhooks whose secrets the first releases made."""
+    """The key for the ids of webhooks' messages, and for the secrets that the first releases made."""
     return derive(derive(secret, "cursors"), "webhooks")
 
 

@@ -30,8 +30,9 @@ class Outcome(NamedTuple):
 
 
 class MessageSender:
-    def __init__(self, client: GuardedClient, signer: Signer) -> None:
-        """`client`: one of its own, with room for CONNECTIONS_MAX."""
+    def __init__(self, client: GuardedClient, signer: Signer, key: bytes) -> None:
+        """`client`: one of its own, with room for CONNECTIONS_MAX. `key`: for the ids of messages."""
+        self.key = key
         self._signer = signer
         self.counts: Counter[str] = Counter()  # outcomes, as in `webhooks.Result`
         self._client = client
