@@ -27,6 +27,7 @@ from node.media.prefetch import Prefetcher
 from node.membership.blob_owners import BlobOwners
 from node.membership.reachability import Reachability
 from node.settings import Settings
+from node.supervision import supervised
 from storage.blob_cache import BlobCache
 from storage.blobs import DIGEST_BYTES, Blobs
 from storage.directory import DataDirectory
@@ -61,7 +62,7 @@ class BlobServices:
             tasks.start_soon(service.run)
         for other in (self.cache_upkeep, self.prefetcher, self.collection_pause):
             tasks.start_soon(other.run)
-        tasks.start_soon(self.garbage_collector.run, partitions)
+        tasks.start_soon(supervised, self.garbage_collector.run, partitions)
 
 
 def make_blob_services(

@@ -13,6 +13,7 @@ from pathlib import Path
 import pytest
 from hypothesis import settings
 
+from node import supervision
 from tests import late, proof_scale, quick
 from tests.node.node_fixture import spread_blobs
 
@@ -96,6 +97,16 @@ def pytest_sessionfinish(session):
 def pytest_testnodedown(node):
     left_out = getattr(node, "workeroutput", {}).get("proofs_left_out", 0)
     node.config.stash[PROOFS_LEFT_OUT] = max(left_out, node.config.stash[PROOFS_LEFT_OUT])
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_call():
+    """A node survives errors in its background tasks, but they are bugs. A test that expects one clears the
+    counter."""
+    supervision.failures.clear()
+    result = yield
+    assert not supervision.failures, "background tasks failed; see `task_failed` in the log"
+    return result
 
 
 @pytest.fixture

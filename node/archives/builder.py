@@ -25,6 +25,7 @@ from cluster.raft.ready import LeaderStatus
 from cluster.raft.roles import Role
 from cluster.replication.engine import Overloaded
 from cluster.routing.router import StorageFull, Unavailable
+from node import supervision
 from node.archives import documents
 from node.archives.documents import (
     ArchivedPost,
@@ -68,6 +69,7 @@ READS_PARALLEL_MAX: Final = 2  # originals at a time; each takes a few milliseco
 PLAN_BYTES_MAX: Final = 4 << 30  # 10,000 posts take about 5 MB
 PLAN_TYPE: Final = MediaType("plan of an archive", "application/x-heliograph-archive", "plan")
 CLUSTER_ERRORS: Final = (Overloaded, StorageFull, Unavailable, NotEnoughCopies)
+UNEXPECTED: Final = "the server could not read or store a file; request the archive again"
 _CHECKSUM: Final = struct.Struct(">32sI")
 
 OpenFile = Callable[[bytes], Awaitable[FileIO | SharedFile]]
@@ -135,7 +137,7 @@ class ArchiveBuilder:
             for due in self._due(partitions):
                 try:
                     if due.archive.state == WAITING:
-                        await self._build(due)
+                        await self._build_or_fail(due)
                         self._woken.set()  # others may have expired or been requested meanwhile
                         break
                     await self._do(due, archives.DeleteArchive(due.owner, due.id))
@@ -162,6 +164,19 @@ class ArchiveBuilder:
     async def _do(self, due: Due, command: msgspec.Struct) -> None:
         await self.database.do(partition_of(due.owner), command, grows=False)
         await self.database.visible(partition_of(due.owner))
+
+    async def _build_or_fail(self, due: Due) -> None:
+        """An archive that cannot be made fails, so that it does not hold up the archives of others."""
+        try:
+            await self._build(due)
+        except Exception as error:  # noqa: BLE001  # reported
+            cause: BaseException = error
+            while isinstance(cause, ExceptionGroup):  # of the tasks that read files
+                cause = cause.exceptions[0]
+            if isinstance(cause, (Refused, *CLUSTER_ERRORS)):
+                raise cause from None
+            supervision.report("archive", error, archive=str(due.id))
+            await self._do(due, archives.FailArchive(due.owner, due.id, UNEXPECTED))
 
     async def _build(self, due: Due) -> None:
         began = trio.current_time()

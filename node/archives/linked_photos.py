@@ -22,6 +22,7 @@ from cluster.raft.ready import LeaderStatus
 from cluster.raft.roles import Role
 from cluster.replication.engine import Overloaded
 from cluster.routing.router import StorageFull, Unavailable
+from node import supervision
 from node.database import Database
 from node.logs import get_logger
 from node.social import linked_posts
@@ -176,6 +177,9 @@ class LinkedPhotos:
                 log.info("linked_post_postponed", owner=str(work.owner), reason=logged)
                 return None
             created = Created(0, reason)
+        except Exception as error:  # noqa: BLE001  # only this post fails
+            supervision.report("linked post", error, owner=str(work.owner))
+            created = Created(0, "the server could not process the photos")
         self._delays.pop(work.mark, None)
         return created
 

@@ -13,6 +13,7 @@ from node.http.linked_files import create_linked_post
 from node.http.media import open_blob
 from node.http.problems import Problem
 from node.services import Services
+from node.supervision import supervised
 from storage.shared_files import SharedFile
 
 
@@ -37,9 +38,9 @@ async def run_archives(services: Services, partitions: Iterable[int]) -> None:
         services.engine.on_leader_status(service.leader_changed)
     partitions = tuple(partitions)
     async with trio.open_nursery() as nursery:
-        nursery.start_soon(builder.run, partitions)
-        nursery.start_soon(linked.run, partitions)
+        nursery.start_soon(supervised, builder.run, partitions)
+        nursery.start_soon(supervised, linked.run, partitions)
         nursery.start_soon(
-            start_imported_media, services.database, partitions,
+            supervised, start_imported_media, services.database, partitions,
             lambda: services.job_runner.statistics().running,
         )  # fmt: skip

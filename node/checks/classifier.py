@@ -18,6 +18,7 @@ from cluster.clock import now_ms
 from cluster.partition.commands import Refused
 from cluster.raft.ready import LeaderStatus
 from cluster.raft.roles import Role
+from node import supervision
 from node.checks.jobs import Classify
 from node.database import Database
 from node.logs import get_logger
@@ -149,7 +150,9 @@ class Classifier:
                 findings = await self._classify(media_id, waiting.owner)
                 self._classified += 1
                 self._findings += len(findings)
-            except (ClassifierFailed, ImageRefused, *FAILED_TRIES, *HINDERED) as error:
+            except Exception as error:  # noqa: BLE001  # the other media go on
+                if not isinstance(error, (ClassifierFailed, ImageRefused, *FAILED_TRIES, *HINDERED)):
+                    supervision.report("classifier", error, media=str(media_id))
                 self._failed += 1
                 reason = f"{type(error).__name__}: {error}"
                 log.warning("classifier_failed", media=str(media_id), reason=reason)

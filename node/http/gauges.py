@@ -24,6 +24,7 @@ from cluster.clock import now_ms
 from cluster.partition.change_stream import StreamRecord
 from cluster.replication.engine import EngineStatistics
 from cluster.routing.router import RouterStatistics
+from node import supervision
 from node.services import Services
 from node.social import cases, changes, jobs
 from storage.ids import time_of
@@ -435,6 +436,8 @@ def _cluster(statistics: EngineStatistics) -> Iterator[Metric]:
     yield CounterMetricFamily(
         "heliograph_messages_repeated", "Messages between partitions that were sent again", repeated
     )
+    failed = supervision.failures.total()
+    yield CounterMetricFamily("heliograph_task_failures", "Unexpected errors in background tasks", failed)
     yield GaugeMetricFamily("heliograph_commands_under_way", "Commands in progress", statistics.proposals)
     yield GaugeMetricFamily(
         "heliograph_messages_queued", "Queued messages between partitions", statistics.messages_queued

@@ -15,6 +15,7 @@ from cluster.clock import now_ms, now_s
 from cluster.partition.commands import Refused
 from cluster.replication.engine import Overloaded, Stopped
 from cluster.routing.router import StorageFull, Unavailable
+from node import supervision
 from node.database import Database
 from node.logs import get_logger
 from node.mail.mailer import LINK, Mailer, link_path
@@ -96,6 +97,9 @@ class Sender:
         except Undeliverable as error:
             outcome, reason = "failed" if error.is_final else "retry", str(error)
             log.warning("mail_not_sent", attempt=attempt, is_final=error.is_final, reason=reason)
+        except Exception as error:  # noqa: BLE001  # the other mails go on
+            supervision.report("mail", error)
+            outcome, reason = "failed", "the mail could not be composed"
         self.trouble = reason
         self._counts[outcome] += 1
         await self._report(home, ReportMail(user, number, attempt, outcome, reason))

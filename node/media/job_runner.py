@@ -34,6 +34,7 @@ from cluster.partition.commands import Refused
 from cluster.raft.ready import LeaderStatus
 from cluster.replication.engine import Overloaded
 from cluster.routing.router import StorageFull, Unavailable
+from node import supervision
 from node.checks.picture_lists import PictureLists
 from node.database import ALL_DESTINATIONS, Database
 from node.logs import get_logger
@@ -381,6 +382,10 @@ class JobRunner:
             due_ms = wait.until_ms
             reason = f"{type(error).__name__}: {error}"
             log.warning("job_hindered", media=str(media), times=wait.times, reason=reason)
+        except Exception as error:  # noqa: BLE001  # the other media go on
+            supervision.report("media job", error, media=str(media))
+            wait = self._next_wait(media, error)
+            due_ms = wait.until_ms
         finally:
             del self._running[media]
             self._remember(media, wait)

@@ -8,6 +8,7 @@ import trio
 from node.http.media import open_blob
 from node.http.problems import Problem
 from node.services import Services
+from node.supervision import supervised
 from node.topics.file_expiry import expire_topic_files
 from node.topics.keeper import LogKeeper
 from node.topics.log_reader import FileMissing
@@ -35,7 +36,7 @@ async def keep_logs(
     services.engine.on_leader_status(keeper.leader_changed)
     async with trio.open_nursery() as nursery:
         await nursery.start(services.topics.shared_appends.run)
-        nursery.start_soon(keeper.run, partitions)
-        nursery.start_soon(services.topics.counter.run, partitions)
-        nursery.start_soon(expire_topic_files, services.database, partitions)
+        nursery.start_soon(supervised, keeper.run, partitions)
+        nursery.start_soon(supervised, services.topics.counter.run, partitions)
+        nursery.start_soon(supervised, expire_topic_files, services.database, partitions)
         task_status.started()

@@ -27,6 +27,7 @@ from cluster.peers.errors import PeerRefused, PeerSilent, PeerUnreachable
 from cluster.peers.links import Links
 from cluster.peers.messages import OVERLOADED, RunTask, TaskDone
 from cluster.raft.ready import LeaderStatus
+from node import supervision
 from node.database import Database
 from node.logs import get_logger
 from node.media import video_support
@@ -298,6 +299,9 @@ class VideoRunner:
                 if run.slot is not Slot.STEPS:
                     self._resting.clear(run.node)
         except (PeerUnreachable, PeerSilent, PeerRefused, Refused, *HINDERED) as error:
+            self._delay(task, run, error)
+        except Exception as error:  # noqa: BLE001  # the other videos go on
+            supervision.report("video task", error, media=str(task.media))
             self._delay(task, run, error)
         finally:
             del self._running[task]

@@ -1,0 +1,45 @@
+"""An error in a background task is reported, and stops neither the node nor the work for other users."""
+
+import trio
+
+from node import supervision
+from node.archives import builder
+from tests.node.node_fixture import SETTLED_TIMEOUT_S, running
+
+
+async def test_a_task_that_fails_is_started_again_less_and_less_often(autojump_clock):
+    starts = []
+
+    async def fails():
+        starts.append(trio.current_time())
+        if len(starts) < 4:
+            raise KeyError("a row")
+
+    await supervision.supervised(fails)
+    assert starts == [0, 1, 3, 7] and supervision.failures.total() == 3
+    supervision.failures.clear()
+
+
+async def archive_of(user):
+    """Request an archive, and return it when it is no longer waiting."""
+    await user.call("POST", "/v1/archives", json={})
+    with trio.fail_after(SETTLED_TIMEOUT_S):
+        while True:
+            archive = (await user.call("GET", "/v1/archives"))["archives"][0]
+            if archive["state"] != "waiting":
+                return archive
+            await trio.sleep(0.02)
+
+
+async def test_an_archive_with_an_unreadable_file_fails_alone(tmp_path, monkeypatch):
+    def unreadable(*_):
+        raise OSError(5, "Input/output error")
+
+    monkeypatch.setattr(builder, "file_crc32", unreadable)
+    async with running(tmp_path / "node") as node:
+        ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
+        await ada.post_photo()
+        assert (await archive_of(ada))["state"] == "failed"
+        assert (await archive_of(bob))["state"] == "ready"
+        assert "heliograph_task_failures_total 1.0" in (await node.admin.get("/metrics")).text
+    supervision.failures.clear()
