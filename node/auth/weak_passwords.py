@@ -54,7 +54,7 @@ def weakness(password: str, names: Iterable[str] = ()) -> str | None:
 def _spelled(names: Iterable[str]) -> list[str]:
     """The names, the names without separators and with other ones, and their parts."""
     words: dict[str, None] = {}
-    for name in names:
+    for name in (name[:CHECKED_CHARACTERS_MAX] for name in names):
         parts = "".join(letter if letter.isalnum() else " " for letter in name).split()
         words |= dict.fromkeys([name, *(mark.join(parts) for mark in SEPARATORS), *parts])
     return [word for word in words if word]

@@ -31,7 +31,16 @@ from node.services import ReadServices, Services
 from node.social.audiences import BY_NAME
 from node.social.booking import listings
 from node.social.booking.bookings import CheckedIn, CheckIn
-from node.social.booking.events import MESSAGE_MAX, ChangeEvent, CreateEvent, EndEvent, Seats
+from node.social.booking.events import (
+    MESSAGE_MAX,
+    PLACE_MAX,
+    TEXT_MAX,
+    TITLE_MAX,
+    ChangeEvent,
+    CreateEvent,
+    EndEvent,
+    Seats,
+)
 from node.social.booking.rows import (
     BOOKINGS,
     BookingKey,
@@ -42,6 +51,7 @@ from node.social.booking.rows import (
     event_not_found,
     may_book,
 )
+from node.social.booking.seating import LABEL_MAX, PLACES_MAX, ROW_PLACES_MAX, ROWS_MAX
 from node.social.booking.waiting import first_waiting
 from node.social.people import ShortUser, rfc3339, short_users
 from node.social.visibility import find_post
@@ -61,24 +71,33 @@ EventAudience = Literal["everyone", "followers", "close_friends"]
 
 routes = Routes("booking")
 
+Title = Annotated[str, msgspec.Meta(max_length=TITLE_MAX)]
+EventText = Annotated[str, msgspec.Meta(max_length=TEXT_MAX)]
+Place = Annotated[str, msgspec.Meta(max_length=PLACE_MAX)]
+Label = Annotated[str, msgspec.Meta(max_length=LABEL_MAX)]
+RowLabels = Annotated[tuple[Label, ...], msgspec.Meta(max_length=ROW_PLACES_MAX)]
+
 
 class NewSeatRow(Body, frozen=True):
-    label: str
-    seats: tuple[str, ...]  # labels; an empty one is a gap, such as an aisle
-    blocked: tuple[str, ...] = ()  # labels of seats that cannot be booked
+    label: Label
+    seats: RowLabels  # an empty one is a gap, such as an aisle
+    blocked: RowLabels = ()  # seats that cannot be booked
+
+
+Plan = Annotated[tuple[NewSeatRow, ...], msgspec.Meta(max_length=ROWS_MAX)]
 
 
 class NewEvent(Body, frozen=True):
     """Either `seats` or `plan` is needed."""
 
-    title: str
+    title: Title
     starts_at: Moment
-    text: str = ""
-    place: str = ""
+    text: EventText = ""
+    place: Place = ""
     opens_at: Moment | None = None  # null: now
     closes_at: Moment | None = None  # null: when the event starts
     seats: SeatCount | None = None
-    plan: tuple[NewSeatRow, ...] | None = None
+    plan: Plan | None = None
     per_account: PerAccount = 4
     hold_s: Seconds = 900  # how long a reservation lasts; 0: seats are booked at once
     offer_s: Seconds = 43_200  # how long people from the waiting list have to confirm
@@ -90,14 +109,14 @@ class NewEvent(Body, frozen=True):
 class EventChange(Body, frozen=True):
     """What is left out stays as it is."""
 
-    title: str | None = None
+    title: Title | None = None
     starts_at: Moment | None = None
-    text: str | None = None
-    place: str | None = None
+    text: EventText | None = None
+    place: Place | None = None
     opens_at: Moment | None = None
     closes_at: Moment | None = None
     seats: SeatCount | None = None
-    plan: tuple[NewSeatRow, ...] | None = None
+    plan: Plan | None = None
     per_account: PerAccount | None = None
     hold_s: Seconds | None = None
     offer_s: Seconds | None = None
@@ -354,11 +373,14 @@ def _seats(count: int | None, plan: tuple[NewSeatRow, ...] | None) -> Seats | No
         raise Problem("invalid_field", "seats: expected either a number or a plan, not both")
     if plan is None:
         return None if count is None else Seats(count)
+    if sum(len(row.seats) for row in plan) > PLACES_MAX:
+        raise Problem("invalid_field", f"plan: want 1 to {ROWS_MAX} rows with at most {PLACES_MAX} places")
     rows = []
     for row in plan:
-        if not set(row.blocked) <= set(row.seats) - {""}:
+        labels = set(row.blocked)
+        if not labels <= set(row.seats) - {""}:
             raise Problem("invalid_field", f"plan: row {row.label[:20]} blocks seats that it does not have")
-        blocked = tuple(at for at, label in enumerate(row.seats) if label in row.blocked)
+        blocked = tuple(at for at, label in enumerate(row.seats) if label in labels)
         rows.append(PlanRow(row.label, row.seats, blocked))
     if not rows:
         raise Problem("invalid_field", "plan: expected at least one row")

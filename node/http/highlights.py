@@ -3,6 +3,7 @@
 from typing import Annotated, Final
 
 import msgspec
+import trio
 
 from cluster.clock import now_ms
 from node.http.consistency import add_token
@@ -16,7 +17,7 @@ from node.http.story_views import HighlightView, view_highlights, view_stories
 from node.services import ReadServices, Services
 from node.social import highlights
 from node.social.story_rows import HIGHLIGHTS, HighlightKey
-from node.social.visibility import require_access
+from node.social.visibility import published_stories, require_access
 from storage.ids import partition_of
 from storage.rows import Reader
 
@@ -49,9 +50,19 @@ class Highlights(msgspec.Struct, frozen=True):
     "GET", "/v1/users/<id:user_id>/highlights", "A user's highlights, in the order on the profile",
     answers={200: Highlights}, problems=("not_found", "forbidden"),
 )  # fmt: skip
-def highlights_of_user(services: ReadServices, rows: Reader, viewer: int, user_id: int) -> Response:
-    require_access(rows, user_id, viewer)
-    return render(Highlights(view_highlights(services, rows, user_id, viewer, now_ms())))
+async def highlights_of_user(services: ReadServices, viewer: int, user_id: int) -> Response:
+    with services.database.read() as rows:
+        require_access(rows, user_id, viewer)
+        covers = view_highlights(services, rows, user_id, viewer, now_ms())
+    views = []
+    for view in covers:
+        await trio.lowlevel.checkpoint()  # other requests get their turn after each highlight
+        with services.database.read() as rows:
+            row = HIGHLIGHTS.get(rows, HighlightKey(user_id, int(view.id)))
+            shown = published_stories(rows, user_id, row.stories if row else (), viewer, now_ms())
+            if story_ids := tuple(str(story_id) for story_id, _ in shown):
+                views.append(msgspec.structs.replace(view, story_ids=story_ids))
+    return render(Highlights(tuple(views)))
 
 
 @routes.add(

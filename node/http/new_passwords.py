@@ -10,7 +10,8 @@ from node.http.problems import Problem
 
 def check_length(password: str) -> None:
     """Raises Problem invalid_password."""
-    if not PASSWORD_MIN <= len(normalised(password)) <= PASSWORD_MAX:
+    # Normalising joins at most four code points into one, and takes time.
+    if len(password) > 4 * PASSWORD_MAX or not PASSWORD_MIN <= len(normalised(password)) <= PASSWORD_MAX:
         raise Problem("invalid_password", f"a password has {PASSWORD_MIN} to {PASSWORD_MAX} characters")
 
 

@@ -3,6 +3,7 @@
 The files of a story are never public. Their URLs work until it ends, and tell devices to keep no copy."""
 
 from collections.abc import Iterable
+from itertools import islice
 
 import msgspec
 
@@ -17,7 +18,7 @@ from node.social.people import ShortUser, rfc3339, short_users
 from node.social.records import USERS, Post
 from node.social.stories import is_running, view_count, view_of
 from node.social.story_rows import highlights_of
-from node.social.visibility import find_story, story_of
+from node.social.visibility import find_story, published_stories, story_of
 from storage.ids import time_of
 from storage.rows import Reader
 
@@ -125,14 +126,12 @@ def view_authors(
 def view_highlights(
     services: ReadServices, rows: Reader, author: int, viewer: int, now_ms: int
 ) -> tuple[HighlightView, ...]:
-    """The highlights with at least one story that the viewer may see."""
+    """The highlights with at least one story that the viewer may see, without `story_ids`: a profile page
+    would have to read up to 5,000 stories for them."""
     views = []
     for highlight_id, highlight in highlights_of(rows, author):
-        posts = {id: find_story(rows, id, viewer, now_ms) for id in highlight.stories}
-        shown = {id: post for id, post in posts.items() if post is not None and post.published}
-        if not shown:
-            continue
-        cover = shown.get(highlight.cover) or next(iter(shown.values()))
-        url = story_renderer(services, cover).thumbnail_url(cover, viewer, True, now_ms)
-        views.append(HighlightView(str(highlight_id), highlight.title, url, tuple(map(str, shown))))
+        shown = published_stories(rows, author, (highlight.cover, *highlight.stories), viewer, now_ms)
+        for _, cover in islice(shown, 1):
+            url = story_renderer(services, cover).thumbnail_url(cover, viewer, True, now_ms)
+            views.append(HighlightView(str(highlight_id), highlight.title, url, ()))
     return tuple(views)

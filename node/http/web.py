@@ -216,6 +216,8 @@ class Web:
     ) -> dict[str, str]:
         """The fields of a form that a page of this session sent. Raises StaleForm for any other."""
         fields = await form_fields(request, bytes_max, fields_max)
+        if request.signed is None:  # on routes that visitors may use, too
+            raise Problem("unauthenticated", "sign in first")
         try:
             self.cookies.check(request, f"session:{request.session.session}", fields.get("csrf", ""))
         except Problem:

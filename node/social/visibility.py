@@ -13,7 +13,7 @@ Feed pages repeat these checks in `node/feeds/feed_pages.py`, because they read 
 once. A test compares the two.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Final, NamedTuple
 
 from cluster.partition.commands import Refused
@@ -140,14 +140,32 @@ def find_story(rows: Reader, story_id: int, viewer: int, now_ms: int) -> Post | 
 
 def shows_story(rows: Reader, post: Post, viewer: int, now_ms: int) -> bool:
     """Return whether the post is a story that the viewer may see now. Visitors see none."""
+    if not _is_open_story(post, viewer, now_ms):
+        return False
+    return account_access(rows, post.author, viewer).posts and is_addressed(rows, post, viewer)
+
+
+def published_stories(
+    rows: Reader, author: int, story_ids: Iterable[int], viewer: int, now_ms: int
+) -> Iterator[tuple[int, Post]]:
+    """Those of an author's stories that are published and that `shows_story` accepts. Reads the viewer's
+    rights only once."""
+    if not account_access(rows, author, viewer).posts:
+        return
+    addressed = audiences(rows, author, viewer)
+    for story_id in story_ids:
+        post = POSTS.get(rows, PostKey(story_id))
+        if post is None or post.author != author or not post.published:
+            continue
+        if audience_of(post) in addressed and _is_open_story(post, viewer, now_ms):
+            yield story_id, post
+
+
+def _is_open_story(post: Post, viewer: int, now_ms: int) -> bool:
     story = story_of(post)
     if story is None or is_gone(post) or viewer in (NOBODY, GUESTS):
         return False
-    if story.ends_ms <= now_ms and not story.highlights:
-        return False
-    if not (post.published or post.author == viewer):
-        return False
-    return account_access(rows, post.author, viewer).posts and is_addressed(rows, post, viewer)
+    return bool((story.ends_ms > now_ms or story.highlights) and (post.published or post.author == viewer))
 
 
 # --- audiences -----------------------------------------------------------------------------------------

@@ -3,7 +3,7 @@
 import trio
 
 from node.http import seen_stories
-from node.social import story_rows
+from node.social import story_rows, visibility
 from tests.node.http.api.answers import problem
 from tests.node.node_fixture import picture
 
@@ -133,3 +133,18 @@ async def test_bad_stories_are_refused(node):
         await ada.ask("POST", "/v1/highlights", json={"title": "x", "story_ids": ["1"]}), 422, "invalid_field"
     )
     assert not await authors(ada)
+
+
+async def test_a_profile_page_reads_one_story_of_each_highlight(node, monkeypatch):
+    ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
+    await bob.follow(ada)
+    media = [await ada.upload(picture((number, 0, 0))) for number in range(6)]
+    ids = [(await ada.call("POST", "/v1/stories", json={"media_id": medium}))["id"] for medium in media]
+    await node.settled()
+    await ada.call("POST", "/v1/highlights", json={"title": "All", "story_ids": ids, "cover_id": ids[2]})
+    read, story_of = [], visibility.story_of
+    monkeypatch.setattr(visibility, "story_of", lambda post: read.append(post) or story_of(post))
+    monkeypatch.setattr("node.http.web_pages.find_author_views", lambda *_: ())  # the stories of today
+    assert "All" in (await bob.ask("GET", "/@ada")).text and len(read) < len(ids)
+    [highlight] = (await bob.call("GET", f"/v1/users/{ada.id}/highlights"))["highlights"]
+    assert highlight["story_ids"] == ids
