@@ -8,7 +8,6 @@ import fcntl
 import http.client
 import os
 import select
-import sys
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from io import FileIO
@@ -35,7 +34,7 @@ class PlainResponse:
         self.headers = self._response.headers
         self.content = b""
         is_plain = not isinstance(connection, http.client.HTTPSConnection)
-        self.can_splice = sys.platform == "linux" and is_plain and self._response.length is not None
+        self.can_splice = hasattr(os, "splice") and is_plain and self._response.length is not None
 
     def read(self) -> bytes:
         with self._connection_errors():

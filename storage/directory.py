@@ -31,6 +31,7 @@ from types import TracebackType
 import msgspec
 
 from storage.file_system_type import NETWORK_TYPES, file_system_type
+from storage.ownership import give_back
 from storage.space import is_no_space, kept_for_starts, release_reserve
 
 FORMAT_VERSION = 1
@@ -161,6 +162,8 @@ class DataDirectory:
     def close(self) -> None:
         """Release the lock. May be called twice."""
         if self._lock >= 0:
+            with suppress(FileNotFoundError):  # it was moved or deleted
+                give_back(self.path, self.path.stat())
             os.close(self._lock)
             self._lock = -1
 

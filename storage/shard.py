@@ -28,7 +28,9 @@ from storage.space import NO_SPACE, disable_copy_on_write, is_out_of_space
 
 # Versions 0.9 and 1.0 cannot read each other's files; an environment stays with the version that made it.
 LMDB_ENGINE: Final = 0  # 0.9
-MAP_BYTES: Final = 256 << 30  # address space, not disk; disk usage is limited by the quota
+# Address space beyond the file, where no setting applies, as in checks and compaction. Some ARM kernels give
+# a process only 512 GiB.
+GROWTH_BYTES: Final = 1 << 30
 # LMDB needs free pages even to delete rows. Writes are rejected when `map_bytes` are in use, and deletes
 # continue in this additional address space. If the file is larger than `map_bytes` at the start, the
 # additional space begins at its end.
@@ -156,7 +158,7 @@ class Shard:
     """One LMDB environment. If LMDB fails, methods raise lmdb.Error. Then the apply thread must stop, because
     it may not skip a command."""
 
-    def __init__(self, path: Path, *, map_bytes: int = MAP_BYTES, checks_reads: bool = False) -> None:
+    def __init__(self, path: Path, *, map_bytes: int = 0, checks_reads: bool = False) -> None:
         """Open the environment, or make one if there is none. `checks_reads`: if a read does not find a row,
         it proves that the row does not exist (`storage.read_check`). This requires that all values are
         records. Raises ShardDamaged."""
@@ -166,7 +168,7 @@ class Shard:
         elif not (path / _DATA).stat().st_size:  # LMDB would start an empty environment in it
             raise ShardDamaged(f"{path / _DATA} is empty")
         self.path = path
-        self._map_bytes = map_bytes
+        self._map_bytes = map_bytes = map_bytes or size_with_growth(path)
         self._write_type = _CheckedWrite if checks_reads else WriteTransaction
         self._read_type = _CheckedRead if checks_reads else _ReadTransaction
         _make_lock_file(path)
@@ -282,6 +284,10 @@ class ReadOnlyShard:
 
     def close(self) -> None:
         self._environment.close()
+
+
+def size_with_growth(path: Path) -> int:
+    return (path / _DATA).stat().st_size + GROWTH_BYTES
 
 
 def _map_size(path: Path, map_bytes: int) -> int:

@@ -32,7 +32,7 @@ from lmdb.verify import VerifyError, verify
 
 from storage.records import is_intact
 from storage.rows import Reader
-from storage.shard import LMDB_ENGINE, MAP_BYTES, UNREADABLE, Shard, read_through
+from storage.shard import LMDB_ENGINE, UNREADABLE, Shard, read_through, size_with_growth
 
 PACKAGES: Final = Path(__file__).resolve().parents[1]  # working directory of the process, for its imports
 ROWS_AT_ONCE: Final = 2000
@@ -143,8 +143,9 @@ def read_shard(
 @contextmanager
 def _open(path: Path) -> Iterator[tuple[Any, Any]]:
     """Open the environment for reading, and begin a transaction."""
+    size = size_with_growth(path)
     environment = lmdb.open(
-        os.fspath(path), readonly=True, readahead=False, map_size=MAP_BYTES, lib_version=LMDB_ENGINE
+        os.fspath(path), readonly=True, readahead=False, map_size=size, lib_version=LMDB_ENGINE
     )
     with closing(environment), environment.begin() as transaction:
         yield environment, transaction

@@ -32,6 +32,7 @@ from node.backups.encrypted_files import FileRejected
 from node.social.blobs import blob_partition
 from storage.blobs import BlobMismatch, Blobs, BlobsFull
 from storage.directory import DataDirectory, sync_directory, write_durably
+from storage.ownership import give_back
 from storage.shard import ShardDamaged, ShardFull
 from storage.space import is_no_space, measure, mib
 
@@ -180,6 +181,7 @@ def restore(
     _check_space(opened, data, with_photos)
     try:
         restored = _fill(opened, partial, now, on_progress, with_photos)
+        give_back(partial, (data if data.exists() else partial.parent).stat())
         partial.rename(data)
         sync_directory(data.absolute().parent)
     except BaseException as error:

@@ -44,6 +44,7 @@ LATE_S: Final = 30.0  # new posts are usually found within a second
 SCRUB_REST_RATIO: Final = 100  # seconds between two scrubs for each second that the first one took
 READS_MAX: Final = 4  # at the same time; further ones wait
 READ_CACHE_KIB: Final = 8 << 10  # of each connection that reads
+SQLITE_MIN: Final = (3, 35)  # for RETURNING
 _DAMAGE: Final = ("SQLITE_CORRUPT", "SQLITE_NOTADB")  # beginnings of SQLite's names for damaged files
 _NAME: Final = "index-{}.db"
 _SUFFIXES: Final = ("", "-wal", "-shm")  # of the files of a database
@@ -176,7 +177,7 @@ class DiscoveryIndex:
         """Call `query` in this thread, for at most a millisecond if it is the event loop's. Raises
         NotReady."""
         if not self._files:
-            raise NotReady("the search index has not been opened yet")
+            raise NotReady(self._failure or "the search index has not been opened yet")
         path = self._files[0].path
         connection: sqlite3.Connection | None = None
         while self._connections and connection is None:
@@ -204,6 +205,10 @@ class DiscoveryIndex:
     # --- writing ---------------------------------------------------------------------------------------
     async def run(self) -> None:
         """Run the thread until cancelled."""
+        if sqlite3.sqlite_version_info < SQLITE_MIN:
+            self._failure = f"search needs SQLite 3.35 or later, and Python has {sqlite3.sqlite_version}"
+            log.error("search_unavailable", reason=self._failure)
+            return
         async with trio.open_nursery() as nursery:
             nursery.start_soon(partial(trio.to_thread.run_sync, self._work, limiter=trio.CapacityLimiter(1)))
             try:

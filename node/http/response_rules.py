@@ -50,6 +50,9 @@ def finish(request: Request, response: Response) -> Response:
     elif "cache-control" not in present:
         # Responses depend on the user, and a photo that is missing now may exist later.
         add(("Cache-Control", "no-store"))
+    if not isinstance(response.body, bytes) and "x-accel-buffering" not in present:
+        # nginx would store the body in a file of at most 1 GiB, and then read no more until a timeout.
+        headers.append(("X-Accel-Buffering", "no"))
     allowed = request.http.cors_origins
     if allowed and "access-control-allow-origin" not in present:
         headers += cors_headers(request.header("origin"), allowed).items()

@@ -101,8 +101,10 @@ async def _wait_writable(sock: trio.socket.SocketType, due: float) -> None:
 def in_page_cache(descriptor: int, start: int, end: int) -> bool:
     """Whether these bytes (at least one) can be read without waiting for the disk, judged by samples.
 
-    If this is wrong, the event loop waits for the disk once. False if the kernel lacks RWF_NOWAIT.
+    If this is wrong, the event loop waits for the disk once. False if the kernel or Python lacks RWF_NOWAIT.
     """
+    if not hasattr(os, "RWF_NOWAIT"):
+        return False
     byte = [bytearray(1)]
     try:
         for at in (*range(start, end, PROBE_BYTES), end - 1):
@@ -123,7 +125,7 @@ async def read_at(descriptor: int, count: int, offset: int) -> bytes:
     """Read up to `count` bytes: directly from the page cache (RWF_NOWAIT of preadv2), or in a thread."""
     buffer = bytearray(count)
     try:
-        read = os.preadv(descriptor, [buffer], offset, os.RWF_NOWAIT)
+        read = os.preadv(descriptor, [buffer], offset, os.RWF_NOWAIT) if hasattr(os, "RWF_NOWAIT") else 0
     except OSError as error:
         if error.errno not in (errno.EAGAIN, errno.EOPNOTSUPP, errno.ENOSYS, errno.EINVAL):
             raise

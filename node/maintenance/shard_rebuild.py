@@ -45,6 +45,7 @@ from node.membership import join_state
 from node.membership.join_state import Expelled
 from node.membership.member import listen
 from node.settings import Cluster as ClusterSettings
+from node.settings import Settings
 from storage.directory import DataDirectory, cluster_file, sync_directory, write_durably
 from storage.entries import Truncation
 from storage.journal import Journal
@@ -92,7 +93,7 @@ def _put_in_place(path: Path) -> None:
 
 async def rebuild(
     directory: DataDirectory,
-    settings: ClusterSettings,
+    settings: Settings,
     findings: Mapping[int, str],
     report: Callable[[str], None],
 ) -> bool:
@@ -107,7 +108,9 @@ async def rebuild(
     for number, finding in findings.items():
         mark(_path(directory, number), finding)
     logs = await trio.to_thread.run_sync(_read_journal, directory)
-    await _Rebuild(directory, findings, logs, addresses, report).run(settings)
+    await _Rebuild(directory, findings, logs, addresses, report, settings.storage.map_bytes).run(
+        settings.cluster
+    )
     for number in findings:
         path = _path(directory, number)
         (path / DAMAGED).unlink()
@@ -124,8 +127,10 @@ class _Rebuild:
         logs: Mapping[int, Log],
         addresses: dict[bytes, str],
         report: Callable[[str], None],
+        map_bytes: int,
     ) -> None:
         self._directory = directory
+        self._map_bytes = map_bytes
         self._findings = findings
         self._logs = logs
         self._addresses = addresses
@@ -184,7 +189,8 @@ class _Rebuild:
         self._folder.mkdir(mode=0o700, exist_ok=True)
         complete: set[int] = set()
         for number in self._findings:
-            shard = self._shards[number] = Shard(_path(self._directory, number) / REBUILT)
+            path = _path(self._directory, number) / REBUILT
+            shard = self._shards[number] = Shard(path, map_bytes=self._map_bytes)
             with shard.reading() as rows:
                 found = {key.of for key, _ in HEADS.scan(rows, HEADS_PARTITION)}
                 complete |= found - set(unfinished_installs(rows))

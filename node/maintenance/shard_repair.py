@@ -89,7 +89,7 @@ async def check_and_repair(
             damaged[number] = found
     if lost or damaged:
         lost |= {number: found.finding for number, found in damaged.items()}
-        if await shard_rebuild.rebuild(directory, settings.cluster, lost, report):
+        if await shard_rebuild.rebuild(directory, settings, lost, report):
             repairs += [ShardRepair(number, finding, OTHERS) for number, finding in lost.items()]
             damaged = {}
         else:

@@ -39,10 +39,12 @@ from node.media.worker import (
     said_in,
 )
 from node.media.worker_jobs import MakeVariants, R, WorkerJob
+from node.memory_file import memory_file
 
 PACKAGES = Path(__file__).resolve().parents[2]  # so that the worker imports the same packages as this node
 STDERR_TAIL_BYTES = 2_000
 GRACE_S = 2.0  # for a worker to exit once its input is closed; idle ones exit at once
+EXIT_POLL_S = 0.005
 DIGEST_BYTES = 32
 # A worker stands still if it used no processor time in this many checks in a row. More than one, because a
 # freeze of the whole machine stops the worker and the checks, and both continue afterwards.
@@ -143,7 +145,7 @@ class Worker:
         self._heard = bytearray()
         self._cpu_ticks = self._cpu_ticks_before = self._looks = 0
         self.idle_since = 0.0
-        self.errors = os.memfd_create("media-worker-errors")  # bounded by the worker's own limit on file size
+        self.errors = memory_file("media-worker-errors")  # bounded by the worker's own limit on file size
         try:
             self.process = _start(limits, self.errors)
         except OSError:
@@ -151,7 +153,6 @@ class Worker:
             raise
         if self.process.stdin is None or self.process.stdout is None:
             raise RuntimeError("a worker was started without pipes")
-        self.pidfd = os.pidfd_open(self.process.pid)
         self.jobs_out = trio.lowlevel.FdStream(os.dup(self.process.stdin.fileno()))
         self.answers_in = trio.lowlevel.FdStream(os.dup(self.process.stdout.fileno()))
         self.process.stdin.close()
@@ -177,7 +178,7 @@ class Worker:
             answer = await self._said()
         except (trio.BrokenResourceError, EOFError):
             with trio.move_on_after(GRACE_S):
-                await trio.lowlevel.wait_readable(self.pidfd)
+                await self._exited()
             raise self._cause_of_death() from None
         except msgspec.DecodeError as error:
             raise WorkerDied(f"answered with what is no answer: {error}") from error
@@ -240,6 +241,11 @@ class Worker:
             return WorkerHindered(reason)
         return WorkerDied(reason)
 
+    async def _exited(self) -> None:
+        """Wait for the end of the process. It is about to end, and not every Python has `pidfd_open`."""
+        while self.alive():
+            await trio.sleep(EXIT_POLL_S)
+
     def alive(self) -> bool:
         return self.process.poll() is None
 
@@ -259,7 +265,7 @@ class Worker:
         try:
             await self.jobs_out.aclose()
             with trio.move_on_after(GRACE_S):
-                await trio.lowlevel.wait_readable(self.pidfd)
+                await self._exited()
         finally:
             await self.kill()
 
@@ -269,11 +275,10 @@ class Worker:
         with trio.CancelScope(shield=True):
             if self.alive():
                 self.process.kill()
-                await trio.lowlevel.wait_readable(self.pidfd)
+                await self._exited()
             self.process.wait()
             await self.jobs_out.aclose()
             await self.answers_in.aclose()
-        os.close(self.pidfd)
         os.close(self.errors)
 
 

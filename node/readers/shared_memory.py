@@ -18,6 +18,7 @@ import os
 import time
 from typing import Final
 
+from node.memory_file import memory_file
 from storage.ids import PARTITIONS_MAX
 
 READY: Final = 1  # the node has data of all partitions
@@ -46,7 +47,7 @@ class SharedMemory:
     @classmethod
     def create(cls, limit_bytes: int) -> "SharedMemory":
         """Memory that lasts as long as one of the processes. `limit_bytes` is a multiple of 8."""
-        descriptor = os.memfd_create("heliograph-readers")
+        descriptor = memory_file("heliograph-readers")
         os.truncate(descriptor, _LIMIT_AT + limit_bytes)
         return cls(descriptor)
 
