@@ -5,7 +5,7 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 from cluster.replication.engine import Engine
-from node.auth.tokens import Signer, derive, event_secret
+from node.auth.tokens import Signer, derive, event_secret, webhook_secret
 from node.booking.service import BookingService
 from node.database import Database
 from node.events.live_events import LiveEvents
@@ -14,7 +14,7 @@ from node.guarded_client import GuardedClient
 from node.mail.mailer import Mailer
 from node.membership.cluster_admin import ClusterAdmin
 from node.push.sender import PushSender
-from node.push.vapid import Vapid
+from node.push.vapid import Vapid, contact_of
 from node.settings import Settings
 from node.site import MEMBERS, Site
 from node.topics.appends import BackgroundAppends
@@ -58,7 +58,7 @@ def make_event_services(
         settings.http.event_streams_max,
         lambda: engine.level,
     )
-    contact = f"mailto:{settings.mail.sender}" if settings.mail.sender else settings.http.public_url
+    contact = contact_of(settings.mail.sender, settings.http.public_url)
     push = PushSender(
         database,
         GuardedClient(settings.outgoing.allowed_hosts),  # its own: slow push services delay nothing else
@@ -71,7 +71,7 @@ def make_event_services(
     address = settings.http.public_url.rstrip("/")
     topics.built_in |= network_topics(database.read, lambda: address or cluster_admin.url, len(partitions))
     client = GuardedClient(settings.outgoing.allowed_hosts, connections_max=CONNECTIONS_MAX)
-    sender = MessageSender(client, signer)
+    sender = MessageSender(client, signer, webhook_secret(secret))
     services = EventServices(
         live_events=live_events,
         push=push,
@@ -87,8 +87,8 @@ def make_event_services(
 
 def _connect(services: EventServices, engine: Engine) -> None:
     signals = services.topics.signals
-    for rows_changed in (signals.rows_changed, services.booking.rows_changed, services.webhooks.rows_changed):
-        engine.on_rows(rows_changed)
+    for service in (signals, services.booking, services.webhooks, services.push):
+        engine.on_rows(service.rows_changed)
     for changed in (
         services.live_events.changed,
         services.push.changed,

@@ -13,6 +13,7 @@ import re
 import ssl
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterable, Mapping
 from contextlib import aclosing, asynccontextmanager, suppress
+from itertools import zip_longest
 from typing import Final, NamedTuple
 
 import httpcore
@@ -27,6 +28,7 @@ TIMEOUT_S: Final = 30.0  # for a whole request, with its redirects
 ANSWER_BYTES_MAX: Final = 64 << 10  # of a response that is kept in memory
 REDIRECTS_MAX: Final = 3  # of a download; other requests follow none
 ADDRESSES_MAX: Final = 4  # of a name that are tried
+NEXT_ADDRESS_S: Final = 0.25  # until the next one is tried, too; as RFC 8305 recommends
 CONNECTIONS_MAX: Final = 20
 IDLE_CONNECTIONS_PART: Final = 4  # a fourth of them may be idle
 IDLE_S: Final = 15.0
@@ -245,14 +247,38 @@ class _CheckedNetwork(httpcore.AsyncNetworkBackend):
                 addresses = [address for address in addresses if is_public(address)]
                 if not addresses:
                     raise UrlNotAllowed(f"{host} has no public address")
-            last: Exception = httpcore.ConnectError(f"{host} has no address")
-            for address in addresses[:ADDRESSES_MAX]:
-                try:
-                    return await self._connect(address, port)
-                except (httpcore.ConnectError, OSError) as error:
-                    last = error
-            raise httpcore.ConnectError(f"{host}: {last}") from last
+            return await self._connect_to_any(host, port, _alternating(addresses)[:ADDRESSES_MAX])
         raise httpcore.ConnectTimeout(f"{host}: no connection")
+
+    async def _connect_to_any(
+        self, host: str, port: int, addresses: list[str]
+    ) -> httpcore.AsyncNetworkStream:
+        """Try the next address if one fails or is slow, and use the first connection (RFC 8305)."""
+        streams: list[httpcore.AsyncNetworkStream] = []
+        errors: list[Exception] = []
+
+        async def attempt(address: str, failed: trio.Event) -> None:
+            try:
+                streams.append(await self._connect(address, port))
+                attempts.cancel_scope.cancel()
+            except (httpcore.ConnectError, OSError) as error:
+                errors.append(error)
+                failed.set()
+
+        try:
+            async with trio.open_nursery() as attempts:
+                for address in addresses:
+                    failed = trio.Event()
+                    attempts.start_soon(attempt, address, failed)
+                    with trio.move_on_after(NEXT_ADDRESS_S):
+                        await failed.wait()
+            if streams:
+                return streams.pop(0)
+        finally:
+            with trio.CancelScope(shield=True):
+                for stream in streams:
+                    await stream.aclose()
+        raise httpcore.ConnectError(f"{host}: {errors[-1]}" if errors else f"{host} has no address")
 
     async def sleep(self, seconds: float) -> None:
         await trio.sleep(seconds)
@@ -272,6 +298,14 @@ def is_public(address: str) -> bool:
     if inner is not None:
         return is_public(str(inner))
     return ip in _UNICAST and ip.is_global
+
+
+def _alternating(addresses: list[str]) -> list[str]:
+    """IPv6 and IPv4 in turn, beginning as the resolver prefers: one of the two may not work at all."""
+    families: dict[bool, list[str]] = {}
+    for address in addresses:
+        families.setdefault(":" in address, []).append(address)
+    return [address for turn in zip_longest(*families.values()) for address in turn if address]
 
 
 async def _resolve(host: str, port: int) -> list[str]:

@@ -33,6 +33,11 @@ _HINTS: Final = {
     "WRONG_VERSION_NUMBER": "it does not begin with TLS: set mail.security to starttls, or use port 465",
     "timed out": "if it expects TLS at once, as on port 465, set mail.security to tls",
 }
+SIGN_IN_NEEDED: Final = 530
+_STATUS: Final = re.compile(r"\s*#?([245]\.\d{1,3}\.\d{1,3})\b")  # RFC 3463
+# The sender's address, a full mailbox or system, limits for senders, routing, policies.
+_PASSING_STATUS: Final = re.compile(r"4\..*|5\.(1\.(7|8|90)|2\.(2|12[12]|252)|3\.[125]|4\.[3-7]|7\.\d+)")
+_PASSING_WORDS: Final = re.compile(r"quota|limit exceeded|(daily|rate|sending) limit|too many|relay", re.I)
 _ADDRESS: Final = re.compile(r"(?<![^\s<>()])[^\s<>()]+@[^\s<>()]+")  # the first part keeps it fast
 
 
@@ -77,9 +82,10 @@ def deliver(settings: MailSettings, message: EmailMessage) -> None:
             _leave(server)
     except smtplib.SMTPRecipientsRefused as error:
         code, reply = next(iter(error.recipients.values()))
-        raise _refused(code, reply, is_final=code >= 500) from None
+        raise _refused(code, reply, is_final=_is_final(code, reply)) from None
     except smtplib.SMTPDataError as error:
-        raise _refused(error.smtp_code, error.smtp_error, is_final=error.smtp_code >= 500) from None
+        code, text = error.smtp_code, error.smtp_error
+        raise _refused(code, text, is_final=_is_final(code, text)) from None
     except smtplib.SMTPResponseException as error:  # the sign-in, the sender, or the connection
         raise _refused(error.smtp_code, error.smtp_error, is_final=False) from None
     except (OSError, NotText, ValueError, smtplib.SMTPException) as error:
@@ -134,6 +140,15 @@ def _password(settings: MailSettings) -> str:
         raise ValueError(f"mail.user is set without a password: set mail.password_file or {PASSWORD}")
     with Path(settings.password_file).open("rb") as file:
         return first_line(file)
+
+
+def _is_final(code: int, reply: bytes | str) -> bool:
+    """Whether the recipient or the mail itself is refused. Other causes pass, or the operator ends them."""
+    text = reply.decode("utf-8", "replace") if isinstance(reply, bytes) else reply
+    status = _STATUS.match(text)
+    if code < 500 or code == SIGN_IN_NEEDED:
+        return False
+    return not (_PASSING_STATUS.fullmatch(status[1]) if status else _PASSING_WORDS.search(text))
 
 
 def _refused(code: int, reply: bytes | str, *, is_final: bool) -> Undeliverable:

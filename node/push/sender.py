@@ -22,6 +22,7 @@ from cluster.partition.change_stream import StreamRecord
 from cluster.partition.commands import Refused
 from cluster.replication.engine import Overloaded, Stopped
 from cluster.routing.router import StorageFull, Unavailable
+from node import supervision
 from node.database import Database
 from node.guarded_client import GuardedClient, RequestFailed, UrlNotAllowed
 from node.logs import get_logger
@@ -32,8 +33,8 @@ from node.push.texts import URGENCY, Content, make_content
 from node.push.vapid import Vapid, to_text
 from node.site import SiteReader
 from node.social import changes, notification_settings, push_subscriptions
-from node.social.conversation_rows import CONVERSATIONS, ConversationKey
-from node.social.keys import SITE_PARTITION, SessionKey, UserKey
+from node.social.conversation_rows import CONVERSATIONS, ConversationKey, MembershipKey
+from node.social.keys import SITE_PARTITION, USER_ROWS, SessionKey, UserKey
 from node.social.people import AvatarUrl
 from node.social.push_subscriptions import ClaimPush, PushSubscription, ReportPush, SetPushKey
 from node.social.records import SESSIONS, USERS
@@ -42,6 +43,8 @@ from storage.ids import partition_of
 from storage.rows import Reader
 from storage.shard import DAMAGE
 
+_FAMILY_AT, _KIND_AT = 2, 11  # in the key of a row of a user
+_MEMBERSHIP: Final = bytes([MembershipKey.KIND])
 TICK_S: Final = 0.5
 USERS_MAX: Final = 50_000  # with something new; if there are more, all devices are looked at again later
 PARALLEL_MAX: Final = 16  # requests to push services at the same time, and users who are looked at
@@ -135,6 +138,12 @@ class PushSender:
                 case changes.MessageSent():
                     if len(self._spoken) < USERS_MAX:
                         self._spoken.add(change.conversation)
+
+    def rows_changed(self, keys: Iterable[bytes]) -> None:
+        """A conversation reaches the list of a new member later than its first message is announced."""
+        for key in keys:
+            if key[_FAMILY_AT] == USER_ROWS and key[_KIND_AT : _KIND_AT + 1] == _MEMBERSHIP:
+                self._wake(MembershipKey.decode(key).user, now_ms())
 
     def _wake_members(self) -> None:
         """Skips people who know a message already, such as its sender: they have nothing unread."""
@@ -233,6 +242,8 @@ class PushSender:
         except (*WRITE_ERRORS, *DAMAGE) as error:
             log.info("push_postponed", reason=str(error))
             self._wake(user, now_ms() + RETRY_MS)
+        except Exception as error:  # noqa: BLE001  # the other devices go on
+            supervision.report("push", error)
 
     async def _push_news(self, user: int, session: int) -> None:
         with self._database.read() as rows:

@@ -9,12 +9,18 @@
 
 import json
 
-SUBSCRIBE = """
+SUBSCRIBE = """{
+    const plain = %s;
+    const unsubscribe = () => delete sessionStorage.subscribed;
+    const subscription = { endpoint: plain.endpoint, toJSON: () => plain, unsubscribe };
     PushManager.prototype.subscribe = async ({ applicationServerKey }) => {
         if (!applicationServerKey) throw new TypeError("without the key of the site");
-        return { toJSON: () => (%s) };
+        sessionStorage.subscribed = subscription.endpoint;
+        return subscription;
     };
-"""
+    PushManager.prototype.getSubscription = async () =>
+        sessionStorage.subscribed === subscription.endpoint ? subscription : null;
+}"""
 
 
 def use_push_service(context, service):

@@ -67,3 +67,18 @@ def test_notifications_appear_on_a_phone_until_they_are_read_on_the_desk(visit, 
 
         page.get_by_role("button", name="Turn off").tap()
         expect(page.get_by_text("This device gets no notifications.")).to_be_visible()
+
+
+def test_a_subscription_that_the_browser_lost_is_renewed(visit, site, service):
+    ada = Newcomers(site)("ada")
+    with visit(PHONE, site) as phone:
+        use_push_service(phone.context, service)
+        page = phone.sign_in(ada)
+        page.goto(f"{site}/settings/notifications")
+        page.get_by_role("button", name="Turn on").tap()
+        expect(page.get_by_text("This device gets notifications, even")).to_be_visible()
+        renewed = use_push_service(phone.context, service)  # the browser has none, and would get this one
+        with page.expect_response(lambda answer: answer.url.endswith("/v1/push/subscription")):
+            page.reload()
+        page.get_by_role("button", name="Send a test").tap()
+        assert renewed.wait_for()["title"] == "It works"

@@ -1,6 +1,7 @@
 """The client for URLs of users. Names and addresses are made up: each connection goes to a test's server."""
 
 import pytest
+import trio
 
 from node.guarded_client import GuardedClient, RequestFailed, UrlNotAllowed, is_public
 from tests.node.web_server import FakeInternet, certified, web_server
@@ -105,4 +106,20 @@ async def test_operators_can_allow_a_host(tmp_path):
         assert answer.status == 200 and len(answer.body) == 5000
         with pytest.raises(UrlNotAllowed):
             await GuardedClient(["127.0.0.1"]).call("GET", f"http://127.0.0.1:{server.port}/1.jpg")
+        await client.aclose()
+
+
+async def test_ipv4_is_tried_while_ipv6_does_not_answer(tmp_path):
+    server_tls, client_tls = certified(tmp_path, "photos.example")
+    dead = [f"2606:4700::{number}" for number in range(1, 6)]
+    async with web_server({"/": (200, {}, b"x")}, server_tls) as server:
+        internet = FakeInternet(server, {"photos.example": [[*dead, PUBLIC]]})
+
+        async def connect(address, port):
+            if address in dead:
+                await trio.sleep_forever()
+            return await internet.connect(address, port)
+
+        client = GuardedClient(resolve=internet.resolve, connect=connect, create_tls=lambda: client_tls)
+        assert (await client.call("GET", "https://photos.example/")).body == b"x"
         await client.aclose()

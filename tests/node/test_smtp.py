@@ -85,3 +85,23 @@ def test_a_wrong_security_is_explained(server, monkeypatch):
     silent = socket.create_server(("127.0.0.1", 0))  # as a server that waits for TLS
     with silent, pytest.raises(Undeliverable, match=r"set mail\.security to tls"):
         send(silent.getsockname()[1], security="starttls")
+
+
+@pytest.mark.parametrize(
+    ("answer", "is_final"),
+    [
+        ("550 5.4.5 Daily user sending limit exceeded", False),
+        ("550 5.7.26 This mail is unauthenticated", False),
+        ("554 5.7.1 Relay access denied", False),
+        ("552 5.2.2 Mailbox full", False),
+        ("550 Daily sending quota exceeded", False),
+        ("530 Authentication required", False),
+        ("550 5.1.1 No such mailbox", True),
+        ("550 No such mailbox", True),
+    ],
+)
+def test_a_mail_is_only_given_up_if_the_cause_cannot_pass(server, answer, is_final):
+    server.answer = answer
+    with pytest.raises(Undeliverable) as raised:
+        send(server.port)
+    assert raised.value.is_final is is_final

@@ -76,6 +76,9 @@ const keepShell = () => registerWorker().catch((error) => console.warn("no servi
 function afterPhotos() {
   keepShell();
   if (!me.id || kept) return;
+  if ("PushManager" in window && window.Notification?.permission === "granted") {
+    import("./push_renewal.js").then(({ renew }) => renew()).catch((error) => console.warn("no push messages:", error.message));
+  }
   if (document.querySelector(".tray")) import("./story_rings.js");
   import("./news.js").then(({ watchNews }) => watchNews());
   if (document.querySelector("photo-post")) import("./live_posts.js");

@@ -3,7 +3,8 @@
 import { call } from "./api.js";
 import { component, hold, isHeld } from "./dom.js";
 import { problemText } from "./problems.js";
-import { language, t } from "./words.js";
+import { announce, remember } from "./push_renewal.js";
+import { t } from "./words.js";
 
 const WAIT_MS = 15000; // some browsers wait forever for a push service that they cannot reach
 
@@ -52,12 +53,13 @@ class PushDevice extends HTMLElement {
     const late = new Promise((_, reject) => setTimeout(reject, WAIT_MS, new Error("the push service does not respond")));
     const asked = worker.pushManager.subscribe({ userVisibleOnly: true, applicationServerKey: this.dataset.key });
     const subscription = await Promise.race([asked, late]);
-    await call("PUT", "/v1/push/subscription", { body: { ...subscription.toJSON(), language } });
+    await announce(subscription);
     this.show(true);
   }
 
   async turn_off() {
     await call("DELETE", "/v1/push/subscription");
+    remember(null);
     const worker = await navigator.serviceWorker.getRegistration();
     await (await worker?.pushManager.getSubscription())?.unsubscribe();
     this.show(false);

@@ -328,8 +328,10 @@ async function endPushMessages() {
 
 /** The browser has replaced the subscription: tell the server, with the token of a page. */
 async function renewSubscription({ oldSubscription, newSubscription }) {
-  const fresh = newSubscription ?? (await self.registration.pushManager.subscribe(oldSubscription.options));
   const page = await (await fetch(`${ROOT}/settings/notifications`)).text();
+  // Firefox names neither subscription.
+  const options = oldSubscription?.options ?? { userVisibleOnly: true, applicationServerKey: /data-key="([^"]+)"/.exec(page)[1] };
+  const fresh = newSubscription ?? (await self.registration.pushManager.subscribe(options));
   const headers = { "Content-Type": "application/json", "Heliograph-CSRF": /name="csrf" content="([^"]+)"/.exec(page)[1] };
   const body = JSON.stringify({ ...fresh.toJSON(), language: /<html lang="(\w+)"/.exec(page)[1] });
   await fetch(`${ROOT}/v1/push/subscription`, { method: "PUT", headers, body });

@@ -5,7 +5,7 @@ import pytest
 from cryptography.hazmat.primitives.asymmetric import ec
 
 from node.push.encryption import CONTENT_BYTES_MAX, encrypt, parse_key, point_of
-from node.push.vapid import RENEW_S, TOKEN_S, Vapid
+from node.push.vapid import NO_CONTACT, RENEW_S, TOKEN_S, Vapid, contact_of
 from tests.push_service import decrypt, to_bytes, to_text
 
 CONTENT = b"When I grow up, I want to be a watermelon"
@@ -55,3 +55,19 @@ def test_the_key_of_the_site_follows_from_its_secret():
     assert claims["exp"] == 1000 + TOKEN_S and claims["sub"] == "https://photos.example"
     assert one.authorization("https://push.example:444/e", 2000) == header
     assert one.authorization("https://push.example:444/e", 1000 + TOKEN_S - RENEW_S + 1) != header
+
+
+@pytest.mark.parametrize(
+    ("sender", "public_url", "contact"),
+    [
+        ("photos@club.example", "https://club.example", "mailto:photos@club.example"),
+        ("root@localhost", "https://club.example", "https://club.example"),
+        ("", "http://club.example:8000", "https://club.example"),
+        ("", "http://192.168.1.4:8000", NO_CONTACT),
+        ("", "", NO_CONTACT),
+    ],
+)
+def test_there_is_always_a_contact_that_apple_accepts(sender, public_url, contact):
+    header = Vapid(bytes(32), contact_of(sender, public_url)).authorization("https://push.example/x", 1)
+    token = header.removeprefix("vapid t=").partition(",")[0]
+    assert jwt.decode(token, options={"verify_signature": False})["sub"] == contact

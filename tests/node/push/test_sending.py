@@ -85,6 +85,7 @@ async def test_edge_nodes_refuse_to_send_tests(node, service, monkeypatch):
 async def test_messages_are_sent_until_they_are_read(node, service):
     ada, bob, eve = [await node.sign_up(name) for name in ("ada", "bob", "eve")]
     await bob.follow(ada)  # so that what ada writes is no request of a stranger
+    await node.settled()
     device = await subscribed(bob, service)
     write = f"/v1/users/{bob.id}/messages"
     sent = await ada.call("POST", write, json={"text": "Are you there?"})

@@ -1,9 +1,13 @@
 """Mails over a real mail server: addresses, forgotten passwords, notices, and a mail server with problems."""
 
+import re
+from pathlib import Path
+
 import pytest
 import trio
 
 from node.social import mail_queue
+from node.web.i18n import Catalogue
 from tests.node.cluster_fixture import running_cluster
 from tests.node.http.api.answers import problem
 from tests.node.http.api.conftest import CHEAP
@@ -210,3 +214,24 @@ async def test_applicants_learn_the_decision_by_mail(node, server):
     assert "Willkommen bei Ruderclub" in (await server.next("ben@example.org"))["Subject"]
     assert "Zu voll." in (await server.next("cem@example.org")).get_content()
     assert len(server.mails) == 2
+
+
+async def test_the_owner_is_warned_of_a_new_api_key(node, server):
+    ada = await node.sign_up("ada")
+    await confirm(node, ada, server)
+    await ada.call("POST", "/v1/api-keys", json={"name": "my {bot}"})
+    assert "“my {bot}”" in (await server.next(ADDRESS, about="sign-in")).get_content()
+
+
+def test_every_mail_can_be_written_with_the_values_that_its_sender_gives():
+    given = {"confirm": {"link"}, "recovery": {"link"}, "test": {"url"}, "rejected": {"reason"}}
+    for path in (Path(__file__).parents[4] / "node").rglob("*.py"):
+        for name, values in re.findall(r'\.notify\([\w.]+, "(\w+)"(.*)\)', path.read_text()):
+            given[name] = set(re.findall(r"(\w+)=", values))
+    for t in Catalogue().languages.values():
+        names = [match[1] for key in t.texts if (match := re.fullmatch(r"mail_(\w+)_subject", key))]
+        assert len(names) > 20
+        for name in names:
+            values = {value: f"<{value}>" for value in given.get(name, ())}
+            text = t(f"mail_{name}", **values) + t(f"mail_{name}_subject", site="Club")
+            assert "{" not in text and all(value in text for value in values.values()), (t.language, name)
