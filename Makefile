@@ -3,6 +3,8 @@ VENV   := .venv
 PYTHON ?= python3
 BIN    := $(VENV)/bin
 STAMP  := $(VENV)/.installed
+TO_RUN := $(VENV)/.installed-to-run
+PIP    := $(BIN)/pip install --quiet --disable-pip-version-check --constraint requirements.lock
 LOWEST := .venv-lowest
 QUICK  := tests/storage tests/node/http tests/node/media tests/web tests/cli/test_operator.py
 PYTEST := $(BIN)/python -m pytest --dist worksteal -rs
@@ -15,29 +17,38 @@ ADMIN_PORT := $(if $(filter-out 8000,$(PORT)),--admin 127.0.0.1:0)
 help:
 	@sed -n 's/^\([a-z-]*\):.*## /  make \1	/p' $(MAKEFILE_LIST) | expand -t 20
 
-# The stamp makes a second `make run` start at once: the install is redone only when its inputs change.
-$(STAMP): setup.cfg pyproject.toml requirements.lock
-	@echo 'Installing what Heliograph needs into $(VENV); once, and again when that changes. It may take a minute or two.'
-	@$(PYTHON) -m venv $(VENV)
-	@$(BIN)/pip install --quiet --disable-pip-version-check --constraint requirements.lock --editable '.[dev]'
+# The stamps make a second `make run` start at once: the install is redone only when its inputs change.
+$(TO_RUN): setup.cfg pyproject.toml requirements.lock | $(BIN)/pip
+	@echo 'Installing what Heliograph needs into $(VENV); once, and again when that changes. It may take a minute.'
+	@$(PIP) --editable '.[video]'
 	@touch $@
+
+$(STAMP): setup.cfg pyproject.toml requirements.lock | $(BIN)/pip
+	@echo 'Installing Heliograph and the tools for its development into $(VENV). It may take a minute.'
+	@$(PIP) --editable '.[dev]'
+	@touch $@ $(TO_RUN)
+
+$(BIN)/pip:
+	@$(PYTHON) -c 'import sys; (3, 11) <= sys.version_info < (3, 15) or sys.exit("Heliograph needs Python 3.11 to 3.14, \
+		not %d.%d; choose one with: make PYTHON=python3.13 run" % sys.version_info[:2])'
+	@$(PYTHON) -m venv $(VENV)
 
 install: $(STAMP)  ## make the environment in .venv
 
-run: $(STAMP)  ## start one node on http://127.0.0.1:8000, data in ./heliograph-data; PORT=… and DATA=… for others
+run: $(TO_RUN)  ## start one node on http://127.0.0.1:8000, data in ./heliograph-data; PORT=… and DATA=… for others
 	@$(BIN)/heliograph node run --data $(or $(DATA),heliograph-data) --http 127.0.0.1:$(or $(PORT),8000) $(ADMIN_PORT)
 
-demo: $(STAMP)  ## a throw-away node with twelve people and their pictures; PORT=… for another port
+demo: $(TO_RUN)  ## a throw-away node with twelve people and their pictures; PORT=… for another port
 	@$(BIN)/heliograph demo --http 127.0.0.1:$(or $(PORT),8000)
 
 lint: $(STAMP)  ## style and types
 	$(BIN)/ruff check .
 	$(BIN)/mypy storage cluster node cli
 
-test: $(STAMP) test-programs  ## lint, types and the quick tests, in eight minutes on two cores; PROOFS=part adds a part of the long proofs
+test: $(STAMP)  ## lint, types and the quick tests, in eight minutes on two cores; PROOFS=part adds a part of the long proofs
 	@$(MAKE) --no-print-directory --jobs 2 lint quick-tests
 
-# One of the tested clients of Kafka. Its tests are skipped where it cannot be installed.
+# One of the clients of Kafka that the proofs use. Its tests are skipped where it cannot be installed.
 test-programs:
 	@command -v kcat > /dev/null || { $(SUDO) apt-get update -q && $(SUDO) apt-get install -y -q --no-install-recommends kcat; } \
 		> /dev/null || echo 'kcat is missing, so it is not tested; install the package kcat'
@@ -45,13 +56,12 @@ test-programs:
 # Run with lint at the same time, which uses only one core. Two tests per core, because quick tests wait half of their
 # time for disks and other processes.
 quick-tests:
-	PROOFS=$(PROOFS) $(PYTEST) --numprocesses $$((2 * $$(nproc))) $(if $(PROOFS),,-m 'not proof') --reruns $(or $(RERUNS),0) --rerun-show-tracebacks
+	PROOFS=$(PROOFS) $(PYTEST) --numprocesses $$((2 * $$(nproc))) $(if $(PROOFS),,-m 'not proof')
 
 # One more than there are cores, because proofs wait for disks, elections and restarts most of the time. Each process
 # gets one proof at a time, the longest first (tests/proof_scale.py).
-proofs: $(STAMP)  ## the long proofs: kills, power cuts, simulated histories, a rolling upgrade; PROOFS=part for a small part
-	PROOFS=$(PROOFS) $(PYTEST) --numprocesses $$(($$(nproc) + 1)) --dist load --maxschedchunk 1 -m proof \
-		--reruns $(or $(RERUNS),0) --rerun-show-tracebacks
+proofs: $(STAMP) test-programs  ## the long proofs: kills, power cuts, simulated histories, a rolling upgrade; PROOFS=part for a small part
+	PROOFS=$(PROOFS) $(PYTEST) --numprocesses $$(($$(nproc) + 1)) --dist load --maxschedchunk 1 -m proof
 
 # In an environment of its own: exactly the lower bounds of setup.cfg, which nobody else installs.
 test-lowest: ## the quick tests with the lowest versions that setup.cfg allows
@@ -61,7 +71,7 @@ test-lowest: ## the quick tests with the lowest versions that setup.cfg allows
 	$(LOWEST)/bin/python -m pytest -m 'not proof' $(QUICK)
 
 test-web-needs: $(STAMP) test-web-programs
-	@$(BIN)/pip install --quiet --disable-pip-version-check --constraint requirements.lock --editable '.[web]'
+	@$(PIP) --editable '.[web]'
 
 # A target of its own, because .ci/run installs them while other tests run.
 test-web-programs:
@@ -81,7 +91,7 @@ screenshots: test-web-needs  ## the pictures in docs/web, taken anew
 	HELIOGRAPH_BROWSER=$$(command -v chromium) $(BIN)/python -m tests.browser.screenshots
 
 bench: $(STAMP)  ## the speed table, against Redis, PostgreSQL and nginx where they are installed
-	@$(BIN)/pip install --quiet --disable-pip-version-check --constraint requirements.lock --editable '.[bench]' \
+	@$(PIP) --editable '.[bench]' \
 		|| echo 'without the packages for the comparison with Redis and PostgreSQL, which is left out'
 	$(BIN)/python -m bench $(BENCH)
 
@@ -89,7 +99,7 @@ simulate: $(STAMP)  ## 5,000 histories of a cluster in virtual time; SEEDS=… a
 	$(BIN)/heliograph simulate --seed $(or $(FROM),0) --seeds $(or $(SEEDS),5000) --jobs $(or $(JOBS),2) --minutes 0.5
 
 fuzz: $(STAMP)  ## images, the HTTP surface, links between nodes, and properties on new examples
-	$(BIN)/pip install --quiet --constraint requirements.lock --editable '.[fuzz]'
+	$(PIP) --editable '.[fuzz]'
 	$(BIN)/python -m tests.fuzz
 	$(BIN)/python -m pytest -m hypothesis --hypothesis-profile=random --numprocesses auto
 

@@ -1,5 +1,6 @@
 """The commands and ports that `make run` and `make demo` use."""
 
+import re
 import subprocess
 from pathlib import Path
 
@@ -21,3 +22,17 @@ ROOT = Path(__file__).parent.parent
 def test_make_starts_the_node_on_the_given_port(words, command):
     done = subprocess.run(["make", "--dry-run", *words], cwd=ROOT, capture_output=True, text=True, check=True)
     assert command in done.stdout
+
+
+def commands(target):
+    words = ["make", "--dry-run", "--always-make", target]
+    return subprocess.run(words, cwd=ROOT, capture_output=True, text=True, check=True).stdout
+
+
+def test_make_run_installs_no_tools_for_development():
+    assert "'.[video]'" in commands("run") and "[dev]" not in commands("run")
+
+
+def test_make_test_needs_no_system_package_and_repeats_nothing():
+    assert not re.search("sudo|apt-get|--reruns", commands("test"))
+    assert "\nmake test\n" in (ROOT / ".ci" / "run").read_text()

@@ -23,7 +23,7 @@ from tests.node.node_fixture import running
 KAFKA = ("kafka.enabled=true", "kafka.port=0")
 COMPRESSIONS = ("none", "gzip", "snappy", "lz4", "zstd")
 LACKING = {"kafka-python": ("snappy", "lz4", "zstd")}  # which need libraries that are not installed
-needs_kcat = pytest.mark.skipif(not KCAT, reason="kcat is not installed; `make test` installs it")
+needs_kcat = pytest.mark.skipif(not KCAT, reason="kcat is not installed; `make proofs` installs it")
 
 
 async def in_thread(function, *arguments, **named):
@@ -62,19 +62,20 @@ async def write_and_read(name, user, site):
     assert sorted(keys) == sorted(key for key, _ in found), name
 
 
-async def test_clients_write_and_read_over_tls(tmp_path):
+@pytest.mark.parametrize(
+    "names", [set(CLIENTS) - {"kcat"}, pytest.param({"kcat"}, marks=[pytest.mark.proof, needs_kcat])]
+)
+async def test_clients_write_and_read_over_tls(tmp_path, names):
     cert, key = tmp_path / "cert.pem", tmp_path / "key.pem"
     make_certificate(cert, key)
     tls = f"kafka.tls_cert={cert}", f"kafka.tls_key={key}"
     async with running(tmp_path / "node", *KAFKA, *tls) as node:
         ada, site = await site_of(node, protocol="SASL_SSL", ca=str(cert))
         async with trio.open_nursery() as nursery:
-            for name in CLIENTS:
-                if name != "kcat" or KCAT:
-                    nursery.start_soon(write_and_read, name, ada, site)
+            for name in names:
+                nursery.start_soon(write_and_read, name, ada, site)
 
 
-@needs_kcat
 async def test_groups_and_tools(tmp_path):
     async with running(tmp_path / "node", *KAFKA) as node:
         ada, site = await site_of(node)
