@@ -3,6 +3,7 @@
 from node.auth import recovery_codes
 from node.auth.account_links import read_token
 from node.auth.tokens import TokenError
+from node.database import ALL_DESTINATIONS
 from node.http.consistency import add_token
 from node.http.limits import refused
 from node.http.new_passwords import check_length, check_password
@@ -106,5 +107,9 @@ class AccountRecovery:
             language = mail_addresses.read(rows, user).language
         notice = services.mail.letter(language, "address_changed", user)
         command = ConfirmAddress(user, number, notice)
-        add_token(request, await services.database.do(partition_of(user), command, grows=False))
+        # The account can be found by its address only after the message to that partition.
+        done = await services.database.do(
+            partition_of(user), command, grows=False, delivered_to=ALL_DESTINATIONS
+        )
+        add_token(request, done)
         services.mail.hurry()

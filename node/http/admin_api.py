@@ -54,6 +54,7 @@ class Status(msgspec.Struct, frozen=True):
     blobs: int
     commands_under_way: int
     messages_under_way: int
+    work_under_way: int  # partitions with unfinished work, such as the deletion of an account
     partitions_working: int  # with a long change in progress, such as the deletion of an account
     dead_letters: int
     media_jobs_running: int
@@ -98,6 +99,7 @@ def status(services: Services) -> Response:
         blobs=services.blobs.statistics().blobs,
         commands_under_way=statistics.proposals,
         messages_under_way=statistics.messages_queued,
+        work_under_way=statistics.work,
         partitions_working=statistics.work,
         dead_letters=statistics.dead_letters,
         media_jobs_running=jobs.running,

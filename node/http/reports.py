@@ -146,7 +146,11 @@ async def send_report(
     command: MakeReport | ReportMessage,
     retry: Retry | None,
 ) -> Response:
-    add_token(request, await services.database.do(partition_of(viewer), command, by=viewer, retry=retry))
+    # The subject's partition checks the report again, and people often block or unfollow right afterwards.
+    done = await services.database.do(
+        partition_of(viewer), command, by=viewer, retry=retry, delivered_to=ALL_DESTINATIONS
+    )
+    add_token(request, done)
     await services.database.require_visible(partition_of(viewer))
     with services.database.read() as rows:
         found = dict(reports.reports_of(rows, viewer))

@@ -44,6 +44,7 @@ SMALL = (
     *(f"limits.{name}_count=1000000" for name in ("sign_up", "sign_in", "writes", "uploads", "reads")),
     *NO_LIMITS_FOR_NEW_ACCOUNTS,
 )
+UNDER_WAY = ("commands_under_way", "messages_under_way", "work_under_way", "media_jobs_running")
 SETTLED_TIMEOUT_S = 10.0
 COMMENT_BYTES = 60_000  # of a comment in a JPEG, including its marker
 # The number of partitions in new data directories. With the default of 256, a node takes twice as long to
@@ -75,12 +76,11 @@ class Node:
         return User(self, answer.json(), answer.headers.get("Heliograph-Token", ""))
 
     async def settled(self):
-        """Return when the node has no pending commands, messages and media jobs."""
+        """Return when the node has no pending commands, messages, work and media jobs."""
         with trio.fail_after(SETTLED_TIMEOUT_S):
             while True:
                 found = (await self.admin.get("/v1/admin/status")).json()
-                under_way = ("commands_under_way", "messages_under_way", "media_jobs_running")
-                if not any(found[name] for name in under_way):
+                if not any(found[name] for name in UNDER_WAY):
                     return
                 await trio.sleep(0.02)
 

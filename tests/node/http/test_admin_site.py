@@ -150,6 +150,7 @@ async def test_removed_posts_and_comments_are_hidden_and_their_authors_notified(
         assert (await ada.ask("POST", place, json={"reason": "x"})).json()["code"] == "forbidden"
         assert (await admin.ask("POST", place, json={"reason": "Be kind."})).status_code == 204
         assert (await admin.ask("POST", place, json={"reason": "Be kind."})).json()["code"] == "not_found"
+        await node.settled()
         [notification] = (await ben.call("GET", "/v1/notifications"))["notifications"]
         assert (notification["type"], notification["text"], notification["removed"]) == (
             "removal",

@@ -116,6 +116,7 @@ async def test_a_short_clip_of_a_private_account_plays_for_its_followers(tmp_pat
         # A signature is worth nothing once its viewer may not see the post any more.
         await ada.call("DELETE", f"/v1/followers/{ben.id}")
         assert (await node.http.get(seen["hls"])).status_code == 404
+        await node.settled()
         # Moderators can play it even after they removed the post and suspended its author.
         [case] = (await node.admin.get("/v1/admin/cases")).json()["cases"]
         place = f"/v1/admin/cases/{case['id']}"

@@ -14,6 +14,7 @@ async def test_an_audience_applies_to_posts_files_and_guests(node):
 
     async def seen_by(audience):
         changed = await ada.call("PATCH", path, json={"audience": audience})
+        await node.settled()
         assert changed["audience"] == audience
         found = [
             name for name, one in (("bob", bob), ("eve", eve)) if (await one.ask("GET", path)).is_success

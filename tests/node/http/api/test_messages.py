@@ -77,6 +77,7 @@ async def test_read_receipts_are_mutual_and_can_be_hidden(node):
     async def seen_by(user):
         return (await user.call("GET", path))["members"][0]["read"]
 
+    await node.settled()
     assert await seen_by(ada) == 0
     assert (await bob.call("GET", "/v1/conversations"))["unread"] == 1
     await bob.call("POST", f"{path}/read", json={})
