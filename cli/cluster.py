@@ -1,15 +1,17 @@
 """`heliograph cluster …`: creates a cluster, adds and removes nodes, shows its state, repairs it."""
 
+import json
 import re
 import time
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, Final
 
 import click
 
-from cli.admin_client import Target, admin, data_option, target_options
+from cli.admin_client import Target, admin, target_options
 from cli.api_client import is_loopback
 from cli.layout import COMMANDS
 from cli.node_names import ID_SHOWN, PATH, node_named
@@ -36,6 +38,7 @@ HOURS: Final = 24.0
 DIFFERENT_SHOWN: Final = 20
 REFUSED_SHOWN: Final = 10
 SENTENCES_SHOWN: Final = 20  # of a status; with many nodes, there can be one for each
+JSON: Final = "application/json"
 TIMED_OUT: Final = re.compile(r"within [\d.]+ s")
 
 
@@ -285,16 +288,18 @@ def invite(hours: float, target: Target, as_json: bool) -> None:
 
 @cluster.command("revoke")
 @click.argument("node")
+@click.option("--accept-data-loss", is_flag=True, help="Also if it has the only reachable copy of a file.")
 @target_options
 @json_option
-def revoke(node: str, target: Target, as_json: bool) -> None:
+def revoke(node: str, accept_data_loss: bool, target: Target, as_json: bool) -> None:
     """Remove a node permanently.
 
     NODE is its address or the beginning of its id. Its certificate is rejected from now on, the other nodes
     take over its replicas, and it stops if it is still running.
     """
     with admin(target) as client:
-        found: dict[str, Any] = client.post(f"{PATH}/members/{node_named(client, node)}/revoke", dict)
+        body = {"accept_data_loss": True} if accept_data_loss else {}  # older nodes do not know the field
+        found: dict[str, Any] = client.post(f"{PATH}/members/{node_named(client, node)}/revoke", dict, body)
     if as_json:
         print_json(found)
     else:
@@ -449,35 +454,105 @@ def _not_compared(errors: list[dict[str, Any]]) -> list[str]:
 
 
 @cluster.command("recover")
-@data_option
+@target_options
 @click.option(
     "--accept-data-loss", is_flag=True, help="Recover. Without this option, only show what may be lost."
 )
 @json_option
-def recover(data: Path, accept_data_loss: bool, as_json: bool) -> None:
+def recover(target: Target, accept_data_loss: bool, as_json: bool) -> None:
     """Recover from the permanent loss of a majority.
 
-    Run this on one stopped node; choose the one with the latest "newest write". Without --accept-data-loss,
-    it shows what may be lost and changes nothing. With it, the node becomes the only member of its cluster:
-    all others are revoked and can never return. Then invite new ones.
+    Start all nodes that you still have, and run this for one of them. Without --accept-data-loss, it shows
+    what may be lost and changes nothing. With it, the running nodes continue with all their data, and the
+    unreachable ones are revoked and can never return.
+
+    For a stopped node, it makes that node the only member. Photographs that only others store are lost then.
     """
+    from storage.directory import DirectoryInUse
+    from storage.journal import JournalDamaged, JournalFull
+
+    if target.admin is None:
+        with stopped_node(JournalDamaged, JournalFull), suppress(DirectoryInUse):
+            return _recover_alone(target.data, accept_data_loss, as_json)
+    with admin(target) as client:
+        # Both requests can take minutes, because the plan looks for every file.
+        plan: dict[str, Any] = client.send("GET", f"{PATH}/recovery", dict, b"", JSON)
+        if not as_json:
+            _show_survivors(plan)
+        if not accept_data_loss:
+            if as_json:
+                print_json(plan)
+            elif plan["needed"]:
+                note("nothing was changed; recover with --accept-data-loss")
+            return
+        lost = json.dumps({"lost": [one["node"] for one in plan["lost"]]}).encode()
+        done: dict[str, Any] = client.send("POST", f"{PATH}/recovery", dict, lost, JSON)
+    if as_json:
+        print_json(done)
+    elif plan["needed"]:
+        note(
+            f"the cluster continues with {_nodes(done['survivors'])} and accepts writes; revoked: "
+            f"{_nodes(done['removed'])}. `{called()} cluster status` shows how votes and copies are restored"
+        )
+
+
+def _show_survivors(plan: dict[str, Any]) -> None:
+    if not plan["needed"]:
+        note("every group has a majority: there is nothing to recover from")
+        for one in plan["lost"]:
+            name = one["node"][:ID_SHOWN]
+            note(f"node {name} is unreachable; if it is lost forever, run `{called()} cluster revoke {name}`")
+        return
+    print_table(
+        ("node", "address", "zone", ""),
+        [
+            (one["node"][:ID_SHOWN], one["address"], one["zone"], fate)
+            for kind, fate in (("survivors", "stays"), ("lost", "unreachable: will be revoked"))
+            for one in plan[kind]
+        ],
+    )
+    files = plan["lost_files"]
+    print_fields(
+        {
+            "groups with a majority": f"{plan['groups_kept']}, which lose nothing",
+            "groups without": f"{plan['groups_taken_over']}, which continue from their newest copy",
+            "possibly uncommitted": f"{plan['uncommitted']} commands, which are kept",
+            "photographs lost": f"{files['count']} of {files['of']} files ({size(files['bytes'])})",
+        }
+    )
+    for photo in files["photos"]:
+        posts = f"post {', '.join(photo['posts'])}" if photo["posts"] else "a photo without a post"
+        note(f"lost: {posts} by {photo['username']}")
+    if files["count"]:
+        note(f"`{called()} backup restore-photos` brings back the files that a backup has")
+    note(
+        "Writes that only the unreachable nodes received are lost. If one of these nodes still has its disk, "
+        "start it first"
+    )
+
+
+def _recover_alone(data: Path, accept_data_loss: bool, as_json: bool) -> None:
+    """Make a stopped node the only member. Raises DirectoryInUse if it runs."""
     import msgspec
 
     from node.maintenance import recovery
-    from storage.journal import JournalDamaged, JournalFull
 
-    with stopped_node(JournalDamaged, JournalFull):
-        plan = recovery.plan(data)
-        if not as_json:
-            _show_plan(plan)
-        if not accept_data_loss or not plan.needed:
-            if as_json:
-                print_json(msgspec.structs.asdict(plan))
-            elif plan.needed:
-                note("nothing was changed; recover with --accept-data-loss")
-            return
-        with progress() as bar:
-            done = recovery.recover(data, now=time.time(), report=bar.update)
+    plan = recovery.plan(data)
+    if not as_json:
+        _show_plan(plan)
+    if not accept_data_loss or not plan.needed:
+        if as_json:
+            print_json(msgspec.structs.asdict(plan))
+        elif plan.needed:
+            note("nothing was changed; recover with --accept-data-loss")
+        return
+    if plan.files_lacking and (running := recovery.running_members(plan)):
+        fail(
+            f"{plan.files_lacking} files would be lost, although other nodes still run "
+            f"({_ids(running)}). Start this node, and run the command again: then they all stay members"
+        )
+    with progress() as bar:
+        done = recovery.recover(data, now=time.time(), report=bar.update)
     if as_json:
         print_json(msgspec.structs.asdict(done))
     else:
@@ -502,10 +577,15 @@ def _show_plan(plan: Any) -> None:
             "partitions": len(plan.partitions),
             "possibly uncommitted": f"{open_entries} commands, which are kept",
             "incomplete partitions": sum(one.installing for one in plan.partitions),
+            "photographs lost": f"{plan.files_lacking} of {plan.files} files, which this node does not have",
         }
     )
     print_table(("lost node", "address", "zone"), [(one.node, one.address, one.zone) for one in plan.others])
     note(
         "Writes that the lost nodes acknowledged and this one did not receive are lost. Messages between "
         "partitions may be lost, too"
+    )
+    note(
+        "This node is stopped, so all others count as lost. If you still have any of them, start them and "
+        "this one, and run the command again: then they stay members, and their photographs are kept"
     )

@@ -391,6 +391,7 @@ def _make_services(
         post_tracer=members.post_tracer,
         departure=members.departure,
         move_admin=members.move_admin,
+        majority_recovery=members.majority_recovery,
         layout_admin=members.layout_admin,
         shard_watch=members.shard_watch,
         replica_comparison=members.replica_comparison,

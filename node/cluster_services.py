@@ -19,6 +19,7 @@ from node.membership.cluster_admin import REPAIR, SCRUB, ClusterAdmin
 from node.membership.copy_restorer import CopyRestorer
 from node.membership.departure import Departure
 from node.membership.layout_admin import LayoutAdmin
+from node.membership.majority_recovery import MajorityRecovery
 from node.membership.member import ClusterMember, PeerListener
 from node.membership.move_admin import MoveAdmin
 from node.membership.node_report import complete_report
@@ -49,6 +50,7 @@ class ClusterServices(NamedTuple):
     cluster_admin: ClusterAdmin
     layout_admin: LayoutAdmin
     move_admin: MoveAdmin
+    majority_recovery: MajorityRecovery
     post_tracer: PostTracer
     departure: Departure
     shard_watch: ShardWatch
@@ -95,8 +97,9 @@ def make_cluster_services(
         reachability.description,
     )
     copy_restorer = CopyRestorer(me, engine, router, cluster_admin.report)
+    majority_recovery = MajorityRecovery(engine, router, cluster_admin, storing.index, blobs)
     attached: list[Attached] = [router, storing, snapshot_sender, cluster_admin, post_tracer, comparison]
-    attached += [reachability, copy_restorer, rebalancer, *others]
+    attached += [reachability, copy_restorer, rebalancer, majority_recovery, *others]
     services = ClusterServices(
         cluster=ClusterMember(
             directory,
@@ -114,6 +117,7 @@ def make_cluster_services(
         cluster_admin=cluster_admin,
         layout_admin=LayoutAdmin(router, cluster_admin, storing.index, partitions),
         move_admin=MoveAdmin(router, cluster_admin, storing.throttle),
+        majority_recovery=majority_recovery,
         post_tracer=post_tracer,
         departure=departure,
         shard_watch=shard_watch,

@@ -40,6 +40,7 @@ from node.membership.cluster_admin import ClusterAdmin
 from node.membership.copy_restorer import CopyRestorer
 from node.membership.departure import Departure
 from node.membership.layout_admin import LayoutAdmin
+from node.membership.majority_recovery import MajorityRecovery
 from node.membership.member import ClusterMember
 from node.membership.move_admin import MoveAdmin
 from node.membership.post_tracer import PostTracer
@@ -121,6 +122,7 @@ class Services(ReadServices):
     cluster_admin: ClusterAdmin
     layout_admin: LayoutAdmin
     move_admin: MoveAdmin
+    majority_recovery: MajorityRecovery
     post_tracer: PostTracer
     keys: KeyService
     departure: Departure  # of this node, if the layout removes it

@@ -71,6 +71,7 @@ CORES = (
             *("assignment", "clock_offsets", "failure_detector", "force_new_cluster", "layout"),
             *("layout_commands", "layout_plan", "layout_rows", "meta", "meta_rows", "next_layout"),
             *("move_progress", "move_settings", "rebalance", "reconcile", "rendezvous", "substitutes"),
+            "survivors",
         )
     ),
     *(f"cluster/snapshots/{name}.py" for name in ("installing", "state_stream")),

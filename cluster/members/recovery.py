@@ -71,6 +71,8 @@ class RecoveryPlan(msgspec.Struct, frozen=True):
     partitions: tuple[PartitionState, ...]
     last_at_ms: int | None  # the latest of all partitions
     needed: bool  # there are other members, so there is something to recover from
+    files: int = 0  # in use; counted by the application, like the next field
+    files_lacking: int = 0  # of them, those that this node does not have
 
 
 class RecoveryResult(msgspec.Struct, frozen=True):
@@ -84,7 +86,7 @@ class RecoveryResult(msgspec.Struct, frozen=True):
 def plan(data: Path) -> RecoveryPlan:
     """Report what a recovery would do. Raises DirectoryInUse if a node is running with the data, and the
     errors of a start if they are damaged."""
-    with _open_stores(data) as (directory, shards, journal):
+    with open_stores(data) as (directory, shards, journal):
         partitions, me, mask = _partitions(directory), directory.node_id, len(shards) - 1
         newest: dict[int, int] = {}
         starts = _recover_logs(shards, _note_times(journal.recovered_records(), newest), partitions)
@@ -113,7 +115,7 @@ def recover(
 ) -> RecoveryResult:
     """Carry out the recovery. `machines` returns the state machine of each partition, given the number of
     partitions. `now` is Unix time in seconds. Raises the errors of `plan`, and those of applying commands."""
-    with _open_stores(data) as (directory, shards, journal):
+    with open_stores(data) as (directory, shards, journal):
         me, mask = directory.node_id, len(shards) - 1
         finish_installs(shards, directory.staging / FOLDER)
         starts = _recover_logs(shards, journal.recovered_records(), _partitions(directory))
@@ -185,7 +187,7 @@ def make_sole_member_of_all(
 
 # --- present state -----------------------------------------------------------------------------------
 @contextmanager
-def _open_stores(data: Path) -> Iterator[tuple[DataDirectory, list[Shard], Journal]]:
+def open_stores(data: Path) -> Iterator[tuple[DataDirectory, list[Shard], Journal]]:
     """Open the stores of a stopped node."""
     if not (data / "node.json").is_file():
         raise DirectoryDamaged(f"{data} is not a data directory: it has no node.json")

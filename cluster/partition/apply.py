@@ -196,6 +196,10 @@ class Partition:
             case commands.DropDeadLetter():
                 outcome = mailbox.drop_dead_letter(rows, self.head, self.number, command.number)
                 return self._applied(index, outcome)
+            case commands.BeginIncarnation():
+                mailbox.begin_incarnation(self.head)
+            case commands.SkipMessages():
+                mailbox.skip(rows, self.number, command.cursors)
         return self._applied(index, Accepted(b""))
 
     def _applied(self, index: int, outcome: Outcome, apply: Apply | None = None) -> Applied:

@@ -106,6 +106,16 @@ class DropDeadLetter(_Command, frozen=True):
     number: int
 
 
+class BeginIncarnation(_Command, frozen=True):
+    """Begins a new incarnation of the outbox, because the end of the log may be lost. Level 9."""
+
+
+class SkipMessages(_Command, frozen=True):
+    """Moves inbox cursors forward, past messages that were lost with the end of the log. Level 9."""
+
+    cursors: tuple[tuple[int, int], ...]  # (source, sequence)
+
+
 Command = (
     Execute
     | Deliver
@@ -116,6 +126,8 @@ Command = (
     | Digest
     | RetryDeadLetter
     | DropDeadLetter
+    | BeginIncarnation
+    | SkipMessages
 )
 
 _encode = msgspec.msgpack.Encoder().encode

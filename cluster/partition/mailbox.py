@@ -100,6 +100,15 @@ def accept(rows: Writer, destination: int, delivery: Delivery, cursors: dict[int
     return False
 
 
+def skip(rows: Writer, destination: int, cursors: Iterable[tuple[int, int]]) -> None:
+    """Move cursors, each given as (source, sequence), past lost messages; never back."""
+    for source, sequence in cursors:
+        pair = InboxCursorKey(destination, source)
+        cursor = INBOX_CURSORS.get(rows, pair)
+        if cursor is None or cursor.sequence < sequence:
+            INBOX_CURSORS.put(rows, pair, InboxCursor(sequence))
+
+
 def add_dead_letter(
     rows: Writer, head: Head, destination: int, now: int, delivery: Delivery, refusal: Refused
 ) -> None:

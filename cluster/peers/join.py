@@ -45,6 +45,17 @@ async def described(invitation: Invitation, *, transport: Transport = tcp) -> tu
     raise last
 
 
+async def responds(address: str) -> bool:
+    """Return whether a node of any cluster runs at this address."""
+    try:
+        await _request(address, certificates.joiner_context(None), b"", Describe(), DESCRIBE_TIMEOUT_S, tcp)
+    except (PeerUnreachable, PeerSilent):
+        return False
+    except PeerRefused:
+        return True  # as an edge node does
+    return True
+
+
 async def _describe_at(address: str, invitation: Invitation, transport: Transport) -> Described:
     unverified = certificates.joiner_context(None)
     response = await _request(address, unverified, b"", Describe(), DESCRIBE_TIMEOUT_S, transport)

@@ -15,6 +15,7 @@ import msgspec
 from cluster.gossip import relay_messages
 from cluster.raft.messages import Message
 from cluster.raft.quiescence import NodeHeartbeat
+from cluster.raft.ready import LogSummary
 
 HASHES_MAX: Final = 1000  # of one HaveBlobs
 
@@ -304,6 +305,23 @@ class OpenTunnel(_PeerMessage, frozen=True, tag=1100):
     node: bytes
 
 
+class SummarizeLogs(_PeerMessage, frozen=True, tag=1101):
+    """Return a summary of each log of the receiver, for a recovery. Only sent if all reachable nodes support
+    feature level 9."""
+
+
+class Logs(_PeerMessage, frozen=True, tag=1102):
+    logs: tuple[LogSummary, ...]
+
+
+class TakeOver(_PeerMessage, frozen=True, tag=1103):
+    """Become the only voter of these groups, whose majority is lost forever. Refused with `conflict` if the
+    survivors are a majority of one of them."""
+
+    terms: tuple[tuple[int, int], ...]  # (partition, a term above that of every survivor)
+    survivors: tuple[bytes, ...]
+
+
 class Failed(_PeerMessage, frozen=True, tag=20):
     """A possible response to any request. `leader`: the node that can handle the request, if known
     (`not_leader`)."""
@@ -335,6 +353,8 @@ Request = (
     | FetchBlobs
     | RunTask
     | OpenTunnel
+    | SummarizeLogs
+    | TakeOver
 )
 Response = (
     Proposed
@@ -352,6 +372,7 @@ Response = (
     | Traced
     | Keys
     | TaskDone
+    | Logs
     | Failed
 )
 
@@ -374,6 +395,8 @@ RESPONSES: Final[dict[type, type]] = {
     Trace: Traced,
     GetKeys: Keys,
     RunTask: TaskDone,
+    SummarizeLogs: Logs,
+    TakeOver: Done,
 }
 
 encode = msgspec.msgpack.Encoder().encode

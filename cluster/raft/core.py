@@ -750,6 +750,15 @@ class Raft:
         self._may_send = True
         self._advance_commit()
 
+    def take_over(self, term: int, learners: tuple[bytes, ...], command: bytes) -> None:
+        """Lead as the only voter after `command`. Safe only as `cluster.members.survivors` describes."""
+        if self._installing:
+            raise ChangeRefused(f"group {self.group} is installing a snapshot")
+        self._become_follower(Event.HIGHER_TERM, max(term, self.term + 1), None)
+        # In this order, a torn write cannot leave the new members without the command.
+        self._append_to_log(self.term, [command, encode_configuration(Configuration((self.me,), learners))])
+        self._start_pre_vote()
+
     def _is_removed(self) -> bool:
         """A leader that is no voter any more leads until that is committed (§4.2.2)."""
         return self.me not in self.configuration.voters and self.commit >= self.configurations.index

@@ -183,6 +183,22 @@ class Remove(msgspec.Struct, frozen=True, tag=True):
 Change = AddLearner | Promote | Demote | Remove
 
 
+class LogSummary(msgspec.Struct, array_like=True, frozen=True):
+    """What is needed of a replica to find the newest one of a group."""
+
+    group: int
+    term: int
+    commit: int
+    last: int
+    terms: tuple[tuple[int, int], ...]  # (first index, term) of the entries from `commit` on
+    voters: tuple[bytes, ...]  # as the log has them
+
+    def term_at(self, index: int) -> int | None:
+        """Return the term of an entry; None unless it lies between `commit` and `last`."""
+        terms = [term for first, term in self.terms if first <= index <= self.last]
+        return terms[-1] if terms else None
+
+
 class RaftStatistics(msgspec.Struct, frozen=True):
     role: str
     term: int

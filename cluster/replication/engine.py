@@ -28,7 +28,7 @@ from cluster.partition.commands import FEATURE_LEVEL, Command
 from cluster.partition.keys import HEADS, HEADS_PARTITION, Head
 from cluster.partition.outbox_relay import MessageId
 from cluster.raft.messages import Configuration, Install
-from cluster.raft.ready import Change, LeaderStatus, Lost, NeedSnapshot, NotLeader, RaftStatistics
+from cluster.raft.ready import Change, LeaderStatus, LogSummary, Lost, NeedSnapshot, NotLeader, RaftStatistics
 from cluster.raft.roles import Role
 from cluster.replication.applier import ApplyReport, ApplySettings, find_members
 from cluster.replication.apply_thread import ApplyThread, load_groups, load_partitions
@@ -257,6 +257,23 @@ class Engine:
     async def transfer(self, partition: int, target: bytes) -> None:
         """Start to hand the leadership to another voter. Raises NotLeader, raft.ready.ChangeRefused."""
         await self._ask(lambda groups, _: groups.transfer(partition, target))
+
+    async def log_summaries(self) -> tuple[LogSummary, ...]:
+        summaries: tuple[LogSummary, ...] = await self._ask(
+            lambda groups, _: tuple(groups.log_summary(number) for number in self.partitions)
+        )
+        return summaries
+
+    async def take_over(self, terms: Mapping[int, int], survivors: Sequence[bytes]) -> None:
+        """Continue groups whose majority is lost forever, each in its term (`Raft.take_over`). Entries may
+        have been lost, so their mailboxes begin a new incarnation. Raises raft.ready.ChangeRefused."""
+        command = commands.encode(commands.BeginIncarnation())
+
+        def ask(groups: MultiRaft, _: Question) -> None:
+            for number in terms.keys() & groups.partitions:
+                groups.take_over(number, terms[number], survivors, command)
+
+        await self._ask(ask)
 
     async def install(self, sender: bytes, install: Install, spool: Any) -> None:
         """Install the snapshot whose state is in `spool`. Returns when it has replaced the partition's state,

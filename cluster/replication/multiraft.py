@@ -30,7 +30,9 @@ from cluster.raft.messages import Configuration, Install, Message
 from cluster.raft.quiescence import NodeHeartbeat, QuietGroups
 from cluster.raft.ready import (
     Change,
+    ChangeRefused,
     LeaderStatus,
+    LogSummary,
     NeedEntries,
     NeedSnapshot,
     NotLeader,
@@ -220,6 +222,16 @@ class MultiRaft:
     def statistics(self, partition: int) -> RaftStatistics:
         return self._rafts[partition].statistics()
 
+    def log_summary(self, partition: int) -> LogSummary:
+        raft = self._rafts[partition]
+        terms: list[tuple[int, int]] = []
+        first, last = raft.commit, raft.log.last
+        while first <= last:
+            term, end = raft.log.run_end(first, last)
+            terms.append((first, term))
+            first = end + 1
+        return LogSummary(partition, raft.term, raft.commit, last, tuple(terms), raft.configuration.voters)
+
     def hard_states(self) -> list[HardState]:
         """Return the hard states of all groups, for a checkpoint of the journal."""
         states = ((number, raft.hard_state()) for number, raft in self._rafts.items())
@@ -253,6 +265,14 @@ class MultiRaft:
     def transfer(self, partition: int, target: bytes) -> None:
         """Raises NotLeader, ChangeRefused."""
         self._touch(partition).transfer(target)
+
+    def take_over(self, partition: int, term: int, survivors: Collection[bytes], command: bytes) -> None:
+        """Continue a group whose majority is lost, with the other survivors as learners. Raises
+        ChangeRefused."""
+        raft = self._touch(partition)
+        if sum(voter in survivors for voter in raft.configuration.voters) >= raft.configuration.quorum:
+            raise ChangeRefused(f"group {partition} has a majority")
+        raft.take_over(term, tuple(sorted(set(survivors) - {self.me})), command)
 
     def campaign(self, partition: int) -> None:
         self._touch(partition).campaign()

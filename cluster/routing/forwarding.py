@@ -32,6 +32,7 @@ from cluster.partition.commands import (
     Execute,
     Outcome,
     RetryDeadLetter,
+    SkipMessages,
     Trim,
 )
 from cluster.peers.errors import PeerRefused, PeerSilent, PeerUnreachable
@@ -73,7 +74,7 @@ EVENTS: Final = {code: event for event, code in CODES.items() if event is not Ev
 }
 
 # Commands that other nodes may send; only leaders create the others.
-Forwarded = Execute | Deliver | Digest | RetryDeadLetter | DropDeadLetter
+Forwarded = Execute | Deliver | Digest | RetryDeadLetter | DropDeadLetter | SkipMessages
 _decode_forwarded = msgspec.msgpack.Decoder(Forwarded).decode
 _decode_outcome = msgspec.msgpack.Decoder(Outcome).decode
 _encode = msgspec.msgpack.Encoder().encode

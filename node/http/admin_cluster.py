@@ -9,6 +9,7 @@ from msgspec import Meta
 
 from cluster.clock import now_ms
 from cluster.partition.keys import META_PARTITION
+from cluster.raft.messages import MEMBERS_MAX
 from cluster.status import Overview, Picture
 from node.http import admin_letters
 from node.http.admin_letters import FailedMedium, Letter, ListQuery
@@ -22,6 +23,7 @@ from node.membership.cluster_admin import (
     StartResult,
     TransferResult,
 )
+from node.membership.majority_recovery import SurvivorsPlan, SurvivorsResult
 from node.membership.member import NotAllowed, UnknownNode
 from node.membership.post_tracer import PostTrace, UnknownPost
 from node.membership.replica_digests import ComparisonResult
@@ -68,6 +70,14 @@ class Invited(msgspec.Struct, frozen=True):
 
 class RevokedNode(msgspec.Struct, frozen=True):
     node_id: str
+
+
+class Revocation(Body, frozen=True):
+    accept_data_loss: bool = False  # also if the node has the only reachable copy of a file
+
+
+class Recovery(Body, frozen=True):
+    lost: Annotated[list[str], Meta(max_length=MEMBERS_MAX)]  # ids of the unreachable nodes in the plan
 
 
 class Transfer(Body, frozen=True):
@@ -173,13 +183,33 @@ async def cluster_invite(services: Services, body: NewInvitation) -> Response:
 
 
 @routes.add(
-    "POST", "/v1/admin/cluster/members/<node>/revoke", "Remove a node permanently", body=Ordered,
+    "POST", "/v1/admin/cluster/members/<node>/revoke", "Remove a node permanently", body=Revocation,
     answers={200: RevokedNode}, problems=("conflict", "not_found"),
 )  # fmt: skip
-async def cluster_revoke(services: Services, node: str) -> Response:
+async def cluster_revoke(services: Services, node: str, body: Revocation) -> Response:
     with member_errors():
+        if not body.accept_data_loss:
+            await services.majority_recovery.check_revocation(node_id_of(node))
         await services.cluster.revoke(node_id_of(node))
     return render(RevokedNode(node))
+
+
+@routes.add(
+    "GET", "/v1/admin/cluster/recovery", "What a recovery from the loss of a majority would do and lose",
+    answers={200: SurvivorsPlan}, problems=("conflict",),
+)  # fmt: skip
+async def cluster_recovery_plan(services: Services) -> Response:
+    with member_errors():
+        return render(await services.majority_recovery.plan())
+
+
+@routes.add(
+    "POST", "/v1/admin/cluster/recovery", "Continue with the reachable nodes, and revoke all others",
+    body=Recovery, answers={200: SurvivorsResult}, problems=("conflict", "not_found"),
+)  # fmt: skip
+async def cluster_recover(services: Services, body: Recovery) -> Response:
+    with member_errors():
+        return render(await services.majority_recovery.recover([node_id_of(node) for node in body.lost]))
 
 
 # --- operations ----------------------------------------------------------------------------------------

@@ -496,7 +496,8 @@ class ClusterMember:
         if groups:
             raise NotAllowed(
                 f"without node {node.hex()}, {len(groups)} groups would have no reachable majority; "
-                "first start the unreachable nodes, or add another node"
+                "first start the unreachable nodes, or add another node. If several nodes are lost forever, "
+                "use `heliograph cluster recover`"
             )
 
     def _require_cluster(self) -> ClusterRow:

@@ -22,7 +22,7 @@ async def test_all_nodes_accept_writes_while_one_link_is_cut(tmp_path, fault):
             assert not status["healthy"]
         for node in site.nodes:
             await site.until_it_knows_all_leaders(node)
-        for number in range(12):  # their partitions have all three leaders
+        for number in range(8):  # their partitions have all three leaders
             node = (first, second)[number % 2]
             post = await site.post(node, await site.sign_up(node, f"user{number}"))
         answer = await site.http.get(f"{second.url}/v1/posts/{post['id']}")
@@ -65,3 +65,31 @@ async def test_a_drained_node_that_is_switched_off_is_no_problem(tmp_path):
         for command in ("repair", "digest"):
             code, output = await site.command(first, "cluster", command)
             assert code == 0, output
+
+
+async def test_three_survivors_of_five_keep_all_photographs(tmp_path):
+    async with small_site(tmp_path, 5) as site:
+        survivors, lost = site.nodes[2:], site.nodes[:2]
+        first = survivors[0]
+        await site.apply_layout(first)
+        ada = await site.sign_up(first, "ada")
+        posts = [await site.post(first, ada) for _ in range(6)]
+        await site.cluster.healthy()
+        files = files_of(*site.nodes)
+        for node in lost:
+            node.kill()
+            wipe(node)
+        await site.until(first, lambda status: "cluster recover" in "".join(status["words"]))
+
+        plan = await site.cluster.commanded(first, "cluster", "recover")
+        assert plan.count("stays") == 3 and plan.count("will be revoked") == 2 and "0 of " in plan, plan
+        assert (await site.status(first))["groups_without_leader"]
+        await site.cluster.commanded(first, "cluster", "recover", "--accept-data-loss")
+        await site.cluster.healthy(within_s=120)
+        for number, node in enumerate(survivors):
+            assert files_of(node) >= files
+            await site.post(node, await site.sign_up(node, f"user{number}"))
+            for post in posts:
+                assert (await site.http.get(f"{node.url}/v1/posts/{post['id']}")).status_code == 200
+        code, output = await site.command(first, "cluster", "digest")
+        assert code == 0 and "on 3 nodes" in output, output

@@ -229,7 +229,7 @@ def test_a_node_can_continue_alone_after_the_majority_is_lost(tmp_path):
     try:
         assert well(second, 1)["writes"] == "taken"
         recovery = heliograph("cluster", "recover", "--data", second)
-        assert recovery.returncode == 1 and "stop it first" in recovery.stderr
+        assert recovery.returncode == 0 and "nothing to recover from" in recovery.stderr
     finally:
         alone.send_signal(signal.SIGTERM)
         alone.wait(30)

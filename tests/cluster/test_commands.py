@@ -39,19 +39,28 @@ EXAMPLES = [
     RetryDeadLetter(NOW, 1, RANDOM, 3),
     DropDeadLetter(3),
 ]
+RECOVERY_EXAMPLES = {  # with their frozen bytes
+    commands.BeginIncarnation(): "91b0426567696e496e6361726e6174696f6e",
+    commands.SkipMessages(((1, 2),)): "92ac536b69704d6573736167657391920102",
+}
 OUTCOMES = [Accepted(b"result"), Declined("name_taken", "why é")]
 # Hex, one example per line, in order.
 FROZEN = Path(__file__).resolve().parents[1] / "fixtures" / "commands.txt"
 
 
 def test_there_is_an_example_of_each():
-    assert [type(example) for example in EXAMPLES] == list(commands.Command.__args__)
+    assert [type(example) for example in (*EXAMPLES, *RECOVERY_EXAMPLES)] == list(commands.Command.__args__)
     assert [type(example) for example in OUTCOMES] == list(Outcome.__args__)
 
 
 @pytest.mark.parametrize("example", EXAMPLES, ids=lambda example: type(example).__name__)
 def test_round_trip(example):
     assert commands.decode(commands.encode(example)) == example
+
+
+@pytest.mark.parametrize(("example", "frozen"), RECOVERY_EXAMPLES.items())
+def test_the_commands_of_a_recovery_are_frozen(example, frozen):
+    assert commands.encode(example).hex() == frozen and commands.decode(bytes.fromhex(frozen)) == example
 
 
 def test_the_format_is_frozen():
