@@ -76,8 +76,9 @@ test-web-needs: $(STAMP) test-web-programs
 # A target of its own, because .ci/run installs them while other tests run.
 test-web-programs:
 	@PATH=$$PATH:/usr/sbin; command -v chromium > /dev/null && command -v nginx > /dev/null && command -v exiftool > /dev/null \
+		&& command -v firefox-esr > /dev/null && ldconfig -p | grep -q libavcodec \
 		|| { $(SUDO) apt-get update -q && $(SUDO) apt-get install -y -q --no-install-recommends \
-		chromium fonts-noto-core nginx-light libimage-exiftool-perl; }
+		chromium firefox-esr libavcodec-extra fonts-noto-core nginx-light libimage-exiftool-perl; }
 
 # These also use exiftool, which may not be installed before.
 PRIVATE := tests/node/media/test_private_data.py tests/node/video/test_private_data.py
