@@ -211,7 +211,7 @@ def _has_stills(original: Original, duration: Fraction) -> bool:
         stamps = [entry.timestamp for entry in stream.index_entries]
         late = (stream.start_time or 0) - stamps[0]  # frames are decoded earlier than they are shown
     else:
-        original.seek(duration * max(0, 1 - Fraction(TIMED_BYTES_MAX, original.container.size)))
+        original.seek(duration * max(Fraction(0), 1 - Fraction(TIMED_BYTES_MAX, original.container.size)))
         stamps, late = sorted(one.pts for one in original.packets(stream) if one.pts is not None), 0
     stamps.append(int((duration + original.begin) / stream.time_base) - late)
     longest = int(STILL_S / stream.time_base)
