@@ -61,6 +61,10 @@ NOTES: Final = {
     "split": "the album became several posts",
     "draft": "a draft, which only you see",
 }
+OTHER: Final = "Unpack it, and post its photos with `heliograph post`"
+KNOWN: Final = (
+    "Archives of Heliograph, Instagram (best in the format JSON), Mastodon and Pixelfed can be read"
+)
 
 
 @click.command("import")
@@ -89,6 +93,10 @@ def import_files(
         bar.update("reading", 0, 0)
         plan = read_plan(api, archives, visibility)
         if not (plan.posts or plan.skipped or plan.damaged or plan.people or plan.profile != FoundProfile()):
+            if plan.other_service:
+                raise Failure(
+                    f"this is an archive of {plan.other_service}, which cannot be imported. {OTHER}"
+                )
             raise Failure(f"there are no posts in these files. {_hint(files)}")
         run = Import(api, plan, bar)
         for archive in archives:
@@ -109,7 +117,7 @@ def import_files(
 
 def _hint(files: Iterable[Path]) -> str:
     packed = next((one for file in files if file.is_dir() for one in file.glob("*.zip")), None)
-    return f"Name the ZIP files themselves: {packed}" if packed else "From Instagram, request the format JSON"
+    return f"Name the ZIP files themselves: {packed}" if packed else KNOWN
 
 
 class RefusedFile(Exception):

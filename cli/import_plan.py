@@ -46,6 +46,7 @@ class Document(msgspec.Struct, frozen=True):
 class Documents(msgspec.Struct, frozen=True):
     documents: tuple[Document, ...]
     fetches: bool = False  # whether the node fetches photos that an archive only links to
+    other_services: dict[str, str] = {}  # whose archives cannot be imported, with patterns for their paths
 
 
 class WantedFile(msgspec.Struct):
@@ -155,6 +156,7 @@ class Plan:
         self.people: list[Followed] = []
         self.profile = FoundProfile()
         self.fetches = False
+        self.other_service = ""  # whose archive this seems to be, if it cannot be imported
         self._by_file: dict[str, FoundPost] = {}
 
     def add(self, answer: Answer) -> None:
@@ -198,6 +200,8 @@ def read_plan(api: ApiClient, archives: list[Archive], visibility: str) -> Plan:
         for member in archive.members():
             fitting = [one for one in documents if _pattern(one.pattern).search(member.name)]
             if not fitting:
+                others = (name for name, one in known.other_services.items() if re.search(one, member.name))
+                plan.other_service = plan.other_service or next(others, "")
                 continue
             try:
                 content = _read(member)

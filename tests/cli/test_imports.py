@@ -230,3 +230,12 @@ def test_files_that_are_no_archives(node, tmp_path):
     assert "Name the ZIP files" in eli.type("import", tmp_path, code=1).stderr
     (tmp_path / "begun.zip").write_bytes(broken[:80])
     assert "only the beginning" in eli.type("import", tmp_path / "begun.zip", code=1).stderr
+
+
+@pytest.mark.parametrize(
+    ("path", "service"), [("photo_1.json", "Flickr"), ("Takeout/Google Fotos/a.jpg.json", "Google Takeout")]
+)
+def test_archives_of_other_services_are_named(node, tmp_path, path, service):
+    person = Person(node, tmp_path / "home").sign_up(service.split()[0].lower() + "_user")
+    refused = person.type("import", packed(tmp_path / "a.zip", {path: {}}), code=1)
+    assert f"archive of {service}" in refused.stderr

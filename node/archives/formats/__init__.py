@@ -91,3 +91,14 @@ READERS: Final[dict[Document, Read]] = {
     Document(r"(^|/)pixelfed-following[^/]*\.json$", LIST): pixelfed.following,
 }
 DOCUMENTS: Final = tuple(READERS)
+
+# Services whose archives cannot be imported, with a pattern for a path in them: clients name the service.
+OTHER_SERVICES: Final = {
+    "Flickr": r"(^|/)(photo_[0-9]+\.json|account_profile\.json|[^/]*_[0-9]+_o\.\w+)$",
+    "Google Takeout": r"(^|/)Takeout/|\.supplemental-metadata\.json$",
+    "Facebook": r"(^|/)(your_facebook_activity|your_activity_across_facebook)/|(^|/)your_posts[^/]*$",
+    "X (Twitter)": r"(^|/)data/tweets?\.js$",
+    "TikTok": r"(^|/)user_data(_tiktok)?\.json$",
+    "Snapchat": r"(^|/)memories_history\.(json|html)$",
+    "iCloud": r"(^|/)Photo Details[^/]*\.csv$",
+}

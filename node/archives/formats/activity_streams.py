@@ -6,7 +6,7 @@ see a post.
 """
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from html import unescape
 from typing import Any, Final
@@ -28,6 +28,7 @@ from node.archives.formats.planned import (
     post,
     texts,
 )
+from node.social.text_links import Mention, find_links
 
 SOURCE: Final = "activitypub"  # ids are addresses, so they are unique among all servers
 PUBLIC: Final = ("https://www.w3.org/ns/activitystreams#Public", "as:Public", "Public")
@@ -41,6 +42,10 @@ PARAGRAPH: Final = re.compile(r"<(?:p|div|li|blockquote)\b[^<>]*>", re.IGNORECAS
 TAG: Final = re.compile(r"<[a-zA-Z/!?][^<>]*>")
 ADDRESS: Final = re.compile(r"[^\s\"',;|@]{1,64}@[^\s\"',;|@.]+(?:\.[^\s\"',;|@.]+)+")
 LINE_MAX: Final = 1000  # characters of a line with an address
+LINK: Final = re.compile(r"<a\s([^<>]*)>((?:</?span[^<>]*>|[^<>]){1,200})</a>", re.IGNORECASE)
+HOST: Final = re.compile(r"https?://([\w.-]{1,253})", re.IGNORECASE)
+SHORT_NAME: Final = re.compile(r"@\w[\w.-]*")
+MENTIONS_MAX: Final = 100  # of a post
 EMPTY_LINES: Final = re.compile(r"\n{3,}")
 
 
@@ -61,6 +66,7 @@ class _Note(msgspec.Struct):
     to: Any = ()
     cc: Any = ()
     location: Any = None
+    tag: Any = ()
 
 
 class _Activity(msgspec.Struct):
@@ -74,6 +80,7 @@ class _Icon(msgspec.Struct):
 
 
 class _Actor(msgspec.Struct):
+    id: Any = ""
     name: str | None = None
     summary: str | None = None
     icon: Any = None
@@ -100,7 +107,11 @@ def _post(note: _Note, published: str) -> Iterator[Planned]:
         for one in (attached if isinstance(attached, list) else [attached])
         if _address(one.url) and not str(one.mediaType).startswith("audio/")
     ]
-    caption = "\n\n".join(filter(None, (note.summary, plain_text(note.content or ""))))
+    tags = note.tag if isinstance(note.tag, list) else [note.tag]
+    mentioned = [one for one in tags if isinstance(one, dict) and one.get("type") == "Mention"]
+    names = texts([one.get("name") for one in mentioned])
+    caption = "\n\n".join(filter(None, (note.summary, plain_text(note.content or "", names))))
+    caption = with_servers(caption, note.id, names)
     audience = [*_names(note.to), *_names(note.cc)]
     is_public = any(one in PUBLIC for one in audience)
     if not is_public and not any(one.endswith("/followers") for one in audience):
@@ -154,7 +165,8 @@ def actor(_document: str, items: list[Any]) -> Iterator[Planned]:
         if found is not None:
             icon = convert(found.icon, _Icon)
             picture = file_at(icon.url, "") if icon and icon.url else None
-            yield PlannedProfile(found.name or "", plain_text(found.summary or ""), picture)
+            bio = with_servers(plain_text(found.summary or ""), found.id if isinstance(found.id, str) else "")
+            yield PlannedProfile(found.name or "", bio, picture)
 
 
 def follows(_document: str, items: list[Any]) -> Iterator[Planned]:
@@ -165,11 +177,39 @@ def follows(_document: str, items: list[Any]) -> Iterator[Planned]:
             yield FollowedPerson(found[0])
 
 
+# --- mentions ------------------------------------------------------------------------------------------
+def with_servers(text: str, origin: str, mentioned: Sequence[str] = ()) -> str:
+    """A text whose mentions name their server, because @ada would link to a stranger of this site. Those that
+    are not `mentioned` are on the server of the address `origin`."""
+    host = HOST.match(origin)
+    parts, at = [], 0
+    for link in find_links(text[:HTML_MAX]):
+        if isinstance(link, Mention) and (server := _server(link.name, mentioned, host[1] if host else "")):
+            parts += [text[at : link.end], f"@{server}"]
+            at = link.end
+    return "".join(parts) + text[at:]
+
+
+def _mention(link: re.Match[str], mentioned: Sequence[str]) -> str:
+    name, host = TAG.sub("", link[2]), HOST.search(link[1])
+    if host is None or not SHORT_NAME.fullmatch(name):
+        return link[0]
+    return f"{name}@{_server(name[1:], mentioned, host[1])}"
+
+
+def _server(name: str, mentioned: Sequence[str], usual: str) -> str:
+    """The server of this name; `usual` unless the post mentions exactly one such person."""
+    people = (one.removeprefix("@").partition("@") for one in mentioned[:MENTIONS_MAX])
+    servers = {server or usual for user, _, server in people if user.lower() == name.lower()}
+    return servers.pop() if len(servers) == 1 else usual
+
+
 # --- HTML ----------------------------------------------------------------------------------------------
-def plain_text(html: str) -> str:
+def plain_text(html: str, mentioned: Sequence[str] = ()) -> str:
     """The text that a browser would show, with its line breaks. Links are written with their whole address as
-    text."""
-    text = PARAGRAPH.sub("\n\n", BREAK.sub("\n", html[:HTML_MAX]))
+    text, and mentions with their server. `mentioned`: names such as @ada@photos.example."""
+    text = LINK.sub(lambda link: _mention(link, mentioned), html[:HTML_MAX])
+    text = PARAGRAPH.sub("\n\n", BREAK.sub("\n", text))
     text = TAG.sub("", text)
     with suppress(ValueError):  # the number of a character has thousands of digits
         text = unescape(text)

@@ -24,6 +24,7 @@ from typing import Any, Final
 
 import msgspec
 
+from node.archives.formats.activity_streams import with_servers
 from node.archives.formats.planned import (
     UNREADABLE,
     FollowedPerson,
@@ -38,6 +39,7 @@ from node.archives.formats.planned import (
     unix_ms,
 )
 
+SITE: Final = "https://instagram.com"  # where the people are whom texts mention
 SOURCE: Final = "instagram"
 # The beginnings of documents' names.
 NOT_ON_PROFILE: Final = ("stories", "archived_posts", "other_content")
@@ -148,8 +150,9 @@ def posts(document: str, items: list[Any]) -> Iterator[Planned]:
             (one.creation_timestamp for one in media if one.creation_timestamp), month_in(path)
         )
         yield from post(
-            SOURCE, f"{path.rpartition('/')[2]} {at:.0f}", unix_ms(at), files, repaired(title),
-            repaired(location), draft=hidden, has_own_files=True, other_identity=identity_in_html(path),
+            SOURCE, f"{path.rpartition('/')[2]} {at:.0f}", unix_ms(at), files,
+            with_servers(repaired(title), SITE), repaired(location), draft=hidden, has_own_files=True,
+            other_identity=identity_in_html(path),
         )  # fmt: skip
 
 
@@ -240,7 +243,7 @@ def old_media(document: str, items: list[Any], *, hidden: bool = False) -> Itera
         files = [PlannedFile(one.path) for one in album]
         identity = f"{files[0].path.rpartition('/')[2]} {at}"
         text, place = repaired(caption), repaired(location)
-        yield from post(SOURCE, identity, iso_ms(at), files, text, place, draft=hidden)
+        yield from post(SOURCE, identity, iso_ms(at), files, with_servers(text, SITE), place, draft=hidden)
 
 
 def old_stories(document: str, items: list[Any]) -> Iterator[Planned]:
@@ -259,7 +262,7 @@ def old_profile(_document: str, items: list[Any]) -> Iterator[Planned]:
     for item in items:
         found = convert(item, _OldProfile)
         if found is not None and "biography" in item:
-            yield PlannedProfile(repaired(found.name), repaired(found.biography))
+            yield PlannedProfile(repaired(found.name), with_servers(repaired(found.biography), SITE))
 
 
 def old_following(_document: str, items: list[Any]) -> Iterator[Planned]:
@@ -289,7 +292,7 @@ def profile(_document: str, items: list[Any]) -> Iterator[Planned]:
         picture = next((one.uri for one in found.media_map_data.values() if one.uri), "")
         yield PlannedProfile(
             next((text for label, text in texts.items() if label in NAMES), ""),
-            next((text for label, text in texts.items() if label in BIOS), ""),
+            with_servers(next((text for label, text in texts.items() if label in BIOS), ""), SITE),
             PlannedFile(picture) if picture else None,
         )
 

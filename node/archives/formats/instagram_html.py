@@ -10,8 +10,8 @@ from collections.abc import Iterator
 from datetime import UTC, datetime
 from typing import Any, Final
 
-from node.archives.formats.activity_streams import plain_text
-from node.archives.formats.instagram import NOT_ON_PROFILE, SOURCE, identity_in_html, month_in
+from node.archives.formats.activity_streams import plain_text, with_servers
+from node.archives.formats.instagram import NOT_ON_PROFILE, SITE, SOURCE, identity_in_html, month_in
 from node.archives.formats.planned import (
     UNREADABLE,
     Planned,
@@ -56,8 +56,8 @@ def posts(document: str, items: list[Any]) -> Iterator[Planned]:
             yield SkippedItem(name_of(_caption(box), files), UNREADABLE)
             continue
         yield from post(
-            SOURCE, identity_in_html(paths[0]), 1000 * _seconds(date[1], paths[0]), files, _caption(box),
-            draft=hidden, has_own_files=True,
+            SOURCE, identity_in_html(paths[0]), 1000 * _seconds(date[1], paths[0]), files,
+            with_servers(_caption(box), SITE), draft=hidden, has_own_files=True,
         )  # fmt: skip
 
 

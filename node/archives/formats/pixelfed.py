@@ -12,7 +12,7 @@ from typing import Any, Final
 import msgspec
 
 from node.archives.formats import activity_streams
-from node.archives.formats.activity_streams import SOURCE, file_at, plain_text
+from node.archives.formats.activity_streams import SOURCE, file_at, plain_text, with_servers
 from node.archives.formats.planned import (
     DIRECT,
     SHARED,
@@ -49,6 +49,7 @@ class _Account(msgspec.Struct):
     note: str | None = None
     note_text: str | None = None
     avatar: str | None = None
+    url: str | None = None
 
 
 class _Place(msgspec.Struct):
@@ -69,6 +70,7 @@ class _Status(msgspec.Struct):
     place: _Place | None = None
     media_attachments: list[_Media] | None = None
     account: Any = None
+    mentions: Any = None
 
 
 def statuses(_document: str, items: list[Any]) -> Iterator[Planned]:
@@ -88,8 +90,11 @@ def statuses(_document: str, items: list[Any]) -> Iterator[Planned]:
             for one in media
             if one.url or one.remote_url
         ]
-        text = plain_text(found.content or "") if found.content_text is None else found.content_text
+        mentions = found.mentions if isinstance(found.mentions, list) else []
+        names = texts([one.get("acct") for one in mentions if isinstance(one, dict)])
+        text = plain_text(found.content or "", names) if found.content_text is None else found.content_text
         caption = "\n\n".join(filter(None, (found.spoiler_text, text)))
+        caption = with_servers(caption, found.url or found.uri or "", names)
         if found.reblog or found.visibility == "direct":
             yield SkippedItem(name_of(caption, files), SHARED if found.reblog else DIRECT)
             continue
@@ -106,7 +111,7 @@ def _profile(person: _Account) -> PlannedProfile:
     avatar = person.avatar or ""
     has_picture = "://" in avatar and not DEFAULT_AVATAR.search(avatar)
     picture = PlannedFile(file_at(avatar, "").path, url=avatar) if has_picture else None
-    return PlannedProfile(person.display_name or "", text, picture)
+    return PlannedProfile(person.display_name or "", with_servers(text, person.url or ""), picture)
 
 
 def _point(meta: Any) -> Any:

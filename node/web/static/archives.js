@@ -272,7 +272,9 @@ class ArchiveImport extends HTMLElement {
     try {
       const chosen = [...files.files];
       const plan = await readPlan(chosen, visibility.value, stopping.signal);
-      if (!plan.posts.size && !plan.skipped.length && !plan.people.length) throw new Told(t("archives_nothing"));
+      if (!plan.posts.size && !plan.skipped.length && !plan.people.length) {
+        throw new Told(plan.otherService ? t("archives_other_service", { name: plan.otherService }) : t("archives_nothing"));
+      }
       run = new Import(plan, stopping.signal, (done, total) => {
         this.status.textContent = t("archives_sent", { done, total });
       });

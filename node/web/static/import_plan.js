@@ -14,12 +14,13 @@ const ITEM_LETTERS = 400000; // with fields that are only wanted
 
 /** All posts of these archives by their keys, with what was left out, people and the profile. */
 export async function readPlan(files, visibility, signal) {
-  const { documents, fetches } = await call("GET", "/v1/imports/documents", { signal });
+  const { documents, fetches, other_services: others = {} } = await call("GET", "/v1/imports/documents", { signal });
   const plan = { posts: new Map(), byFile: new Map(), skipped: [], people: [], profile: {}, fetches };
   for (const file of files) {
     for await (const member of members(file)) {
       signal.throwIfAborted();
       const fitting = documents.filter((one) => new RegExp(one.pattern).test(member.name));
+      plan.otherService ??= Object.keys(others).find((name) => new RegExp(others[name]).test(member.name));
       if (!fitting.length) continue;
       for (const [document, items] of await listsOf(member, fitting)) {
         if (!items) plan.skipped.push({ name: member.name, reason: "unreadable" });

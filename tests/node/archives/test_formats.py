@@ -393,3 +393,28 @@ def test_items_that_should_be_texts_are_left_out():
     assert read("pixelfed-following.json", [nested, 5]) == []
     [post] = read("outbox.json", [note(1, [PUBLIC], location={"name": nested})], "orderedItems")
     assert post.location == ""
+
+
+@pytest.mark.parametrize(
+    ("content", "tag", "caption"),
+    [
+        ('<a href="https://www.b.example/@ada">@<span>ada</span></a>!', "@ada@b.example", "@ada@b.example!"),
+        ('<a href="https://b.example/@ada" class="mention">@ada</a>', "", "@ada@b.example"),
+        ("With @Ada, ada@mail.example", "@ada@b.example", "With @Ada@b.example, ada@mail.example"),
+        ("With @ada and @ben@b.example", "@ada", "With @ada@old.example and @ben@b.example"),
+    ],
+)
+def test_mentions_of_other_networks_name_their_server(content, tag, caption):
+    item = note(1, [PUBLIC])
+    item["object"] |= {
+        "id": "https://old.example/1",
+        "content": content,
+        "tag": {"type": "Mention", "name": tag},
+    }
+    [found] = read("outbox.json", [item], "orderedItems")
+    assert found.caption == caption
+
+
+def test_mentions_of_instagram_name_their_server():
+    [found] = read("posts_1.json", [{"media": [photo("a", 1_700_000_000, "With @ada.")]}])
+    assert found.caption == "With @ada@instagram.com."
