@@ -22,6 +22,7 @@ from cli.output import (
     print_result,
     print_table,
 )
+from cli.text_files import read_file
 
 EVENTS: Final = "/v1/booking/events"
 PAGE: Final = 100
@@ -98,7 +99,7 @@ def create(
         body["opens_at"] = _moment("--opens", opens)
     if plan is not None:
         try:
-            body["plan"] = msgspec.json.decode(plan.read_bytes())
+            body["plan"] = msgspec.json.decode(read_file(plan))
         except msgspec.DecodeError as error:
             fail(f"{plan} is not valid JSON: {error}")
     else:

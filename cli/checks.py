@@ -8,8 +8,8 @@ import click
 
 from cli.admin_client import AdminClient, Target, admin, target_options
 from cli.output import Failure, json_option, note, print_json, print_table
+from cli.text_files import read_file
 from cli.word_lists import ACTIONS, read_words
-from node.text_input import NotText, decode
 
 HASHES: Final = "/v1/admin/hash-lists"
 WORDS: Final = "/v1/admin/forbidden-words"
@@ -138,10 +138,7 @@ def import_words(target: Target, file: Path, reject: bool, message: str) -> None
     The action is `hold` or `reject`. Lines that begin with # are comments. Separators can also be semicolons
     or tabs, as spreadsheets save them.
     """
-    try:
-        listed = read_words(decode(_read(file)))
-    except NotText as error:
-        raise Failure(f"{file}: {error}") from None
+    listed = read_words(read_file(file))
     for problem in listed.problems:
         note(f"{file}:{problem}")
     if listed.problems:

@@ -15,6 +15,8 @@ HEADINGS: Final = {
 }
 HEADING_ROWS: Final = 20  # that are searched for headings
 DECLARED: Final = re.compile("sep=(.)")  # Excel's own first line
+JSON_START: Final = re.compile(r"""\s*(?:\{\s*["'}]|\[\s*["'{\[\]])""")  # a phrase may begin with a bracket
+JSON_FORM: Final = 'Write JSON as ["word", …] or [{"entry": "word", "action": "reject"}, …]'
 DELIMITERS: Final = (",", ";", "\t")  # a phrase with a comma needs quotes
 
 
@@ -30,7 +32,12 @@ class WordList(msgspec.Struct, frozen=True):
 
 
 def read_words(text: str) -> WordList:
-    given = _read_json(text) if text.lstrip()[:1] == "[" else None
+    given = None
+    if JSON_START.match(text):
+        try:
+            given = _words_in(msgspec.json.decode(text))
+        except (msgspec.DecodeError, RecursionError) as error:
+            return WordList((), (f"1: {error}. {JSON_FORM}",))
     rows = list(enumerate(given, 1)) if given is not None else _read_lines(text.splitlines())
     words, problems = [], []
     for number, word in rows:
@@ -45,13 +52,26 @@ def read_words(text: str) -> WordList:
     return WordList(tuple(words), tuple(problems))
 
 
-def _read_json(text: str) -> list[Word] | None:
-    """None if this is no list of texts or words."""
-    try:
-        found = msgspec.json.decode(text, type=list[str | Word])
-    except msgspec.DecodeError:
-        return None
-    return [Word(one) if isinstance(one, str) else one for one in found]
+def _words_in(value: object) -> list[Word]:
+    """The words of a list, also of the only one in an object. Raises msgspec.ValidationError."""
+    if isinstance(value, dict):
+        lists = {name: inner for name, inner in value.items() if isinstance(inner, list)}
+        if lists and lists.keys() <= set(ACTIONS):
+            return [
+                msgspec.structs.replace(word, action=name)
+                for name in lists
+                for word in _words_in(lists[name])
+            ]
+        if len(lists) != 1:
+            raise msgspec.ValidationError(f"the object has {len(lists)} lists")
+        (value,) = lists.values()
+    items = [
+        {HEADINGS.get(name.lower(), name): inner for name, inner in one.items()}
+        if isinstance(one, dict)
+        else one
+        for one in msgspec.convert(value, list[object])
+    ]
+    return [Word(one) if isinstance(one, str) else one for one in msgspec.convert(items, list[str | Word])]
 
 
 def _read_lines(lines: list[str]) -> list[tuple[int, Word]]:

@@ -2,7 +2,8 @@
 
 Text is UTF-8, unless a byte-order mark or a declared character set names another encoding. Other text is
 rejected with a message that says which encoding it seems to have. Guessing the encoding could store wrong
-letters without anybody noticing.
+letters without anybody noticing. Files that a person checks, or whose language is known, are read by
+`text_encodings.py`.
 """
 
 import codecs

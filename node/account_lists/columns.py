@@ -1,4 +1,6 @@
-"""Recognises the columns of a list by their headings, in English and German, in any order."""
+"""Recognises the columns of a list by their headings, in any order: in English and German, and those of names
+in other languages too.
+"""
 
 import re
 from collections.abc import Sequence
@@ -19,14 +21,19 @@ GROUP: Final = "group"
 # changes with the list.
 HEADINGS: Final = {
     FIRST: "vorname vornamen rufname firstname firstnames givenname givennames forename forenames first "
-    "prenom preferredfirstname preferredforename legalforename",
+    "prenom preferredfirstname preferredforename legalforename prenoms nombre nombres nome voornaam "
+    "roepnaam fornavn foernamn etunimi imie jmeno krestnijmeno meno ime keresztnev prenume vardas "
+    "имя імя ονομα",
     LAST: "nachname familienname zuname lastname lastnames surname surnames familyname last secondname "
-    "longname legalsurname preferredsurname",
+    "longname legalsurname preferredsurname nomdefamille apellido apellidos cognome sobrenome apelido "
+    "achternaam efternavn etternavn efternamn sukunimi nazwisko prijmeni priezvisko prezime priimek "
+    "vezeteknev soyad soyadı pavarde фамилия прізвище επωνυμο",
     FULL: "name names fullname vollername vollstaendigername schueler schuelerin schuelerinnen schuelername "
     "nachnamevorname namevorname vornamename vornamenachname anzeigename displayname student "
     "studentname familiennamevorname zunamevorname lastnamefirstname surnamefirstname lastfirst "
     "surnameforename surnamegivenname firstnamelastname vornamefamilienname pupil pupilname child kind "
-    "teilnehmer teilnehmerin teilnehmende mitglied mitgliedname member membername person",
+    "teilnehmer teilnehmerin teilnehmende mitglied mitgliedname member membername person nom naam "
+    "navn namn nume",
     USERNAME: "benutzername benutzer username user login loginname anmeldename nutzername kontoname account "
     "accountname benutzerkennung loginid",
     EMAIL: "email emailadresse emailaddress mail mailadresse emails emailprivat userprincipalname upnadresse",
@@ -37,7 +44,8 @@ HEADINGS: Final = {
     GROUP: "klasse klassen class gruppe gruppen group groups kurs kurse course jahrgang jahrgangsstufe stufe "
     "klassenstufe grade form abteilung department section sparte team mannschaft klassekurs "
     "klassegruppe register stimme stimmlage cohort orgunitpath gradelevel yeargroup tutorgroup "
-    "registrationgroup reggroup homeroom klassenname klassename klasseinformation lerngruppe",
+    "registrationgroup reggroup homeroom klassenname klassename klasseinformation lerngruppe classe groupe "
+    "clase grupo klas klasa trida",
 }
 MEANINGS: Final = {heading: meaning for meaning, known in HEADINGS.items() for heading in known.split()}
 # Words in headings such as "Schüler: Vorname" and "Vorname des Kindes", which say nothing about the column.
@@ -74,6 +82,11 @@ class Columns(msgspec.Struct, frozen=True):
         """Whether there are columns for both first and last names."""
         return FIRST in self.meanings and LAST in self.meanings
 
+    @property
+    def has_half_names(self) -> bool:
+        """Whether there is a column for first names or for last names, but none with the rest."""
+        return (FIRST in self.meanings) != (LAST in self.meanings)
+
     def cells(self, row: Sequence[str], meaning: str) -> list[str]:
         """The cells with this meaning that are not empty."""
         return [cell for cell, found in zip(row, self.meanings, strict=False) if found == meaning and cell]
@@ -107,4 +120,4 @@ def _meaning(heading: str) -> str:
 
 def plain(heading: str) -> str:
     letters = normalize("NFKD", normalize("NFC", heading).casefold().translate(GERMAN))
-    return re.sub("[^a-z0-9]", "", letters)
+    return "".join(filter(str.isalnum, letters))

@@ -92,6 +92,7 @@ class Person(msgspec.Struct, frozen=True):
 
 
 class PeopleList(msgspec.Struct, frozen=True):
+    text: str
     encoding: str
     headings: tuple[tuple[str, str], ...]  # each with its meaning; empty for columns that are not used
     people: tuple[Person, ...]
@@ -106,13 +107,21 @@ class _Row(msgspec.Struct, frozen=True):
 
 def read_people(data: bytes) -> PeopleList:
     """Raises NotAList."""
-    text, encoding = decode_table(data)
-    text = text.replace("\r\n", "\n").replace("\r", "\n")
+    reading = decode_table(data)
+    text = reading.text.replace("\r\n", "\n").replace("\r", "\n")
     if not text.strip():
         raise NotAList("empty")
     rows, found, at = _best_table(text)
     people: list[Person] = []
     findings: list[Finding] = []
+    if reading.doubt:
+        word, other = reading.doubt
+        line = text.count("\n", 0, max(0, text.find(word))) + 1
+        findings.append(Finding(line, "doubtful_letters", {"name": word, "other": other}))
+    headings = tuple(zip(rows[at].cells, found.meanings, strict=True))
+    unknown = [heading for heading, meaning in headings if heading and not meaning]
+    if unknown and found.has_half_names:
+        raise NotAList("half_names", rows[at].line, found=", ".join(unknown)[:100])
     for row in rows[at + 1 :]:
         if row.cells == rows[at].cells:
             continue  # the headings again, after a page break
@@ -133,7 +142,7 @@ def read_people(data: bytes) -> PeopleList:
     if not people and not findings:
         raise NotAList("nobody")
     return PeopleList(
-        encoding, tuple(zip(rows[at].cells, found.meanings, strict=True)), tuple(people),
+        reading.text, reading.encoding, headings, tuple(people),
         tuple(sorted((*findings, *doubles), key=lambda finding: finding.line)),
     )  # fmt: skip
 

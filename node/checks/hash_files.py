@@ -4,7 +4,7 @@
 |---|---|
 | one hash per line, with comments | `sha256sum`, also with `--tag`; text files |
 | CSV, with or without a header, also below a title | `md5,sha1,pdq` or `type,value`; `hashdeep` |
-| JSON, also one record per line | exports of StopNCII: `hashRecords` with `signalType` and `hashValue` |
+| JSON, also one record per line | a list of hashes; exports of StopNCII, with `signalType` and `hashValue` |
 | XML | exports of NCMEC: `fingerprints` with one element per kind |
 
 Withdrawn entries are left out. A line without a usable hash is reported with its number, and the others are
@@ -14,6 +14,7 @@ read.
 import csv
 import re
 from collections.abc import Iterable, Mapping
+from itertools import repeat
 from typing import Any, Final
 from xml.parsers import expat
 
@@ -37,10 +38,21 @@ _SUM: Final = re.compile(r"\\?([0-9a-fA-F]{32,64})(?:  | \*).*")  # of sha256sum
 _TAGGED_SUM: Final = re.compile(r"([A-Z][\w/-]+) ?\(.*\) ?= ([0-9a-fA-F]{32,64})")
 _KINDS_BY_LENGTH: Final = {32: "md5", 40: "sha1"}  # hexadecimal digits; with 64, the length does not tell
 _AMBIGUOUS: Final = 64
+_UNNAMED: Final = "64 digits can be a PDQ, SHA-256 or BLAKE3 hash; name the type"
 _VALUES: Final = ("hashvalue", "hash", "value", "signal", "signalvalue", "indicator")
 _TYPES: Final = ("signaltype", "type", "hashtype", "hashname", "kind", "algorithm", "indicatortype")
-_STATES: Final = ("hashstatus", "status", "deleted")
-_WITHDRAWN: Final = ("withdrawn", "deleted", "true")
+_STATES: Final = ("hashstatus", "status", "state")
+_WITHDRAWN: Final = (
+    "withdrawn",
+    "deleted",
+    "removed",
+    "retracted",
+    "revoked",
+    "inactive",
+)  # states, or flags
+_ACTIVE: Final = ("active", "enabled")  # flags
+_YES: Final = ("true", "yes", "y", "1", "x")
+_NO: Final = ("false", "no", "n", "0")
 _JSON_ERRORS: Final = (msgspec.DecodeError, RecursionError)
 
 
@@ -90,6 +102,7 @@ class HashList:
     # --- lines and CSV ---------------------------------------------------------------------------------
     def _read_lines(self, text: str) -> None:
         columns: list[str] = []
+        headings: list[str] = []
         is_first, delimiter = True, ""
         for number, line in enumerate(text.splitlines(), 1):
             line = line.strip()
@@ -100,7 +113,9 @@ class HashList:
                 continue
             is_header = (is_first or len(fields) > 1) and not any(map(_has_digest, fields))
             if is_header and (names := _columns(fields)):
-                columns = names
+                columns, headings = names, [_plain(field) for field in fields]
+            elif len(fields) > 1 and any(map(_has_digest, fields)) and _is_withdrawn(headings, fields):
+                self.withdrawn += 1
             elif wrong := self._read_fields(fields, columns):
                 self._report(number, wrong)
             is_first = False
@@ -117,7 +132,7 @@ class HashList:
                 continue
             kind = kind or _KINDS_BY_LENGTH.get(len(field), named or self._kind)
             if not kind:
-                problem = problem or "64 digits can be a PDQ, SHA-256 or BLAKE3 hash; name the type"
+                problem = problem or _UNNAMED
             elif wrong := self._add(kind, field):
                 problem = problem or wrong
             is_found = True
@@ -146,7 +161,7 @@ class HashList:
         while pending:
             value = pending.pop()
             if isinstance(value, list):
-                pending.extend(reversed(value))
+                pending.extend({"hash": one} if isinstance(one, str) else one for one in reversed(value))
                 continue
             if not isinstance(value, dict):
                 continue
@@ -155,14 +170,20 @@ class HashList:
             texts = {
                 name: inner.rpartition("|")[2] for name, inner in record.items() if isinstance(inner, str)
             }
-            if any(str(record.get(name, "")).lower() in _WITHDRAWN for name in _STATES):
+            if _is_withdrawn(list(record), record.values()):
                 self.withdrawn += 1
                 continue
             if any(_is_digest(inner) for inner in texts.values()):
                 number += 1
                 if wrong := self._read_record(texts):
                     self._report(line or number, wrong)
-            pending.extend(inner for inner in value.values() if isinstance(inner, dict | list))
+            for name, inner in record.items():
+                if isinstance(inner, list) and name in _WITHDRAWN:
+                    self.withdrawn += len(inner)
+                elif isinstance(inner, list):
+                    pending.append([_named(one, name, texts) for one in inner])
+                elif isinstance(inner, dict):
+                    pending.append(inner)
 
     def _read_record(self, record: Mapping[str, str]) -> str:
         """Add the hashes of a record. Returns what is wrong with it."""
@@ -172,9 +193,8 @@ class HashList:
             kind = kind_of(name)
             if not kind and name in _VALUES and _is_digest(value):
                 kind = kind_of(type_) or ("" if type_ else _KINDS_BY_LENGTH.get(len(value), self._kind))
-                wrong = wrong or (
-                    "" if kind else f"hashes of the type {type_[:LINE_SHOWN_MAX]!r} are not used"
-                )
+                unknown = f"hashes of the type {type_[:LINE_SHOWN_MAX]!r} are not used" if type_ else _UNNAMED
+                wrong = wrong or ("" if kind else unknown)
             if kind:
                 wrong = self._add(kind, value) or wrong
         return wrong
@@ -220,6 +240,29 @@ def kind_of(name: str) -> str:
     if len(plain) > LINE_SHOWN_MAX or _is_digest(plain) or "vpdq" in plain:  # vPDQ has a hash for each frame
         return ""
     return next((kind for kind in KINDS if kind in plain), "")
+
+
+def _is_withdrawn(names: list[str], values: Iterable[object]) -> bool:
+    """Whether the entry with these fields is withdrawn. A line without headings has only its values."""
+    for name, value in zip(names or repeat(_STATES[0]), values, strict=False):
+        text = "" if isinstance(value, dict | list) else str(value).lower()
+        flag = name.removeprefix("is")
+        if (name in _STATES and text in _WITHDRAWN) or (flag in _WITHDRAWN and text in (*_YES, *_WITHDRAWN)):
+            return True
+        if flag in _ACTIVE and text in _NO:
+            return True
+    return False
+
+
+def _named(item: object, name: str, record: Mapping[str, str]) -> object:
+    """An item of the list with this name in a record. A text becomes a record with the same type of hash.
+    Lists of other names, such as ids, have no hashes."""
+    if not isinstance(item, str):
+        return item
+    if kind_of(name):
+        return {name: item}
+    is_hashes = name.removesuffix("s") in _VALUES or name in ("hashes", "data", "items", "entries")
+    return {"hash": item, **{key: record[key] for key in _TYPES if key in record}} if is_hashes else None
 
 
 def _plain(name: str) -> str:

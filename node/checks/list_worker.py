@@ -9,22 +9,19 @@ from blake3 import blake3
 from node.checks.hash_files import HashList, Problem
 from node.checks.hash_index import KINDS, build
 from node.checks.jobs import CheckFile, HashesIndexed, HashesRead, IndexHashes, ReadHashes
-from node.text_input import NotText, decode
+from node.text_encodings import read_text
+from node.text_input import NotText
 
 REASON_MAX: Final = 200  # characters
-# For lists with file names in an older character set, whose letters do not matter: it has one for each byte.
-ANY_TEXT: Final = "cp437"
 
 
 def read_hashes(job: ReadHashes) -> HashesRead:
     found = HashList(job.kind)
     data = job.source.read_bytes()
-    try:
-        text = decode(data)
+    try:  # The letters of file names in an older character set do not matter.
+        text = read_text(data).text if b"\0" in data else data.decode("utf-8-sig", "replace")
     except NotText as error:
-        if b"\0" in data:
-            return HashesRead(_write_kinds(job, {}), (Problem(1, str(error)),), 1, 0)
-        text = data.decode(ANY_TEXT)
+        return HashesRead(_write_kinds(job, {}), (Problem(1, str(error)),), 1, 0)
     found.read(text)
     problems = tuple(Problem(one.line, one.reason[:REASON_MAX]) for one in found.problems)
     return HashesRead(_write_kinds(job, found.digests()), problems, found.wrong, found.withdrawn)

@@ -7,7 +7,6 @@ from typing import Final
 
 import trio
 
-from node.account_lists.decoding import decode_table
 from node.account_lists.errors import Finding, NotAList
 from node.account_lists.reading import BYTES_MAX
 from node.account_lists.writing import write_table
@@ -69,7 +68,7 @@ async def import_list(services: Services, web: Web, request: Request) -> Respons
     found = [one for one in planned if one.username]
     return admin_page(
         web, request, "admin_import_preview.html", people=found, headings=listed.headings,
-        encoding=fields.get("encoding", listed.encoding), text=decode_table(data)[0],
+        encoding=fields.get("encoding", listed.encoding), text=listed.text,
         left_out=[(one.line, explain(one, t)) for one in findings if one.is_skipped],
         remarks=[(one.line, explain(one, t)) for one in findings if not one.is_skipped],
         new=sum(one.state == NEW for one in found), joined=sum(one.state == JOINED for one in found),

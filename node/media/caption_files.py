@@ -1,43 +1,41 @@
 """Reads files with captions as people save them, and makes WebVTT of them; pure.
 
-Many programs write SubRip (SRT), with any line ends, and in the old Windows code page of the language.
-Comments are removed, because everybody who sees the video can download its captions.
+Many programs write SubRip (SRT), or WebVTT that browsers would misread, with any line ends and in any
+encoding. Both are read alike. A line that would cost a caption is refused with its number. Comments are
+removed, because everybody who sees the video can download its captions.
 """
 
-import codecs
 import re
 from contextlib import suppress
 from html import escape, unescape
-from typing import Final
+from typing import Final, NamedTuple
 
+from node.text_encodings import read_text
+from node.text_input import NotText
 from node.video import webvtt
 from node.video.webvtt import InvalidCaptions
 
 HEADER: Final = "WEBVTT"
-WESTERN: Final = "cp1252"
-CODE_PAGES: Final = {  # language → the code page of Windows; WESTERN for all others
-    **dict.fromkeys(("cs", "hr", "hu", "pl", "ro", "sk", "sl", "sq", "bs"), "cp1250"),
-    **dict.fromkeys(("be", "bg", "kk", "mk", "mn", "ru", "sr", "uk"), "cp1251"),
-    "el": "cp1253",
-    **dict.fromkeys(("az", "tr"), "cp1254"),
-    **dict.fromkeys(("he", "yi"), "cp1255"),
-    **dict.fromkeys(("ar", "fa", "ur"), "cp1256"),
-    **dict.fromkeys(("et", "lt", "lv"), "cp1257"),
-    "vi": "cp1258",
-    **dict.fromkeys(("ja", "ko", "th", "zh"), ""),  # several were in use
-}
-MARKS: Final = {  # byte-order mark → encoding; the longer ones first
-    codecs.BOM_UTF8: "utf-8-sig",
-    codecs.BOM_UTF16_LE: "utf-16",
-    codecs.BOM_UTF16_BE: "utf-16",
-}
 TIME: Final = r"(?:(\d{1,3}):)?(\d{1,2}):(\d{1,2})(?:[,.](\d{1,3}))?"
 # These patterns read files of users, so their time must not grow with the square of a line's length: what one
 # of them repeats ends where the next match could begin.
-TIMES: Final = re.compile(rf"\s*{TIME}\s*--?>\s*{TIME}(?:\s.*)?")
+TIMES: Final = re.compile(rf"\s*{TIME}\s*--?>\s*{TIME}(\s.*)?")
+# Lines that were meant to have times. Only the first MISTYPED_MAX characters are looked at.
+MISTYPED: Final = re.compile(
+    r"\W*\w{1,3}[:;.]\w\w[:;.,][\w:;.,\s]*(?:[-–—=]+\s?(?:>|&gt;)|→)"
+    r"|\W*\d+:\d\d[:\d]*[.,]\d{3}\W+\d+:\d\d|.*-->\s*\d+[:;.]\d\d|\s*\d+:\d\d:\d\d[.,]\d{3}\s*$"
+)
+MISTYPED_MAX: Final = 80
+NUMBER: Final = re.compile(r"[\s#]{0,9}\d{1,9}[\s.]{0,9}")
+COMMENT: Final = re.compile(r"NOTE(?:[\s:]|$)")
+DEFINITIONS: Final = ("STYLE", "REGION")  # blocks of WebVTT before its first caption
+LINE_BREAK: Final = re.compile(r"</?br ?/?>|\\N", re.IGNORECASE)
+EMPHASIS: Final = re.compile(r"[<{] ?(/?) ?(b|i|u|em|strong) ?[>}]", re.IGNORECASE)
+EMPHASES: Final = {"em": "i", "strong": "b"}
 TAG: Final = re.compile(r"&lt;(/?[biu])&gt;")  # those that WebVTT has, too
-STYLE: Final = re.compile(r"</?font[^<>]*>|\{\\[^{}]*\}", re.IGNORECASE)
-COMMENT: Final = re.compile(r"\n?NOTE(?:\s|$)")
+STYLE: Final = re.compile(
+    r"</?(?:font|span|div|[pscv])(?:[\s.][^<>]*)?>|\{(?:\\|[ycfs]:)[^{}]*\}", re.IGNORECASE
+)
 # Drones write a file next to the video, with the place of each second as captions.
 FLIGHT: Final = re.compile(
     r"\bGPS\s*[(:]\s*(?:[NSEW]\s*)?[-+]?\d{1,3}\s?[.,°]\s?\d|\blatitude\s*[:=]\s*[-+]?\d{1,3}[.,]\d",
@@ -45,70 +43,113 @@ FLIGHT: Final = re.compile(
 )
 
 
+class _Cue(NamedTuple):
+    line: int  # of its times, from 1
+    name: str
+    times: re.Match[str]
+    text: list[str]
+
+
 def as_webvtt(data: bytes, language: str) -> bytes:
     """The captions of a WebVTT or SRT file in this language (BCP 47) as WebVTT. Raises InvalidCaptions."""
-    text = _decoded(data, language.partition("-")[0].lower())
+    try:
+        text = read_text(data, language).text
+    except NotText as error:
+        raise InvalidCaptions(str(error)) from None
     if FLIGHT.search(text):
         raise InvalidCaptions("it has the places of a drone's flight; choose a file with captions")
-    lines = text.replace("\r\n", "\n").replace("\r", "\n").split("\n")
-    if lines[0].startswith(HEADER):
-        text = _without_comments(text, lines)
-    elif any(map(TIMES.fullmatch, lines)):
-        text = _from_srt(lines)
-    made = text.encode()
-    webvtt.check(made)  # also explains what is wrong with other files
-    return made
-
-
-def _decoded(data: bytes, language: str) -> str:
-    encoding = next((name for mark, name in MARKS.items() if data.startswith(mark)), "utf-8")
-    try:
-        return data.decode(encoding)
-    except UnicodeDecodeError as error:
-        old = CODE_PAGES.get(language, WESTERN)
-        if encoding == "utf-8" and old:
-            try:
-                return data.decode(old)
-            except UnicodeDecodeError:
-                pass
-        raise InvalidCaptions(f"byte {error.start} is not UTF-8; save the file as UTF-8") from None
-
-
-def _without_comments(text: str, lines: list[str]) -> str:
-    """WebVTT without comments (§4.1) and without what programs write behind the first word.
-
-    A caption may follow the head or a comment without an empty line: both end before its times (§6.1).
-    """
-    blocks = "\n".join(lines).split("\n\n")
-    kept = [_caption_in(block) if COMMENT.match(block) else block for block in blocks[1:]]
-    first = _caption_in(blocks[0])
-    if blocks[0] == HEADER and kept == blocks[1:]:
-        return text
-    return "\n\n".join([HEADER, *(block for block in (first, *kept) if block is not None)])
-
-
-def _caption_in(block: str) -> str | None:
-    """A block from its first line with times on; None if there is none."""
-    lines = block.split("\n")
-    at = next((number for number, line in enumerate(lines) if TIMES.fullmatch(line)), None)
-    return None if at is None else "\n".join(lines[at:])
-
-
-def _from_srt(lines: list[str]) -> str:
-    """Each time is followed by its text, and preceded by its number, which some programs leave out."""
-    at = [number for number, line in enumerate(lines) if TIMES.fullmatch(line)]
-    has_numbers = at[0] > 0 and lines[at[0] - 1].strip("\ufeff \t").isdigit()
-    cues = [HEADER]
-    for start, end in zip(at, [*at[1:], len(lines) + has_numbers], strict=True):
-        text = [line for line in lines[start + 1 : end - has_numbers] if line.strip()]
-        found = TIMES.fullmatch(lines[start])
-        assert found is not None
-        begins, ends = _ms(found.groups()[:4]), _ms(found.groups()[4:])
-        if text and ends > begins:
-            cues.append("\n".join([f"{_time(begins)} --> {_time(ends)}", *map(_line, text)]))
-    if len(cues) == 1:
+    # Joined files have several byte-order marks, and those of MS-DOS end with Ctrl-Z.
+    plain = text.replace("\ufeff", "").rstrip("\x1a").replace("\r\r\n", "\n").replace("\r\n", "\n")
+    plain = plain.replace("\r", "\n")
+    if not plain.strip():
+        raise InvalidCaptions("the file is empty")
+    is_webvtt = plain.lstrip()[: len(HEADER)].upper() == HEADER
+    definitions, cues = _read(plain.split("\n"))
+    blocks = [block for cue in cues if (block := _block(cue, is_webvtt=is_webvtt))]
+    if not cues and (not is_webvtt or "-->" in _without_comments(plain)):
+        raise InvalidCaptions(
+            f"no line with times can be read, such as 00:01.000 --> 00:03.500; the first line is "
+            f"{plain.lstrip().splitlines()[0][:40]!r}. Save other formats as SRT or WebVTT"
+        )
+    if cues and not blocks:
         raise InvalidCaptions("no caption in it has a text and ends after its beginning")
-    return "\n\n".join(cues) + "\n"
+    made = "\n\n".join([HEADER, *definitions, *blocks]) + "\n"
+    if made.rstrip("\n") == text.replace("\r\n", "\n").rstrip("\n"):
+        made = text
+    webvtt.check(made.encode())
+    return made.encode()
+
+
+def _without_comments(text: str) -> str:
+    return "".join(line for line in text.split("\n") if not COMMENT.match(line))
+
+
+def _read(lines: list[str]) -> tuple[list[str], list[_Cue]]:
+    """The styles and regions, and the captions. Times begin a caption wherever they are (WebVTT §6.1), and
+    text after an empty line still belongs to it. Raises InvalidCaptions."""
+    # Some conversions of line ends leave an empty line after each one.
+    step = 1 if any(lines[1::2]) else 2
+    lines = lines[::step]
+    definitions: list[list[str]] = []
+    cues: list[_Cue] = []
+    block: list[str] = []  # where the next line goes
+    is_first = True  # of a block
+    name, has_numbers = "", False
+    matches = [TIMES.fullmatch(line) for line in lines]
+    for at, line in enumerate(lines):
+        precedes_times = any(matches[at + 1 : at + 2])
+        if times := matches[at]:
+            block = []
+            cues.append(_Cue(step * at + 1, name, times, block))
+            name = ""
+        elif not line.strip():
+            block = cues[-1].text if cues else []
+        elif is_first and (COMMENT.match(line) or line.lstrip().upper().startswith(HEADER)):
+            block = []
+        elif MISTYPED.match(line[:MISTYPED_MAX]):
+            raise InvalidCaptions(
+                f"line {step * at + 1}: {line[:MISTYPED_MAX]!r} are no times such as "
+                "00:00:01,000 --> 00:00:03,500; correct them"
+            )
+        elif NUMBER.fullmatch(line) and (
+            (precedes_times and (is_first or has_numbers))
+            or (is_first and any(matches[at + 2 : at + 3]) and not lines[at + 1].strip())
+        ):
+            name, has_numbers = line, True
+        elif is_first and precedes_times and (not cues or cues[-1].text):
+            name = line
+        elif is_first and not cues and line.strip() in DEFINITIONS:
+            block = [line]
+            definitions.append(block)
+        else:
+            block.append(line)
+        is_first = not line.strip()
+    return ["\n".join(one) for one in definitions], cues
+
+
+def _block(cue: _Cue, *, is_webvtt: bool) -> str:
+    """A caption in WebVTT; empty if it would never be seen. Raises InvalidCaptions."""
+    parts = cue.times.groups()
+    begins, ends = _ms(parts[:4]), _ms(parts[4:8])
+    if ends < begins and cue.text:
+        raise InvalidCaptions(
+            f"line {cue.line}: correct the times, so that the caption ends after its beginning"
+        )
+    text = LINE_BREAK.sub("\n", EMPHASIS.sub(_emphasis, "\n".join(cue.text))).split("\n")
+    text = [line.replace("-->", "--&gt;") if is_webvtt else _line(line) for line in text]
+    text = [line for line in text if line.strip()]
+    if not text or ends == begins:
+        return ""
+    times = f"{_time(begins)} --> {_time(ends)}"
+    if not is_webvtt:
+        return "\n".join([times, *text])
+    times = cue.times[0] if webvtt.CUE.fullmatch(cue.times[0]) else times + (parts[8] or "")
+    return "\n".join([*([cue.name] if cue.name and "-->" not in cue.name else []), times, *text])
+
+
+def _emphasis(tag: re.Match[str]) -> str:
+    name = tag[2].lower()
+    return f"<{tag[1]}{EMPHASES.get(name, name)}>"
 
 
 def _line(text: str) -> str:

@@ -17,7 +17,7 @@ def ada(tmp_path_factory):
 
 def test_an_organiser_sells_seats(ada, tmp_path):
     plan = tmp_path / "plan.json"
-    plan.write_text(json.dumps([{"label": "A", "seats": ["1", "2"]}]))
+    plan.write_text(json.dumps([{"label": "A", "seats": ["1", "2"]}]), "utf-16")  # as PowerShell does
     made = ada.json("booking", "create", "Night \u202ewalk", "--starts", "2100-01-01T18:00", "--plan", plan)
     event = made["id"]
     table = ada.type("booking", "list").stdout

@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from cli.text_files import read_file
 from cli.word_lists import Word, read_words
 
 WORDS = (Word("bad"), Word("two, words", "reject", "Please; be kind."))
@@ -51,3 +52,23 @@ def test_plain_lists():
 )
 def test_what_is_wrong_is_named_with_its_line(text, problem):
     assert read_words(text).problems[0] == problem
+
+
+def test_json_may_have_its_list_in_an_object():
+    assert read_words('{"version": 1, "words": ["bad"]}').words == (Word("bad"),)
+    assert read_words('{"reject": [{"word": "bad"}]}').words == (Word("bad", "reject"),)
+
+
+@pytest.mark.parametrize(
+    "text", ['{"bad": "hold"}', '{"a": ["b"], "c": ["d"]}', '["bad",]', "['bad']", "[{}]"]
+)
+def test_other_json_is_not_taken_for_a_phrase(text):
+    found = read_words(text)
+    assert not found.words and "Write JSON as" in found.problems[0]
+
+
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16", "utf-16-le", "cp1252"])
+def test_files_are_read_as_windows_saves_them_and_a_guess_is_shown(tmp_path, capsys, encoding):
+    (tmp_path / "words.csv").write_text("Wort\nMöhre\n", encoding)
+    assert read_words(read_file(tmp_path / "words.csv")).words == (Word("Möhre"),)
+    assert ("Möhre" in capsys.readouterr().err) == (encoding == "cp1252")

@@ -238,3 +238,22 @@ def test_a_written_table_has_no_formulas_and_can_be_read_again():
     assert cells[0] == ["name", "group"] and cells[2] == list(rows[2])
     assert not any(cell.startswith(("=", "+", "-", "@")) for row in cells for cell in row)
     assert found(data)[0][1] == "+1"
+
+
+@pytest.mark.parametrize("headings", ["Nom;Prénom", "Apellidos;Nombre", "Nazwisko;Imię", "Фамилия;Имя"])
+def test_names_are_found_below_headings_in_other_languages(headings):
+    assert [name for name, _, _ in found(f"{headings}\nFox;Léa\nOwl;Léa\n")] == ["Léa Fox", "Léa Owl"]
+
+
+@pytest.mark.parametrize("headings", ["First name;Sippe", "Surname;Called"])
+def test_half_of_the_names_is_not_dropped_silently(headings):
+    with pytest.raises(NotAList) as refusal:
+        read_people(f"{headings}\nLéa;Fox\n".encode())
+    assert refusal.value.finding.values == {"found": headings.partition(";")[2]}
+
+
+def test_a_name_that_can_be_read_in_two_ways_is_pointed_out():
+    listed = read_people("Name\nBen Fox\nVěra Fox\n".encode("cp1250"))
+    assert [(one.line, one.code, one.is_skipped) for one in listed.findings] == [
+        (3, "doubtful_letters", False)
+    ]

@@ -130,3 +130,28 @@ def test_a_very_long_line_is_reported_and_the_others_are_read():
     found = HashList()
     found.read(f"{'0' * 32}\na,{'b' * 200_000}\n{'1' * 32}\n")
     assert [one.line for one in found.problems] == [2] and len(found.digests()["md5"]) == 32
+
+
+OTHER = md5(b"another picture").hexdigest()
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        f"md5,status\n{MD5},active\n{OTHER},withdrawn",
+        f"Hash;Is deleted;Note\n{MD5};0;deleted\n{OTHER};YES;",
+        f"md5\tactive\n{MD5}\ttrue\n{OTHER}\tfalse",
+        f"{MD5},active\n{OTHER},Retracted",
+        json.dumps([{"md5": MD5, "withdrawn": False}, {"md5": OTHER, "withdrawn": True}]),
+        json.dumps({"hashes": [MD5], "withdrawn": [OTHER]}),
+    ],
+)
+def test_withdrawn_entries_are_left_out_in_all_formats(text):
+    assert hashes(text) == {"md5": MD5} and read(text).withdrawn == 1
+
+
+def test_json_may_have_lists_of_hashes():
+    assert hashes(json.dumps([MD5, SHA1])) == {"md5": MD5, "sha1": SHA1}
+    assert hashes(json.dumps({"sha256": [SHA256], "ids": [MD5]})) == {"sha256": SHA256}
+    assert hashes(json.dumps({"type": "PDQ", "hashes": [PDQ]})) == {"pdq": PDQ}
+    assert "name the type" in read(json.dumps([PDQ])).problems[0].reason

@@ -40,6 +40,57 @@ def test_the_language_tells_the_old_encoding():
         assert as_webvtt(srt, language).decode().endswith(f"00:00:01.000 --> 00:00:02.000\n{text}\n")
 
 
+ONE, TWO = "00:00:01.000 --> 00:00:02.000", "00:00:03.000 --> 00:00:04.000"
+CLEAN = f"WEBVTT\n\n{ONE}\nHi\n\n{TWO}\nHo\n"
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        f"1\n{ONE}\nHi\n\n2\n{TWO}\nHo\n".replace("\n", "\r\r\n"),
+        f"1\n{ONE}\nHi\n\n2\n{TWO}\nHo\n".replace("\n", "\n\n"),
+        f"1\n{ONE}\nHi\n{TWO}\nHo",
+        f"{ONE}\nHi\n\n2\n{TWO}\nHo",
+        f"1\n{ONE}\nHi\n2\n{TWO}\nHo\n\x1a",
+        f"1\n{ONE}\n\nHi\n \n\ufeff1\n\n{TWO}\nHo",
+        *(CLEAN.replace("\n", end) for end in ("\r\r\n", "\r", "\n\n")),
+        f"\n \nWEBVTT\n\n{ONE}\nHi\n \nNOTE ask Anna\nfirst\n\n{TWO}\nHo",
+        "WEBVTT\n\n0:0:1.0 --> 0:0:2.0\nHi\n\n00:00:03,000-->00:00:04\nHo",
+    ],
+)
+def test_untidy_files_keep_their_captions(text):
+    assert as_webvtt(text.encode(), "en").decode() == CLEAN
+
+
+@pytest.mark.parametrize("head", ["", "WEBVTT\n\n"])
+@pytest.mark.parametrize(
+    "times",
+    [
+        "00:00:03,000 --> 00:00:04,1000",
+        "00:00:O3,000 --> 00:00:04,000",
+        "00:00:03:000 --> 00:00:04:000",
+        "00:00:03,000 –> 00:00:04,000",
+        "00:00:03,000 - 00:00:04,000",
+        "00:00:03,000 -->",
+        "00:00:05,000 --> 00:00:04,000",
+    ],
+)
+def test_mistyped_times_are_refused_with_their_line(head, times):
+    with pytest.raises(InvalidCaptions, match=f"line {8 if head else 6}:"):
+        as_webvtt(f"{head}1\n{ONE}\nHi\n\n2\n{times}\nHo\n".encode(), "en")
+
+
+@pytest.mark.parametrize("text", ["42", "10:30", "10:30 - 11:00 Breakfast", "NOTE this", "It took 1:02:03"])
+def test_captions_may_look_like_numbers_and_times(text):
+    assert f"{ONE}\n{text}\n" in as_webvtt(f"1\n{ONE}\n{text}\n\n2\n{TWO}\nHo".encode(), "en").decode()
+
+
+@pytest.mark.parametrize("head", ["", "WEBVTT\n\n"])
+def test_tags_are_understood_in_any_spelling(head):
+    made = as_webvtt(f"{head}{ONE}\n<I>Hi</I><BR/>{{b}}Ho{{/b}}\\N<em>Ha</em>".encode(), "en")
+    assert made.decode().endswith(f"{ONE}\n<i>Hi</i>\n<b>Ho</b>\n<i>Ha</i>\n")
+
+
 def test_webvtt_stays_as_it_is_except_for_comments():
     plain = b"WEBVTT\r\n\r\nSTYLE\r\n::cue { color: red }\r\n\r\n00:01.000 --> 00:02.000\r\nNOTE this\r\n"
     assert as_webvtt(plain, "en") == plain
@@ -109,11 +160,11 @@ def test_large_lines_take_no_longer_than_others(part):
 @pytest.mark.parametrize(
     ("data", "why"),
     [
-        (b"", "first line"),
+        (b"", "empty"),
         (b"Dear Anna,", "first line"),
         (b"1\n00:00:02,000 --> 00:00:01,000\nHi", "ends after its beginning"),
         (b"WEBVTT\n\n1 --> 2\nHi", "no line with times"),
-        ("\u3053".encode("shift-jis"), "UTF-8"),
+        ("Grüße aus Köln".encode("cp1252"), "UTF-8"),
         (b"1\n00:00:00,000 --> 00:00:01,000\nGPS (13.3777, 52.5163, 20)", "a drone's flight"),
         (b"1\n00:00:00,000 --> 00:00:01,000\nGPS(-8,53,16) BAROMETER:1.9", "a drone's flight"),
         ("1\n00:00:00,000 --> 00:00:01,000\nGPS: N 52° 30′".encode(), "a drone's flight"),
