@@ -17,7 +17,7 @@ from node.services import ReadServices
 from node.social import cases, decision_log, decisions, people
 from node.social.audiences import CLOSE, ME, audience_of
 from node.social.booking.rows import BOOKING_EVENTS, EventKey
-from node.social.cases import Case, CaseItem
+from node.social.cases import Case, CaseItem, CaseItemKey
 from node.social.decision_log import Logged
 from node.social.decisions import TEXTS_MAX
 from node.social.held_texts import HELD_PROFILES, HeldProfileKey
@@ -283,9 +283,9 @@ class Moderated:
         return found
 
     def _item(
-        self, case: Case, item_id: int, item: CaseItem, found: list[tuple[int, CaseReport]]
+        self, case: Case, item_id: int, item: CaseItem, made: list[tuple[int, CaseReport]]
     ) -> ReportedItem:
-        reporters, reports = [by for by, _ in found], [report for _, report in found]
+        reporters, reports = [by for by, _ in made], [report for _, report in made]
         post = comment = appeal = waiting = event = None
         guest_photos: tuple[GuestPhotoView, ...] = ()
         if item.kind == cases.POST:
@@ -394,10 +394,13 @@ class Moderated:
         return msgspec.structs.replace(view, items=items)
 
     def _shows(self, decision: int, item: NoticeItem) -> bool:
-        """Return whether the moderator sees the content of an item. A decision about an id, without a case,
-        reveals nothing that was hidden from the moderator."""
+        """Return whether the moderator sees the content of an item. A decision about an id that nobody
+        reported reveals nothing that was hidden from the moderator."""
         logged = decision_log.find(self._rows, decision)
-        if (logged is not None and logged.case) or item.kind not in (cases.POST, cases.COMMENT, cases.EVENT):
+        is_reported = logged is not None and cases.CASE_ITEMS.has(
+            self._rows, CaseItemKey(logged.case, item.id)
+        )
+        if is_reported or item.kind not in (cases.POST, cases.COMMENT, cases.EVENT):
             return True
         post_id = find_comment(self._rows, item.id)[0] if item.kind == cases.COMMENT else item.id
         return item.kind != cases.EVENT and self._is_for(post_id, [self._viewer])
