@@ -47,6 +47,7 @@ from node.social import (
     second_factors,
     sessions,
     site_texts,
+    space_claims,
     stored_notifications,
     validation,
     waiting_accounts,
@@ -235,6 +236,7 @@ def _media(apply: Apply, user: int, most: int) -> bool:
     own, because older nodes would not know it."""
     return (
         archives.delete_archives_piece(apply, user)  # first, because one may use up the room
+        and space_claims.delete_claims_piece(apply, user, most)
         and leave_events_piece(apply, user, most)
         and conversations.leave_conversations_piece(apply, user, most)
         and saved_posts.delete_saved_piece(apply, user, most)

@@ -16,7 +16,7 @@ import msgspec
 
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
-from node.social import checked_media, legal_copies
+from node.social import checked_media, legal_copies, space_claims
 from node.social.audiences import audience_of
 from node.social.blobs import send_drop, send_keep
 from node.social.encodings import end_encoding, video_blobs
@@ -197,6 +197,8 @@ def put(
     MEDIA.put(apply, MediaKey(owner, media_id), after)
     old = blob_visibility(before) if before else {}
     new = blob_visibility(after)
+    if provisional or (after.original and after.original not in old):
+        space_claims.release(apply, owner, [blob for blob in new if blob not in old])
     changed = [blob for blob, public in new.items() if old.get(blob) != public]
     changed += [blob for blob in old if blob not in new]
     _tell(apply, owner, media_id, changed, new, provisional)

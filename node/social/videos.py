@@ -52,6 +52,7 @@ from node.social.records import (
     VideoRemake,
     VideoStep,
 )
+from storage.rows import Reader
 
 VIDEO_LEVEL: Final = 5  # the feature level that introduced videos
 STEPS_MAX: Final = 16
@@ -268,12 +269,23 @@ def set_caption(apply: Apply, command: SetCaption) -> None:
     caption = command.caption
     check_text("label", caption.label, LABEL_MAX)
     check_text("language", caption.language, LANGUAGE_MAX)
-    others = tuple(one for one in video.captions if one.language != caption.language)
-    if len(others) >= CAPTIONS_MAX:
-        raise Refused("conflict", f"a video has captions in at most {CAPTIONS_MAX} languages")
-    captions = tuple(sorted((*others, caption), key=lambda one: one.language))
+    captions = tuple(
+        sorted((*_other_captions(video, caption.language), caption), key=lambda one: one.language)
+    )
     after = _with(medium, replace(video, captions=captions))
     update_ready(apply, command.owner, command.media, medium, after, command.provisional)
+
+
+def check_caption(rows: Reader, owner: int, media_id: int, language: str) -> None:
+    """Raise Refused as `SetCaption` would, before its file is stored."""
+    _other_captions(_own(rows, owner, media_id)[1], language)
+
+
+def _other_captions(video: Video, language: str) -> tuple[Caption, ...]:
+    others = tuple(one for one in video.captions if one.language != language)
+    if len(others) >= CAPTIONS_MAX:
+        raise Refused("conflict", f"a video has captions in at most {CAPTIONS_MAX} languages")
+    return others
 
 
 def remove_caption(apply: Apply, command: RemoveCaption) -> None:
@@ -284,8 +296,8 @@ def remove_caption(apply: Apply, command: RemoveCaption) -> None:
     _write(apply, command.owner, command.media, medium, replace(video, captions=captions))
 
 
-def _own(apply: Apply, owner: int, media_id: int) -> tuple[Media, Video]:
-    medium = media_rows.get(apply, owner, media_id)
+def _own(rows: Reader, owner: int, media_id: int) -> tuple[Media, Video]:
+    medium = media_rows.get(rows, owner, media_id)
     if medium is None:
         raise Refused("not_found", f"you have no medium {media_id}")
     if medium.more is None or medium.more.video is None or medium.state != READY:

@@ -6,6 +6,7 @@ from typing import Any, Final
 from cluster.partition.commands import Refused
 from node.database import ALL_DESTINATIONS, CommandResult, Retry
 from node.services import Services
+from node.social.feature_levels import STRICT_LEVEL
 from node.social.topics.rows import OWN_TOPICS, OwnTopicKey, TopicSettings, find_topic, size_of
 from node.social.topics.topics import ChangeTopic, CreateTopic, DeleteTopic, ResizeTopic, check_quota
 from node.topics.service import TopicInfo
@@ -54,10 +55,11 @@ async def change_topic(
     change = ChangeTopic(owner, topic.id, description, settings)
     before, after = size_of(topic.logs, topic.settings), size_of(topic.logs, settings)
     resize = ResizeTopic(owner, topic.id, after, services.settings.topics.topic_bytes_max)
+    reports_size = services.database.level >= STRICT_LEVEL  # the topic's partition does it then
     if after > before and owner == topic.owner:
         await services.database.do(partition_of(owner), resize)
     done = await services.database.do(partition_of(topic.id), change, delivered_to=ALL_DESTINATIONS)
-    if after < before:
+    if after < before and not reports_size:
         await services.database.do(partition_of(owner), resize, grows=False)
     return done
 

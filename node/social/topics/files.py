@@ -138,6 +138,13 @@ def check_room(rows: Reader, topic: int, bytes_max: int, blob: bytes, size: int)
         raise Refused("quota_reached", f"{detail}: choose a larger keep_bytes or a smaller keep_s")
 
 
+def check_smaller(rows: Reader, topic: int, bytes_max: int) -> None:
+    """Raise Refused `quota_reached` if the files of a topic exceed its new, smaller limit."""
+    if (size := _totals(rows, topic).size) > bytes_max:
+        detail = f"keep_bytes: the files of this topic have {size} bytes, and could then have {bytes_max}"
+        raise Refused("quota_reached", f"{detail}: choose a smaller keep_s first, so that they are deleted")
+
+
 def _totals(rows: Reader, topic: int) -> TopicFileTotals:
     return TOPIC_FILE_TOTALS.get(rows, TopicFileTotalsKey(topic)) or _NONE
 

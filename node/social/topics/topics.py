@@ -14,11 +14,12 @@ import msgspec
 
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
+from node.social.feature_levels import STRICT_LEVEL
 from node.social.held_comments import CommentHeld
 from node.social.keys import UserKey
 from node.social.records import USERS
 from node.social.state_machine import encode
-from node.social.topics.files import end_files, keep_files
+from node.social.topics.files import check_smaller, end_files, keep_files
 from node.social.topics.offsets import end_groups_of_topic
 from node.social.topics.rows import (
     ACCESS,
@@ -80,8 +81,8 @@ class CreateTopic(msgspec.Struct, array_like=True, frozen=True, tag=900):
 
 
 class ResizeTopic(msgspec.Struct, array_like=True, frozen=True, tag=920):
-    """Sent to the partition of the owner before a topic keeps more bytes, or after it keeps fewer. Refused
-    `not_found`, `quota_reached`."""
+    """Sent to the partition of the owner before a topic keeps more bytes; below STRICT_LEVEL also after
+    it keeps fewer. Refused `not_found`, `quota_reached`."""
 
     owner: int
     topic: int
@@ -90,7 +91,7 @@ class ResizeTopic(msgspec.Struct, array_like=True, frozen=True, tag=920):
 
 
 class ChangeTopic(msgspec.Struct, array_like=True, frozen=True, tag=901):
-    """Refused `not_found`, `forbidden`, `invalid_field`."""
+    """Refused `not_found`, `forbidden`, `invalid_field`; `quota_reached` if the files would not fit."""
 
     user: int
     topic: int
@@ -127,6 +128,14 @@ class TopicMade(msgspec.Struct, array_like=True, frozen=True, tag=902):
     topics_max: int
     bytes_max: int
     creators: str
+
+
+class TopicResized(msgspec.Struct, array_like=True, frozen=True, tag=1000):
+    """Sent to the partition of the owner, so that it counts the right size after changes at the same time."""
+
+    topic: int
+    owner: int
+    size: int
 
 
 class TopicEnded(msgspec.Struct, array_like=True, frozen=True, tag=903):
@@ -196,6 +205,11 @@ def change_topic(apply: Apply, command: ChangeTopic) -> None:
     topic = _own(apply, command.user, command.topic)
     _check(command.description, command.settings)
     after = replace(topic, description=command.description, settings=command.settings)
+    size = size_of(topic.logs, command.settings)
+    if apply.level >= STRICT_LEVEL and command.settings.keep_bytes != topic.settings.keep_bytes:
+        if command.settings.keep_bytes < topic.settings.keep_bytes:
+            check_smaller(apply, command.topic, size)
+        apply.send(partition_of(topic.owner), encode(TopicResized(command.topic, topic.owner, size)))
     TOPICS.put(apply, TopicKey(command.topic), after)
     if command.settings != topic.settings:
         _make_logs(apply, command.topic, after)
@@ -282,6 +296,12 @@ def topic_made(apply: Apply, _: int, message: TopicMade) -> None:
         OWN_TOPICS.put(apply, OwnTopicKey(owner, topic), OwnTopic(message.size))
 
 
+def topic_resized(apply: Apply, _: int, message: TopicResized) -> None:
+    key = OwnTopicKey(message.owner, message.topic)
+    if OWN_TOPICS.has(apply, key):
+        OWN_TOPICS.put(apply, key, OwnTopic(message.size))
+
+
 def topic_ended(apply: Apply, _: int, message: TopicEnded) -> None:
     OWN_TOPICS.delete(apply, OwnTopicKey(message.owner, message.topic))
     end_groups_of_topic(apply, message.topic)
@@ -318,6 +338,7 @@ COMMANDS: Final[_Functions] = {
 MESSAGES: Final[_Functions] = {
     MakeLog: make_log,
     TopicMade: topic_made,
+    TopicResized: topic_resized,
     TopicEnded: topic_ended,
     EndTopic: end_topic,
 }

@@ -34,6 +34,7 @@ from node.social.post_choices import Choices
 from node.social.posts import Created, CreatePost, EditPost
 from node.social.preferences import Preferences, SetPreferences
 from node.social.push_subscriptions import Subscribe
+from node.social.quotas import ClaimSpace
 from node.social.reading import ChooseFeedOrder
 from node.social.records import COUNTS, FOLLOWERS, FOLLOWING, NAMES, SESSIONS, USERS, VideoStep
 from node.social.recovery import MakeRecoveryLink
@@ -235,6 +236,7 @@ def register_webhook(network, user):
 def share_with_guests(network, user):
     """Create a link, and a photo that a guest added with it. Returns the post."""
     post = network.post(user)
+    network.run(user, ClaimSpace(user, ((network.picture(), 1000),), 10**12))  # of an upload that fails
     link = network.run(user, MakeGuestLink(user, post, 0, "", True, True, False), int)
     blob = network.picture()
     network.store_blob(blob, PROVISIONAL | 8, user)

@@ -2,6 +2,7 @@
 
 from itertools import count
 
+import msgspec
 import pytest
 
 from node.social import blobs
@@ -20,7 +21,7 @@ from node.social.topics.files import (
     has_file,
     next_expiry_ms,
 )
-from node.social.topics.rows import OWNER, TopicSettings
+from node.social.topics.rows import OWN_TOPICS, OWNER, TOPICS, TopicSettings
 from node.social.topics.topics import ChangeTopic, DeleteTopic
 from storage.ids import partition_of
 from tests.node.social.media_fixture import JPEG, all_rows, parts
@@ -120,3 +121,20 @@ def test_a_photo_with_the_same_bytes_keeps_its_type(network, ann, is_large):
         network.store_blob(name, one, ann)
         network.store_blob(name, numbers[0], ann, mime=blobs.PART_TYPE)
     assert blobs.served(network.rows, name).type == JPEG
+
+
+def test_a_topic_cannot_become_smaller_than_its_files(network, ann):
+    topic = create(network, ann)
+    settings = TOPICS.get(network.rows, TOPICS.key(topic)).settings
+
+    def resize(keep_bytes):
+        network.run(
+            topic, ChangeTopic(ann, topic, "", msgspec.structs.replace(settings, keep_bytes=keep_bytes))
+        )
+
+    resize(4 << 20)
+    network.settle()
+    assert OWN_TOPICS.get(network.rows, OWN_TOPICS.key(ann, topic)).size == 8 << 20
+    add(network, topic, ann, network.picture(), 3 << 20)
+    refused("quota_reached", resize, 1 << 20)
+    resize(2 << 20)
