@@ -161,6 +161,7 @@ def test_large_lines_take_no_longer_than_others(part):
     ("data", "why"),
     [
         (b"", "empty"),
+        pytest.param(b"0:1 --> 0:2\n" + b"a\n" * 60_000, "60,000 lines", id="long"),
         (b"Dear Anna,", "first line"),
         (b"1\n00:00:02,000 --> 00:00:01,000\nHi", "ends after its beginning"),
         (b"WEBVTT\n\n1 --> 2\nHi", "no line with times"),
