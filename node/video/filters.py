@@ -15,7 +15,7 @@ from av.filter import Graph
 from av.filter.context import FilterContext
 from av.video.frame import VideoFrame
 
-from node.media.colour import CURVES, PRIMARIES, TABLE_EDGE, from_code_points, sdr_table
+from node.media.colour import PRIMARIES, TABLE_EDGE, from_code_points, sdr_table
 from node.video.recipes import FRAMES_PER_S_MAX
 from node.video.streams import BT709, HDR, Original, declare_colours, is_sideways, square_size, turning
 
@@ -25,7 +25,8 @@ RATE_TOLERANCE: Final = 1  # frames per second: phones do not keep the rate exac
 SHAPE_TOLERANCE: Final = 2  # pixels by which a frame is stretched, because sizes are rounded
 SCALING: Final = "flags=bicubic:out_color_matrix=bt709:out_range=tv"
 SRGB: Final = 13  # transfer curve of H.273
-GAMMAS: Final = CURVES.keys() - {*HDR, 17}  # other curves that `colorspace` knows; it lacks that of cinemas
+# The only other curve that is converted. DVDs declare gammas of 2.2 and 2.8, but are made for usual screens.
+LINEAR: Final = 8
 
 
 class Pictures:
@@ -141,7 +142,7 @@ class Pictures:
         )
         width, height = (_even(own[0] * factor), _even(own[1] * factor)) if has_bars else size
         primaries = int(frame.color_primaries) if int(frame.color_primaries) in PRIMARIES else BT709
-        curve = int(frame.color_trc) if int(frame.color_trc) in GAMMAS else SRGB
+        curve = LINEAR if int(frame.color_trc) == LINEAR else SRGB
         if int(frame.color_trc) not in HDR and (primaries, curve) != (BT709, SRGB):
             yield "scale", f"{_even(width)}:{_even(height)}:{SCALING}"  # `colorspace` takes no odd sizes
             yield "format", "yuv444p10le"

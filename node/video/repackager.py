@@ -241,6 +241,9 @@ def make_plain(job: MakePlain) -> MadePlain:
 def _timed(container: InputContainer, number: int) -> "Iterator[tuple[Fraction, int, Packet[Stream]]]":
     """The packets of a file with their times. FFmpeg shows files whose frames are reordered too late, by the
     distance between decoding and showing the first frame."""
+    for _ in container.demux(container.streams[0]):  # that distance grows until all fragments are read
+        pass
+    container.seek(0)
     late: int | None = None
     for packet in container.demux(container.streams[0]):
         if packet.dts is not None and packet.pts is not None:

@@ -100,7 +100,11 @@ class Original:
         if not seconds and self.container.format.name in UNINDEXED:
             seconds -= UNINDEXED_EARLIER_S
         time_base = self.video.time_base or Fraction(1, MICROSECONDS)
-        self.container.seek(int((seconds + self.begin) / time_base), stream=self.video, backward=True)
+        stamp = int((seconds + self.begin) / time_base)
+        try:
+            self.container.seek(stamp, stream=self.video, backward=True)
+        except av.error.PermissionError:  # some demuxers return -1 if the first picture comes later
+            self.container.seek(stamp, stream=self.video, backward=False)
 
     def packets(self, *streams: Any) -> "Iterator[Packet[Any]]":
         """The packets of these streams, up to the end or to where the file was cut off."""

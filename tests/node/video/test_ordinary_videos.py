@@ -122,6 +122,7 @@ def is_near(one, other):
         ("a.mpg", "mpeg2video", "mp2"),
         ("a.wmv", "wmv2", "mp2"),
         ("a.flv", "libx264", "aac"),
+        ("a.flv", "flv", "aac"),
     ],
 )
 def test_each_picture_is_shown_once_and_in_order(tmp_path, name, codec, sound):
@@ -242,6 +243,7 @@ def test_wide_colours_are_converted_or_declared(tmp_path, colours, stored, codec
         ("a.webm", "libvpx", SECOND, 9000, 0),
         ("a.mkv", "libx264", SECOND, 6500, 0),
         ("a.mp4", "libx264", [0], 100, 5),
+        ("a.mp4", "libx264", [0, *range(2000, 3000, 100)], 3000, 0),
         ("a.mp4", "libx264", [*SECOND, 7300, 7400, 7500, 7600], 7700, 0),
         ("a.webm", "libvpx", [0, 200, *range(250, 2300, 50)], 2300, 0),
         ("a.webm", "libvpx", [0, 1990, 2000, 2700, 2710, 2720, 3999, 4100, 61_000], 62_000, 0),
@@ -254,7 +256,8 @@ def test_each_picture_lasts_until_the_next_one(tmp_path, name, codec, times, end
     assert read_index(made.pictures).seconds == pytest.approx(seconds, abs=0.03)
     shown = sorted(presented(made.pictures))
     assert shown[0] == 0 and max(after - at for at, after in pairwise([*shown, seconds])) <= 1.25
-    for at, (_, frame) in zip(shown, frames_of(made.plain), strict=True):
+    for at, (in_plain, frame) in zip(shown, frames_of(made.plain), strict=True):
+        assert in_plain == pytest.approx(at, abs=0.002)
         assert number_of(frame) == sum(one <= round(at * 1000) for one in times) - 1
 
 
