@@ -115,6 +115,8 @@ CORES = (
         )
     ),
     "node/account_lists/*.py",
+    "node/text_encodings.py",
+    "node/text_input.py",
     *(
         f"node/events/{name}.py"
         for name in (

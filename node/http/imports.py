@@ -25,7 +25,7 @@ from msgspec import Meta
 
 from cluster.clock import now_ms
 from cluster.partition.commands import Refused
-from node.archives.formats import DOCUMENTS, READERS, Document
+from node.archives.formats import DOCUMENTS, OTHER_SERVICES, READERS, Document
 from node.archives.formats.planned import (
     DRAFT,
     FollowedPerson,
@@ -85,6 +85,7 @@ routes = Routes("imports")
 class ImportDocuments(msgspec.Struct, frozen=True):
     documents: tuple[Document, ...]
     fetches: bool  # whether the node fetches files that an archive only links to
+    other_services: dict[str, str]  # whose archives cannot be imported, with patterns for their paths
 
 
 class ImportedItems(Body, frozen=True):
@@ -117,7 +118,7 @@ class ImportPlan(msgspec.Struct, frozen=True):
 )  # fmt: skip
 def documents(services: Services) -> Response:
     fetches = services.settings.outgoing.fetch_photos and services.engine.level >= linked_posts.LEVEL
-    return render(ImportDocuments(DOCUMENTS, fetches))
+    return render(ImportDocuments(DOCUMENTS, fetches, OTHER_SERVICES))
 
 
 @routes.add(
