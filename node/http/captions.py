@@ -36,13 +36,15 @@ class CaptionsQuery(Body, frozen=True):
 @routes.add(
     "PUT", PATH, "Add captions to a video, or replace those in the same language", upload="text/vtt",
     query=CaptionsQuery, answers={204: None}, limit="uploads",
-    problems=("not_found", "conflict", "invalid_field", "unsupported_media"), publishes=True,
+    problems=("not_found", "conflict", "invalid_field", "unsupported_media", "quota_reached"), publishes=True,
 )  # fmt: skip
 async def set_captions(
     services: Services, request: Request, viewer: int, query: CaptionsQuery, media_id: int, language: str
 ) -> Response:
     _check_language(language)
     _check_level(services)
+    with services.database.read() as rows:
+        videos.check_caption(rows, viewer, media_id, language)
     stored = await store_captions(services, request, viewer, language)
     caption = Caption(language, query.label or language, stored.hash)
     command = videos.SetCaption(viewer, media_id, caption, stored.media)
@@ -59,7 +61,7 @@ async def store_captions(services: Services, request: Request, viewer: int, lang
         raise Problem("unsupported_media", f"these are no WebVTT or SRT captions: {error}") from None
     received = await services.upload_receiver.receive(_whole(data), CONVERTED_BYTES_MAX)
     known = msgspec.structs.replace(received, type=WEBVTT, refusal="")
-    return await services.upload_receiver.store(known, viewer, is_original=False)
+    return await services.upload_receiver.store(known, viewer)
 
 
 @routes.add(

@@ -224,7 +224,8 @@ async def _add(services: Services, received: Received, user: int, link: int, nam
     try:
         stored = await services.upload_receiver.store(received, user)
         command = AddGuestPhoto(user, link, name, stored.hash, received.type.mime, stored.size, stored.media)
-        done = await services.database.do(partition_of(user), command, int)
+        limited = services.upload_receiver.quota.limited(user, command)
+        done = await services.database.do(partition_of(user), limited, int)
     except BaseException:
         received.staged.abandon()
         raise

@@ -109,7 +109,7 @@ async def store_file(services: Services, viewer: int, chunks: AsyncIterator[byte
 
 @routes.add(
     "POST", "/v1/imports/captions", "Upload subtitles for a video of an imported post", upload="text/vtt",
-    answers={201: StoredFile}, limit="imports", problems=("unsupported_media", "too_large"),
+    answers={201: StoredFile}, limit="imports", problems=("unsupported_media", "too_large", "quota_reached"),
     idempotent_by_key=True, publishes=True,
 )  # fmt: skip
 async def upload_captions(

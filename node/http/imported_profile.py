@@ -99,6 +99,7 @@ async def _picture(services: Services, viewer: int, body: ImportedProfile) -> st
                 raise RequestFailed(f"status {reply.status}")
             token = (await store_file(services, viewer, reply.chunks)).file
     file = imported_file(services, viewer, NewFile(file=token))
-    done = await services.database.do(partition_of(viewer), ImportPicture(viewer, file), int)
+    command = services.upload_receiver.quota.limited(viewer, ImportPicture(viewer, file))
+    done = await services.database.do(partition_of(viewer), command, int)
     await wait_for_variants(services, done.result, PICTURE_TIMEOUT_S)
     return str(done.result)

@@ -304,12 +304,14 @@ async def create_post(
             is_known = bool(imports.find_imported(rows, viewer, [command.mark]))
         if not is_known:  # a repeated import does not count again
             await count_use(services, viewer, None, POSTS, (post.caption,))
-        done: CommandResult[Any] = await services.database.do(partition_of(viewer), command, imports.Imported)
+        home, quota = partition_of(viewer), services.upload_receiver.quota
+        done: CommandResult[Any] = await services.database.do(
+            home, quota.limited(viewer, command), imports.Imported
+        )
         for start in range(0, len(photos), GUEST_PHOTOS_AT_ONCE_MAX):
             some = tuple(photos[start : start + GUEST_PHOTOS_AT_ONCE_MAX])
-            await services.database.do(
-                partition_of(viewer), AddImportedPhotos(viewer, done.result.post, some)
-            )
+            added = AddImportedPhotos(viewer, done.result.post, some)
+            await services.database.do(home, quota.limited(viewer, added))
     except (Problem, Refused) as error:
         return failed(post.key, error), None
     state: Literal["imported", "exists"] = "imported" if done.result.is_new else "exists"

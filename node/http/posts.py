@@ -130,7 +130,10 @@ async def create_photo(
         author, caption, location, hashtags(caption), alt,
         stored.hash, received.type.mime, stored.size, stored.media, choices, review,
     )  # fmt: skip
-    done = await services.database.do(partition_of(author), command, posts.Created, by=author, retry=retry)
+    limited, step = services.upload_receiver.quota.limited(author, command), type(command).__name__
+    done = await services.database.do(
+        partition_of(author), limited, posts.Created, by=author, retry=retry, step=step
+    )
     add_token(request, done)
     return done.result
 

@@ -96,7 +96,8 @@ async def upload(services: Services, request: Request, query: UploadQuery, media
         received.staged.abandon()
     content_type = received.type.mime if received.type else query.type
     command = uploads.StoreUpload(query.owner, media_id, stored.hash, stored.size, content_type)
-    add_token(request, await services.database.do(partition_of(query.owner), command, uploads.Stored))
+    limited = services.upload_receiver.quota.limited(query.owner, command)
+    add_token(request, await services.database.do(partition_of(query.owner), limited, uploads.Stored))
     services.job_runner.wake(media_id)
     return render(StoredUpload(str(media_id), stored.size, received.hash.hex()))
 

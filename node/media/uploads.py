@@ -21,10 +21,10 @@ from cluster.blob_replication.placement import Placement
 from cluster.clock import now_ms
 from cluster.routing.router import StorageFull
 from node.database import Database
+from node.media.account_quota import AccountQuota
 from node.media.probe import SNIFF_BYTES, SUPPORTED_TYPES, MediaType, name_of, sniff, sniff_video
 from node.social import blobs as blob_rows
 from node.social.blobs import PROVISIONAL, Reference, ReferenceParts, Reserve, Reserved, blob_partition
-from node.social.resumable_uploads import check_quota
 from storage.blobs import Blobs, BlobsFull, BlobTooLarge, Staged
 from storage.part_list import PART_BYTES, Part, list_name
 from storage.staged_parts import StagedParts
@@ -65,7 +65,7 @@ class UploadReceiver:
         self, database: Database, blobs: Blobs, placement: Placement, account_bytes_max: int = 0
     ) -> None:
         """`account_bytes_max` limits the originals of an account; 0: no limit."""
-        self._account_bytes_max = account_bytes_max
+        self.quota = AccountQuota(database, account_bytes_max)
         self._database = database
         self._blobs = blobs
         self._placement = placement
@@ -154,8 +154,8 @@ class UploadReceiver:
         self, received: Received, owner: int, media: int = 0, *, is_original: bool = True
     ) -> Stored:
         """Place a received upload as a file of `owner`. Without a `media` id the reference carries a
-        provisional number, which the command that creates the medium must name. Only originals count against
-        the limit of an account.
+        provisional number, which the command that creates the medium must name. Only originals and uploaded
+        captions (`is_original`) count against the limit of an account.
 
         Raises StorageFull, Refused, cluster.blob_replication.placement.NotEnoughCopies; then the upload is
         abandoned.
@@ -164,10 +164,13 @@ class UploadReceiver:
         media = media or provisional_number()
         staged, mime = received.staged, received.type.mime
         try:
+            is_file = not isinstance(staged, StagedParts) or self._is_file(received.hash)
             if is_original:
-                with self._database.read() as rows:
-                    check_quota(rows, owner, received.size, self._account_bytes_max)
-            if isinstance(staged, StagedParts) and self._is_file(received.hash):
+                name = received.hash
+                if isinstance(staged, StagedParts) and not is_file:
+                    name = list_name(staged.part_list().encode())
+                await self.quota.claim(owner, {name: received.size})
+            if isinstance(staged, StagedParts) and is_file:
                 staged = await self._join(staged)
             if isinstance(staged, StagedParts):
                 name = await self._place_parts(staged, mime, owner, media)
@@ -185,8 +188,7 @@ class UploadReceiver:
         """Like `store` for several photos of at most PART_BYTES, but with much less work for each: all are
         synced together, and so are the commands. Raises the same exceptions. The caller abandons what was
         not stored."""
-        with self._database.read() as rows:
-            check_quota(rows, owner, sum(photo.size for photo in photos), self._account_bytes_max)
+        await self.quota.claim(owner, {photo.hash: photo.size for photo in photos})
         first = {photo.hash: photo for photo in reversed(photos)}  # of equal ones
         files = {digest: photo.staged for digest, photo in first.items() if isinstance(photo.staged, Staged)}
         indexes: dict[bytes, int] = {}

@@ -28,6 +28,7 @@ from node.social.jobs import make_job
 from node.social.keys import USER_ROWS, CountsKey
 from node.social.media import ALT_MAX, STORED, add_bytes, check_text, delete_medium, replace
 from node.social.records import COUNTS
+from node.social.space_claims import claimed_bytes
 from node.social.state_machine import encode
 from node.social.uploads import check_medium, media_types, new_medium
 from storage.keys import U16, U64, Id, Key
@@ -175,7 +176,7 @@ def begin_upload(apply: Apply, command: BeginUpload) -> Begun:
     if size <= 0:
         raise Refused("invalid_field", f"size: {size} bytes, want at least 1")
     _check_metadata(command.metadata)
-    check_quota(apply, owner, size, command.bytes_max)
+    check_quota(apply, owner, size, command.bytes_max, apply.now)
     unfinished = unfinished_uploads(apply, owner)
     if unfinished.count >= command.uploads_max:
         raise Refused(
@@ -375,10 +376,11 @@ def unfinished_uploads(rows: Reader, owner: int) -> UnfinishedUploads:
     return UNFINISHED_UPLOADS.get(rows, UnfinishedUploadsKey(owner)) or UnfinishedUploads(0, 0)
 
 
-def check_quota(rows: Reader, owner: int, size: int, bytes_max: int) -> None:
+def check_quota(rows: Reader, owner: int, size: int, bytes_max: int, now_ms: int) -> None:
     """Raises Refused `quota_reached` if the account has no room for this many more bytes."""
     counts = COUNTS.get(rows, CountsKey(owner))
     used = (counts.uploads if counts else 0) + unfinished_uploads(rows, owner).size
+    used += claimed_bytes(rows, owner, now_ms)
     if bytes_max and used + size > bytes_max:
         detail = f"your photos, videos and unfinished uploads have {used} of {bytes_max} bytes"
         raise Refused("quota_reached", f"{detail}, and this one has {size}; delete some of them")

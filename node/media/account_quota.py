@@ -1,0 +1,56 @@
+"""Applies the setting `media.account_bytes_max` to uploads. `node/social/quotas.py` has the rules."""
+
+from collections.abc import Mapping
+from itertools import islice
+from typing import Final
+
+import msgspec
+
+from cluster.clock import now_ms
+from node.database import Database
+from node.social.blobs import blob_partition
+from node.social.feature_levels import STRICT_LEVEL
+from node.social.quotas import AddsMedia, ClaimSpace, WithinQuota
+from node.social.records import BLOB_REFERENCES
+from node.social.resumable_uploads import check_quota
+from storage.ids import partition_of
+from storage.rows import Reader
+
+REFERENCES_READ_MAX: Final = 100  # of a blob, to find one of the account
+
+
+class AccountQuota:
+    def __init__(self, database: Database, bytes_max: int) -> None:
+        """`bytes_max`: 0 for no limit."""
+        self._database = database
+        self._bytes_max = bytes_max
+
+    @property
+    def _has_claims(self) -> bool:
+        return bool(self._bytes_max) and self._database.level >= STRICT_LEVEL
+
+    async def claim(self, owner: int, sizes: Mapping[bytes, int]) -> None:
+        """Claim space for blobs before they are stored. Raises Refused `quota_reached`, and the router's
+        errors."""
+        if not self._bytes_max:
+            return
+        with self._database.read() as rows:
+            # A blob that the account has already needs no more disk space, and a retry would never use it.
+            new = {
+                blob: size for blob, size in sizes.items() if self._has_claims and not _has(rows, owner, blob)
+            }
+            if unclaimed := sum(sizes.values()) - sum(new.values()):
+                check_quota(rows, owner, unclaimed, self._bytes_max, now_ms())
+        if new:
+            await self._database.do(
+                partition_of(owner), ClaimSpace(owner, tuple(new.items()), self._bytes_max)
+            )
+
+    def limited(self, owner: int, command: AddsMedia) -> msgspec.Struct:
+        """The command in a form that is refused if it exceeds the quota."""
+        return WithinQuota(owner, command, self._bytes_max) if self._has_claims else command
+
+
+def _has(rows: Reader, owner: int, blob: bytes) -> bool:
+    references = islice(BLOB_REFERENCES.scan(rows, blob_partition(blob), blob), REFERENCES_READ_MAX)
+    return any(reference.owner == owner and reference.confirmed for _, reference in references)
