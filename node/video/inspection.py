@@ -140,7 +140,7 @@ def is_repackaged(original: Original) -> bool:
 
 
 def _can_copy(original: Original, frame: VideoFrame, duration: Fraction) -> bool:
-    """Whether browsers can play and seek the pictures as they are. Firefox and iOS ignore the display matrix
+    """Whether browsers can play and seek the pictures as they are. Some ignore the display matrix
     of streams, so turned pictures are encoded."""
     stream = original.video
     codec = stream.codec_context
