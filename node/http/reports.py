@@ -220,6 +220,11 @@ async def appeal(
 ) -> DecisionNotice:
     """Raises Refused as `Appeal` does."""
     require_level(services)
+    with services.database.read() as rows:
+        notice = decisions.find_notice(rows, user, decision)
+        if notice is not None and not notice.appealed_ms:  # the only appeal must not be dropped
+            finding = cases.Finding(cases.DECISION, decision, user, cases.APPEAL, cases.APPEAL, by=user)
+            cases.check_room(rows, finding, now_ms())
     home = partition_of(user)
     done = await services.database.do(
         home, Appeal(user, decision, text), by=user, retry=retry, delivered_to=ALL_DESTINATIONS

@@ -327,7 +327,7 @@ def add_finding(apply: Apply, _: int, finding: Finding) -> None:
 
 
 def check_room(rows: Reader, report: Finding, now_ms: int) -> None:
-    """Raise Refused `conflict` if `add_finding` would drop a user's report."""
+    """Raise Refused `conflict` if `add_finding` would drop a user's report or appeal."""
     case_id = case_of(rows, report.author)
     case = find(rows, case_id) if case_id else None
     if (
@@ -341,7 +341,10 @@ def check_room(rows: Reader, report: Finding, now_ms: int) -> None:
     elif counts(rows).open >= OPEN_MAX:
         last, _ = next(QUEUE.scan(rows, SITE_PARTITION, _STATES[OPEN], reverse=True))
         patience_ms = CATEGORIES[report.category] * HOUR_MS
-        if last.at_ms <= now_ms + patience_ms * 100 // reporter_weight(rows, report.by):
+        weight = (
+            reporter_weight(rows, report.by) if report.source == REPORT else SOURCES[report.source].weight
+        )
+        if last.at_ms <= now_ms + patience_ms * 100 // weight:
             raise Refused("conflict", "the moderators cannot accept more reports now; try again later")
 
 

@@ -141,10 +141,15 @@ async def test_a_full_list_is_noticed_before_a_message_is_acknowledged(node, mon
 async def test_a_report_that_the_queue_would_drop_is_refused(node, monkeypatch, limit):
     monkeypatch.setattr(f"node.social.cases.{limit}", 1)
     ada, bob, cem = [await node.sign_up(name) for name in ("ada", "bob", "cem")]
-    event = await (bob if limit == "ITEMS_MAX" else cem).call("POST", EVENTS, json=new_event(seats=2))
+    organiser = bob if limit == "ITEMS_MAX" else cem
+    event = await organiser.call("POST", EVENTS, json=new_event(seats=2))
     first = {"kind": "user", "id": bob.id, "category": "violence"}
+    warning = {"kind": "user", "id": organiser.id, "actions": ["warn"], "reason": "Hm."}
+    decision = (await node.admin.post("/v1/admin/decisions", json=warning)).json()["id"]
     await ada.call("POST", "/v1/reports", json=first)
     await node.settled()
+    appeal = await organiser.ask("POST", f"/v1/decisions/{decision}/appeal", json={"text": "Why?"})
+    problem(appeal, 409, "conflict")
     second = {"kind": "event", "id": event["id"], "category": "spam"}
     problem(await ada.ask("POST", "/v1/reports", json=second), 409, "conflict")
     await ada.call("POST", "/v1/reports", json=first)
