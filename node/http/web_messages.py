@@ -39,6 +39,7 @@ from node.social.conversation_rows import (
     NAME_MAX,
     POST,
     TEXT_MAX,
+    TOO_MANY,
     Attachment,
     ConversationKey,
     find_member,
@@ -187,6 +188,8 @@ def explain(web: Web, request: Request, refusal: Refused | Problem) -> str:
             return t("messages_only_followers")
         case "rate_limited":
             return t("rate_limited")
+        case "conflict" if TOO_MANY in refusal.detail:
+            return t("messages_full")
         case "conflict":
             return t("problem_upgrade" if "upgraded" in refusal.detail else "messages_wait")
         case "text_not_allowed":

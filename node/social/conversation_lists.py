@@ -24,6 +24,7 @@ from node.social.conversation_rows import (
     MEMBERSHIPS_MAX,
     MESSAGES_SENT,
     REQUESTED,
+    TOO_MANY,
     Conversation,
     ConversationKey,
     FormerMemberKey,
@@ -128,7 +129,9 @@ def check_room(rows: Reader, user: int, by: int, *, is_group: bool) -> None:
     their conversations are kept."""
     added_by = {key.conversation: one.by for key, one in MEMBERSHIPS.scan(rows, user) if not one.left}
     if is_group and sum(other == by for other in added_by.values()) >= ADDED_MAX:
-        raise Refused("conflict", f"you have added user {user} to {ADDED_MAX} groups: use one of them")
+        raise Refused(
+            "conflict", f"{TOO_MANY}: you have added user {user} to {ADDED_MAX} groups; use one of them"
+        )
     if len(added_by) < CONVERSATIONS_MAX:
         return
     if len(added_by) < MEMBERSHIPS_MAX:
@@ -142,8 +145,8 @@ def check_room(rows: Reader, user: int, by: int, *, is_group: bool) -> None:
         if counted < CONVERSATIONS_MAX:
             return
     if user == by:
-        raise Refused("conflict", "you are in too many conversations: delete some, or leave some groups")
-    raise Refused("conflict", f"user {user} is in too many conversations to get another one")
+        raise Refused("conflict", f"you are in {TOO_MANY}: delete some, or leave some groups")
+    raise Refused("conflict", f"user {user} is in {TOO_MANY} to get another one")
 
 
 def count_unread(rows: Reader, user: int, now: int, at_most: int) -> int:

@@ -28,6 +28,7 @@ NAME_MAX: Final = 100  # characters of a group's name
 CONVERSATIONS_MAX: Final = 1000  # in a person's list and requests
 MEMBERSHIPS_MAX: Final = 4000  # with deleted, declined and blocked ones: a list reads the rows of all of them
 ADDED_MAX: Final = 100  # groups to which one person has added another, so that nobody fills somebody's list
+TOO_MANY: Final = "too many conversations"  # in every refusal for these limits
 FOREVER_MS: Final = (1 << 53) - 1  # muted until then; the largest number that JavaScript can hold
 
 # What a member has decided about a conversation.

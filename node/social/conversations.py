@@ -40,6 +40,7 @@ from node.social.conversation_rows import (
     REPORTED_MESSAGES,
     REQUESTED,
     TEXT_MAX,
+    TOO_MANY,
     Attachment,
     Conversation,
     ConversationKey,
@@ -218,7 +219,7 @@ def open_conversation(apply: Apply, command: OpenConversation) -> int:
 
 def require_room(apply: Apply, user: int) -> None:
     if is_full(apply, user):
-        raise Refused("conflict", "you are in too many conversations: leave some groups first")
+        raise Refused("conflict", f"you are in {TOO_MANY}: leave some groups first")
 
 
 def is_full(apply: Apply, user: int) -> bool:
