@@ -36,7 +36,7 @@ EVERY_TABLE = [table for name, table in TABLES.items() if name.startswith("node.
 KEPT_AFTER_DELETION = {
     *("NameKey", "RestingNameKey"),  # the names of deleted accounts stay reserved
     *("AuditKey", "AuditHeadKey", "SignUpInvitationKey", "InvitationUseKey"),  # belong to the site
-    *("SiteTextKey", "LogoKey", "PushKeyKey", "KafkaListenerKey"),  # belong to the site, too
+    *("SiteTextKey", "LogoKey", "PushKeyKey", "KafkaListenerKey", "GenerationKey"),  # belong to the site, too
     *("HashListKey", "HashChunkKey", "ForbiddenWordKey", "TagRuleKey"),  # belong to the site
     *("GridStartKey", "RemakeKey"),  # belong to the partition
     *(
