@@ -80,3 +80,18 @@ async def test_the_words_of_a_deleted_account_leave_the_disk(tmp_path, monkeypat
         await ada.call("POST", "/v1/users/me/delete", json={"password": PASSWORD})
         await until(lambda: on_disk(set()))
         assert await captions(bob, "kept") == ["kept"]
+
+
+async def test_an_index_is_replaced_before_scrubs_wear_it_out(tmp_path, monkeypatch):
+    monkeypatch.setattr("node.discovery.index_file.SCRUBS_MAX", 1)
+    async with running(tmp_path / "node") as node:
+        ada = await node.sign_up("ada")
+        post = await ada.post_photo(caption="before")
+        await until(lambda: captions(ada, "before"))
+        [first] = (node.data / "cache" / "discovery").glob("*.db")
+        await ada.call("PATCH", f"/v1/posts/{post['id']}", json={"caption": "afterwards"})
+
+        async def replaced():
+            return not first.exists() and await captions(ada, "afterwards")
+
+        await until(replaced)

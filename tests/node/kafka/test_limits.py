@@ -10,11 +10,16 @@ import trio.testing
 from node.kafka.errors import Code
 from node.kafka.memory import MemoryBudget
 from node.kafka.messages import (
+    CreatableTopic,
+    CreateTopicsRequest,
     FetchPartition,
     FetchRequest,
     FetchTopic,
     MetadataRequest,
     MetadataRequestTopic,
+    PartitionProduceData,
+    ProduceRequest,
+    TopicProduceData,
 )
 from tests.node.http.test_server import make_certificate
 from tests.node.kafka.test_bad_input import Client
@@ -122,3 +127,24 @@ async def test_an_account_has_half_of_the_memory():
         for held in (first, second, other):
             held.give_back()
     assert budget.free == 50
+
+
+async def test_nothing_is_written_before_the_texts_are_accepted(tmp_path):
+    async with running(tmp_path / "node", *KAFKA) as node:
+        ada, site = await site_of(node)
+        await ada.call("POST", "/v1/topics", json={"name": "matches"})
+        host, _, port = site.address.rpartition(":")
+        client = Client(await trio.open_tcp_stream(host, int(port)))
+        await client.sign_in(site)
+        rules = {"text": "Be kind.", "important": True}
+        assert (await node.admin.post("/v1/admin/site/texts/rules", json=rules)).is_success
+        data = TopicProduceData("matches", (PartitionProduceData(0, b""),))
+        produced = await client.ask(ProduceRequest(None, 1, 1000, (data,)))
+        assert produced.responses[0].partition_responses[0].error_code == Code.POLICY_VIOLATION
+        creation = CreateTopicsRequest((CreatableTopic("goals", 1, 1, (), ()),), 1000)
+        assert (await client.ask(creation)).topics[0].error_code == Code.POLICY_VIOLATION
+        version = (await node.http.get("/v1/site")).json()["texts_version"]
+        await ada.call("PUT", "/v1/site/accepted", json={"texts_version": version})
+        await node.settled()
+        assert (await client.ask(creation)).topics[0].error_code == Code.NONE
+        await client.stream.aclose()
