@@ -13,7 +13,7 @@ SUDO   := $(if $(filter 0,$(shell id -u)),,sudo)
 # A second node on this machine needs an admin listener of its own: a free port, which the commands find by its data.
 ADMIN_PORT := $(if $(filter-out 8000,$(PORT)),--admin 127.0.0.1:0)
 
-.PHONY: help install run demo test quick-tests test-programs proofs test-lowest test-web test-web-needs test-web-programs screenshots lint bench simulate fuzz chaos clean
+.PHONY: help install run demo test quick-tests test-programs proofs test-lowest test-web test-web-needs test-web-programs screenshots lint bench bench-needs simulate fuzz chaos clean
 help:
 	@sed -n 's/^\([a-z-]*\):.*## /  make \1	/p' $(MAKEFILE_LIST) | expand -t 20
 
@@ -48,10 +48,12 @@ lint: $(STAMP)  ## style and types
 test: $(STAMP)  ## lint, types and the quick tests, in eight minutes on two cores; PROOFS=part adds a part of the long proofs
 	@$(MAKE) --no-print-directory --jobs 2 lint quick-tests
 
-# One of the clients of Kafka that the proofs use. Its tests are skipped where it cannot be installed.
+# For the proofs: one of Kafka's clients, and what the benchmarks compare with. What cannot be installed is left out.
 test-programs:
-	@command -v kcat > /dev/null || { $(SUDO) apt-get update -q && $(SUDO) apt-get install -y -q --no-install-recommends kcat; } \
-		> /dev/null || echo 'kcat is missing, so it is not tested; install the package kcat'
+	@PATH=$$PATH:/usr/sbin; command -v kcat > /dev/null && command -v redis-server > /dev/null && command -v nginx > /dev/null \
+		&& test -d /usr/lib/postgresql || { $(SUDO) apt-get update -q && $(SUDO) apt-get install -y -q \
+		--no-install-recommends kcat redis-server nginx-light postgresql; } > /dev/null \
+		|| echo 'some proofs are left out; install the packages kcat, redis-server, nginx-light and postgresql'
 
 # Run with lint at the same time, which uses only one core. Two tests per core, because quick tests wait half of their
 # time for disks and other processes.
@@ -60,7 +62,7 @@ quick-tests:
 
 # One more than there are cores, because proofs wait for disks, elections and restarts most of the time. Each process
 # gets one proof at a time, the longest first (tests/proof_scale.py).
-proofs: $(STAMP) test-programs  ## the long proofs: kills, power cuts, simulated histories, a rolling upgrade; PROOFS=part for a small part
+proofs: $(STAMP) test-programs bench-needs  ## the long proofs: kills, power cuts, simulated histories, a rolling upgrade; PROOFS=part for a small part
 	PROOFS=$(PROOFS) $(PYTEST) --numprocesses $$(($$(nproc) + 1)) --dist load --maxschedchunk 1 -m proof
 
 # In an environment of its own: exactly the lower bounds of setup.cfg, which nobody else installs.
@@ -91,9 +93,11 @@ test-web: test-web-needs  ## the web app in Debian's Chromium; PHOTOS=dir for yo
 screenshots: test-web-needs  ## the pictures in docs/web, taken anew
 	HELIOGRAPH_BROWSER=$$(command -v chromium) $(BIN)/python -m tests.browser.screenshots
 
-bench: $(STAMP)  ## the speed table, against Redis, PostgreSQL and nginx where they are installed
+bench-needs: $(STAMP)
 	@$(PIP) --editable '.[bench]' \
 		|| echo 'without the packages for the comparison with Redis and PostgreSQL, which is left out'
+
+bench: bench-needs  ## the speed table, against Redis, PostgreSQL and nginx where they are installed
 	$(BIN)/python -m bench $(BENCH)
 
 simulate: $(STAMP)  ## 5,000 histories of a cluster in virtual time; SEEDS=… and FROM=… for others

@@ -20,17 +20,15 @@ from rich.table import Table
 from bench import chart, machine
 from bench.baselines import missing_programs
 from bench.registry import AGAINST, BENCHMARKS, DATA, Benchmark, Run, find
-from bench.results import Report, Row, Verdict, skipped
+from bench.results import Report, Row, Verdict, failed
 
 COLOURS: Final = {
     Verdict.MET: "green",
     Verdict.MISSED: "bold red",
     Verdict.NO_GOAL: "dim",
     Verdict.SKIPPED: "yellow",
+    Verdict.FAILED: "bold red",
 }
-BUDGET_S: Final = 35 * 60  # for a whole run; benchmarks that do not fit are skipped
-BENCHMARK_S_MIN: Final = 5  # with less time left, a benchmark is not started
-QUICK_BUDGET_S: Final = 7 * 60
 STOP_TIMEOUT_S: Final = 10  # for a benchmark that exceeded its time limit to stop its servers
 
 
@@ -42,7 +40,8 @@ STOP_TIMEOUT_S: Final = 10  # for a benchmark that exceeded its time limit to st
     metavar="NAME",
     help="Run only this benchmark; may be repeated. One of: " + ", ".join(q.name for q in BENCHMARKS) + ".",
 )
-@click.option("--quick", is_flag=True, help="A tenth of the data and shorter rounds: under 7 minutes.")
+@click.option("--quick", is_flag=True, help="A tenth of the data and shorter rounds.")
+@click.option("--tiny", is_flag=True, help="Hardly any data: only shows that the benchmarks work.")
 @click.option("--out", type=click.Path(path_type=Path), default=Path("bench-results"), show_default=True)
 @click.option(
     "--folder",
@@ -54,8 +53,14 @@ STOP_TIMEOUT_S: Final = 10  # for a benchmark that exceeded its time limit to st
     type=click.Path(exists=True, file_okay=False, path_type=Path),
     help="Only compare this version with the one in this checkout.",
 )
-def main(only: tuple[str, ...], quick: bool, out: Path, folder: Path | None, against: Path | None) -> None:
-    """Measure Heliograph, compare it with Redis, PostgreSQL and nginx, and print a table."""
+def main(
+    only: tuple[str, ...], quick: bool, tiny: bool, out: Path, folder: Path | None, against: Path | None
+) -> None:
+    """Measure Heliograph, compare it with Redis, PostgreSQL and nginx, and print a table.
+
+    Exits with 1 if a benchmark crashes or does not end. A missed goal is no failure.
+    """
+    quick = quick or tiny
     console = Console(stderr=True)
     began, started = datetime.now(UTC), time.monotonic()
     line = machine.describe()
@@ -70,13 +75,12 @@ def main(only: tuple[str, ...], quick: bool, out: Path, folder: Path | None, aga
         folder.chmod(0o711)  # PostgreSQL runs as another user, which needs access to its subfolder
         rows: list[Row] = []
         for benchmark in [AGAINST] if against else select(only):
-            left_s = (QUICK_BUDGET_S if quick else BUDGET_S) - (time.monotonic() - started)
-            if benchmark.needs_data and rows[0].verdict is Verdict.SKIPPED:
-                rows.append(skipped(benchmark.name, benchmark.name, "the data could not be generated"))
+            if benchmark.needs_data and rows[0].verdict is Verdict.FAILED:
+                rows.append(failed(benchmark.name, "the data could not be generated"))
                 continue
             with console.status(f"{benchmark.name} …"):
-                run = Run(benchmark.name, folder.resolve(), quick, against and against.resolve())
-                rows += run_benchmark(benchmark, run, left_s, console)
+                run = Run(benchmark.name, folder.resolve(), quick, against and against.resolve(), tiny)
+                rows += run_benchmark(benchmark, run, console)
     report = Report(
         line, began.isoformat(timespec="seconds"), time.monotonic() - started, quick, rows, missing
     )
@@ -86,6 +90,8 @@ def main(only: tuple[str, ...], quick: bool, out: Path, folder: Path | None, aga
     (out / f"{name}.svg").write_text(chart.draw(report))
     Console(width=None if sys.stdout.isatty() else 200).print(render_table(report))
     console.print(f"{report.seconds:.0f} s; written to {out}/{name}.json and {out}/{name}.svg")
+    if names := [row.benchmark for row in rows if row.verdict is Verdict.FAILED]:
+        raise click.ClickException(f"these benchmarks failed: {', '.join(names)}")
 
 
 def select(only: tuple[str, ...]) -> list[Benchmark]:
@@ -96,12 +102,10 @@ def select(only: tuple[str, ...]) -> list[Benchmark]:
     return selected
 
 
-def run_benchmark(benchmark: Benchmark, run: Run, left_s: float, console: Console) -> list[Row]:
+def run_benchmark(benchmark: Benchmark, run: Run, console: Console) -> list[Row]:
     """Run a benchmark in its own process and session, so that its servers can be stopped with it. Returns its
     rows."""
-    limit = min(left_s, benchmark.quick_limit_s if run.quick else benchmark.limit_s)
-    if limit < BENCHMARK_S_MIN:
-        return [skipped(benchmark.name, benchmark.name, "no time was left in this run")]
+    limit = benchmark.limit_s
     output = run.folder / f"{benchmark.name}.rows.json"
     output.unlink(missing_ok=True)
     log = run.folder / f"{benchmark.name}.log"
@@ -123,11 +127,11 @@ def run_benchmark(benchmark: Benchmark, run: Run, left_s: float, console: Consol
             if seconds >= limit
             else f"exited with status {process.returncode}"
         )
-        rows = [skipped(benchmark.name, benchmark.name, reason)]
+        rows = [failed(benchmark.name, reason)]
     else:
         rows = msgspec.json.decode(output.read_bytes(), type=list[Row])
     console.print(f"{benchmark.name}: {seconds:.0f} s")
-    if any(row.verdict is Verdict.SKIPPED for row in rows):
+    if any(row.verdict is Verdict.FAILED for row in rows):
         tail = log.read_text(errors="replace").strip().splitlines()[-12:]
         console.print(escape("\n".join(tail)), style="dim", highlight=False)
     return rows

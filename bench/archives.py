@@ -38,7 +38,7 @@ PASSWORD: Final = "three quiet herons"
 
 
 def measure(run: Run) -> list[Row]:
-    return compare(run, QUICK_PHOTOS if run.quick else PHOTOS)
+    return compare(run, run.size(PHOTOS, quick=QUICK_PHOTOS))
 
 
 def compare(run: Run, photos: int) -> list[Row]:

@@ -65,6 +65,7 @@ class Scale(msgspec.Struct, frozen=True):
 
 
 FULL: Final = Scale(20_000)
+TINY: Final = Scale(300, follows=10, posts_each=4, likes_each=1, comments_each=1, eager=2, eager_follows=100)
 
 
 class Member(msgspec.Struct, array_like=True, frozen=True):
@@ -115,6 +116,8 @@ def node_id_of(data: Path) -> str:
 
 
 def scale_of(run: Run, tenth: bool = False) -> Scale:
+    if run.tiny:
+        return msgspec.structs.replace(TINY, users=TINY.users // 2) if tenth else TINY
     full = FULL.tenth if run.quick else FULL
     return full.tenth if tenth else full
 

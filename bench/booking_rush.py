@@ -39,7 +39,7 @@ def measure(run: Run) -> list[Row]:
     folder = run.folder / "booking-rush"
     folder.mkdir(parents=True)
     try:
-        return rows_of(run.benchmark, folder, PEOPLE // 4 if run.quick else PEOPLE)
+        return rows_of(run.benchmark, folder, run.size(PEOPLE, quick=PEOPLE // 4))
     finally:
         shutil.rmtree(folder)
 

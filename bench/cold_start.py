@@ -27,7 +27,7 @@ RUN: Final = "from cli.main import main; main()"
 def measure(run: Run) -> list[Row]:
     manifest = bench_data.ensure(run)
     data = bench_data.node_folder(run)
-    rounds = 3 if run.quick else 5
+    rounds = run.size(5, quick=3)
     pages, starts, idle = [], [], 0
     for number in range(rounds):
         drop_page_cache(data)

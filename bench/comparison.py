@@ -33,7 +33,7 @@ def compare(
     connections: int = CONNECTIONS,
 ) -> Row:
     """Measure the rate of `node` relative to that of the `other` one, which has a name for the table."""
-    rounds, seconds = (3, 1.5) if run.quick else (5, 2.0)
+    rounds, seconds = run.size((5, 2.0), quick=(3, 1.5))
     name, other_node = other
     results: list[tuple[Round, Round]] = []
     for one in (other_node, node):

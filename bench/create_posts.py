@@ -45,7 +45,7 @@ def measure(run: Run) -> list[Row]:
 async def _measure(run: Run, data: Path) -> list[Row]:
     manifest = bench_data.load_manifest(run)
     members = manifest.members
-    posts, rounds = (4000, 3) if run.quick else (20_000, 5)
+    posts, rounds = run.size((20_000, 5), quick=(4000, 3))
     rng = random.Random(SEED)
     async with services_of(data, [CACHE]) as services:
         rates_without_readers = [await _rate(services, rng.choices(members, k=posts)) for _ in range(rounds)]

@@ -48,7 +48,7 @@ async def _measure(run: Run) -> list[Row]:
             ]
             for work in measurements:
                 work()
-            full, small = alternating(measurements, rounds=5 if run.quick else 9)
+            full, small = alternating(measurements, rounds=run.size(9, quick=5))
     users = bench_data.scale_of(run).users
     details = f"{full:.0f} µs per page with {users:,} users, {small:.0f} µs with {users // 10:,}"
     return [

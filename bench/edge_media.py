@@ -43,7 +43,7 @@ def measure(run: Run) -> list[Row]:
 
 def _serving(run: Run, folder: Path) -> Row:
     """Compare the rates in alternating rounds, both nodes on the same core."""
-    rounds, seconds = (3, 1.5) if run.quick else (7, 2.5)
+    rounds, seconds = run.size((7, 2.5), quick=(3, 1.5))
     with cli_node.running(cli_node.ROOT, folder / "owner", SERVER_CORE) as owner:
         owner.command("cluster", "init")
         joins = ("--edge", "--join", owner.command("cluster", "invite")["token"])
@@ -72,7 +72,7 @@ def _serving(run: Run, folder: Path) -> Row:
 
 
 def _hit_rate(run: Run, folder: Path) -> Row:
-    files, reads = (2000, 40_000) if run.quick else (5000, 200_000)
+    files, reads = run.size((5000, 200_000), quick=(2000, 40_000))
     chance = random.Random(1)
     contents = [chance.randbytes(chance.choice(SIZES)) for _ in range(files)]
     limit = sum(map(len, contents)) // CACHE_SHARE

@@ -31,6 +31,7 @@ ORIGINAL_URL: Final = re.compile(rb'"original":"[^"]*"')
 TIMEOUT_S: Final = 30.0
 SHARE_OF_CONSTANT: Final = "feed over HTTP, one core: rate relative to a constant response"
 RATIO_TO_DATABASES: Final = "feed over HTTP, one core: rate relative to the same API on Redis and PostgreSQL"
+RATIO_GOAL: Final = at_least(3)
 
 
 class Round(msgspec.Struct, frozen=True):
@@ -42,7 +43,7 @@ class Round(msgspec.Struct, frozen=True):
 def measure(run: Run) -> list[Row]:
     manifest = bench_data.ensure(run)
     data = bench_data.node_folder(run)
-    rounds, seconds = (2, 1.5) if run.quick else (5, 3.0)
+    rounds, seconds = run.size((5, 3.0), quick=(2, 1.5))
     with single_node.running(data, SERVER_CORE) as node:
         tokens = single_node.tokens(data, manifest.members[:READERS])
         size = int(run_load(_load(node.port, PAGE, tokens, seconds)).require().body_bytes)
@@ -125,7 +126,7 @@ def _start_pair(
         keys=str(data / single_node.TOKEN_KEYS),
         node_id=bench_data.node_id_of(data),
     )
-    redis_postgres.fill(config, manifest)
+    redis_postgres.fill(config, manifest, data)
     for database in (redis, postgres):
         database.pin(SERVER_CORE)
     return stack.enter_context(run_server("bench.redis_postgres", config, SERVER_CORE)), (redis, postgres), ""
@@ -153,14 +154,14 @@ def _share_row(run: Run, results: list[list[Round]], size: int) -> Row:
 
 def _ratio_row(run: Run, results: list[list[Round]], rate_on_two_cores: float, reason: str) -> Row:
     if reason:
-        return skipped(run.benchmark, RATIO_TO_DATABASES, reason, "×", at_least(2))
+        return skipped(run.benchmark, RATIO_TO_DATABASES, reason, "×", RATIO_GOAL)
     feed, other = _medians(results[0]), _medians(results[2])
     times = statistics.median(a.rate / b.rate for a, b in zip(results[0], results[2], strict=True))
     details = (
         f"{feed.rate:,.0f}/s; Redis and PostgreSQL {other.rate:,.0f}/s, {other.cpu_us:,.0f} µs of CPU, all "
         f"on one core ({rate_on_two_cores:,.0f}/s with a second core for the databases)"
     )
-    return Row(run.benchmark, RATIO_TO_DATABASES, "×", times, at_least(2), details)
+    return Row(run.benchmark, RATIO_TO_DATABASES, "×", times, RATIO_GOAL, details)
 
 
 def client_limit(run: Run, size: int) -> Row:

@@ -30,7 +30,7 @@ class Round(NamedTuple):
 def measure(run: Run) -> list[Row]:
     manifest = bench_data.ensure(run)
     data = bench_data.node_folder(run)
-    rounds, seconds = (2, 1.5) if run.quick else (5, 3.0)
+    rounds, seconds = run.size((5, 3.0), quick=(2, 1.5))
     with single_node.running(data, SERVER_CORE) as node:
         tokens = single_node.tokens(data, manifest.members[:READERS])
 

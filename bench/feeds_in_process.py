@@ -68,7 +68,7 @@ async def _measure(run: Run) -> list[Row]:
                 measurements = [
                     _Pages(engine, readers, pages, cache_bytes) for cache_bytes in (0, CACHE_BYTES)
                 ]
-                rates = alternating(measurements, rounds=5 if run.quick else 15)
+                rates = alternating(measurements, rounds=run.size(15, quick=5))
                 for method, rate, work in zip((MERGED, CACHED), rates, measurements, strict=True):
                     goal = at_least(GOALS[method, large]) if has_goal else None
                     note = f"{len(readers):,} readers in turn, {work.cached:.0%} of pages cached"

@@ -45,8 +45,8 @@ def rows_of(run: Run, folder: Path) -> list[Row]:
     folder.mkdir(parents=True)
     manifest = trio.run(bench_data.generate, folder / "data", QUICK if run.quick else FULL)
     (folder / "manifest").write_bytes(msgspec.msgpack.encode(manifest))
-    posts, rounds = (5000, 3) if run.quick else (10_000, 4)
-    idle_s, kills, blobs = (4.0, 3, 24) if run.quick else (10.0, 9, 96)
+    posts, rounds = run.size((10_000, 4), quick=(5000, 3))
+    idle_s, kills, blobs = run.size((10.0, 9, 96), quick=(4.0, 3, 24))
     single_node_result, single_node_idle = _single_node(folder, posts, rounds, idle_s)
     with running_cluster(folder, folder / "data", folder / "manifest", NODES) as cluster:
         tokens = single_node.tokens(folder / "data", manifest.members)
@@ -140,7 +140,7 @@ def _cpu_text(result: PostResult) -> str:
 
 def _idle_rows(benchmark: str, idle: IdleResult, single_node_result: IdleResult) -> list[Row]:
     return [
-        Row(benchmark, "idle cluster, per node", "% of a core", idle.share * 100, at_most(3),
+        Row(benchmark, "idle cluster, per node", "% of a core", idle.share * 100, at_most(2),
             f"one node: {single_node_result.share * 100:.1f} %"),
         Row(benchmark, "… resident", "MB", idle.resident / 1e6, at_most(150),
             f"one node: {single_node_result.resident / 1e6:.0f} MB; mapped data and workers apart"),

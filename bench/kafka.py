@@ -88,7 +88,7 @@ def _sign_up(node: CliNode, port: int) -> Site:
 
 
 def _compare(run: Run, site: Site) -> list[Row]:
-    records, rounds = (48_000, 3) if run.quick else (200_000, 5)
+    records, rounds = run.size((200_000, 5), quick=(48_000, 3))
     rows = []
     for action, kafka, http in (("write", _produce, _post), ("read", _consume, _get)):
         rates: dict[str, list[float]] = {"kafka": [], "http": []}

@@ -68,7 +68,7 @@ def measure(run: Run) -> list[Row]:
 
 # --- idle streams --------------------------------------------------------------------------------------
 def _idle_rows(run: Run, data: Path, manifest: Manifest) -> list[Row]:
-    seconds = 3.0 if run.quick else 10.0
+    seconds = run.size(10.0, quick=3.0)
     resource.setrlimit(resource.RLIMIT_NOFILE, (DESCRIPTORS, resource.getrlimit(resource.RLIMIT_NOFILE)[1]))
     with single_node.running(data, flags=("http.processes=1",)) as node:
         tokens = single_node.tokens(data, manifest.members)
@@ -134,7 +134,7 @@ def _has_ended(stream: socket.socket) -> bool:
 def _latency_rows(run: Run, folder: Path) -> list[Row]:
     manifest = trio.run(bench_data.generate, folder / "data", LIKING)
     (folder / "manifest").write_bytes(msgspec.msgpack.encode(manifest))
-    seconds = 10.0 if run.quick else 30.0
+    seconds = run.size(30.0, quick=10.0)
     authors = manifest.members[:LISTENERS]
     with running_cluster(folder, folder / "data", folder / "manifest", NODES) as cluster:
         tokens = single_node.tokens(folder / "data", manifest.members)

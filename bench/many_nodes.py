@@ -79,7 +79,7 @@ def _moved_share(nodes: int) -> float:
 # --- relays ------------------------------------------------------------------------------------------
 def _relay_cost(run: Run, folder: Path) -> Row:
     """Compare the CPU time that the voters need for a command with and without nodes that do not vote."""
-    seconds, rounds = (2.0, 3) if run.quick else (5.0, 5)
+    seconds, rounds = run.size((5.0, 5), quick=(2.0, 3))
     costs: dict[int, list[float]] = {0: [], LEARNERS: []}
     for number in range(rounds):
         for learners, found in costs.items():
@@ -114,12 +114,12 @@ def _six_nodes(run: Run, folder: Path) -> list[Row]:
             _visible(run, cluster),
             _stored(run, cluster),
             _detected(run, cluster),
-            *failover.rows_of(run.benchmark, cluster, tokens, kills=2 if run.quick else 6)[:2],
+            *failover.rows_of(run.benchmark, cluster, tokens, kills=run.size(6, quick=2))[:2],
         ]
 
 
 def _idle(run: Run, cluster: Cluster) -> Row:
-    seconds = 5.0 if run.quick else 20.0
+    seconds = run.size(20.0, quick=5.0)
     time.sleep(3)
     pids = [node.pid for node in cluster.nodes]
     before = [cpu_seconds([pid]) for pid in pids]

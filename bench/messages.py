@@ -47,7 +47,7 @@ def measure(run: Run) -> list[Row]:
 
 
 async def _measure(run: Run, data: Path) -> list[Row]:
-    seconds = 3 if run.quick else 15
+    seconds = run.size(15, quick=3)
     async with services_of(data, ["moderation.flood_accounts=0"]) as services:
         members: dict[int, Member] = {}
         async with trio.open_nursery() as nursery:
@@ -126,7 +126,7 @@ def _over_http(run: Run, data: Path, members: dict[int, Member], talks: dict[int
         for one, token in zip(people, single_node.tokens(data, people), strict=True)
     ]
     with single_node.running(data, SERVER_CORE) as server:
-        result = run_load(Load(server.port, requests, CONNECTIONS, 3 if run.quick else 10))
+        result = run_load(Load(server.port, requests, CONNECTIONS, run.size(10, quick=3)))
     stored = result.statuses.get(201, 0) / sum(result.statuses.values())
     details = (
         f"p99 {result.latencies_ms[-1]:.0f} ms; the node on one core; {1 - stored:.0%} rejected (overload)"

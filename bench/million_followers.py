@@ -46,7 +46,7 @@ class FamousAuthor(msgspec.Struct, frozen=True):
 
 
 def measure(run: Run) -> list[Row]:
-    count = FOLLOWERS // 10 if run.quick else FOLLOWERS
+    count = run.size(FOLLOWERS, quick=FOLLOWERS // 10)
     folder = run.folder / "million"
     manifest = folder / "manifest"
     if not manifest.exists():

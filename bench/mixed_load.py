@@ -44,7 +44,7 @@ def measure(run: Run) -> list[Row]:
             for author in followed[:1]
         ]
         posts = [str(post.post) for post in manifest.posts[-LIKED_POSTS:]]
-        highest_s, open_s = (8.0, 20.0) if run.quick else (20.0, 90.0)
+        highest_s, open_s = run.size((20.0, 90.0), quick=(8.0, 20.0))
         readers = tokens[:READERS]
         warm = open_load.run(Mix(node.port, readers, posts, authors, [], photo, WARM_S, rate=0))
         highest = open_load.run(

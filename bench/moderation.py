@@ -42,7 +42,7 @@ def measure(run: Run) -> list[Row]:
         reader = site.sign_up("reader")
         return [
             _remove_spam(run, site, reader, moderator),
-            _hide_flood(run, site, reader, moderator, QUICK_ACCOUNTS if run.quick else ACCOUNTS),
+            _hide_flood(run, site, reader, moderator, run.size(ACCOUNTS, quick=QUICK_ACCOUNTS)),
         ]
 
 

@@ -23,7 +23,7 @@ ROUNDS: Final = 3
 
 
 def measure(run: Run) -> list[Row]:
-    photos, variants = (200, 2000) if run.quick else (600, 10_000)
+    photos, variants = run.size((600, 10_000), quick=(200, 2000))
     with _two_nodes(run.folder / "move-blobs") as nodes:
         photo_rate = max(_move(nodes, photos, PHOTO_BYTES) for _ in range(ROUNDS))
         variant_rate = max(_move(nodes, variants, VARIANT_BYTES) for _ in range(ROUNDS))

@@ -43,7 +43,7 @@ class Kind(msgspec.Struct, frozen=True):
 
 
 def measure(run: Run) -> list[Row]:
-    seconds = 4.0 if run.quick else 10.0
+    seconds = run.size(10.0, quick=4.0)
     with (
         tempfile.TemporaryDirectory(dir=run.folder) as folder,
         single_node.running(Path(folder) / "node", SERVER_CORE) as node,

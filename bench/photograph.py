@@ -41,7 +41,7 @@ def measure(run: Run) -> list[Row]:
         into.mkdir()
         ours, naive = alternating(
             [lambda: _cpu_ms(lambda: make_variants(source, into)), lambda: _cpu_ms(lambda: _naive(source))],
-            rounds=3 if run.quick else 7,
+            rounds=run.size(7, quick=3),
         )
     megabytes = len(photo) / 1e6
     what = "photo of 12 megapixels: CPU time for 4 sizes in WebP and JPEG"
@@ -55,7 +55,7 @@ def measure(run: Run) -> list[Row]:
 
 def _until_visible(run: Run, photo: bytes, naive_ms: float) -> Row:
     """The time from the first byte of an upload until a follower's feed shows the photo, on an idle node."""
-    rounds = 3 if run.quick else 9
+    rounds = run.size(9, quick=3)
     with (
         tempfile.TemporaryDirectory(dir=run.folder) as folder,
         cli_node.running(cli_node.ROOT, Path(folder, "node")) as node,

@@ -19,8 +19,8 @@ SHARE: Final = "photo compared with 1,000,000 perceptual hashes, CPU time"
 
 
 def measure(run: Run) -> list[Row]:
-    count = HASHES // 10 if run.quick else HASHES
-    photos = 50 if run.quick else 200
+    count = run.size(HASHES, quick=HASHES // 10)
+    photos = run.size(200, quick=50)
     chance = random.Random(1)
     listed = b"".join(sorted(chance.randbytes(HASH_BYTES) for _ in range(count)))
     path = run.folder / "hashes.index"

@@ -48,7 +48,7 @@ async def _measure(run: Run) -> list[Row]:
     with open_directory(bench_data.node_folder(run)) as directory:
         async with open_engine(directory) as engine:
             trending = _trending(engine, [post.post for post in manifest.posts[-POPULAR:]])
-            times = _times(engine, readers, trending, PAGES // 10 if run.quick else PAGES)
+            times = _times(engine, readers, trending, run.size(PAGES, quick=PAGES // 10))
     follows = len(manifest.following[readers[0]])
     newest, first, following = ([1000 * one for one in column] for column in zip(*times, strict=True))
     details = f"newest first: {_describe(newest)}; first ranked page: {_describe(first)}"

@@ -13,6 +13,7 @@ import socket
 import sys
 import time
 from collections import deque
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any, Final
 
@@ -25,13 +26,15 @@ import redis.asyncio
 import uvicorn
 import uvloop
 
-from bench.bench_data import SIZES, Manifest, Member, blob_hashes
+from bench.bench_data import Manifest
 from bench.server_process import report_port
 from node.app import GC_THRESHOLDS
 from node.auth.tokens import Claims, Keyring, TokenError
-from node.feeds.rendering import MediaUrls, MediaView, VariantUrls
-from node.social.people import ShortUser, rfc3339
-from node.social.records import VARIANTS
+from node.feeds.rendering import Renderer
+from node.social.keys import PostKey, UserKey
+from node.social.people import NOBODY, ShortUser
+from node.social.records import POSTS, USERS
+from storage.shard import ReadOnlyShard, Snapshot
 
 CONNECTIONS: Final = 16  # to each database: one per connection of the load client
 FEED_LIST_MAX: Final = 500  # posts per reader, as stored by fan-out on write
@@ -80,38 +83,29 @@ class DatabaseConfig(msgspec.Struct, frozen=True):
 
 
 # --- data ----------------------------------------------------------------------------------------------
-def fill(config: DatabaseConfig, manifest: Manifest) -> None:
-    """Fill both databases with the data of the benchmarks."""
-    uvloop.run(_fill_postgres(config, manifest))
+def fill(config: DatabaseConfig, manifest: Manifest, data: Path) -> None:
+    """Fill both databases with the data of the benchmarks, which is in the data directory `data`."""
+    uvloop.run(_fill_postgres(config, manifest, data))
     uvloop.run(_fill_redis(config, manifest))
 
 
-async def _fill_postgres(config: DatabaseConfig, manifest: Manifest) -> None:
-    likes: dict[int, int] = {}
-    comments: dict[int, int] = {}
-    for counts, pairs in ((likes, manifest.likes), (comments, manifest.comments)):
-        for post_id, _ in pairs:
-            counts[post_id] = counts.get(post_id, 0) + 1
+def _posts(manifest: Manifest, data: Path) -> Iterator[tuple[int, int, str, int, int, str]]:
+    """The rows of the table `posts`. The node's renderer makes their JSON, so they have all its fields."""
+    renderer = Renderer(lambda *_: "")
+    with Snapshot([ReadOnlyShard(path, 0) for path in sorted((data / "shards").iterdir())]) as rows:
+        for made in manifest.posts:
+            post, author = POSTS.get(rows, PostKey(made.post)), USERS.get(rows, UserKey(made.author))
+            view = renderer.view(made.post, post, author, NOBODY, False, 0)
+            fields = list(msgspec.to_builtins(view).items())
+            counts_at = [name for name, _ in fields].index("like_count")
+            before = _members_of(**dict(fields[3:counts_at]))  # after id, user and liked_by_me
+            after = _members_of(**dict(fields[counts_at + 2 :]))
+            yield made.post, made.author, before, view.like_count, view.comment_count, after
+
+
+async def _fill_postgres(config: DatabaseConfig, manifest: Manifest, data: Path) -> None:
     members = [*manifest.members, *manifest.eager]
-    medium_of = {member.user: _medium(member) for member in members}
-    posts = []
-    for post in manifest.posts:
-        medium = medium_of[post.author]
-        assert medium.urls is not None
-        tags = sorted({word[1:] for word in post.caption.split() if word.startswith("#")})
-        shown = _members_of(
-            caption=post.caption,
-            location="Bilbao",
-            hashtags=tags,
-            media=[medium],
-            photo_url=medium.urls.medium.jpeg,
-            upload_status="complete",
-            failure=None,
-        )
-        created = rfc3339(post.created_ms)
-        times = _members_of(created_at=created, published_at=created, edited_at=None)
-        counts_of = (likes.get(post.post, 0), comments.get(post.post, 0))
-        posts.append((post.post, post.author, shown, *counts_of, times))
+    posts = list(_posts(manifest, data))
     users = [
         (member.user, True, _json(ShortUser(str(member.user), member.username, f"Bench {number}", None)))
         for number, member in enumerate(members)
@@ -132,18 +126,6 @@ def _json(value: object) -> str:
 def _members_of(**members: object) -> str:
     """The members of a JSON object, without its braces."""
     return _json(members)[1:-1]
-
-
-def _medium(member: Member) -> MediaView:
-    names = [blob.hex() for blob in blob_hashes(member.username)[1:]]
-    urls = {
-        variant: VariantUrls(f"/media/{names[2 * i]}.webp", f"/media/{names[2 * i + 1]}.jpeg")
-        for i, variant in enumerate(VARIANTS[: len(SIZES)])
-    }
-    placeholder = "LEHV6nWB2yk8pyo0adR*.7kCMdnj"
-    return MediaView(
-        str(member.media), "image/jpeg", 4000, 3000, "", placeholder, MediaUrls(**urls, original=None)
-    )
 
 
 async def _fill_redis(config: DatabaseConfig, manifest: Manifest) -> None:

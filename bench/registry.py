@@ -9,18 +9,19 @@ import importlib
 import sys
 import traceback
 from pathlib import Path
-from typing import Final
+from typing import Final, TypeVar
 
 import msgspec
 
-from bench.results import Row, skipped
+from bench.results import Row, failed
+
+T = TypeVar("T")
 
 
 class Benchmark(msgspec.Struct, frozen=True):
     name: str
     module: str
-    limit_s: float  # after this time it is stopped, and counts as skipped
-    quick_limit_s: float
+    limit_s: float  # after this time it is stopped, and has failed
     needs_data: bool = True
 
 
@@ -31,6 +32,15 @@ class Run(msgspec.Struct, frozen=True):
     folder: Path  # for the whole run: generated data and data directories of nodes
     quick: bool
     against: Path | None = None  # another checkout, for the benchmark that compares versions
+    tiny: bool = False  # only shows that the benchmark works; implies `quick`
+
+    def size(self, full: T, *, quick: T) -> T:
+        """Choose counts, or durations in seconds. A tiny run has a fifth of those of a quick one."""
+        if not self.tiny:
+            return quick if self.quick else full
+        if isinstance(quick, tuple):
+            return tuple(self.size(value, quick=value) for value in quick)
+        return max(1, quick // 5) if isinstance(quick, int) else quick / 5
 
     def encode(self) -> str:
         return msgspec.json.encode(self, enc_hook=str).decode()
@@ -41,39 +51,39 @@ class Run(msgspec.Struct, frozen=True):
 
 
 DATA: Final = "data"
-AGAINST: Final = Benchmark("against", "bench.against", 600, 420, needs_data=False)  # not in `BENCHMARKS`
+AGAINST: Final = Benchmark("against", "bench.against", 1200, needs_data=False)  # not in `BENCHMARKS`
 
 # In this order, because benchmarks that add to the data must come after those that only read it.
 BENCHMARKS: Final = (
-    Benchmark(DATA, "bench.bench_data", 900, 120, needs_data=False),
-    Benchmark("feeds-in-process", "bench.feeds_in_process", 120, 40),
-    Benchmark("ranked-feed", "bench.ranked_feed", 120, 40),
-    Benchmark("data-size", "bench.data_size", 90, 30),
-    Benchmark("photograph", "bench.photograph", 60, 20, needs_data=False),
-    Benchmark("picture-lists", "bench.picture_lists", 120, 30, needs_data=False),
-    Benchmark("video", "bench.video", 600, 300, needs_data=False),
-    Benchmark("create-posts", "bench.create_posts", 90, 30),
-    Benchmark("messages", "bench.messages", 120, 60, needs_data=False),
-    Benchmark("feed-http", "bench.feed_http", 180, 120),
-    Benchmark("feed-page", "bench.feed_page", 90, 40),
-    Benchmark("cold-start", "bench.cold_start", 60, 30),
-    Benchmark("serve-media", "bench.serve_media", 90, 40),
-    Benchmark("uploads", "bench.uploads", 150, 50),
-    Benchmark("resumable-uploads", "bench.resumable_uploads", 400, 60, needs_data=False),
-    Benchmark("archives", "bench.archives", 900, 150),
-    Benchmark("moderation", "bench.moderation", 200, 90, needs_data=False),
-    Benchmark("search", "bench.search", 600, 120, needs_data=False),
-    Benchmark("overload", "bench.overload", 120, 60, needs_data=False),
-    Benchmark("mixed-load", "bench.mixed_load", 180, 70),
-    Benchmark("move-blobs", "bench.move_blobs", 180, 60, needs_data=False),
-    Benchmark("edge-media", "bench.edge_media", 240, 100, needs_data=False),
-    Benchmark("many-nodes", "bench.many_nodes", 900, 400, needs_data=False),
-    Benchmark("replication", "bench.replication", 600, 240, needs_data=False),
-    Benchmark("topics", "bench.topics", 300, 200, needs_data=False),
-    Benchmark("kafka", "bench.kafka", 300, 90, needs_data=False),
-    Benchmark("live-events", "bench.live_events", 300, 150, needs_data=False),
-    Benchmark("booking-rush", "bench.booking_rush", 300, 150, needs_data=False),
-    Benchmark("million-followers", "bench.million_followers", 600, 90, needs_data=False),
+    Benchmark(DATA, "bench.bench_data", 1800, needs_data=False),
+    Benchmark("feeds-in-process", "bench.feeds_in_process", 300),
+    Benchmark("ranked-feed", "bench.ranked_feed", 300),
+    Benchmark("data-size", "bench.data_size", 300),
+    Benchmark("photograph", "bench.photograph", 300, needs_data=False),
+    Benchmark("picture-lists", "bench.picture_lists", 300, needs_data=False),
+    Benchmark("video", "bench.video", 1200, needs_data=False),
+    Benchmark("create-posts", "bench.create_posts", 300),
+    Benchmark("messages", "bench.messages", 300, needs_data=False),
+    Benchmark("feed-http", "bench.feed_http", 360),
+    Benchmark("feed-page", "bench.feed_page", 300),
+    Benchmark("cold-start", "bench.cold_start", 300),
+    Benchmark("serve-media", "bench.serve_media", 300),
+    Benchmark("uploads", "bench.uploads", 300),
+    Benchmark("resumable-uploads", "bench.resumable_uploads", 800, needs_data=False),
+    Benchmark("archives", "bench.archives", 1800),
+    Benchmark("moderation", "bench.moderation", 400, needs_data=False),
+    Benchmark("search", "bench.search", 1200, needs_data=False),
+    Benchmark("overload", "bench.overload", 300, needs_data=False),
+    Benchmark("mixed-load", "bench.mixed_load", 360),
+    Benchmark("move-blobs", "bench.move_blobs", 360, needs_data=False),
+    Benchmark("edge-media", "bench.edge_media", 480, needs_data=False),
+    Benchmark("many-nodes", "bench.many_nodes", 1800, needs_data=False),
+    Benchmark("replication", "bench.replication", 1200, needs_data=False),
+    Benchmark("topics", "bench.topics", 600, needs_data=False),
+    Benchmark("kafka", "bench.kafka", 600, needs_data=False),
+    Benchmark("live-events", "bench.live_events", 600, needs_data=False),
+    Benchmark("booking-rush", "bench.booking_rush", 600, needs_data=False),
+    Benchmark("million-followers", "bench.million_followers", 1200, needs_data=False),
 )
 
 
@@ -87,7 +97,7 @@ def run_benchmark(run: Run, output: Path) -> None:
         rows: list[Row] = importlib.import_module(find(run.benchmark).module).measure(run)
     except Exception:  # noqa: BLE001 - the report contains the error, and the other benchmarks still run
         traceback.print_exc()
-        rows = [skipped(run.benchmark, run.benchmark, f"failed: {_describe_error()}")]
+        rows = [failed(run.benchmark, _describe_error())]
     output.write_bytes(msgspec.json.encode(rows))
 
 

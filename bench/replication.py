@@ -42,7 +42,7 @@ def measure(run: Run) -> list[Row]:
 
 
 def _minimal(run: Run, folder: Path) -> list[Row]:
-    seconds, rounds = (3.0, 3) if run.quick else (6.0, 5)
+    seconds, rounds = run.size((6.0, 5), quick=(3.0, 3))
     with minimal_cluster(folder / "one", 1, PARTITIONS) as processes:
         measure_load(processes, CONCURRENCY, WARM_S)
         alone = median(measure_load(processes, CONCURRENCY, seconds) for _ in range(rounds))

@@ -13,7 +13,8 @@ class Verdict(Enum):
     MET = "met"
     MISSED = "missed"
     NO_GOAL = "–"  # for information only
-    SKIPPED = "skipped"
+    SKIPPED = "skipped"  # a program for the comparison is not installed
+    FAILED = "failed"
 
 
 class Goal(msgspec.Struct, frozen=True):
@@ -38,11 +39,12 @@ class Row(msgspec.Struct, frozen=True):
     goal: Goal | None = None
     details: str = ""  # for example a comparison from the same run
     note: str = ""  # how it was measured, or why it was skipped
+    has_failed: bool = False
 
     @property
     def verdict(self) -> Verdict:
         if self.value is None:
-            return Verdict.SKIPPED
+            return Verdict.FAILED if self.has_failed else Verdict.SKIPPED
         if self.goal is None:
             return Verdict.NO_GOAL
         met = self.value <= self.goal.value if self.goal.at_most else self.value >= self.goal.value
@@ -69,6 +71,10 @@ def at_most(value: float) -> Goal:
 
 def skipped(benchmark: str, what: str, reason: str, unit: str = "", goal: Goal | None = None) -> Row:
     return Row(benchmark, what, unit, None, goal, note=reason)
+
+
+def failed(benchmark: str, reason: str) -> Row:
+    return Row(benchmark, benchmark, "", None, note=reason, has_failed=True)
 
 
 UNITS_WITHOUT_SPACE: Final = ("×",)

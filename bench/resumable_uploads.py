@@ -36,7 +36,7 @@ PASSWORD: Final = "three quiet herons"
 
 
 def measure(run: Run) -> list[Row]:
-    return compare(run.benchmark, run.folder / "resumable", QUICK_BYTES if run.quick else 4 * GIB)
+    return compare(run.benchmark, run.folder / "resumable", run.size(4 * GIB, quick=QUICK_BYTES))
 
 
 def compare(benchmark: str, folder: Path, size: int) -> list[Row]:

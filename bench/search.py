@@ -58,7 +58,7 @@ def vocabulary() -> list[str]:
 
 
 def measure(run: Run) -> list[Row]:
-    scale = SCALE.tenth if run.quick else SCALE
+    scale = SCALE.tenth.tenth if run.tiny else SCALE.tenth if run.quick else SCALE
     folder, words = run.folder / "data-search", vocabulary()
     if folder.exists():
         shutil.rmtree(folder)

@@ -22,6 +22,7 @@ from bench.open_load import BOUNDARY, multipart, path_of
 from bench.pictures import photograph_of
 from bench.registry import Run
 from bench.results import Row, at_most, skipped
+from node.social.records import VARIANTS
 
 PHOTO_BYTES: Final = 8 << 20
 VARIANT_BYTES: Final = 200_000
@@ -30,7 +31,7 @@ PROCESSING_TIMEOUT_S: Final = 30.0
 VISIBLE_TIMEOUT_S: Final = 5.0
 OK: Final = 200
 NOT_FOUND: Final = 404
-GOALS: Final = {"variant": at_most(5), "8 MB": at_most(2)}
+GOALS: Final = {"variant": at_most(4), "8 MB": at_most(2)}
 
 
 def measure(run: Run) -> list[Row]:
@@ -63,7 +64,7 @@ def _measure(run: Run, manifest: Manifest, data: Path) -> list[Row]:
 
 
 def _compare(run: Run, name: str, size: int, ours: tuple[int, str], nginx_port: int) -> Row:
-    rounds, seconds = (2, 1.5) if run.quick else (5, 2.5)
+    rounds, seconds = run.size((5, 2.5), quick=(2, 1.5))
     targets = (ours, (nginx_port, "/" + name.replace(" ", "-")))
     rates: list[list[float]] = [[], []]
     for _ in range(rounds):
@@ -93,7 +94,8 @@ def publish(port: int, token: str, photo: bytes) -> dict[str, str]:
     post = call_api(port, "POST", "/v1/photos", token, multipart(photo, "served"), content_type)["post"]
     post = _wait_until(lambda: call_api(port, "GET", f"/v1/posts/{post['id']}", token), "complete")
     urls = post["media"][0]["urls"]
-    variants = [path_of(url) for sizes in urls.values() if isinstance(sizes, dict) for url in sizes.values()]
+    # The URLs of other sizes and formats only lead to files that are made on request.
+    variants = [path_of(urls[size][form]) for size in VARIANTS for form in ("webp", "jpeg")]
     nearest = min(variants, key=lambda path: abs(len(download(port, path)) - VARIANT_BYTES))
     return {"variant": nearest, "8 MB": path_of(urls["original"])}
 

@@ -58,7 +58,7 @@ def measure(run: Run) -> list[Row]:
 
 
 def _writes(run: Run, cluster: Cluster, folder: Path) -> list[Row]:
-    seconds, rounds = (3.0, 3) if run.quick else (6.0, 5)
+    seconds, rounds = run.size((6.0, 5), quick=(3.0, 3))
     found: list[list[dict[str, Any]]] = []
 
     def write(seconds: float, *, is_random: bool = False) -> float:
@@ -107,14 +107,14 @@ def _reads(run: Run, cluster: Cluster) -> list[Row]:
     cluster.wait_until_replicated()
     node = cluster.nodes[-1]
     node.call("read_records", topic="football", seconds=1.0)
-    read = node.call("read_records", topic="football", seconds=3.0 if run.quick else 10.0)
+    read = node.call("read_records", topic="football", seconds=run.size(10.0, quick=3.0))
     details = f"{read['records']:,} records, decoded one by one, from segments and rows of one node"
     rate = read["records"] / read["seconds"]
     return [Row(run.benchmark, "… reading them back", "/s", rate, at_least(READS_MIN), details)]
 
 
 def _latency(run: Run, cluster: Cluster) -> list[Row]:
-    count = TIMED // 2 if run.quick else TIMED
+    count = run.size(TIMED, quick=TIMED // 2)
     reader = cluster.nodes[-1].process
     reader.send("follow_timed", topic="timed", count=count)
     cluster.nodes[0].call("append_timed", topic="timed", count=count, per_s=TIMED_PER_S)

@@ -32,10 +32,10 @@ FLAGS: Final = ("media.workers=1", f"media.photo_bytes_max={LARGE_BYTES}", "medi
 def measure(run: Run) -> list[Row]:
     manifest = bench_data.ensure(run)
     data = bench_data.node_folder(run)
-    rounds, count = (2, 16) if run.quick else (5, 32)
+    rounds, count = run.size((5, 32), quick=(2, 16))
     minimal_folder = run.folder / "bare-uploads"
     minimal_folder.mkdir(exist_ok=True)
-    large = LARGE_BYTES // 4 if run.quick else LARGE_BYTES
+    large = run.size(LARGE_BYTES, quick=LARGE_BYTES // 4)
     try:
         with (
             single_node.running(data, flags=FLAGS) as node,
@@ -62,7 +62,7 @@ def measure(run: Run) -> list[Row]:
     gigabytes = large / 2**30
     return [
         Row(run.benchmark, "uploads of 8 MB: rate relative to a minimal loop with fsync", "×", ratio,
-            at_least(0.5), details),
+            at_least(0.75), details),
         Row(run.benchmark, f"resident memory during a request body of {gigabytes:.0f} GB", "MB", peak / 1e6,
             at_most(150), f"{before / 1e6:.0f} MB before; without mapped data files"),
     ]  # fmt: skip

@@ -39,7 +39,7 @@ NODES: Final = 3
 def measure(run: Run) -> list[Row]:
     folder = run.folder / "video"
     folder.mkdir(parents=True)
-    seconds = 4 if run.quick else 10
+    seconds = run.size(10, quick=4)
     try:
         clip = film(folder / "clip.mp4", seconds=seconds)
         rows = [_encoding(run, folder, clip, seconds)]
@@ -73,7 +73,7 @@ def _encoding(run: Run, folder: Path, clip: Path, seconds: float) -> Row:
         return spent / seconds
 
     both, apart = alternating(
-        [lambda: encode(SMALL, LARGER), lambda: encode(SMALL) + encode(LARGER)], rounds=1 if run.quick else 3
+        [lambda: encode(SMALL, LARGER), lambda: encode(SMALL) + encode(LARGER)], rounds=run.size(3, quick=1)
     )
     details = f"two separate runs: {apart:.2f} s"
     what = "1080p30 to 360p and 720p: CPU time per second"
@@ -168,7 +168,7 @@ def _feeds(run: Run, client: Client, folder: Path) -> Row:
     for _ in range(POSTS):
         photo = {"photo": ("photo.jpg", photograph((800, 600)), "image/jpeg")}
         client.http.post("/v1/photos", files=photo).raise_for_status()
-    seconds = 5.0 if run.quick else 15.0
+    seconds = run.size(15.0, quick=5.0)
     normal = percentile(client.feed_ms(seconds), 99)
     post = client.post(clip)
     client.wait(post, lambda video: True)
@@ -180,7 +180,7 @@ def _feeds(run: Run, client: Client, folder: Path) -> Row:
 
 def _nodes(run: Run, folder: Path) -> Row:
     """Encode the same video on one node and on three, which share all cores."""
-    pieces = 2 if run.quick else 4
+    pieces = run.size(4, quick=2)
     short = film(folder / "small.avi", SMALL, 2, 30, "mpeg4", 2_000_000, with_sound=False)
     clip = repeated(short, folder / "pieces.avi", pieces * PIECE_S // 2)
     with cli_node.running(cli_node.ROOT, folder / "alone") as node:
@@ -195,5 +195,5 @@ def _nodes(run: Run, folder: Path) -> Row:
 
 def _median_s(client: Client, clip: Path, run: Run) -> float:
     return statistics.median(
-        client.wait(client.post(clip), is_complete) for _ in range(1 if run.quick else 3)
+        client.wait(client.post(clip), is_complete) for _ in range(run.size(3, quick=1))
     )

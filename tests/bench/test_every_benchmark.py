@@ -1,0 +1,31 @@
+"""Every benchmark runs, and one that crashes fails the run."""
+
+import json
+import subprocess
+import sys
+import tempfile
+
+import pytest
+
+from bench.registry import BENCHMARKS, DATA
+
+
+def bench(out, *words):
+    # Not in the folder of the tests: PostgreSQL runs as another user, and its socket needs a short path.
+    with tempfile.TemporaryDirectory(dir="/tmp") as folder:
+        command = [sys.executable, "-m", "bench", "--tiny", "--out", out, "--folder", folder, *words]
+        done = subprocess.run(command, capture_output=True, text=True, check=False)
+    return done, json.loads((out / "bench-quick.json").read_text())["rows"]
+
+
+@pytest.mark.proof
+@pytest.mark.parametrize("name", [benchmark.name for benchmark in BENCHMARKS if benchmark.name != DATA])
+def test_a_benchmark_runs_with_tiny_data(tmp_path, name):
+    done, rows = bench(tmp_path, "--only", name)
+    assert done.returncode == 0, done.stderr
+    assert any(row["benchmark"] == name and (row["value"] is not None or row["note"]) for row in rows)
+
+
+def test_a_benchmark_that_crashes_fails_the_run(tmp_path):
+    done, [row] = bench(tmp_path, "--against", tmp_path)  # a folder without a checkout
+    assert done.returncode == 1 and "these benchmarks failed: against" in done.stderr and row["has_failed"]
