@@ -6,11 +6,10 @@ share it; the result with a second core for the databases is reported too. Both 
 """
 
 import http.client
-import re
 import statistics
 from collections.abc import Callable
 from contextlib import ExitStack
-from typing import Final
+from typing import Any, Final
 
 import msgspec
 
@@ -27,7 +26,6 @@ from bench.server_process import ServerProcess, run_server
 READERS: Final = 256  # in turn, so that some pages are cached and some are not, as in production
 CONNECTIONS: Final = 16
 PAGE: Final = "/v1/feed?limit=20"
-ORIGINAL_URL: Final = re.compile(rb'"original":"[^"]*"')
 TIMEOUT_S: Final = 30.0
 SHARE_OF_CONSTANT: Final = "feed over HTTP, one core: rate relative to a constant response"
 RATIO_TO_DATABASES: Final = "feed over HTTP, one core: rate relative to the same API on Redis and PostgreSQL"
@@ -83,19 +81,20 @@ def measure(run: Run) -> list[Row]:
 
 
 def _check_same_posts(port: int, other_port: int, token: str) -> None:
-    """Raise RuntimeError if the feed's page differs between two servers, except for its cursor and the signed
-    URLs of the reader's own originals, which only the node has."""
-    one, other = _read_posts(port, token), _read_posts(other_port, token)
-    if one != other:
-        raise RuntimeError(f"the pages differ: {one[:1000]!r} and {other[:1000]!r}")
+    """Raise RuntimeError if the posts of a page differ between two servers. Only the node has the fields that
+    authors see of their own posts."""
+    for ours, theirs in zip(_read_posts(port, token), _read_posts(other_port, token), strict=True):
+        compared = ("id",) if ours["audience"] else ours.keys() | theirs.keys()
+        if different := [name for name in compared if ours.get(name) != theirs.get(name)]:
+            raise RuntimeError(f"post {ours['id']} differs in {', '.join(different)}")
 
 
-def _read_posts(port: int, token: str) -> bytes:
+def _read_posts(port: int, token: str) -> list[dict[str, Any]]:
     connection = http.client.HTTPConnection("127.0.0.1", port, timeout=TIMEOUT_S)
     connection.request("GET", PAGE, headers={"authorization": f"Bearer {token}"})
-    posts = connection.getresponse().read().partition(b',"next_cursor":')[0]
+    posts: list[dict[str, Any]] = msgspec.json.decode(connection.getresponse().read())["posts"]
     connection.close()
-    return ORIGINAL_URL.sub(b'"original":null', posts)
+    return posts
 
 
 def _round(load: Load, cpu: Callable[[], float]) -> Round:

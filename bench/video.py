@@ -28,6 +28,7 @@ from node.video.recipes import PIECE_S
 
 SMALL, LARGER = (640, 360), (1280, 720)
 PHONES: Final = {"1080p": (1920, 1080), "4K": (3840, 2160)}
+TINY: Final = (320, 180)
 CLIP_S: Final = 20
 POLL_S: Final = 0.05
 DONE_TIMEOUT_S: Final = 600.0
@@ -41,14 +42,14 @@ def measure(run: Run) -> list[Row]:
     folder.mkdir(parents=True)
     seconds = run.size(10, quick=4)
     try:
-        clip = film(folder / "clip.mp4", seconds=seconds)
+        clip = film(folder / "clip.mp4", TINY if run.tiny else PHONES["1080p"], seconds)
         rows = [_encoding(run, folder, clip, seconds)]
         with cli_node.running(cli_node.ROOT, folder / "one") as node:
             client = Client(node.port)
             rows.append(_playable(run, client, clip, f"H.264, {seconds} s of 1080p, copied"))
-            for name, size in PHONES.items():
+            for name, size in ({"180p": TINY} if run.tiny else PHONES).items():
                 short = film(folder / "short.mov", size, 2, codec="libx265", with_sound=False)
-                hevc = repeated(short, folder / "clip.mov", CLIP_S // 2)
+                hevc = repeated(short, folder / "clip.mov", run.size(CLIP_S, quick=CLIP_S) // 2)
                 rows.append(_playable(run, client, hevc, f"HEVC, {CLIP_S} s of {name}"))
             rows.append(_feeds(run, client, folder))
         rows.append(_nodes(run, folder))
@@ -163,8 +164,9 @@ def _playable(run: Run, client: Client, clip: Path, what: str) -> Row:
 
 def _feeds(run: Run, client: Client, folder: Path) -> Row:
     """Read feeds while nothing is encoded, and while pieces of a video of some length are."""
-    short = film(folder / "short.avi", LARGER, 2, 30, "mpeg4", 8_000_000, with_sound=False)
-    clip = repeated(short, folder / "long.avi", PIECE_S)
+    size = TINY if run.tiny else LARGER
+    short = film(folder / "short.avi", size, 2, 30, "mpeg4", 8_000_000, with_sound=False)
+    clip = repeated(short, folder / "long.avi", run.size(PIECE_S, quick=PIECE_S))
     for _ in range(POSTS):
         photo = {"photo": ("photo.jpg", photograph((800, 600)), "image/jpeg")}
         client.http.post("/v1/photos", files=photo).raise_for_status()
@@ -181,7 +183,8 @@ def _feeds(run: Run, client: Client, folder: Path) -> Row:
 def _nodes(run: Run, folder: Path) -> Row:
     """Encode the same video on one node and on three, which share all cores."""
     pieces = run.size(4, quick=2)
-    short = film(folder / "small.avi", SMALL, 2, 30, "mpeg4", 2_000_000, with_sound=False)
+    size = TINY if run.tiny else SMALL
+    short = film(folder / "small.avi", size, 2, 30, "mpeg4", 2_000_000, with_sound=False)
     clip = repeated(short, folder / "pieces.avi", pieces * PIECE_S // 2)
     with cli_node.running(cli_node.ROOT, folder / "alone") as node:
         client = Client(node.port)
