@@ -1,5 +1,6 @@
 """`heliograph node run|status|reindex|check|compact|reset-boots|drop-journal`."""
 
+import gc
 from pathlib import Path
 from typing import Any
 
@@ -71,7 +72,10 @@ def run(
     Settings come from --set, then HELIOGRAPH_SECTION_KEY in the environment, then --config, then defaults;
     `heliograph config show` lists them.
     """
+    gc.disable()  # importing creates no garbage, and searching for it takes a fifth of the time
     from cli.serve import run_until_signal
+
+    gc.enable()
 
     named = [("http", http), ("admin", admin_at), ("cluster", peers)]
     addresses = [

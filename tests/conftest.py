@@ -5,6 +5,7 @@ tries new examples.
 """
 
 import compileall
+import gc
 import os
 import shutil
 import tempfile
@@ -14,6 +15,7 @@ import pytest
 from hypothesis import settings
 
 from node import supervision
+from node.app import GC_THRESHOLDS
 from tests import late, proof_scale, quick
 from tests.node.node_fixture import spread_blobs
 
@@ -36,6 +38,7 @@ def is_worker(config):
 
 def pytest_configure(config):
     config.stash[PROOFS_LEFT_OUT] = 0
+    gc.set_threshold(*GC_THRESHOLDS)
     quick.install()
     late.install()
     if is_worker(config):
@@ -81,6 +84,10 @@ def pytest_collection_modifyitems(config, items):
     left_out = set(proofs) - set(chosen)
     config.hook.pytest_deselected(items=[item for item in proofs if item in left_out])
     items[:] = chosen if has_only_proofs(config) else [item for item in items if item not in left_out]
+
+
+def pytest_collection_finish():
+    gc.freeze()  # otherwise each search for cycles visits all modules and tests again
 
 
 def pytest_deselected(items):

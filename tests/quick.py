@@ -16,9 +16,12 @@ from jinja2 import Environment
 from werkzeug.routing import Rule
 
 from node.backups import seal
+from node.http import api, routes
 from node.media import pool
 from node.media.worker import Limits
 from node.web import assets
+
+COMPILED = ("_parts", "_trace", "_converters", "arguments", "_build", "_build_unknown")
 
 
 def install():
@@ -28,10 +31,9 @@ def install():
     assets._asset = cache(assets._asset)
     http_transport.create_ssl_context = cache(http_transport.create_ssl_context)
     Environment.compile = _once(Environment.compile, lambda _, *arguments: arguments)
-    Rule._compile_builder = _once(
-        Rule._compile_builder,
-        lambda rule, unknown=True: (unknown, rule.rule, str(rule.defaults), *rule._trace),
-    )
+    Rule.compile = _compile_once(Rule.compile)
+    routes.signature = cache(routes.signature)
+    api.Assets = _once(api.Assets, lambda _: None)
 
 
 def _once(method, key_of):
@@ -46,3 +48,17 @@ def _once(method, key_of):
         return results[key]
 
     return kept
+
+
+def _compile_once(compile_rule):
+    """Return `Rule.compile` with a cache of what it adds to a rule."""
+    results = {}
+
+    def compile_or_copy(rule):
+        key = rule.rule, rule.merge_slashes, str(rule.defaults)
+        if key not in results:
+            compile_rule(rule)
+            results[key] = {name: getattr(rule, name) for name in COMPILED}
+        vars(rule).update(results[key])
+
+    return compile_or_copy

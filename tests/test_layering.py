@@ -225,7 +225,12 @@ def tree(path):
     return ast.parse((ROOT / path).read_text(), path)
 
 
+@cache
 def imports(path):
+    return list(_imports(path))
+
+
+def _imports(path):
     """Return (dotted module, line) of every import, also those inside functions. Relative imports are made
     absolute.
 
@@ -244,6 +249,7 @@ def imports(path):
                 yield (inner if module_path(inner) else module), node.lineno
 
 
+@cache
 def module_path(module):
     """Return the source file of one of the project's modules, or None."""
     path = module.replace(".", "/")
@@ -398,14 +404,17 @@ def test_importing_the_cores_loads_no_impure_modules():
     assert not {"trio", "lmdb", "quart", "hypercorn", "structlog", "httpx", "PIL"} & set(loaded)
 
 
-@pytest.mark.parametrize("path", SOURCES + sources("tests/**/*.py"))
-def test_files_are_small_and_begin_with_a_docstring(path):
-    text = (ROOT / path).read_text()
-    limit = LONGER_FILES.get(path, FILE_LINES_MAX)
-    assert text.count("\n") <= limit, f"{path}: over {limit} lines; split it by topic"
-    if text.strip() and path in SOURCES:
-        assert ast.get_docstring(tree(path)), f"{path} has no docstring that says what it does and why"
-    assert Path(path).stem not in FORBIDDEN_NAMES
+def test_files_are_small_and_begin_with_a_docstring():
+    wrong = []
+    for path in SOURCES + sources("tests/**/*.py"):
+        text = (ROOT / path).read_text()
+        if text.count("\n") > (limit := LONGER_FILES.get(path, FILE_LINES_MAX)):
+            wrong.append(f"{path}: over {limit} lines; split it by topic")
+        if text.strip() and path in SOURCES and not ast.get_docstring(tree(path)):
+            wrong.append(f"{path} has no docstring that says what it does and why")
+        if Path(path).stem in FORBIDDEN_NAMES:
+            wrong.append(f"{path}: its name does not say what it does")
+    assert not wrong, named(wrong)
 
 
 def test_every_package_is_installed():

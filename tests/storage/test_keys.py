@@ -18,10 +18,15 @@ from storage.keys import (
     after,
     partition_range,
 )
-from tests.storage.declared import KEY_TYPES, key_fields, key_strategy
+from tests.storage.declared import KEY_TYPES, key_example, key_fields, key_strategy
 
-every_key_type = pytest.mark.parametrize("key_type", KEY_TYPES, ids=lambda t: f"{t.__module__}.{t.__name__}")
-few = settings(max_examples=15)  # for each of about fifty types
+# Types with the same fields share their code, so one of each layout stands for all.
+LAYOUTS = {
+    (len(key_type._codec._constants), *(hint for _, hint in key_fields(key_type))): key_type
+    for key_type in KEY_TYPES
+}
+every_key_type = pytest.mark.parametrize("key_type", LAYOUTS.values(), ids=lambda t: t.__name__)
+few = settings(max_examples=15)  # for each of the layouts
 
 
 def home(key):
@@ -104,13 +109,13 @@ def test_kinds_of_the_application_begin_above_those_of_the_cluster():
             assert constants[0] >= 0x20
 
 
-@every_key_type
-@few
-@given(data=st.data())
-def test_bytes_of_another_key_type_are_rejected(key_type, data):
-    other = data.draw(st.sampled_from([t for t in KEY_TYPES if t is not key_type]))
-    with pytest.raises(KeyDamaged):
-        key_type.decode(data.draw(key_strategy(other)).encode())
+def test_each_key_type_reads_its_own_bytes_and_rejects_those_of_all_others():
+    examples = {key_type: key_example(key_type).encode() for key_type in KEY_TYPES}
+    for key_type in KEY_TYPES:
+        assert key_type.decode(examples[key_type]) == key_example(key_type)
+        for other in examples.keys() - {key_type}:
+            with pytest.raises(KeyDamaged):
+                key_type.decode(examples[other])
 
 
 @every_key_type

@@ -4,7 +4,6 @@ from functools import reduce
 from operator import or_
 
 import msgspec
-import pytest
 
 from node.social.feature_levels import level_of
 from tests.storage.declared import UNIONS, record_example
@@ -19,20 +18,19 @@ def test_no_two_messages_share_a_tag():
     assert len(TYPES) == sum(map(len, UNIONS.values()))
 
 
-@pytest.mark.parametrize("name", TYPES)
-def test_every_message_is_frozen(name):
-    assert name in FROZEN, f"`python -m tests.storage.freeze` adds {name}, unless a tag or field was changed"
-    example = record_example(TYPES[name])
-    assert msgspec.msgpack.encode(example) == FROZEN[name], f"{name} has changed: see tests/storage/freeze.py"
+def test_every_message_is_frozen():
+    assert not TYPES.keys() - FROZEN, "`python -m tests.storage.freeze` adds them, unless they were changed"
+    changed = [name for name in TYPES if msgspec.msgpack.encode(record_example(TYPES[name])) != FROZEN[name]]
+    assert not changed, "see tests/storage/freeze.py"
 
 
-@pytest.mark.parametrize("name", FROZEN)
-def test_every_frozen_message_is_still_read(name):
+def test_every_frozen_message_is_still_read():
     """New fields may follow the old ones, which keep their meaning."""
-    union, fields = name.partition(":")[0], int(name.rpartition("@")[2].partition("+")[0])
-    read = DECODERS[union].decode(FROZEN[name])
-    again = msgspec.msgpack.decode(msgspec.msgpack.encode(read))
-    assert again[: fields + 1] == msgspec.msgpack.decode(FROZEN[name])
+    for name in FROZEN:
+        union, fields = name.partition(":")[0], int(name.rpartition("@")[2].partition("+")[0])
+        read = DECODERS[union].decode(FROZEN[name])
+        again = msgspec.msgpack.decode(msgspec.msgpack.encode(read))
+        assert again[: fields + 1] == msgspec.msgpack.decode(FROZEN[name]), name
 
 
 def test_every_type_has_the_feature_level_that_introduced_it():

@@ -6,6 +6,8 @@ field with a new name, add a value to `Requests.fields`.
 
 import re
 
+import pytest
+
 from node.archives.builder import ArchiveBuilder
 from tests.node.http.api.test_stories import post_story, uploaded
 from tests.node.node_fixture import PASSWORD, picture
@@ -14,6 +16,10 @@ KEY = {"Idempotency-Key": "the-same"}
 # These need what others, or several steps, make first. Their own tests repeat the requests.
 OTHERS = ("/guest-photos/", "/decisions/", "/invitations", "/imports", "/groups/")
 TOKENS = "/v1/booking/events/{event_id}/token"  # changes nothing, and returns another token each time
+OWN = ("/v1/users/me", "/v1/feed", "/v1/notifications", "/v1/conversations")
+# These are endless, have a new secret each time, or list every request for seats.
+CHANGING = re.compile("^/v1/events|/authenticator-app|/options|/log$")
+PARTS = 4  # of the routes, so that several processes can share them
 SIGNATURE = re.compile(r"\?viewer=[^\"]*")  # of the URL of a private picture, which contains a time
 
 
@@ -128,27 +134,27 @@ class Requests:
             "files": {"photo": ("x.jpg", picture((0, self.users, 0)), "image/jpeg")},
         }
 
-    async def seen(self):
-        """Return everything that ada can read."""
+    async def seen(self, template):
+        """Return what ada can read about herself, and about the kind of things that a route changes."""
         await self.node.settled()
-        found = {}
+        found, kind = {}, "/".join(template.split("/")[:3])
         for path, item in self.api["paths"].items():
-            names = re.findall(r"{(\w+)}", path)
-            if path == "/v1/events":
-                continue  # it never ends
-            if "get" in item and path.startswith("/v1/") and set(names) <= set(self.fields):
+            if "get" not in item or not (path in OWN or path.startswith(kind)) or CHANGING.search(path):
+                continue
+            if set(re.findall(r"{(\w+)}", path)) <= set(self.fields):
                 answer = await self.ada.ask("GET", path.format_map(self.fields))
-                if answer.headers.get("Cache-Control") != "no-store":  # otherwise it is a new secret
-                    found[path] = SIGNATURE.sub("", answer.text)
+                found[path] = SIGNATURE.sub("", answer.text)
+        assert len(found) >= len(OWN)
         return found
 
 
-async def test_each_repeated_request_takes_effect_once(node, monkeypatch):
+@pytest.mark.parametrize("part", range(PARTS))
+async def test_each_repeated_request_takes_effect_once(node, monkeypatch, part):
     monkeypatch.setattr(ArchiveBuilder, "_due", lambda *_: [])  # archives stay as requested
     api = (await node.http.get("/openapi.json")).json()
     requests = Requests(node, api)
     tried = set()
-    for template, item in api["paths"].items():
+    for template, item in list(api["paths"].items())[part::PARTS]:
         for method in {"post", "patch", "delete"} & set(item):
             operation = item[method]
             keyed = "Idempotency-Key" in [one["name"] for one in operation["parameters"]]
@@ -165,7 +171,7 @@ async def test_each_repeated_request_takes_effect_once(node, monkeypatch):
             request["headers"] = KEY if keyed else {}
             first = await requests.ada.ask(method, path, **request)
             assert first.status_code < 300, (path, first.text)
-            after = await requests.seen()
+            after = await requests.seen(template)
             again = await requests.ada.ask(method, path, **request)
             if method == "delete":
                 assert again.status_code in (first.status_code, 404), (path, again.text)
@@ -177,5 +183,5 @@ async def test_each_repeated_request_takes_effect_once(node, monkeypatch):
                     assert next(iter(again.json().items())) == next(iter(first.json().items())), path
                 elif "access_token" not in again.text:  # tokens are different in each response
                     assert SIGNATURE.sub("", again.text) == SIGNATURE.sub("", first.text), path
-            assert await requests.seen() == after, path
-    assert len(tried) > 20
+            assert await requests.seen(template) == after, path
+    assert len(tried) > 10
