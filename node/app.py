@@ -261,6 +261,8 @@ async def _running_services(
             await services.blob_services.start(tasks, partitions)
             await tasks.start(services.part_receiver.run)
             tasks.start_soon(services.departure.run, services.cluster.leave, router.confirm_everywhere)
+            if services.blob_services.owners.is_edge(directory.node_id):
+                tasks.start_soon(router.watch_lag)
             tasks.start_soon(supervised, services.live_events.run, stop, settings.http.ready_delay_s)
             tasks.start_soon(supervised, services.topic_appends.run)
             tasks.start_soon(supervised, services.topic_streams.run, stop, settings.http.ready_delay_s)

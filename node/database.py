@@ -89,6 +89,9 @@ class Reads(Protocol):
     @property
     def is_single_node(self) -> bool: ...
 
+    @property
+    def is_in_step(self) -> bool: ...
+
     def read(self) -> Snapshot: ...
 
     def version(self, partition: int) -> int:
@@ -187,6 +190,11 @@ class Database:
         return self.router.is_single_node
 
     @property
+    def is_in_step(self) -> bool:
+        """Whether this is an edge node that is known to be at most seconds behind."""
+        return self.router.is_in_step
+
+    @property
     def level(self) -> int:
         """The cluster's feature level."""
         return self.router.engine.level
@@ -207,7 +215,7 @@ class Database:
         """Wait until this node can read every result that it has returned from these partitions. Gives up
         after CATCH_UP_TIMEOUT_S, because a full disk may delay commits and must not stop reads."""
         if not self.router.readable(*partitions):
-            with trio.move_on_after(CATCH_UP_TIMEOUT_S):
+            with trio.move_on_after(CATCH_UP_TIMEOUT_S + self.router.transit_s):
                 await self.router.visible(*partitions)
 
     async def require_visible(self, *partitions: int) -> None:
@@ -226,7 +234,7 @@ class Database:
     async def catch_up(self, token: str | None, own: Sequence[int] = ()) -> bool:
         """Wait until reads on this node are current: until they show all writes that any node has
         acknowledged in the partitions `own` (for at most router.READ_INDEX_TIMEOUT_S), and the writes that
-        the client's token names (for at most CATCH_UP_TIMEOUT_S).
+        the client's token names (for at most CATCH_UP_TIMEOUT_S). Both are longer on a distant node.
 
         Even with a token, the leaders of `own` are asked for their commit index, because another client of
         the same user may have written since the token was issued.
@@ -244,7 +252,7 @@ class Database:
             confirmed = await router.catch_up(*own)
         if not marks:
             return confirmed
-        with trio.move_on_after(CATCH_UP_TIMEOUT_S) as deadline:
+        with trio.move_on_after(CATCH_UP_TIMEOUT_S + router.transit_s) as deadline:
             for mark in marks:
                 await router.wait_for(mark)
             if router.is_single_node:

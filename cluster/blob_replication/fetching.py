@@ -44,6 +44,7 @@ FETCH_TIMEOUT_S: Final = 10.0  # for a small blob …
 SLOW_BYTES_PER_S: Final = 1 << 20  # … and the additional time for larger ones
 # A source that needs longer than this is replaced by the next one: for a small blob, and for larger ones.
 SOURCE_TIMEOUT_S: Final = 1.0
+SOURCE_ROUND_TRIPS: Final = 12  # are added: four to connect and ask, and the slow start of TCP
 SOURCE_BYTES_PER_S: Final = 4 << 20
 BLOB_IDLE_TIMEOUT_S: Final = 5.0  # without data from a stream
 SENDS_MAX: Final = 16  # streams to owners at the same time, and as many to other readers; more wait
@@ -68,6 +69,8 @@ class Links(Protocol):
     def serve_stream(
         self, request: type[Any], handler: Callable[[bytes, Any], AsyncIterator[bytes]]
     ) -> None: ...
+
+    def round_trip_s(self, node: bytes) -> float: ...
 
     async def call(self, node: bytes, request: Any, *, deadline_s: float) -> Any: ...
 
@@ -390,6 +393,7 @@ class Fetching:
 
         async def pull_quickly(node: bytes, reference: BlobReference) -> SharedFile:
             timeout_s = SOURCE_TIMEOUT_S + reference.size / SOURCE_BYTES_PER_S
+            timeout_s += SOURCE_ROUND_TRIPS * self._links.round_trip_s(node) if self._links else 0.0
             with trio.move_on_after(timeout_s):
                 return await self._pull_cached(node, reference)
             slow.append(node)

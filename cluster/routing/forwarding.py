@@ -107,6 +107,8 @@ class Peers(Protocol):
 
     def reachable(self, node: bytes) -> bool: ...
 
+    def round_trip_s(self, node: bytes) -> float: ...
+
     async def call(self, node: bytes, request: Any, *, deadline_s: float) -> Any: ...
 
 
@@ -191,6 +193,11 @@ class Forwarding:
             return None
         self._unreachable.pop(leader, None)
         return status
+
+    def expects_leader(self, partition: int) -> bool:
+        """Return whether the group has lacked a reachable leader so briefly that one may be known soon."""
+        since = self._leaderless_since(partition)
+        return since is None or _now() - since < forwarding_state.LEADERLESS_TIMEOUT_MS
 
     def _leaderless_since(self, partition: int) -> int | None:
         leader = self._engine.leader_status(partition).leader

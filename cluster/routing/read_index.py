@@ -7,6 +7,8 @@ The leader returns the index after a majority has confirmed that it still leads 
 dissertation). At most one request per node and timeout is in progress, for all partitions for which readers
 wait. Readers that arrive after it was sent wait for the next one, because a response covers only commands
 that were acknowledged before its request.
+
+The timeouts below are those of nodes next to each other. `transit_s` is added for distant ones.
 """
 
 from collections.abc import Collection, Iterable
@@ -34,7 +36,10 @@ SERVE_GRACE_S: Final = 0.02  # for the other partitions, which are usually confi
 # How long a reader waits for a known position before it asks the leader. Leaders announce what is committed
 # at once, and only busy ones later.
 ANNOUNCED_S: Final = 0.03
+# A read waits for the previous request, its own, the leader's confirmation, and the entries.
+READ_ROUND_TRIPS: Final = 4
 CURRENT_CACHE_S: Final = 0.1  # how long the result for all partitions is cached: it takes 50 µs to compute
+MEASURE_INTERVAL_S: Final = 0.25  # the same for the round trip, which links measure once a second
 
 
 def is_majority(configuration: Configuration, unreachable: Collection[bytes]) -> bool:
@@ -69,6 +74,25 @@ class ReadIndexes:
         self._next: dict[_Way, _Query] = {}  # the next request
         self._all_current = True
         self._check_at = 0.0  # when to check that again
+        self._round_trip_s = 0.0
+        self._measure_at = 0.0
+
+    @property
+    def round_trip_s(self) -> float:
+        """The longest measured round trip to a reachable node that leads a group. A node that leads all of
+        them waits for their voters instead."""
+        engine, links = self._engine, self._forwarding.links
+        if links is not None and (now := trio.current_time()) >= self._measure_at:
+            self._measure_at = now + MEASURE_INTERVAL_S
+            nodes = {engine.leader_status(partition).leader or b"" for partition in engine.partitions}
+            nodes.update(engine.configuration(engine.partitions[0]).voters)
+            self._round_trip_s = max(map(links.round_trip_s, filter(links.reachable, nodes)), default=0.0)
+        return self._round_trip_s
+
+    @property
+    def transit_s(self) -> float:
+        """The time that a read may need because other nodes are distant."""
+        return READ_ROUND_TRIPS * self.round_trip_s
 
     async def confirmed(self, partition: int, request_timeout_s: float | None = None) -> int | None:
         """Return the index, or None if no leader is reachable. Has no timeout, only one for each request to
@@ -99,7 +123,7 @@ class ReadIndexes:
                 newest = await self.confirmed(partition)
                 await engine.reached(partition, index if newest is None else min(index, newest))
             return
-        with trio.move_on_after(ANNOUNCED_S):
+        with trio.move_on_after(ANNOUNCED_S + self.round_trip_s):
             await engine.taken(position)
             return
         source, destination, sequence = position
@@ -113,8 +137,8 @@ class ReadIndexes:
         await engine.taken((source, destination, sequence))
 
     async def is_announced(self, partition: int, index: int) -> bool:
-        """Return whether new snapshots show the entry at `index`, at once or within ANNOUNCED_S."""
-        with trio.move_on_after(ANNOUNCED_S):
+        """Return whether new snapshots show the entry at `index`, at once or before a request could."""
+        with trio.move_on_after(ANNOUNCED_S + self.round_trip_s):
             await self._engine.reached(partition, index)
             return True
         return False
@@ -189,7 +213,8 @@ class ReadIndexes:
         links = self._forwarding.links
         try:
             if links is not None:
-                response = await links.call(way.leader, ReadIndex(partitions), deadline_s=way.timeout_s)
+                deadline_s = way.timeout_s + self.round_trip_s  # the leader's voters may be distant too
+                response = await links.call(way.leader, ReadIndex(partitions), deadline_s=deadline_s)
                 query.indexes.update(zip(partitions, response.indexes, strict=False))
         except (PeerUnreachable, PeerSilent, PeerRefused):
             pass  # not confirmed, so readers try again, or use the local state
@@ -200,14 +225,14 @@ class ReadIndexes:
     async def serve(self, sender: bytes, request: ReadIndex) -> Index:
         """Return the read indexes of the partitions that this node leads, and 0 for the others."""
         indexes = dict.fromkeys(request.partitions, 0)
-        ends = trio.current_time() + SERVE_TIMEOUT_S
+        ends = trio.current_time() + SERVE_TIMEOUT_S + self.round_trip_s
 
         async def add_index(partition: int) -> None:
             if index := await self._own_index(partition):
                 indexes[partition] = index
                 scope.deadline = min(scope.deadline, max(ends, trio.current_time() + SERVE_GRACE_S))
 
-        with trio.move_on_after(max(SERVE_TIMEOUT_S, CONFIRM_TIMEOUT_S)) as scope:
+        with trio.move_on_after(max(SERVE_TIMEOUT_S, CONFIRM_TIMEOUT_S) + self.round_trip_s) as scope:
             async with trio.open_nursery() as nursery:
                 for partition in indexes.keys() & set(self._engine.partitions):
                     nursery.start_soon(add_index, partition)

@@ -6,7 +6,8 @@ all of this happens in this process, at no extra cost.
 """
 
 import os
-from collections.abc import Callable, Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Sequence
+from itertools import cycle
 from typing import Final
 
 import msgspec
@@ -29,6 +30,8 @@ from storage.shard import Snapshot
 DELIVERY_TIMEOUT_S: Final = 1.0  # how long a response waits for the messages of its command
 # How long `ready` is cached: it is checked before each request, and slow to compute.
 READY_CACHE_S: Final = 0.1
+LAG_PROBE_INTERVAL_S: Final = 1.0  # between two checks of `watch_lag`, each of another partition
+LAG_S_MAX: Final = 5.0  # how long such a check counts
 
 
 class Executed(msgspec.Struct, frozen=True):
@@ -67,6 +70,7 @@ class Router:
         self._is_ready = False  # at the last check
         self._check_at = 0.0
         self._stale = 0
+        self._in_step_until = 0.0
 
     def attach(self, links: Links) -> None:
         """Connect to the peers, to send them commands and to receive commands from them."""
@@ -99,6 +103,11 @@ class Router:
             self._check_at = now + READY_CACHE_S
             self._is_ready = self.engine.is_ready()
         return self._is_ready
+
+    @property
+    def transit_s(self) -> float:
+        """The time to add to a timeout for a read, because other nodes are distant."""
+        return self._indexes.transit_s
 
     # --- writing --------------------------------------------------------------------------------------
     async def execute(
@@ -160,6 +169,10 @@ class Router:
         if index > self._answered.get(partition, 0):
             self._answered[partition] = index
 
+    def newest_index(self, partition: int) -> int:
+        """Return an index that covers every command of the partition that this node has acknowledged."""
+        return max(self._answered.get(partition, 0), self.engine.applied_index(partition))
+
     def require_space(self) -> None:
         """Raise StorageFull if neither this node nor another one has space for new data."""
         if not self._others_have_space():
@@ -174,7 +187,7 @@ class Router:
         """Wait until the messages of a command (to one destination, or all) have taken effect, for
         DELIVERY_TIMEOUT_S at most. Returns those that have not; the client gets them as a token."""
         undelivered = [one for one in executed.messages if destination is None or one[1] == destination]
-        with trio.move_on_after(DELIVERY_TIMEOUT_S):
+        with trio.move_on_after(DELIVERY_TIMEOUT_S + self.transit_s):
             while undelivered:
                 await self.engine.taken(undelivered[0])
                 undelivered.pop(0)
@@ -198,7 +211,7 @@ class Router:
         for partition, index in self._behind(partitions).items():
             if not await self._indexes.is_announced(partition, index):
                 # After this request, the leader sends the commit index without waiting for its next message.
-                with trio.move_on_after(READ_INDEX_TIMEOUT_S):
+                with trio.move_on_after(READ_INDEX_TIMEOUT_S + self.transit_s):
                     await self._indexes.confirmed(partition)
                 await self.engine.reached(partition, index)
 
@@ -219,24 +232,38 @@ class Router:
 
     async def catch_up(self, *partitions: int) -> bool:
         """Return True when every command of these partitions that any node has acknowledged before now can be
-        read here; False if that is not confirmed within READ_INDEX_TIMEOUT_S."""
+        read here; False if that is not confirmed within READ_INDEX_TIMEOUT_S and `transit_s`."""
         is_confirmed = await self._is_confirmed(partitions, READ_INDEX_TIMEOUT_S)
         self._stale += not is_confirmed
         return is_confirmed
 
     async def confirm(self, *partitions: int) -> bool:
-        """Like `catch_up`, for decisions that must not rest on old rows, within CONFIRM_TIMEOUT_S."""
-        return await self._is_confirmed(partitions, CONFIRM_TIMEOUT_S)
+        """Like `catch_up`, for decisions that must not rest on old rows, within CONFIRM_TIMEOUT_S. Like a
+        write, it waits for a leader that is being elected."""
+        return await self._is_confirmed(partitions, CONFIRM_TIMEOUT_S, waits_for_leader=True)
 
-    async def _is_confirmed(self, partitions: Iterable[int], timeout_s: float) -> bool:
-        with trio.move_on_after(timeout_s):
-            for partition in partitions:
-                index = await self._indexes.confirmed(partition, timeout_s)
-                if index is None:
-                    return False
-                await self.engine.reached(partition, index)
-            return True
-        return False
+    async def _is_confirmed(
+        self, partitions: Sequence[int], timeout_s: float, *, waits_for_leader: bool = False
+    ) -> bool:
+        """Several partitions are confirmed at the same time, because each takes a round trip."""
+        unconfirmed = set(partitions)
+
+        async def confirm(partition: int) -> None:
+            while (index := await self._indexes.confirmed(partition, timeout_s)) is None:
+                if not (waits_for_leader and self._forwarding.expects_leader(partition)):
+                    return scope.cancel()
+                await self._forwarding.changed(partition)
+            await self.engine.reached(partition, index)
+            unconfirmed.discard(partition)
+
+        with trio.move_on_after(timeout_s + self.transit_s) as scope:
+            if len(partitions) == 1:
+                await confirm(partitions[0])
+            elif partitions:
+                async with trio.open_nursery() as nursery:
+                    for partition in set(partitions):
+                        nursery.start_soon(confirm, partition)
+        return not unconfirmed
 
     async def confirm_everywhere(self) -> bool:
         """Return whether `confirm` is true for all partitions, the meta group included."""
@@ -249,6 +276,24 @@ class Router:
             for partition in self.engine.partitions:
                 nursery.start_soon(confirm, partition)
         return all(confirmed)
+
+    @property
+    def is_in_step(self) -> bool:
+        """Whether leaders have confirmed within the last LAG_S_MAX that this node keeps up with them. Always
+        False unless `watch_lag` runs."""
+        return trio.current_time() < self._in_step_until
+
+    async def watch_lag(self) -> None:
+        """Keep `is_in_step` up to date, until cancelled. Open links do not prove it: a node that returns may
+        be hours behind. So all partitions are confirmed first, and then one at a time."""
+        for partition in cycle(self.engine.partitions):
+            started = trio.current_time()
+            if self.is_in_step:
+                is_confirmed = await self.confirm(partition) and self.is_current()
+            else:
+                is_confirmed = self.is_current() and await self.confirm_everywhere()
+            self._in_step_until = started + LAG_S_MAX if is_confirmed else 0.0
+            await trio.sleep(LAG_PROBE_INTERVAL_S)
 
     def is_current(self, partitions: Sequence[int] | None = None) -> bool:
         """Return whether changes of these partitions (None: of all) reach this node immediately. Sends no

@@ -2,22 +2,31 @@
 
 A write sends `Heliograph-Token`, which names it. A read that carries the token waits until this node shows
 the write. If no leader confirms that a read is current, the response says so with `Heliograph-Stale`.
+
+A signed-in read also asks the leader of the user's partition for the writes of their other clients. An edge
+node leaves that round trip out for browsers, and for clients that send `Heliograph-Consistency: session`.
 """
 
 from collections.abc import Sequence
 from contextlib import suppress
+from functools import partial
 from typing import Any, Final
 
-from node.database import CommandResult, join_tokens
+from cluster.members import meta_rows
+from node.database import CommandResult, Database, join_tokens
 from node.http.conditions import SAFE
 from node.http.problems import Problem
 from node.http.request import STALE_HEADER, Request
 from node.logs import get_logger
-from node.services import ReadServices
+from node.services import ReadServices, Services
 from storage.ids import partition_of
 
 TOKEN_HEADER: Final = "Heliograph-Token"
 TOKEN_COOKIE: Final = "heliograph-marks"  # the token of the last write of a page's scripts, for the next page
+CONSISTENCY_HEADER: Final = "heliograph-consistency"
+SESSION: Final = "session"
+WRITES_COOKIE: Final = "heliograph-writes"  # the token of all recent writes of a browser, set by the nodes
+WRITES_COOKIE_S: Final = 60  # much longer than an edge node lags while it is in step
 
 log = get_logger("http")
 
@@ -54,6 +63,50 @@ async def catch_up(services: ReadServices, request: Request, own: Sequence[int])
     if not is_current:
         mark_stale(request)
     return is_current
+
+
+async def shows_own_writes(services: ReadServices, request: Request) -> bool:
+    """Return whether an edge node can answer this read without asking a leader, after waiting for the
+    client's own writes."""
+    if not services.database.is_in_step or request.method not in SAFE:
+        return False
+    tokens = [request.header("heliograph-token")]
+    if request.by_cookie:
+        tokens += [request.cookies.get(WRITES_COOKIE), request.cookies.get(TOKEN_COOKIE)]
+    elif request.header(CONSISTENCY_HEADER) != SESSION:
+        return False
+    try:
+        return all([await services.database.catch_up(token) for token in tokens if token is not None])
+    except ValueError:
+        return False  # `catch_up` reports an invalid header, and ignores cookies
+
+
+def remember_write(services: ReadServices, request: Request) -> None:
+    """Make sure that the response to a write names it, if the next read may go to an edge node. Browsers get
+    a cookie, because forms cannot keep a token, and scripts lose theirs with the page."""
+    if request.method in SAFE or request.signed is None:
+        return
+    if not isinstance(services, Services) or services.database.is_single_node:
+        return
+    with services.database.read() as rows:
+        if meta_rows.edges(rows):
+            request.last_headers = partial(_name_write, services.database, request, request.signed.user)
+
+
+def _name_write(database: Database, request: Request, user: int) -> list[tuple[str, str]]:
+    """Return the headers that name a finished write. They also cover the user's partition as it is now,
+    because a request may write more than its handler's token names."""
+    named = request.answer_headers.get(TOKEN_HEADER)
+    if named is not None and not request.by_cookie:
+        return []
+    token = f"{partition_of(user)}:{database.router.newest_index(partition_of(user))}"
+    for older in (named, request.header("heliograph-token"), request.cookies.get(WRITES_COOKIE)):
+        with suppress(ValueError):  # the last two are the client's
+            token = join_tokens(token, older) if older else token
+    if not request.by_cookie:
+        return [(TOKEN_HEADER, token)]
+    scope = f"Path={request.http.path}/; Max-Age={WRITES_COOKIE_S}"
+    return [("Set-Cookie", f"{WRITES_COOKIE}={token}; {scope}; HttpOnly; SameSite=Lax")]
 
 
 async def catch_up_with_scripts(services: ReadServices, request: Request) -> None:

@@ -170,6 +170,9 @@ def _parameters(
     if route.sign_in != "ignored":
         token = {"type": "string", "pattern": f"^{TOKEN_PATTERN}$"}
         parameters.append({"name": "Heliograph-Token", "in": "header", "schema": token})
+        if route.method == "GET":
+            level = {"type": "string", "description": "`session`: an edge node need not ask the leader"}
+            parameters.append({"name": "Heliograph-Consistency", "in": "header", "schema": level})
     return parameters
 
 

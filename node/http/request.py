@@ -88,6 +88,8 @@ class Request:
         self.address = ""  # the client's address as a rate limit key
         self.counted: tuple[str, list[str]] | None = None  # a rate limit and its keys
         self.note = AuditNote()
+        # Returns further headers, which are only known when the handler has finished.
+        self.last_headers: Callable[[], list[tuple[str, str]]] | None = None
 
     @property
     def viewer(self) -> int:

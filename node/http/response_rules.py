@@ -14,7 +14,8 @@ CORS_METHODS: Final = "GET, HEAD, POST, PUT, PATCH, DELETE"
 CORS_HEADERS: Final = (
     "Authorization, Content-Type, Idempotency-Key, Heliograph-Token, Heliograph-Device, Range, If-Match, "
     "If-None-Match, If-Range, Last-Event-ID, Tus-Resumable, Upload-Length, Upload-Offset, Upload-Metadata, "
-    "Upload-Concat, Upload-Checksum, X-HTTP-Method-Override, X-Request-ID, X-Requested-With"
+    "Upload-Concat, Upload-Checksum, X-HTTP-Method-Override, X-Request-ID, X-Requested-With, "
+    "Heliograph-Consistency"
 )
 CORS_EXPOSED: Final = (
     "X-Request-Id, Heliograph-Token, Heliograph-Stale, Heliograph-Device, Retry-After, RateLimit-Limit, "
@@ -44,6 +45,8 @@ def finish(request: Request, response: Response) -> Response:
     for name, value in request.answer_headers.items():
         if name.lower() not in present:
             add((name, value))
+    if request.last_headers is not None:
+        headers += request.last_headers()
     if STALE_HEADER in request.answer_headers:  # the content may have been deleted or made private since
         headers = [line for line in headers if line[0].lower() != "cache-control"]
         headers.append(("Cache-Control", "no-store"))

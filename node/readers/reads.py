@@ -26,7 +26,7 @@ from node.settings import Feed
 from storage.rows import Reader
 from storage.shard import ReadOnlyShard, Snapshot
 
-TIMEOUT_S: Final = 2.0  # for the main process, which itself waits at most 1.25 s
+TIMEOUT_S: Final = 2.0  # for the main process, which itself waits at most 1.25 s if nodes are near
 
 
 class Question:
@@ -51,7 +51,7 @@ class MainProcess:
         self._questions: dict[int, Question] = {}
         self._tokens: dict[int, tuple[trio.Event, list[bool | None]]] = {}
 
-    async def are_current(self, partitions: Sequence[int]) -> bool:
+    async def are_current(self, partitions: Sequence[int], timeout_s: float = TIMEOUT_S) -> bool:
         """Wait until reads show all acknowledged writes of these partitions. False if nobody confirmed it."""
         question = self._next
         if question is not None:
@@ -68,12 +68,12 @@ class MainProcess:
                 self._number += 1
                 self._questions[self._number] = question
                 self._channel.send(CatchUp(self._number, tuple(question.answered)))
-        with trio.move_on_after(TIMEOUT_S):
+        with trio.move_on_after(timeout_s):
             for partition in partitions:
                 await question.answered[partition].wait()
         return question.current.issuperset(partitions)
 
-    async def shows(self, token: str, own: Sequence[int]) -> bool:
+    async def shows(self, token: str, own: Sequence[int], timeout_s: float = TIMEOUT_S) -> bool:
         """Wait until reads also show the writes that a token names. Raises ValueError for an invalid
         token."""
         if self._channel.is_full:
@@ -84,7 +84,7 @@ class MainProcess:
         self._tokens[number] = answered, answer
         try:
             self._channel.send(ShowToken(number, token, tuple(own)))
-            with trio.move_on_after(TIMEOUT_S):
+            with trio.move_on_after(timeout_s):
                 await answered.wait()
         finally:
             del self._tokens[number]
@@ -126,6 +126,10 @@ class ReaderDatabase:
     def is_single_node(self) -> bool:
         return self._memory.is_single
 
+    @property
+    def is_in_step(self) -> bool:
+        return self._memory.is_in_step and self._memory.is_fresh
+
     def read(self) -> Snapshot:
         return Snapshot(self._shards)
 
@@ -147,12 +151,14 @@ class ReaderDatabase:
 
     async def catch_up(self, token: str | None, own: Sequence[int] = ()) -> bool:
         """As `Database.catch_up`."""
-        if self._memory.is_single and not any(self._memory.uncommitted[one & self._mask] for one in own):
+        memory = self._memory
+        timeout_s = TIMEOUT_S + 2 * memory.transit_s  # for the leader's confirmation, and for the token
+        if not own or (memory.is_single and not any(memory.uncommitted[one & self._mask] for one in own)):
             if token is None or self._shows(token):
                 return True
         elif token is None:
-            return await self._main.are_current(own)
-        return await self._main.shows(token, own)
+            return await self._main.are_current(own, timeout_s)
+        return await self._main.shows(token, own, timeout_s)
 
     def _shows(self, token: str) -> bool:
         """Return whether the last commits contain all writes that the token names. Raises ValueError."""

@@ -2,8 +2,9 @@
 
 | bytes | content |
 |---|---|
-| 8 | flags of the node: READY, SINGLE, CURRENT |
+| 8 | flags of the node: READY, SINGLE, CURRENT, IN_STEP |
 | 8 | when the main process last wrote the states of the partitions, in ms of the monotonic clock |
+| 8 | the time that reads may need because other nodes are distant, in ms |
 | 8 × SHARDS_MAX | batches of each shard whose results were returned, but are not readable yet |
 | 1 × PARTITIONS | whether changes of the partition reach this node without delay |
 | 1 × CONNECTIONS_MAX | whether a reader has taken a request and not answered it completely |
@@ -24,10 +25,11 @@ from storage.ids import PARTITIONS_MAX
 READY: Final = 1  # the node has data of all partitions
 SINGLE: Final = 2  # it belongs to no cluster
 CURRENT: Final = 4  # changes of all partitions reach it without delay
+IN_STEP: Final = 8  # it is an edge node that is known to be at most seconds behind
 SHARDS_MAX: Final = 64
 CONNECTIONS_MAX: Final = 1 << 16  # that readers serve at the same time
 STATES_MS_MAX: Final = 1000  # then the main process hangs, and the states of the partitions are not used
-_WORDS: Final = 2 + SHARDS_MAX
+_WORDS: Final = 3 + SHARDS_MAX
 _PARTITIONS_AT: Final = 8 * _WORDS
 _CONNECTIONS_AT: Final = _PARTITIONS_AT + PARTITIONS_MAX
 _LIMIT_AT: Final = _CONNECTIONS_AT + CONNECTIONS_MAX
@@ -39,7 +41,7 @@ class SharedMemory:
         self._map = mmap.mmap(descriptor, 0)
         whole = memoryview(self._map)
         self._words = whole[:_PARTITIONS_AT].cast("Q")
-        self.uncommitted = self._words[2:]
+        self.uncommitted = self._words[3:]
         self.currency = whole[_PARTITIONS_AT:_CONNECTIONS_AT]  # of each partition: 1 if it is current
         self.answering = whole[_CONNECTIONS_AT:_LIMIT_AT]
         self.limit = whole[_LIMIT_AT:]
@@ -52,9 +54,12 @@ class SharedMemory:
         return cls(descriptor)
 
     # --- written by the main process -------------------------------------------------------------------
-    def set_node(self, *, is_ready: bool, is_single: bool, is_current: bool) -> None:
-        self._words[0] = READY * is_ready | SINGLE * is_single | CURRENT * is_current
+    def set_node(
+        self, *, is_ready: bool, is_single: bool, is_current: bool, is_in_step: bool, transit_s: float
+    ) -> None:
+        self._words[0] = READY * is_ready | SINGLE * is_single | CURRENT * is_current | IN_STEP * is_in_step
         self._words[1] = _now_ms()
+        self._words[2] = round(transit_s * 1000)
 
     # --- read by readers -------------------------------------------------------------------------------
     @property
@@ -68,6 +73,14 @@ class SharedMemory:
     @property
     def is_current(self) -> bool:
         return bool(self._words[0] & CURRENT)
+
+    @property
+    def is_in_step(self) -> bool:
+        return bool(self._words[0] & IN_STEP)
+
+    @property
+    def transit_s(self) -> float:
+        return self._words[2] / 1000
 
     @property
     def is_fresh(self) -> bool:

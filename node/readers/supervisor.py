@@ -381,5 +381,9 @@ class Readers:
             for partition, is_current in enumerate(database.router.current(partitions)):
                 self._memory.currency[partition] = is_current
         self._memory.set_node(
-            is_ready=database.ready, is_single=is_single, is_current=is_single or database.is_current()
+            is_ready=database.ready,
+            is_single=is_single,
+            is_current=is_single or database.is_current(),
+            is_in_step=database.is_in_step,
+            transit_s=database.router.transit_s,
         )

@@ -1,0 +1,67 @@
+"""An edge node that is 300 ms away from the other nodes."""
+
+import pytest
+import trio
+
+from tests.chaos.small_site import small_site
+from tests.web.visitors import Elements, Visitor
+
+pytestmark = pytest.mark.proof
+
+ONE_WAY_S = 0.15
+STALE = "Heliograph-Stale"
+SESSION = {"Heliograph-Consistency": "session"}
+READS = 20
+
+
+async def questions(edge):
+    """Return how often the node has asked a leader. Its check of its own lag does so once a second."""
+    return await trio.to_thread.run_sync(edge.process.metric, "heliograph_read_questions_total")
+
+
+async def asks_for_reads(edge, read):
+    before = await questions(edge)
+    for _ in range(READS):
+        answer = await read()
+        assert answer.status_code == 200, answer.text
+    return await questions(edge) - before >= READS / 2
+
+
+async def test_reads_at_a_distant_edge_node_are_current_and_need_no_round_trip(tmp_path):
+    async with small_site(tmp_path, 1) as site:
+        (core,), http = site.nodes, site.http
+        edge = await site.cluster.join(core, settings=("cluster.edge=true",))
+        await site.cluster.healthy()
+        site.cluster.proxy.delay(ONE_WAY_S, *site.cluster.pairs(edge))
+        ada = await site.sign_up(core, "ada")
+        feed = f"{edge.url}/v1/feed"
+        while (answer := await http.get(feed, headers=ada)).status_code != 200 or STALE in answer.headers:
+            await trio.sleep(0.2)  # until the node has measured its distance
+
+        for number in range(3):  # without the header, the writes of other clients are shown
+            await http.patch(f"{core.url}/v1/users/me", json={"bio": f"other {number}"}, headers=ada)
+            answer = await http.get(f"{edge.url}/v1/users/me", headers=ada)
+            assert f"other {number}" in answer.text and STALE not in answer.headers
+
+        while await asks_for_reads(edge, lambda: http.get(feed, headers=ada | SESSION)):
+            pass  # until the node is known to keep up
+        for number, writer in enumerate((core, edge, core)):
+            written = await http.patch(f"{writer.url}/v1/users/me", json={"bio": f"own {number}"}, headers=ada)
+            token = {"Heliograph-Token": written.headers["Heliograph-Token"]}
+            answer = await http.get(f"{edge.url}/v1/users/me", headers=ada | SESSION | token)
+            assert f"own {number}" in answer.text and STALE not in answer.headers
+
+        async with Visitor(core) as browser:  # cookies do not depend on the port
+            await browser.sign_in("ada")
+            assert (await browser.http.get(f"{edge.url}/settings")).status_code == 200
+            while await asks_for_reads(edge, lambda: browser.http.get(f"{edge.url}/")):
+                pass
+            for fields in ({}, {"receipts": "on"}, {}):
+                assert (await browser.send("/settings", "/settings/messages", **fields)).status_code == 303
+                inputs = Elements((await browser.http.get(f"{edge.url}/settings")).text).named("input")
+                (box,) = [field for field in inputs if field.get("name") == "receipts"]
+                assert ("checked" in box) == bool(fields)
+
+        site.cluster.proxy.hold(*site.cluster.pairs(edge))
+        while STALE not in (await http.get(feed, headers=ada | SESSION)).headers:
+            await trio.sleep(0.2)
