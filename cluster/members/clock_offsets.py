@@ -23,6 +23,8 @@ SAMPLES: Final = 8
 STALE_MS: Final = 20_000  # samples of a peer that was silent for this long are ignored
 PEERS_MIN: Final = 2  # with fewer, it is impossible to tell which clock is right
 PAUSE_MS_MIN: Final = 100  # a timer that is later than this shows that the process did not run
+BACKLOG_PERCENT: Final = 30  # if it is paused for this share of the time, frames may wait …
+BACKLOG_MS: Final = 60_000  # … for this long
 SHARE_MS: Final = 10_000  # the time over which the share of pauses is computed
 
 
@@ -38,7 +40,10 @@ class Pauses:
 
     def delay_ms(self, ticks: int) -> int:
         """Return how long the frames of the present samples may have waited: for the longest pause, and for
-        another one between their arrival and their processing."""
+        another one between their arrival and their processing. A process that is paused often does not keep
+        up with its frames, which then queue up."""
+        if self.percent(ticks) >= BACKLOG_PERCENT:
+            return BACKLOG_MS
         return 2 * max((length for end, length in self._pauses if ticks - end <= STALE_MS), default=0)
 
     def percent(self, ticks: int) -> int:

@@ -19,7 +19,7 @@ import trio
 
 from cluster.clock import now_ms
 from cluster.members import meta, meta_rows
-from cluster.members.clock_offsets import Pauses
+from cluster.members.clock_offsets import OFF_MS_MAX, Pauses
 from cluster.members.failure_detector import ClockChanged, Event, State, StateChanged
 from cluster.members.layout import Layout
 from cluster.members.next_layout import present_layout
@@ -143,6 +143,8 @@ class Rebalancer:
                 case ClockChanged(node, is_off, off_ms):
                     if node == self._me and is_off:
                         log.error("clock_off", off_ms=off_ms, hands_over="its leaderships")
+                    elif is_off and off_ms < 0 and self._links.round_trip_s(node) * 1000 > OFF_MS_MAX / 2:
+                        log.warning("node_slow", node=node.hex(), late_ms=-off_ms)  # its frames are late
                     else:
                         log.warning("clock_off" if is_off else "clock_even", node=node.hex(), off_ms=off_ms)
                     self.hurry()

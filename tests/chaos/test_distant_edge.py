@@ -46,7 +46,9 @@ async def test_reads_at_a_distant_edge_node_are_current_and_need_no_round_trip(t
         while await asks_for_reads(edge, lambda: http.get(feed, headers=ada | SESSION)):
             pass  # until the node is known to keep up
         for number, writer in enumerate((core, edge, core)):
-            written = await http.patch(f"{writer.url}/v1/users/me", json={"bio": f"own {number}"}, headers=ada)
+            written = await http.patch(
+                f"{writer.url}/v1/users/me", json={"bio": f"own {number}"}, headers=ada
+            )
             token = {"Heliograph-Token": written.headers["Heliograph-Token"]}
             answer = await http.get(f"{edge.url}/v1/users/me", headers=ada | SESSION | token)
             assert f"own {number}" in answer.text and STALE not in answer.headers

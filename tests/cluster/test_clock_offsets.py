@@ -1,6 +1,6 @@
 """Which clock is wrong, judged by the times in frames."""
 
-from cluster.members.clock_offsets import SAMPLE_INTERVAL_MS, STALE_MS, Clocks, Pauses
+from cluster.members.clock_offsets import SAMPLE_INTERVAL_MS, SHARE_MS, STALE_MS, Clocks, Pauses
 
 NOW = 1_800_000_000_000
 
@@ -66,14 +66,15 @@ def test_samples_are_taken_at_intervals_and_expire():
 
 
 def test_frames_that_wait_for_a_paused_process_do_not_make_its_clock_wrong():
-    """The process runs for 100 ms of every 2 s, so it samples only frames that have waited."""
+    """The process runs for 100 ms of every 2 s, so its frames queue up."""
     clocks, pauses = Clocks(), Pauses()
     for ticks in range(2000, 30_000, 2000):
         pauses.timer_fired(ticks - 1900, ticks)
         for peer in (b"a", b"b"):
-            clocks.add_sample(peer, sent=ticks - 1900, now=ticks, ticks=ticks)
+            clocks.add_sample(peer, sent=ticks // 2, now=ticks, ticks=ticks)
     assert clocks.is_off(ticks)
     clocks.round_trip_ms = pauses.delay_ms(ticks)
     assert clocks.off_ms(ticks) == 0 and pauses.percent(ticks) == 95
+    assert pauses.delay_ms(ticks + SHARE_MS) == 2 * 1900  # it has caught up, but old samples remain
     later = ticks + STALE_MS + 1
     assert pauses.delay_ms(later) == pauses.percent(later) == 0
