@@ -99,6 +99,7 @@ async def test_the_document_contains_the_declarations_of_the_routes():
         "limit": "query",
         "cursor": "query",
         "Heliograph-Token": "header",
+        "Heliograph-Consistency": "header",
     }
     schemas = api["components"]["schemas"]
     assert schemas["NewNote"]["properties"]["text"]["maxLength"] == 20
