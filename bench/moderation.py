@@ -32,7 +32,8 @@ FAKE: Final = "fake"  # and a number: the names of the fake accounts
 
 
 def measure(run: Run) -> list[Row]:
-    floods = f"moderation.flood_accounts={Moderation().flood_accounts}"
+    flood_accounts = Moderation().flood_accounts
+    floods = f"moderation.flood_accounts={run.size(flood_accounts, quick=flood_accounts)}"
     with (
         tempfile.TemporaryDirectory(dir=run.folder) as folder,
         cli_node.running(cli_node.ROOT, Path(folder) / "node", flags=(floods,)) as node,

@@ -21,6 +21,7 @@ from bench.load import request
 from bench.machine import CLIENT_CORE, pin
 from bench.measure import percentile
 from bench.pictures import unlike
+from node.social.records import VARIANTS
 
 CYCLE: Final = (
     ("feed",) * 90 + ("variant",) * 10 + ("like",) * 5 + ("photo",)
@@ -190,9 +191,7 @@ class _Client:
 
     def _remember(self, post: dict[str, Any]) -> None:
         """Add the variants of a post to those that are requested."""
-        for urls in post["media"][0]["urls"].values():
-            if isinstance(urls, dict):
-                self.variants += [path_of(url) for url in urls.values()]
+        self.variants += variant_paths(post)
 
     async def _send(
         self, method: str, path: str, token: str, body: bytes = b"", content_type: str = "application/json"
@@ -230,6 +229,12 @@ def multipart(photo: bytes, caption: str) -> bytes:
         "content-type: image/jpeg\r\n\r\n"
     )
     return b"".join((head.encode(), photo, f"\r\n--{BOUNDARY}--\r\n".encode()))
+
+
+def variant_paths(post: dict[str, Any]) -> list[str]:
+    """The files that were made for the first photo. The URLs of other sizes and formats only redirect."""
+    urls = post["media"][0]["urls"]
+    return [path_of(urls[size][form]) for size in VARIANTS for form in ("webp", "jpeg")]
 
 
 def path_of(url: str) -> str:

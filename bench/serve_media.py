@@ -18,11 +18,10 @@ from bench.in_process import copied_data
 from bench.load import Load, request
 from bench.load import run as run_load
 from bench.machine import SERVER_CORE
-from bench.open_load import BOUNDARY, multipart, path_of
+from bench.open_load import BOUNDARY, multipart, path_of, variant_paths
 from bench.pictures import photograph_of
 from bench.registry import Run
 from bench.results import Row, at_most, skipped
-from node.social.records import VARIANTS
 
 PHOTO_BYTES: Final = 8 << 20
 VARIANT_BYTES: Final = 200_000
@@ -94,8 +93,7 @@ def publish(port: int, token: str, photo: bytes) -> dict[str, str]:
     post = call_api(port, "POST", "/v1/photos", token, multipart(photo, "served"), content_type)["post"]
     post = _wait_until(lambda: call_api(port, "GET", f"/v1/posts/{post['id']}", token), "complete")
     urls = post["media"][0]["urls"]
-    # The URLs of other sizes and formats only lead to files that are made on request.
-    variants = [path_of(urls[size][form]) for size in VARIANTS for form in ("webp", "jpeg")]
+    variants = variant_paths(post)
     nearest = min(variants, key=lambda path: abs(len(download(port, path)) - VARIANT_BYTES))
     return {"variant": nearest, "8 MB": path_of(urls["original"])}
 
