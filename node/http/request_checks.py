@@ -41,6 +41,7 @@ class RequestChecks:
         if route.sign_in != "ignored":
             await self._identify(route, request)
         self._count(route, request)
+        consistency.remember_write(self._services, request)
         if route.tag == WEB and route.sign_in != "ignored" and request.method in SAFE:
             await consistency.catch_up_with_scripts(self._services, request)
         if route.admins_only or route.moderators_only:
@@ -78,8 +79,7 @@ class RequestChecks:
             keys = [f"user:{claims.user_id}"] if claims else [request.address]
             services.limits.check(limit, keys, now_s())
         own = (partition_of(claims.user_id),) if claims else ()
-        needs_newest = route.needs_newest or request.header("heliograph-token") is not None
-        if claims is not None and not needs_newest and services.database.is_current(own):
+        if claims is not None and await self._needs_no_leader(route, request, own):
             with suppress(Problem):  # the session may be about to arrive
                 request.signed = auth.find_session(services, self._known, claims, is_current=True)
             if request.signed is not None:
@@ -89,6 +89,13 @@ class RequestChecks:
         if claims is not None:
             request.signed = auth.find_session(services, self._known, claims, is_current=is_current)
             check_scope(route, request.signed)
+
+    async def _needs_no_leader(self, route: Route, request: Request, own: tuple[int, ...]) -> bool:
+        """Return whether this node's copy is new enough, if it has the session."""
+        if not route.needs_newest and request.header("heliograph-token") is None:
+            return self._services.database.is_current(own)
+        is_privileged = route.admins_only or route.moderators_only
+        return not is_privileged and await consistency.shows_own_writes(self._services, request)
 
     def _count(self, route: Route, request: Request) -> None:
         if limit := _limit_of(route, request):
