@@ -164,7 +164,7 @@ async def _serve(
                 http_address,
                 admin_address,
                 f"{kafka.host}:{kafka.port}" if kafka else "",
-                await first_admin_url(services),
+                "" if services.keys.signer.is_edge else await first_admin_url(services),
             )
             # Programs that wait for the log line below may read this file at once.
             write_addresses(directory, addresses)
