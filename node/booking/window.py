@@ -46,12 +46,15 @@ class RequestWindow:
 
     async def run(self) -> None:
         """Run until cancelled."""
-        async with trio.open_nursery() as nursery:
-            self._nursery = nursery
-            for partition in self._partitions:  # requests from before the start
-                self.find_waiting(partition)
-                await trio.lowlevel.checkpoint()
-            await trio.sleep_forever()
+        self._arrived.clear()  # their tasks ended with an earlier run
+        async with trio.open_nursery() as self._nursery:
+            try:
+                for partition in self._partitions:  # requests from before the start
+                    self.find_waiting(partition)
+                    await trio.lowlevel.checkpoint()
+                await trio.sleep_forever()
+            finally:
+                self._nursery = None  # a closed one would raise in the engine's callback
 
     def rows_changed(self, keys: Iterable[bytes]) -> None:
         """Take the keys of the rows of events that a commit has written."""

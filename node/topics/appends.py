@@ -55,7 +55,10 @@ class BackgroundAppends:
 
     async def run(self) -> None:
         async with trio.open_nursery() as self._tasks:
-            await trio.sleep_forever()
+            try:
+                await trio.sleep_forever()
+            finally:
+                self._tasks = None
 
     async def add(self, commands: Sequence[AppendBatch], retry: Retry | None) -> None:
         """Return at once, unless too much is waiting already."""

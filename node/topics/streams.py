@@ -122,11 +122,13 @@ class TopicStreams:
         async with trio.open_nursery() as self._tasks:
             self._is_open = True
             self._tasks.start_soon(self._beat)
-            await stopping.wait()
-            await trio.sleep(ready_delay_s)
-            self._is_open = False
-            for reader in self._all():
-                reader.stream.end()
+            try:
+                await stopping.wait()
+                await trio.sleep(ready_delay_s)
+            finally:  # also after an error, so that clients connect again
+                self._is_open = False
+                for reader in self._all():
+                    reader.stream.end()
 
     def has_room(self, topic: TopicInfo) -> bool:
         if topic.built_in and len(self._site_readers()) >= SITE_STREAMS_MAX:

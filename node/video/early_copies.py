@@ -90,10 +90,13 @@ class EarlyCopies:
     async def run(self) -> None:
         """Run until cancelled. What is made belongs to no request, so others can have it."""
         async with trio.open_nursery() as self._nursery:
-            while True:
-                await trio.sleep(KEPT_S)
-                if trio.current_time() >= self._used_at + KEPT_S:
-                    self._segments.clear()
+            try:
+                while True:
+                    await trio.sleep(KEPT_S)
+                    if trio.current_time() >= self._used_at + KEPT_S:
+                        self._segments.clear()
+            finally:
+                self._nursery = None
 
     def prepare(self, medium: Medium, duration_ms: int) -> None:
         """Make the first segment of a video that will be published in a moment."""

@@ -96,6 +96,7 @@ class WebhookRunner:
     # --- tasks -----------------------------------------------------------------------------------------
     async def run(self) -> None:
         """Run until cancelled."""
+        self._running.clear()  # their tasks ended with an earlier run
         for partition in self._partitions:
             self.installed(partition)
             await trio.lowlevel.checkpoint()

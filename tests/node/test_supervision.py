@@ -4,6 +4,7 @@ import trio
 
 from node import supervision
 from node.archives import builder
+from node.booking.window import RequestWindow
 from tests.node.node_fixture import SETTLED_TIMEOUT_S, running
 
 
@@ -17,6 +18,25 @@ async def test_a_task_that_fails_is_started_again_less_and_less_often(autojump_c
 
     await supervision.supervised(fails)
     assert starts == [0, 1, 3, 7] and supervision.failures.total() == 3
+    supervision.failures.clear()
+
+
+async def test_requests_for_seats_are_served_again_after_an_error(autojump_clock):
+    window, served = RequestWindow(None, ()), []
+
+    async def fails(event):
+        served.append(event)
+        raise KeyError("a row")
+
+    window._serve = fails
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(supervision.supervised, window.run)
+        for _ in range(3):  # the second request arrives before the restart
+            await trio.sleep(0.6 * supervision.RESTART_S)
+            window._add(7, 1)
+        await trio.sleep(0.1)
+        nursery.cancel_scope.cancel()
+    assert served == [7, 7]
     supervision.failures.clear()
 
 

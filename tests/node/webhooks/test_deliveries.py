@@ -5,6 +5,7 @@ import threading
 import pytest
 import trio
 
+from node import supervision
 from node.webhooks import delivery, runner, schedule, sending
 from tests.node.http.api.answers import problem
 from tests.node.http.api.test_ended_rights import with_key
@@ -230,3 +231,22 @@ async def test_a_webhook_ends_with_the_key_that_chose_its_url(node, receiver):
     await program.call("PATCH", f"/v1/webhooks/{redirected['id']}", json={"url": receiver.url + "/other"})
     await ada.call("DELETE", key)
     assert [one["id"] for one in (await ada.call("GET", "/v1/webhooks"))["webhooks"]] == [kept["id"]]
+
+
+async def test_webhooks_go_on_after_their_task_has_failed(node, receiver, monkeypatch):
+    ada = await node.sign_up("ada")
+    await hooked(ada, receiver)
+    await node.settled()
+    look, failed = runner.WebhookRunner._look, trio.Event()
+
+    def fails_once(self, nursery):
+        look(self, nursery)
+        if self._running and not failed.is_set():
+            failed.set()
+            raise KeyError("a row")
+
+    monkeypatch.setattr(runner.WebhookRunner, "_look", fails_once)
+    await failed.wait()
+    await ada.post_photo()
+    await wait_for(receiver)
+    supervision.failures.clear()
