@@ -20,6 +20,7 @@ import msgspec
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
 from node.social import changes
+from node.social.feature_levels import STRICT_LEVEL
 from node.social.keys import SITE_PARTITION, CountsKey
 from node.social.legal_rows import HOLDS
 from node.social.records import COUNTS
@@ -37,7 +38,7 @@ REPORTS_MAX: Final = 1000  # stored per case; further ones are only counted
 # A decided case with more items or reports than this is not opened again. A new one replaces it.
 REOPENED_ITEMS_MAX: Final = 100
 REOPENED_REPORTS_MAX: Final = 500
-OPEN_MAX: Final = 10_000  # open cases; the least urgent one gives way to a more urgent one
+OPEN_MAX: Final = 10_000  # open cases; beyond that, only a case that is more urgent than the last one opens
 DECIDED_MAX: Final = 2000  # decided cases, for undoing and reading; the oldest is deleted
 ROWS_PER_PIECE: Final = 1000  # that one piece of work deletes
 MEMBERS_PER_PIECE: Final = 500  # two rows each
@@ -295,7 +296,8 @@ def add_finding(apply: Apply, _: int, finding: Finding) -> None:
     source = SOURCES.get(finding.source, SOURCES[UNKNOWN])
     weight = reporter_weight(apply, finding.by) if finding.by and finding.source == REPORT else source.weight
     due_ms = apply.now + patience_ms * 100 // weight
-    found = _open_case(apply, finding.author, due_ms, alone=finding.kind in _NEVER_IN_GROUP)
+    alone = finding.kind in _NEVER_IN_GROUP
+    found = _open_case(apply, finding.author, due_ms, alone=alone, is_acknowledged=bool(finding.by))
     if found is None:
         _forget_message(apply, finding.kind, finding.subject)
         return
@@ -374,14 +376,17 @@ def reporter_weight(rows: Reader, user: int) -> int:
     return max(WEIGHT_MIN, 100 * confirmed // (confirmed + known.rejected))
 
 
-def _open_case(apply: Apply, account: int, due_ms: int, *, alone: bool) -> tuple[int, Case] | None:
+def _open_case(
+    apply: Apply, account: int, due_ms: int, *, alone: bool, is_acknowledged: bool
+) -> tuple[int, Case] | None:
     """The case of an account, which is opened; None if too many more urgent cases are open. `alone`: not that
     of its group."""
     accused = ACCUSED.get(apply, AccusedKey(apply.partition, account))
     known = CASES.get(apply, CaseKey(accused.case)) if accused else None
     if accused and known and known.state == OPEN and not (alone and known.kind != ACCOUNT):
         return accused.case, known
-    if not make_room(apply, due_ms):
+    is_promised = is_acknowledged and apply.level >= STRICT_LEVEL  # `check_room` ran before the answer
+    if not is_promised and not make_room(apply, due_ms):
         return None
     if accused is not None and known is not None and known.kind == ACCOUNT:
         if known.items <= REOPENED_ITEMS_MAX and known.reports <= REOPENED_REPORTS_MAX:
@@ -412,7 +417,8 @@ def make_room(apply: Apply, due_ms: int) -> bool:
     last, _ = next(QUEUE.scan(apply, apply.partition, _STATES[OPEN], reverse=True))
     if last.at_ms <= due_ms:
         return False
-    forget(apply, last.case)
+    if apply.level < STRICT_LEVEL:
+        forget(apply, last.case)
     return True
 
 

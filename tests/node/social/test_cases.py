@@ -48,15 +48,16 @@ def test_serious_old_and_often_reported_cases_come_first():
     assert cases.queue(network.rows, DECIDED, None, 100) == []
 
 
-def test_the_least_urgent_case_gives_way_when_too_many_are_open(monkeypatch):
+def test_a_full_queue_loses_no_case_and_no_acknowledged_report(monkeypatch):
     monkeypatch.setattr(cases, "OPEN_MAX", 2)
     network = SocialNetwork()
     ada, ben, cat, dan = (network.sign_up(name) for name in ("ada", "ben", "cat", "dan"))
     report(network, finding(ada), finding(ben, category="hate"), finding(cat, category="violence"))
     report(network, finding(dan, category="other"))
     network.settle()
-    assert [case.account for _, case in queue(network)] == [cat, ben]
-    assert cases.counts(network.rows).open == 2 and cases.case_of(network.rows, ada) is None
+    assert [case.account for _, case in queue(network)] == [cat, ben, ada]
+    report(network, finding(dan, category="other", by=ada))
+    assert [case.account for _, case in queue(network)] == [cat, ben, ada, dan]
 
 
 def test_a_case_has_limits(monkeypatch):
