@@ -227,7 +227,7 @@ def messages(rows: Reader, user: int) -> Iterator[Any]:
         with_names = sorted(_name(rows, other) for other in others if not is_hidden(rows, user, other))
         for message_key, one in conversations.MESSAGES_SENT.scan(rows, key.conversation):
             is_own = one.sender == user
-            if not is_own and (shown is None or is_hidden(rows, user, one.sender)):
+            if not is_own and (shown is None or not shown.shows(one) or is_hidden(rows, user, one.sender)):
                 continue
             if not has_kept(rows, user, message_key, one):
                 continue

@@ -79,7 +79,7 @@ def _sent(view: View, change: changes.MessageSent, viewer: int) -> MessageEvent 
     # Members of a conversation see each other, even if lists leave one of them out.
     is_seen = change.sender == viewer or not is_hidden(view.rows, viewer, change.sender)
     user = short_users(view.rows, [change.sender], view.avatar_url).get(change.sender) if is_seen else None
-    if found is None or message is None or message.gone or message.number <= found.me.hidden or user is None:
+    if found is None or message is None or message.gone or not found.shows(message) or user is None:
         return None
     is_muted = found.me.muted_until_ms > time_of(change.message)
     is_own = change.sender == viewer

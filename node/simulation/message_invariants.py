@@ -11,6 +11,7 @@ from node.social.conversation_rows import (
     Conversation,
     ConversationKey,
     MembershipKey,
+    last_shown,
     unread,
 )
 from storage.rows import Reader
@@ -55,8 +56,9 @@ def _members(ledger: Ledger, rows: Reader, talk: int, conversation: Conversation
         new = [
             one for _, one in MESSAGES_SENT.scan(rows, talk) if one.number > max(member.read, member.hidden)
         ]
-        if len(new) != unread(conversation, member) or any(one.sender == member.user for one in new):
-            yield "unread messages", f"{member.user} in {talk}: {member}, {len(new)} are new"
+        shown = sum(one.number <= last_shown(conversation, member) for one in new)
+        if shown != unread(conversation, member) or any(one.sender == member.user for one in new):
+            yield "unread messages", f"{member.user} in {talk}: {member}, {shown} are new"
         if member.read < ledger.read.get((talk, member.user), 0):
             yield "unread messages", f"{member.user} had read more of {talk}: {member}"
 

@@ -34,6 +34,7 @@ from node.social.conversation_rows import (
     Message,
     MessageKey,
     find_member,
+    last_shown,
     not_found,
     require_member,
     unread,
@@ -53,6 +54,10 @@ class Listed(NamedTuple):
     id: int
     conversation: Conversation
     me: Member
+
+    def shows(self, message: Message) -> bool:
+        """Return whether the message is among those that the member sees, unless they deleted it."""
+        return self.me.hidden < message.number <= last_shown(self.conversation, self.me)
 
 
 class ConversationPage(NamedTuple):
@@ -180,7 +185,6 @@ def message_page(rows: Reader, listed: Listed, after: int | None, limit: int) ->
     """Messages that the member sees, also those whose content is gone."""
     limit = max(1, min(limit, LIMIT_MAX))
     beyond = None if after is None else MessageKey(listed.id, after)
-    hidden = {key.message for key, _ in HIDDEN_MESSAGES.scan(rows, listed.id, listed.me.user)}
     page: list[tuple[int, Message]] = []
     last = 0
     for key, message in islice(MESSAGES_SENT.scan(rows, listed.id, beyond=beyond), SCANNED_MAX):
@@ -189,9 +193,14 @@ def message_page(rows: Reader, listed: Listed, after: int | None, limit: int) ->
         if len(page) == limit:
             return MessagePage(page, last)
         last = key.message
-        if last not in hidden:
+        if _is_shown(rows, listed, last, message):
             page.append((last, message))
     return MessagePage(page, last if last and _has_older(rows, listed, last) else None)
+
+
+def _is_shown(rows: Reader, listed: Listed, message_id: int, message: Message) -> bool:
+    deleted = HiddenMessageKey(listed.id, listed.me.user, message_id)
+    return listed.shows(message) and not HIDDEN_MESSAGES.has(rows, deleted)
 
 
 def _has_older(rows: Reader, listed: Listed, message: int) -> bool:
@@ -202,8 +211,7 @@ def _has_older(rows: Reader, listed: Listed, message: int) -> bool:
 def find_message(rows: Reader, listed: Listed, message_id: int) -> Message:
     """Raises Refused `not_found`."""
     message = MESSAGES_SENT.get(rows, MessageKey(listed.id, message_id))
-    is_hidden = HIDDEN_MESSAGES.has(rows, HiddenMessageKey(listed.id, listed.me.user, message_id))
-    if message is None or message.number <= listed.me.hidden or is_hidden:
+    if message is None or not _is_shown(rows, listed, message_id, message):
         raise Refused("not_found", f"there is no message {message_id}")
     return message
 
@@ -263,5 +271,5 @@ def _newest(rows: Reader, listed: Listed) -> Iterator[tuple[int, Message]]:
     for key, message in islice(MESSAGES_SENT.scan(rows, listed.id), NEWEST_READ):
         if message.number <= listed.me.hidden:
             return
-        if not HIDDEN_MESSAGES.has(rows, HiddenMessageKey(listed.id, listed.me.user, key.message)):
+        if _is_shown(rows, listed, key.message, message):
             yield key.message, message

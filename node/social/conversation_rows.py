@@ -28,6 +28,7 @@ NAME_MAX: Final = 100  # characters of a group's name
 CONVERSATIONS_MAX: Final = 1000  # in a person's list and requests
 MEMBERSHIPS_MAX: Final = 4000  # with deleted, declined and blocked ones: a list reads the rows of all of them
 ADDED_MAX: Final = 100  # groups to which one person has added another, so that nobody fills somebody's list
+WAITING_MAX: Final = 10  # messages that somebody gets before accepting the conversation
 TOO_MANY: Final = "too many conversations"  # in every refusal for these limits
 FOREVER_MS: Final = (1 << 53) - 1  # muted until then; the largest number that JavaScript can hold
 
@@ -216,8 +217,16 @@ def with_member(conversation: Conversation, after: Member) -> Conversation:
     return msgspec.structs.replace(conversation, members=members)
 
 
+def last_shown(conversation: Conversation, member: Member) -> int:
+    """The number of the newest message that the member sees. A group goes on once somebody has accepted it,
+    but the others see only its first messages, after the line about their joining."""
+    if member.standing == ACCEPTED or not conversation.is_group:
+        return conversation.number
+    return min(conversation.number, member.hidden + 1 + WAITING_MAX)
+
+
 def unread(conversation: Conversation, member: Member) -> int:
-    return max(0, conversation.number - max(member.read, member.hidden))
+    return max(0, last_shown(conversation, member) - max(member.read, member.hidden))
 
 
 def require_message(rows: Reader, conversation_id: int, member: Member, message_id: int) -> Message:

@@ -41,6 +41,7 @@ from node.social.conversation_rows import (
     REQUESTED,
     TEXT_MAX,
     TOO_MANY,
+    WAITING_MAX,
     Attachment,
     Conversation,
     ConversationKey,
@@ -75,7 +76,6 @@ from storage.rows import PRESENT
 
 DAY_MS: Final = 24 * 3600 * 1000
 REQUESTS_PER_DAY: Final = 30  # strangers to whom somebody can write
-WAITING_MAX: Final = 10  # messages before the other person has accepted the conversation
 SCANNED_PER_PIECE: Final = 500  # messages that one piece of work reads
 ROWS_PER_MESSAGE: Final = 12  # that its deletion changes, with a copy for a legal hold
 
