@@ -17,6 +17,7 @@ from node.video.webvtt import InvalidCaptions
 
 HEADER: Final = "WEBVTT"
 LINES_MAX: Final = 60_000  # a film of three hours has 12,000; each costs 4 µs
+MARKUP_MAX: Final = 100_000  # tags and entities: one for each word of such a film is 30,000
 TIME: Final = r"(?:(\d{1,3}):)?(\d{1,2}):(\d{1,2})(?:[,.](\d{1,3}))?"
 # These patterns read files of users, so their time must not grow with the square of a line's length: what one
 # of them repeats ends where the next match could begin.
@@ -66,6 +67,8 @@ def as_webvtt(data: bytes, language: str) -> bytes:
         raise InvalidCaptions("the file is empty")
     if plain.count("\n") > LINES_MAX:
         raise InvalidCaptions(f"it has more than {LINES_MAX:,} lines")
+    if sum(map(plain.count, "<{&")) > MARKUP_MAX:
+        raise InvalidCaptions(f"it has more than {MARKUP_MAX:,} tags and entities")
     is_webvtt = plain.lstrip()[: len(HEADER)].upper() == HEADER
     definitions, cues = _read(plain.split("\n"))
     blocks = [block for cue in cues if (block := _block(cue, is_webvtt=is_webvtt))]

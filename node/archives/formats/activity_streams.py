@@ -6,9 +6,10 @@ see a post.
 """
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from html import unescape
+from itertools import islice
 from typing import Any, Final
 
 import msgspec
@@ -28,6 +29,7 @@ from node.archives.formats.planned import (
     post,
     texts,
 )
+from node.social.posts import CAPTION_MAX
 from node.social.text_links import Mention, find_links
 
 SOURCE: Final = "activitypub"  # ids are addresses, so they are unique among all servers
@@ -45,6 +47,7 @@ LINE_MAX: Final = 1000  # characters of a line with an address
 LINK: Final = re.compile(r"<a\s([^<>]*)>((?:</?span[^<>]*>|[^<>]){1,200})</a>", re.IGNORECASE)
 HOST: Final = re.compile(r"https?://([\w.-]{1,253})", re.IGNORECASE)
 SHORT_NAME: Final = re.compile(r"@\w[\w.-]*")
+KEPT_MAX: Final = CAPTION_MAX + 300  # characters in which mentions are looked for; the rest is cut later
 MENTIONS_MAX: Final = 100  # of a post
 EMPTY_LINES: Final = re.compile(r"\n{3,}")
 
@@ -181,34 +184,43 @@ def follows(_document: str, items: list[Any]) -> Iterator[Planned]:
 def with_servers(text: str, origin: str, mentioned: Sequence[str] = ()) -> str:
     """A text whose mentions name their server, because @ada would link to a stranger of this site. Those that
     are not `mentioned` are on the server of the address `origin`."""
-    host = HOST.match(origin)
+    host, servers = HOST.match(origin), _servers(mentioned)
     parts, at = [], 0
-    for link in find_links(text[:HTML_MAX]):
-        if isinstance(link, Mention) and (server := _server(link.name, mentioned, host[1] if host else "")):
+    for link in find_links(text[:KEPT_MAX]):
+        if isinstance(link, Mention) and (server := _server(link.name, servers, host[1] if host else "")):
             parts += [text[at : link.end], f"@{server}"]
             at = link.end
     return "".join(parts) + text[at:]
 
 
-def _mention(link: re.Match[str], mentioned: Sequence[str]) -> str:
+def _mention(link: re.Match[str], servers: Mapping[str, set[str]]) -> str:
     name, host = TAG.sub("", link[2]), HOST.search(link[1])
     if host is None or not SHORT_NAME.fullmatch(name):
         return link[0]
-    return f"{name}@{_server(name[1:], mentioned, host[1])}"
+    return f"{name}@{_server(name[1:], servers, host[1])}"
 
 
-def _server(name: str, mentioned: Sequence[str], usual: str) -> str:
+def _servers(mentioned: Sequence[str]) -> dict[str, set[str]]:
+    """The servers of the mentioned people, by name; empty where a mention names none."""
+    servers: dict[str, set[str]] = {}
+    for address in mentioned[:MENTIONS_MAX]:
+        name, _, server = address.removeprefix("@").partition("@")
+        servers.setdefault(name.lower(), set()).add(server)
+    return servers
+
+
+def _server(name: str, servers: Mapping[str, set[str]], usual: str) -> str:
     """The server of this name; `usual` unless the post mentions exactly one such person."""
-    people = (one.removeprefix("@").partition("@") for one in mentioned[:MENTIONS_MAX])
-    servers = {server or usual for user, _, server in people if user.lower() == name.lower()}
-    return servers.pop() if len(servers) == 1 else usual
+    named = {server or usual for server in islice(servers.get(name.lower(), ()), 3)}  # two may be the same
+    return named.pop() if len(named) == 1 else usual
 
 
 # --- HTML ----------------------------------------------------------------------------------------------
 def plain_text(html: str, mentioned: Sequence[str] = ()) -> str:
     """The text that a browser would show, with its line breaks. Links are written with their whole address as
     text, and mentions with their server. `mentioned`: names such as @ada@photos.example."""
-    text = LINK.sub(lambda link: _mention(link, mentioned), html[:HTML_MAX])
+    servers = _servers(mentioned)
+    text = LINK.sub(lambda link: _mention(link, servers), html[:HTML_MAX])
     text = PARAGRAPH.sub("\n\n", BREAK.sub("\n", text))
     text = TAG.sub("", text)
     with suppress(ValueError):  # the number of a character has thousands of digits

@@ -4,7 +4,7 @@ import time
 
 import pytest
 
-from node.media.caption_files import as_webvtt
+from node.media.caption_files import MARKUP_MAX, as_webvtt
 from node.video.webvtt import InvalidCaptions
 
 SRT = """1
@@ -146,7 +146,7 @@ LONG = 1_000_000
     ],
 )
 def test_large_lines_take_no_longer_than_others(part):
-    line = part * (LONG // len(part))
+    line = part * (min(LONG // len(part), MARKUP_MAX if set(part) & set("<{&") else LONG))
     began = time.process_time()
     for head in (
         "1\n00:00:00,000 --> 00:00:01,000\n",
@@ -162,6 +162,7 @@ def test_large_lines_take_no_longer_than_others(part):
     [
         (b"", "empty"),
         pytest.param(b"0:1 --> 0:2\n" + b"a\n" * 60_000, "60,000 lines", id="long"),
+        pytest.param(b"0:1 --> 0:2\n" + b"<b>&" * 50_001, "100,000 tags", id="markup"),
         (b"Dear Anna,", "first line"),
         (b"1\n00:00:02,000 --> 00:00:01,000\nHi", "ends after its beginning"),
         (b"WEBVTT\n\n1 --> 2\nHi", "no line with times"),
