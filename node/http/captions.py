@@ -24,6 +24,7 @@ from storage.ids import partition_of
 WEBVTT: Final = MediaType("WebVTT", "text/vtt", "vtt")
 LANGUAGE: Final = re.compile("[A-Za-z]{2,8}(?:-[A-Za-z0-9]{1,8})*")
 CONVERTED_BYTES_MAX: Final = 8 * webvtt.BYTES_MAX  # UTF-8 and escapes take more bytes than some SRT files
+CONVERTERS: Final = trio.CapacityLimiter(1)  # threads; more would only take turns with the event loop
 PATH: Final = "/v1/media/<id:media_id>/captions/<language>"
 
 routes = Routes("media", "captions")
@@ -47,7 +48,7 @@ async def set_captions(
         videos.check_caption(rows, viewer, media_id, language)
     stored = await store_captions(services, request, viewer, language)
     caption = Caption(language, query.label or language, stored.hash)
-    command = videos.SetCaption(viewer, media_id, caption, stored.media)
+    command = videos.SetCaption(viewer, media_id, caption, stored.media, stored.size)
     add_token(request, await services.database.do(partition_of(viewer), command))
     return empty()
 
@@ -56,7 +57,7 @@ async def store_captions(services: Services, request: Request, viewer: int, lang
     """Store the body as a WebVTT file. Raises Problem unsupported_media."""
     data = await read_whole(request, webvtt.BYTES_MAX)
     try:
-        data = await trio.to_thread.run_sync(as_webvtt, data, language)  # up to a second for a large file
+        data = await trio.to_thread.run_sync(as_webvtt, data, language, limiter=CONVERTERS)
     except webvtt.InvalidCaptions as error:
         raise Problem("unsupported_media", f"these are no WebVTT or SRT captions: {error}") from None
     received = await services.upload_receiver.receive(_whole(data), CONVERTED_BYTES_MAX)

@@ -24,6 +24,8 @@ from node.http.request import Request, Response, empty, render
 from node.http.routes import Routes
 from node.services import Services
 from node.social import guest_links
+from node.social.api_keys import MakeGuestLinkWithKey
+from node.social.feature_levels import STRICT_LEVEL
 from node.social.guest_links import GuestLink, MakeGuestLink, RevokeGuestLink
 from node.social.people import rfc3339
 from storage.ids import partition_of, time_of
@@ -155,8 +157,10 @@ async def make_link(
     command = MakeGuestLink(
         user, post, expires_ms, password, wanted.may_add, wanted.may_download, wanted.review
     )
-    home = partition_of(user)
-    done = await services.database.do(home, command, int, by=user, retry=retry)
+    home, signed = partition_of(user), request.session
+    is_tracked = signed.key_scope and services.database.level >= STRICT_LEVEL
+    sent = MakeGuestLinkWithKey(signed.session, command) if is_tracked else command
+    done = await services.database.do(home, sent, int, by=user, retry=retry)
     add_token(request, done)
     await services.database.require_visible(home)
     return done.result

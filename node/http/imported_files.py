@@ -5,7 +5,7 @@ tokens. A file that no post uses is deleted after a day.
 """
 
 import re
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Iterable
 from typing import Annotated, Final
 
 import msgspec
@@ -208,6 +208,12 @@ def imported_file(services: Services, viewer: int, given: NewFile) -> ImportedFi
 def file_details(services: Services, viewer: int, given: NewFile) -> FileDetails:
     """Raises Problem invalid_field, upload_expired."""
     return FileDetails(given.focus, tuple(_captions(services, viewer, one) for one in given.captions))
+
+
+def caption_sizes(services: Services, viewer: int, given: Iterable[NewFile]) -> tuple[tuple[bytes, int], ...]:
+    """The blob and the size of each subtitle file. Raises Problem invalid_field, upload_expired."""
+    files = (_stored(services, viewer, one.file) for file in given for one in file.captions)
+    return tuple({file.hash: file.size for file in files}.items())
 
 
 def _captions(services: Services, viewer: int, given: NewCaptions) -> ImportedCaption:

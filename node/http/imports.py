@@ -36,7 +36,7 @@ from node.archives.formats.planned import (
 )
 from node.database import CommandResult
 from node.http.consistency import add_token
-from node.http.imported_files import NewFile, Token, check_level, file_details, imported_file
+from node.http.imported_files import NewFile, Token, caption_sizes, check_level, file_details, imported_file
 from node.http.post_options import Date, Facts, License, audience_given
 from node.http.posts import Caption, Location
 from node.http.problems import Body, Problem, refusal
@@ -71,6 +71,8 @@ from storage.ids import IdError, parse_id, partition_of
 from storage.rows import Reader
 
 ITEMS_MAX: Final = 200  # of a document, in one request: planning them takes 10 ms, and at worst a second
+# Lists and objects within them. Real items need more than 20 bytes for each, so a megabyte of them fits.
+PARTS_MAX: Final = 50_000
 PLANNERS: Final = trio.CapacityLimiter(1)  # threads that plan; more would only take turns in Python
 POSTS_MAX: Final = 50  # created in one request
 HEX_KEY: Final = f"^[0-9a-f]{{{2 * MARK_BYTES}}}$"
@@ -132,7 +134,8 @@ async def plan(services: Services, viewer: int, body: ImportedItems) -> Response
 
 
 def _plan(services: Services, viewer: int, body: ImportedItems) -> ImportPlan:
-    """Raises Problem not_found."""
+    """Raises Problem not_found, invalid_field."""
+    _check_parts(body.items)
     document = next((one for one in DOCUMENTS if one.list == body.list and one.fits(body.path)), None)
     if document is None:
         raise Problem("not_found", "no format has this document with this list")
@@ -153,6 +156,16 @@ def _plan(services: Services, viewer: int, body: ImportedItems) -> ImportPlan:
     profiles = [one for one in found if isinstance(one, PlannedProfile)]
     profile = max(profiles, key=lambda one: bool(one.display_name or one.bio), default=None)
     return ImportPlan(posts, skipped, here, profile)
+
+
+def _check_parts(items: list[Any]) -> None:
+    """Raises Problem invalid_field."""
+    parts: list[Any] = [items]
+    for part in parts:
+        values = part.values() if isinstance(part, dict) else part
+        parts += [value for value in values if isinstance(value, (dict, list))]
+        if len(parts) > PARTS_MAX:
+            raise Problem("invalid_field", f"items: more than {PARTS_MAX} lists and objects; send fewer")
 
 
 def _known(
@@ -379,5 +392,5 @@ def _command(services: Services, viewer: int, post: ImportedPost) -> ImportPost:
     return ImportPost(
         viewer, bytes.fromhex(post.key), at_ms, post.caption, post.location, hashtags(post.caption), files,
         post.sensitive, choices, review_of(services, *texts), details, comments,
-        post.unpublished,
+        post.unpublished, caption_sizes(services, viewer, post.files),
     )  # fmt: skip

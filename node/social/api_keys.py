@@ -11,8 +11,9 @@ import msgspec
 
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
-from node.social import webhooks
+from node.social import guest_links, webhooks
 from node.social.follows import require_active_user
+from node.social.guest_links import MakeGuestLink
 from node.social.keys import USER_ROWS
 from node.social.webhooks import ChangeWebhook, CreateWebhook
 from storage.keys import U64, Id, Key
@@ -68,6 +69,14 @@ class WriteWebhookWithKey(msgspec.Struct, array_like=True, frozen=True, tag=1000
     command: CreateWebhook | ChangeWebhook
 
 
+class MakeGuestLinkWithKey(msgspec.Struct, array_like=True, frozen=True, tag=1250):
+    """Executes the command for an API key; the link ends with the key. Refused `unauthenticated`, and as the
+    command."""
+
+    key: int
+    command: MakeGuestLink
+
+
 def keys_of(rows: Reader, user: int) -> dict[int, ApiKey]:
     """An account's keys by id, the oldest first."""
     return {key.key: row for key, row in API_KEYS.scan(rows, user)}
@@ -93,6 +102,7 @@ def delete_api_key(apply: Apply, command: DeleteApiKey) -> None:
         raise Refused("not_found", f"there is no API key {command.key}")
     API_KEYS.delete(apply, key)
     webhooks.end_with_keys(apply, command.user, (command.key,))
+    guest_links.end_with_keys(apply, command.user, (command.key,))
 
 
 def write_webhook_with_key(apply: Apply, with_key: WriteWebhookWithKey) -> int | None:
@@ -105,11 +115,18 @@ def write_webhook_with_key(apply: Apply, with_key: WriteWebhookWithKey) -> int |
     return None
 
 
+def make_guest_link_with_key(apply: Apply, with_key: MakeGuestLinkWithKey) -> int:
+    if not API_KEYS.has(apply, ApiKeyKey(with_key.command.user, with_key.key)):
+        raise Refused("unauthenticated", "this API key has ended")
+    return guest_links.make_guest_link(apply, with_key.command, with_key.key)
+
+
 def clear(apply: Apply, user: int) -> None:
     keys = tuple(keys_of(apply, user))
     for key in keys:
         API_KEYS.delete(apply, ApiKeyKey(user, key))
     webhooks.end_with_keys(apply, user, keys)
+    guest_links.end_with_keys(apply, user, keys)
 
 
 _Functions = dict[type, Callable[..., Any]]
@@ -117,4 +134,5 @@ COMMANDS: Final[_Functions] = {
     MakeApiKey: make_api_key,
     DeleteApiKey: delete_api_key,
     WriteWebhookWithKey: write_webhook_with_key,
+    MakeGuestLinkWithKey: make_guest_link_with_key,
 }

@@ -19,7 +19,7 @@ from node.social.keys import USER_ROWS
 from node.social.visibility import GUESTS, account_access, find_post, is_addressed, require_own_post
 from storage.ids import partition_of
 from storage.keys import Descending, Id, Key
-from storage.records import Codec
+from storage.records import GrownCodec
 from storage.rows import Reader, Table
 
 LEVEL: Final = 6  # the feature level that introduced these links
@@ -41,9 +41,10 @@ class GuestLink(msgspec.Struct, array_like=True, frozen=True):
     may_add: bool  # guests may add photos to the post
     may_download: bool
     reviews: bool  # others see added photos only after the author has accepted them
+    api_key: int = 0  # that made the link, which ends with it
 
 
-GUEST_LINKS: Final = Table(GuestLinkKey, Codec(GuestLink))
+GUEST_LINKS: Final = Table(GuestLinkKey, GrownCodec(GuestLink))
 
 
 class MakeGuestLink(msgspec.Struct, array_like=True, frozen=True, tag=420):
@@ -66,7 +67,7 @@ class RevokeGuestLink(msgspec.Struct, array_like=True, frozen=True, tag=421):
     link: int
 
 
-def make_guest_link(apply: Apply, command: MakeGuestLink) -> int:
+def make_guest_link(apply: Apply, command: MakeGuestLink, api_key: int = 0) -> int:
     user = command.user
     require_active_user(apply, user)
     if command.post and partition_of(command.post) != apply.partition:
@@ -91,7 +92,7 @@ def make_guest_link(apply: Apply, command: MakeGuestLink) -> int:
     link = apply.mint()
     row = GuestLink(
         command.post, apply.now, command.expires_ms, command.password_hash, command.may_add,
-        command.may_download, command.reviews,
+        command.may_download, command.reviews, api_key,
     )  # fmt: skip
     GUEST_LINKS.put(apply, GuestLinkKey(user, link), row)
     return link
@@ -107,6 +108,13 @@ def forget_post(apply: Apply, user: int, post: int) -> None:
     """Delete the links to a deleted post."""
     for link, row in links_of(apply, user):
         if row.post == post:
+            GUEST_LINKS.delete(apply, GuestLinkKey(user, link))
+
+
+def end_with_keys(apply: Apply, user: int, api_keys: tuple[int, ...]) -> None:
+    """Delete the links that deleted API keys made."""
+    for link, row in links_of(apply, user):
+        if row.api_key in api_keys:
             GUEST_LINKS.delete(apply, GuestLinkKey(user, link))
 
 

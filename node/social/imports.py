@@ -129,6 +129,7 @@ class ImportPost(msgspec.Struct, array_like=True, frozen=True, tag=400):
     details: tuple[FileDetails, ...] = ()
     comments: tuple[ImportedComment, ...] = ()  # the oldest first
     is_unpublished: bool = False  # a draft that was never published elsewhere
+    caption_sizes: tuple[tuple[bytes, int], ...] = ()  # the blob of each subtitle file, and its bytes
 
 
 class AddImportedPhotos(msgspec.Struct, array_like=True, frozen=True, tag=870):
@@ -182,7 +183,7 @@ def import_post(apply: Apply, command: ImportPost) -> Imported:
     for media_id, (before, after) in album.items():
         media_rows.put(apply, author, media_id, before, after, provisional[media_id])
     for media_id, (_, after) in album.items():  # which reads the rows of the others
-        _add_captions(apply, author, media_id, after, captions.get(media_id, ()))
+        _add_captions(apply, command, media_id, after, captions.get(media_id, ()))
     for comment in command.comments:
         comment_id = apply.mint()
         row = Comment(author, comment.text, comment.created_ms)
@@ -267,11 +268,12 @@ def _waiting(apply: Apply, owner: int, file: ImportedFile) -> tuple[int, Media]:
 
 
 def _add_captions(
-    apply: Apply, owner: int, media_id: int, medium: Media, captions: tuple[ImportedCaption, ...]
+    apply: Apply, command: ImportPost, media_id: int, medium: Media, captions: tuple[ImportedCaption, ...]
 ) -> None:
     """Store subtitles with a video, which may not be processed yet (`videos.complete_video`)."""
     if len(captions) > CAPTIONS_MAX or (captions and media_rows.is_photo(medium)):
         raise Refused("invalid_field", f"captions: {len(captions)}, a video has at most {CAPTIONS_MAX}")
+    owner, sizes = command.author, dict(command.caption_sizes)
     for caption in captions:
         check_text("label", caption.label, LABEL_MAX)
         check_text("language", caption.language, LANGUAGE_MAX)
@@ -281,6 +283,7 @@ def _add_captions(
             (*others, Caption(caption.language, caption.label, caption.hash)), key=lambda one: one.language
         )
         after = media_rows.with_more(medium, video=replace(video, captions=tuple(known)))
+        after = media_rows.with_caption_size(apply, after, caption.language, sizes.get(caption.hash, 0))
         update_ready(apply, owner, media_id, medium, after, caption.provisional)
         medium = after
 

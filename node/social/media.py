@@ -20,6 +20,7 @@ from node.social import checked_media, legal_copies, space_claims
 from node.social.audiences import audience_of
 from node.social.blobs import send_drop, send_keep
 from node.social.encodings import end_encoding, video_blobs
+from node.social.feature_levels import STRICT_LEVEL
 from node.social.keys import (
     CountsKey,
     FailedJobKey,
@@ -188,6 +189,18 @@ def with_more(media: Media, **changes: Any) -> Media:
     return replace(media, more=None if more == NO_MORE else more)
 
 
+def with_caption_size(apply: Apply, media: Media, language: str, size: int) -> Media:
+    """The medium with this size of its captions in a language; 0: none."""
+    if apply.level < STRICT_LEVEL:
+        return media
+    sizes = {**dict((media.more or NO_MORE).caption_sizes), language: size}
+    return with_more(media, caption_sizes=tuple(sorted(one for one in sizes.items() if one[1])))
+
+
+def caption_bytes(media: Media | None) -> int:
+    return sum(size for _, size in media.more.caption_sizes) if media and media.more else 0
+
+
 def put(
     apply: Apply, owner: int, media_id: int, before: Media | None, after: Media, provisional: int = 0
 ) -> None:
@@ -195,6 +208,8 @@ def put(
     if before is after:
         return
     MEDIA.put(apply, MediaKey(owner, media_id), after)
+    if growth := caption_bytes(after) - caption_bytes(before):
+        add_bytes(apply, owner, growth)
     old = blob_visibility(before) if before else {}
     new = blob_visibility(after)
     if provisional or (after.original and after.original not in old):
@@ -266,12 +281,12 @@ def delete_medium(apply: Apply, owner: int, media_id: int, media: Media) -> None
     end_encoding(apply, media_id)
     checked_media.forget(apply, media_id)
     if media.original:
-        add_bytes(apply, owner, -media.size)
+        add_bytes(apply, owner, -media.size - caption_bytes(media))
     _tell(apply, owner, media_id, blob_visibility(media), {})
 
 
 def add_bytes(apply: Apply, owner: int, size: int) -> None:
-    """Count the owner's stored originals; does nothing if the account's row is already deleted."""
+    """Count the owner's stored originals and captions; does nothing if the account's row is deleted."""
     counts = COUNTS.get(apply, CountsKey(owner))
     if counts is not None:
         COUNTS.put(apply, CountsKey(owner), replace(counts, uploads=counts.uploads + size))

@@ -326,6 +326,8 @@ class MediaMore(_More, frozen=True):
     focus: tuple[int, int] | None = None
     album: int = 0  # the post to which a guest added it; such a medium is in no other post
     message: int = 0  # the message that contains it; such a medium is in no post. Only from level 7 on
+    # The bytes of a video's captions, by language; they count against the quota. Only from level 9 on.
+    caption_sizes: tuple[tuple[str, int], ...] = ()
 
 
 class Media(_Record, frozen=True):

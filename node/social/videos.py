@@ -123,6 +123,7 @@ class SetCaption(msgspec.Struct, array_like=True, frozen=True, tag=234):
     media: int
     caption: Caption
     provisional: int  # the number under which the file is referenced
+    size: int = 0  # of the file, in bytes
 
 
 class RemoveCaption(msgspec.Struct, array_like=True, frozen=True, tag=235):
@@ -273,6 +274,7 @@ def set_caption(apply: Apply, command: SetCaption) -> None:
         sorted((*_other_captions(video, caption.language), caption), key=lambda one: one.language)
     )
     after = _with(medium, replace(video, captions=captions))
+    after = media_rows.with_caption_size(apply, after, caption.language, command.size)
     update_ready(apply, command.owner, command.media, medium, after, command.provisional)
 
 
@@ -293,7 +295,8 @@ def remove_caption(apply: Apply, command: RemoveCaption) -> None:
     captions = tuple(one for one in video.captions if one.language != command.language)
     if captions == video.captions:
         raise Refused("not_found", f"medium {command.media} has no captions in {command.language[:40]!r}")
-    _write(apply, command.owner, command.media, medium, replace(video, captions=captions))
+    after = media_rows.with_caption_size(apply, medium, command.language, 0)
+    _write(apply, command.owner, command.media, medium, replace(video, captions=captions), after)
 
 
 def _own(rows: Reader, owner: int, media_id: int) -> tuple[Media, Video]:

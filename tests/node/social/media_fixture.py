@@ -406,6 +406,7 @@ class MediaNetwork(SocialNetwork):
         used = Counter()
         for (owner, media_id), medium in found.items():
             used[owner] += medium.size if medium.original else 0
+            used[owner] += sum(dict(medium.more.caption_sizes).values()) if medium.more else 0
             self._check_shown(owner, media_id, medium)
         for key, counts in all_rows(rows, t.COUNTS):
             assert counts.uploads == used[key.user]

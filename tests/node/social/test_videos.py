@@ -6,8 +6,9 @@ from node.social import videos
 from node.social.accounts import UpdateProfile
 from node.social.encodings import PIECES_PER_APPLY, WHOLE_STEP, encoding, recorded_pieces
 from node.social.jobs import DropFailed, RetryFailed, failed_job
+from node.social.keys import CountsKey
 from node.social.media import blob_visibility
-from node.social.records import Caption, Rendition, VideoStep
+from node.social.records import COUNTS, Caption, Rendition, VideoStep
 from storage.ids import partition_of
 from tests.node.social.media_fixture import MediaNetwork
 from tests.node.social.social_fixture import refused
@@ -246,9 +247,13 @@ def test_captions_are_added_replaced_and_removed(network):
         blob = network.picture()
         network.store_blob(blob, provisional, ada)
         caption = Caption(language, label, blob)
-        network.run(owner, videos.SetCaption(owner, media_id, caption, provisional))
+        network.run(owner, videos.SetCaption(owner, media_id, caption, provisional, len(label)))
         return caption
 
+    def used():
+        return COUNTS.get(network.rows, CountsKey(ada)).uploads
+
+    before = used()
     german, french = add(ada, "de"), add(ada, "fr", "Français")
     assert shown(network, made).captions == (german, french)
     german = add(ada, "de", "Deutsch (Schweiz)")
@@ -257,6 +262,7 @@ def test_captions_are_added_replaced_and_removed(network):
     refused("not_found", network.run, ada, videos.RemoveCaption(ada, media_id, "it"))
     network.run(ada, videos.RemoveCaption(ada, media_id, "fr"))
     assert shown(network, made).captions == (german,)
+    assert used() == before + len(german.label)
     photo = network.ready_medium(ada)
     refused("conflict", network.run, ada, videos.RemoveCaption(ada, photo, "de"))
     network.settle()

@@ -1,5 +1,7 @@
 """Rights end with their reason, also for clients that are already connected."""
 
+from urllib.parse import urlsplit
+
 import pytest
 import trio
 
@@ -121,6 +123,35 @@ async def test_a_blocked_member_cannot_reach_the_blocker_by_renaming_their_group
     assert (await ada.call("GET", path))["name"] == "Us"
     for address in (path, f"{path}/messages", "/v1/conversations"):
         assert "insult" not in (await ada.ask("GET", address)).text
+
+
+async def test_a_stranger_gets_ten_messages_of_a_group_that_goes_on(node):
+    ada, bob, dan = [await node.sign_up(name) for name in ("ada", "bob", "dan")]
+    await bob.follow(ada)
+    group = await ada.call("POST", "/v1/conversations", json={"user_ids": [bob.id], "name": "Us"})
+    path = f"/v1/conversations/{group['id']}"
+    await ada.call("POST", f"{path}/members", json={"user_ids": [dan.id]})
+    for number in range(1, 13):
+        await ada.call("POST", f"{path}/messages", json={"text": str(number)})
+    await node.settled()
+
+    async def seen():
+        view, page = await dan.call("GET", path), await dan.call("GET", f"{path}/messages")
+        return view["last_message"]["text"], page["messages"][0]["text"], view["unread"]
+
+    assert await seen() == ("10", "10", 11)
+    await dan.call("PATCH", path, json={"accepted": True})
+    assert await seen() == ("12", "12", 13)
+
+
+async def test_a_guest_link_ends_with_the_key_that_made_it(node):
+    ada = await node.sign_up("ada")
+    program, key = await with_key(ada, "all")
+    kept, ended = [await user.call("POST", "/v1/guest-links", json={}) for user in (ada, program)]
+    assert (await node.http.get(urlsplit(ended["url"]).path)).status_code == 200
+    await ada.call("DELETE", key)
+    assert (await ada.call("GET", "/v1/guest-links"))["links"] == [kept]
+    assert (await node.http.get(urlsplit(ended["url"]).path)).is_client_error
 
 
 async def test_a_full_list_is_noticed_before_a_message_is_acknowledged(node, monkeypatch):

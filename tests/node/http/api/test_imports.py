@@ -196,3 +196,9 @@ async def test_operators_can_forbid_to_fetch_photos(tmp_path):
         url = {"display_name": "Ada", "picture_url": "https://x.example/1.jpg"}
         taken = await ada.call("POST", "/v1/imports/profile", json=url)
         assert taken["taken"] == ["display_name"] and "does not fetch" in taken["failed"]
+
+
+async def test_items_with_too_many_parts_are_refused_before_they_are_read(node):
+    ada = await node.sign_up("ada")
+    body = {"path": "content/posts_1.json", "list": "", "items": [{"label_values": [{}] * 50_000}]}
+    problem(await ada.ask("POST", "/v1/imports/plan", json=body), 422, "invalid_field")
