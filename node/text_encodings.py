@@ -36,9 +36,9 @@ class Alphabet(NamedTuple):
 
 
 ALPHABETS: Final = (
-    Alphabet("en", WESTERN, "", "é"),  # also for languages that are not listed
+    Alphabet("en", WESTERN, "", "é"),
     Alphabet("de lb", WESTERN, "äöüß", "é"),
-    Alphabet("fr", WESTERN, "éèàçêë", "âîïôùûœÿ"),
+    Alphabet("fr", WESTERN, "éèàçêëîï", "âôùûœÿ"),
     Alphabet("es gl eu", WESTERN, "áéíóúñ", "ü"),
     Alphabet("pt", WESTERN, "áãçéêíóú", "àâôõ"),
     Alphabet("it", WESTERN, "àèéìòù"),
@@ -47,7 +47,7 @@ ALPHABETS: Final = (
     Alphabet("da no nb nn", WESTERN, "æøå", "é"),
     Alphabet("sv fi", WESTERN, "äöå", "éšž"),
     Alphabet("is fo", WESTERN, "áðéíóúæö", "þýø"),
-    Alphabet("sq", CENTRAL, "ëç"),
+    Alphabet("sq", (*CENTRAL, *WESTERN), "ëç"),
     Alphabet("cs", CENTRAL, "áčéěířšůýž", "ďňóťú"),
     Alphabet("sk", CENTRAL, "áčéíľšťúýž", "äďĺňóôŕ"),
     Alphabet("pl", CENTRAL, "ąćęłńóśż", "ź"),
@@ -72,6 +72,13 @@ ALPHABETS: Final = (
     Alphabet("zh", ("cp950",), ""),
     Alphabet("ko", ("cp949",), ""),
 )
+SAME_LETTERS: Final = {  # other codes, also of related languages
+    "de": "deu ger gsw nds", "fr": "fra fre", "es": "spa", "pt": "por", "it": "ita", "nl": "nld dut",
+    "da": "dan nor", "sv": "swe fin", "en": "eng", "cs": "ces cze", "sk": "slk slo", "pl": "pol", "hu": "hun",
+    "ro": "ron rum mo", "hr": "hrv slv", "sr": "srp bos sh hbs cnr", "tr": "tur", "ru": "rus ky tt",
+    "uk": "ukr", "bg": "bul", "el": "ell gre", "he": "heb iw ji", "ar": "ara", "ja": "jpn", "ko": "kor",
+    "zh": "zho chi cmn yue",
+}  # fmt: skip
 # East Asian standards put their frequent characters first: the standard, and the codes of those.
 FREQUENT_CODES: Final = {
     "cp932": ("euc_jp", b"\xa1", b"\xd0"),
@@ -157,8 +164,8 @@ class _Candidate(NamedTuple):
 def _guess(raw: bytes, language: str) -> Reading:
     words = dict.fromkeys(word for word in WORD.findall(raw) if not word.isascii())
     sample = b" ".join((_sample(filterfalse(_is_utf8, words)), _sample(filter(_is_utf8, words))))
-    alphabets = [one for one in ALPHABETS if not language or language in one.languages.split()]
-    alphabets = alphabets or [ALPHABETS[0]]
+    code = next((code for code, others in SAME_LETTERS.items() if language in others.split()), language)
+    alphabets = [one for one in ALPHABETS if code in one.languages.split()] or list(ALPHABETS)
     if language:  # foreign names are no reason against Windows-1252
         alphabets = [one._replace(rare=one.rare + CAPITALS * (one.encodings == WESTERN)) for one in alphabets]
     candidates = sorted(_candidates(raw, sample, alphabets))
@@ -303,7 +310,7 @@ def _sign_faults(before: str, sign: str, after: str) -> float:
         return 0 if sign in IN_WORDS else FOREIGN if sign in SELDOM_IN_WORDS else WRONG
     if sign in SIGNS and before + sign != "m³" and sign != "µ":
         return WRONG * (before.isalpha() or after.isalpha())
-    return WRONG * ((after.isalpha() and sign in "®™©§£€½²×") or (before.isalpha() and sign in "¡¿„‚§©£½×"))
+    return WRONG * ((after.isalpha() and sign in "®™©§£€½²×") or (before.isalpha() and sign in "¡¿„‚§©£½×•"))
 
 
 def _sound_faults(before: str, letter: str, after: str) -> float:
@@ -314,6 +321,8 @@ def _sound_faults(before: str, letter: str, after: str) -> float:
         return RARE
     if letter in "ãõ":  # Portuguese has them before a vowel; the same bytes are ă and ő further east
         return RARE * (after.isalpha() and after not in "eos")
+    if letter in "řŘ" and after == "y":  # Czech has no such syllable; the same byte is ø in the west
+        return FOREIGN
     if _is_vowel(letter):
         return RARE * vowels
     return 0 if vowels else RARE * max(1, len(neighbours))
