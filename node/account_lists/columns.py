@@ -23,17 +23,19 @@ HEADINGS: Final = {
     FIRST: "vorname vornamen rufname firstname firstnames givenname givennames forename forenames first "
     "prenom preferredfirstname preferredforename legalforename prenoms nombre nombres nome voornaam "
     "roepnaam fornavn foernamn etunimi imie jmeno krestnijmeno meno ime keresztnev prenume vardas "
-    "имя імя ονομα",
+    "имя імя име ονομα ad adı vards eesnimi 名",
     LAST: "nachname familienname zuname lastname lastnames surname surnames familyname last secondname "
     "longname legalsurname preferredsurname nomdefamille apellido apellidos cognome sobrenome apelido "
     "achternaam efternavn etternavn efternamn sukunimi nazwisko prijmeni priezvisko prezime priimek "
-    "vezeteknev soyad soyadı pavarde фамилия прізвище επωνυμο",
+    "vezeteknev soyad soyadı pavarde фамилия прізвище презиме επωνυμο uzvards perekonnanimi "
+    "cognom cognoms apelidos primerapellido primercognom nomdusage nomdenaissance 姓",
     FULL: "name names fullname vollername vollstaendigername schueler schuelerin schuelerinnen schuelername "
     "nachnamevorname namevorname vornamename vornamenachname anzeigename displayname student "
     "studentname familiennamevorname zunamevorname lastnamefirstname surnamefirstname lastfirst "
     "surnameforename surnamegivenname firstnamelastname vornamefamilienname pupil pupilname child kind "
     "teilnehmer teilnehmerin teilnehmende mitglied mitgliedname member membername person nom naam "
-    "navn namn nume",
+    "navn namn nume nimi nev nomcomplet nometprenom nomprenom nombrecompleto nombreyapellidos nomecompleto "
+    "nomeecognome jmenoaprijmeni imieinazwisko imeiprezime adsoyad adısoyadı 氏名 姓名",
     USERNAME: "benutzername benutzer username user login loginname anmeldename nutzername kontoname account "
     "accountname benutzerkennung loginid",
     EMAIL: "email emailadresse emailaddress mail mailadresse emails emailprivat userprincipalname upnadresse",
@@ -48,6 +50,15 @@ HEADINGS: Final = {
     "clase grupo klas klasa trida",
 }
 MEANINGS: Final = {heading: meaning for meaning, known in HEADINGS.items() for heading in known.split()}
+# Columns with a further part of the family name, such as "van" or the second of two.
+LAST_PARTS: Final = (
+    "tussenvoegsel",
+    "tussenvoegsels",
+    "segundoapellido",
+    "apellido2",
+    "segoncognom",
+    "cognom2",
+)
 # Words in headings such as "Schüler: Vorname" and "Vorname des Kindes", which say nothing about the column.
 OWNERS: Final = re.compile(
     "^(?:schuelerin|schueler|student|pupil|kind|child|mitglied|member|teilnehmer)(?:s|in)?|(?:des|der|des/der)?"
@@ -60,6 +71,7 @@ WITH_PEOPLE: Final = frozenset({FIRST, LAST, FULL, USERNAME})
 LAST_FIRST: Final = (
     *("nachnamevorname", "namevorname", "familiennamevorname", "zunamevorname", "lastnamefirstname"),
     *("surnamefirstname", "lastfirst", "surnameforename", "surnamegivenname"),
+    *("nometprenom", "nomprenom"),
 )
 
 
@@ -94,6 +106,10 @@ class Columns(msgspec.Struct, frozen=True):
     def cell(self, row: Sequence[str], meaning: str) -> str:
         return next(iter(self.cells(row, meaning)), "")
 
+    def last_name(self, row: Sequence[str]) -> str:
+        """The family name from all its columns; particles such as "van" come first."""
+        return " ".join(sorted(self.cells(row, LAST), key=lambda part: not part.islower()))
+
 
 def columns_of(headings: Sequence[str]) -> Columns:
     """The columns of a row, if it is the one with the headings."""
@@ -107,6 +123,11 @@ def columns_of(headings: Sequence[str]) -> Columns:
         if meaning in seen and meaning != GROUP:
             found[number] = ""
         seen.add(meaning)
+    if LAST in found:
+        found = [
+            LAST if plain(one) in LAST_PARTS else meaning
+            for one, meaning in zip(headings, found, strict=True)
+        ]
     full = headings[found.index(FULL)] if FULL in found else ""
     return Columns(tuple(found), plain(full) in LAST_FIRST)
 

@@ -77,6 +77,7 @@ PARTICLES: Final = (
     ),
 )
 LETTER: Final = re.compile(r"[^\W\d_]")
+NAME: Final = re.compile(r"[^\d@]+")  # no date, number or address
 INVISIBLE: Final = re.compile("[\u00ad\u200b\u200e\u200f\u2028-\u202e\u2060\ufeff]")
 
 
@@ -119,9 +120,7 @@ def read_people(data: bytes) -> PeopleList:
         line = text.count("\n", 0, max(0, text.find(word))) + 1
         findings.append(Finding(line, "doubtful_letters", {"name": word, "other": other}))
     headings = tuple(zip(rows[at].cells, found.meanings, strict=True))
-    unknown = [heading for heading, meaning in headings if heading and not meaning]
-    if unknown and found.has_half_names:
-        raise NotAList("half_names", rows[at].line, found=", ".join(unknown)[:100])
+    findings += _check_whole_names(rows[at], rows[at + 1 : at + SAMPLE_ROWS], found)
     for row in rows[at + 1 :]:
         if row.cells == rows[at].cells:
             continue  # the headings again, after a page break
@@ -207,12 +206,34 @@ def _find_headings(rows: Sequence[_Row]) -> tuple[Columns, int]:
 
 
 # --- people ----------------------------------------------------------------------------------------------
+def _check_whole_names(headings: _Row, rows: Sequence[_Row], found: Columns) -> list[Finding]:
+    """Warn if an unknown column may have the other half of the names. Raises NotAList if usernames would be
+    made of one half."""
+    unknown = [
+        heading
+        for at, (heading, meaning) in enumerate(zip(headings.cells, found.meanings, strict=True))
+        if heading
+        and not meaning
+        and any(NAME.fullmatch(cell) for row in rows for cell in row.cells[at : at + 1])
+    ]
+    if not unknown or found.has_full_names:
+        return []
+    names = ", ".join(unknown)[:100]
+    if found.has_half_names and columns.USERNAME not in found.meanings:
+        raise NotAList("half_names", headings.line, found=names)
+    full_names = [name for row in rows for name in found.cells(row.cells, columns.FULL)]
+    are_single = 2 * sum(name.isalpha() for name in full_names) > len(full_names)
+    return (
+        [Finding(headings.line, "half_names", {"found": names})] if found.has_half_names or are_single else []
+    )
+
+
 def _person(row: _Row, found: Columns, width: int) -> Person | Finding:
     """Return the person of a row, or why it has none. `width`: cells of the row with the headings."""
     line, cells = row.line, row.cells
     if len(cells) > width:
         return Finding(line, "too_many_cells", {"cell": cells[-1][:40]}, is_skipped=True)
-    first, last = found.cell(cells, columns.FIRST), found.cell(cells, columns.LAST)
+    first, last = found.cell(cells, columns.FIRST), found.last_name(cells)
     full, username = found.cell(cells, columns.FULL), found.cell(cells, columns.USERNAME)
     email = found.cell(cells, columns.EMAIL)
     if "@" in username:  # as other services name their users

@@ -257,3 +257,26 @@ def test_a_name_that_can_be_read_in_two_ways_is_pointed_out():
     assert [(one.line, one.code, one.is_skipped) for one in listed.findings] == [
         (3, "doubtful_letters", False)
     ]
+
+
+def test_first_names_next_to_numbers_are_whole_names():
+    assert [name for name, _, _ in found("First name;Phone;Born\nLéa;0123;1 May 2010\n")] == ["Léa"]
+
+
+@pytest.mark.parametrize("table", ["Name;Sippe\nLéa;Fox", "Username;First name;Sippe\nlea;Léa;Fox"])
+def test_names_that_may_be_halves_are_pointed_out(table):
+    listed = read_people(table.encode())
+    assert listed.people and [(one.code, one.is_skipped) for one in listed.findings] == [
+        ("half_names", False)
+    ]
+
+
+@pytest.mark.parametrize(
+    ("table", "name"),
+    [
+        ("Nombre;Apellido 1;Apellido 2\nAna;Ruiz;Gil", "Ana Ruiz Gil"),
+        ("Voornaam;Achternaam;Tussenvoegsel\nJan;Dijk;van", "Jan van Dijk"),
+    ],
+)
+def test_a_family_name_may_have_several_columns(table, name):
+    assert found(table)[0][0] == name
