@@ -41,7 +41,8 @@ _AMBIGUOUS: Final = 64
 _UNNAMED: Final = "64 digits can be a PDQ, SHA-256 or BLAKE3 hash; name the type"
 _VALUES: Final = ("hashvalue", "hash", "value", "signal", "signalvalue", "indicator")
 _TYPES: Final = ("signaltype", "type", "hashtype", "hashname", "kind", "algorithm", "indicatortype")
-_STATES: Final = ("hashstatus", "status", "state")
+_LISTS: Final = ("data", "items", "entries", "results", "digests", "fingerprints")
+_STATES: Final = ("hashstatus", "status", "state", "action", "operation")
 _WITHDRAWN: Final = (
     "withdrawn",
     "deleted",
@@ -49,7 +50,13 @@ _WITHDRAWN: Final = (
     "retracted",
     "revoked",
     "inactive",
+    "disabled",
+    "delete",
+    "remove",
+    "withdraw",
 )  # states, or flags
+_DATE: Final = re.compile(r"[0-9]{1,4}[-./][0-9]|[1-9][0-9]{7}")  # of a withdrawal
+_DATED: Final = re.compile("^is|(?:at|on|date)$")  # around the name of a flag
 _ACTIVE: Final = ("active", "enabled")  # flags
 _YES: Final = ("true", "yes", "y", "1", "x")
 _NO: Final = ("false", "no", "n", "0")
@@ -160,6 +167,9 @@ class HashList:
         number = 0
         while pending:
             value = pending.pop()
+            if isinstance(value, list) and _is_withdrawn([], value):  # a row of a table
+                self.withdrawn += 1
+                continue
             if isinstance(value, list):
                 pending.extend({"hash": one} if isinstance(one, str) else one for one in reversed(value))
                 continue
@@ -203,26 +213,34 @@ class HashList:
     def _read_xml(self, text: str) -> None:
         parser = expat.ParserCreate()
         content: list[str] = []
-        withdrawn = 0  # depth within such an element
+        found: list[tuple[int, str, str]] = []  # line, kind, digits; a state may follow its hashes
+        starts: list[int] = []  # in `found`, of each open element
+        withdrawn: set[int] = set()  # the depths of such elements
 
         def refuse(*_: object) -> None:
             raise ValueError("a document type is not supported")
 
-        def start(name: str, _: object) -> None:
-            nonlocal withdrawn
+        def start(name: str, attributes: dict[str, str]) -> None:
             content.clear()
-            if withdrawn or _local(name).startswith("deleted"):
-                self.withdrawn += not withdrawn
-                withdrawn += 1
+            starts.append(len(found))
+            names = [_plain(one) for one in attributes]
+            is_deleted = _local(name).startswith("deleted") or _local(name) in _WITHDRAWN
+            if is_deleted or _is_withdrawn(names, attributes.values()):
+                withdrawn.add(len(starts))
 
         def end(name: str) -> None:
-            nonlocal withdrawn
-            value, kind = "".join(content).strip(), kind_of(_local(name))
+            value, kind, depth = "".join(content).strip(), kind_of(_local(name)), len(starts)
             content.clear()
-            if withdrawn:
-                withdrawn -= 1
-            elif kind and value and (wrong := self._add(kind, value)):
-                self._report(parser.CurrentLineNumber, wrong)
+            if kind and value:
+                found.append((parser.CurrentLineNumber, kind, value))
+            first = starts.pop()
+            if not kind and depth > 1 and _is_withdrawn([_plain(_local(name))], [value]):
+                withdrawn.add(depth - 1)
+                withdrawn.discard(depth)
+            elif depth in withdrawn:
+                withdrawn.remove(depth)
+                self.withdrawn += not withdrawn and value.lower() not in _NO
+                del found[first:]
 
         parser.StartDoctypeDeclHandler = refuse
         parser.StartElementHandler = start
@@ -232,6 +250,9 @@ class HashList:
             parser.Parse(text, True)
         except (expat.ExpatError, ValueError) as error:
             self._report(parser.CurrentLineNumber, f"this is no XML that can be read: {error}")
+        for line, kind, digits in found[: starts[min(withdrawn) - 1] if withdrawn else None]:
+            if wrong := self._add(kind, digits):
+                self._report(line, wrong)
 
 
 def kind_of(name: str) -> str:
@@ -246,8 +267,10 @@ def _is_withdrawn(names: list[str], values: Iterable[object]) -> bool:
     """Whether the entry with these fields is withdrawn. A line without headings has only its values."""
     for name, value in zip(names or repeat(_STATES[0]), values, strict=False):
         text = "" if isinstance(value, dict | list) else str(value).lower()
-        flag = name.removeprefix("is")
-        if (name in _STATES and text in _WITHDRAWN) or (flag in _WITHDRAWN and text in (*_YES, *_WITHDRAWN)):
+        flag = _DATED.sub("", name)
+        if name in _STATES and text in _WITHDRAWN:
+            return True
+        if flag in _WITHDRAWN and (text in (*_YES, *_WITHDRAWN) or _DATE.match(text)):
             return True
         if flag in _ACTIVE and text in _NO:
             return True
@@ -261,7 +284,7 @@ def _named(item: object, name: str, record: Mapping[str, str]) -> object:
         return item
     if kind_of(name):
         return {name: item}
-    is_hashes = name.removesuffix("s") in _VALUES or name in ("hashes", "data", "items", "entries")
+    is_hashes = name.removesuffix("s") in _VALUES or name.endswith(("hashes", "list")) or name in _LISTS
     return {"hash": item, **{key: record[key] for key in _TYPES if key in record}} if is_hashes else None
 
 

@@ -144,6 +144,13 @@ OTHER = md5(b"another picture").hexdigest()
         f"{MD5},active\n{OTHER},Retracted",
         json.dumps([{"md5": MD5, "withdrawn": False}, {"md5": OTHER, "withdrawn": True}]),
         json.dumps({"hashes": [MD5], "withdrawn": [OTHER]}),
+        f"md5,withdrawn_at\n{MD5},\n{OTHER},2001-02-03",
+        f"md5,action\n{MD5},add\n{OTHER},delete",
+        json.dumps([[MD5, "active"], [OTHER, "withdrawn"]]),
+        f'<list><md5>{MD5}</md5><entry status="withdrawn"><md5>{OTHER}</md5></entry></list>',
+        f"<list><entry><md5>{OTHER}</md5><status>deleted</status></entry><md5>{MD5}</md5></list>",
+        f"<list><entry><md5>{MD5}</md5><deleted>false</deleted></entry>"
+        f"<entry><md5>{OTHER}</md5><deleted>true</deleted></entry></list>",
     ],
 )
 def test_withdrawn_entries_are_left_out_in_all_formats(text):
