@@ -14,7 +14,9 @@ import msgspec
 
 from cli.api_client import ApiClient
 from cli.output import Failure
+from cli.text_files import show_guess
 from node.media.caption_files import as_webvtt
+from node.text_encodings import read_text
 from node.video.webvtt import BYTES_MAX, InvalidCaptions
 
 WRITTEN: Final = re.compile(r"(?:(\d{1,2}):)?([A-Za-z]{2,8}(?:-[A-Za-z0-9]{1,8})*)=(.*)", re.DOTALL)
@@ -89,7 +91,9 @@ def _read(one: CaptionOption) -> bytes | None:
             data = file.read(BYTES_MAX + 1)
         if len(data) > BYTES_MAX:
             raise Failure(f"{one.path} is larger than {BYTES_MAX >> 20} MiB, the limit for captions")
-        return as_webvtt(data, one.language)
+        captions = as_webvtt(data, one.language)
+        show_guess(one.path, read_text(data, one.language))
+        return captions
     except OSError as error:
         raise Failure(f"{one.path}: {error.strerror}") from None
     except InvalidCaptions as error:

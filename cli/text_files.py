@@ -5,7 +5,7 @@ from pathlib import Path
 from typing import Final
 
 from cli.output import Failure, note
-from node.text_encodings import read_text
+from node.text_encodings import Reading, read_text
 from node.text_input import NotText
 
 SHOWN_MAX: Final = 5  # lines of a file whose encoding is a guess
@@ -20,8 +20,13 @@ def read_file(path: Path) -> str:
         raise Failure(f"{path} cannot be read: {error.strerror}") from None
     except NotText as error:
         raise Failure(f"{path}: {error}") from None
+    show_guess(path, reading)
+    return reading.text
+
+
+def show_guess(path: Path, reading: Reading) -> None:
+    """If the encoding of a file is a guess, print it with lines that depend on it."""
     if reading.is_guess:
         note(f"{path} is read as {reading.encoding}. If these letters are wrong, save it as UTF-8:")
         for line in islice((line for line in reading.text.splitlines() if not line.isascii()), SHOWN_MAX):
             note(f"  {line.strip()[:LINE_SHOWN_MAX]}")
-    return reading.text

@@ -10,6 +10,7 @@ import msgspec
 ACTIONS: Final = ("hold", "reject")
 HEADINGS: Final = {
     **dict.fromkeys(("word", "words", "phrase", "entry", "wort", "wörter"), "entry"),
+    **dict.fromkeys(("term", "terms", "keyword", "keywords", "phrases", "begriff", "begriffe"), "entry"),
     **dict.fromkeys(("action", "aktion"), "action"),
     **dict.fromkeys(("message", "nachricht"), "message"),
 }
@@ -17,6 +18,7 @@ HEADING_ROWS: Final = 20  # that are searched for headings
 DECLARED: Final = re.compile("sep=(.)")  # Excel's own first line
 JSON_START: Final = re.compile(r"""\s*(?:\{\s*["'}]|\[\s*["'{\[\]])""")  # a phrase may begin with a bracket
 JSON_FORM: Final = 'Write JSON as ["word", …] or [{"entry": "word", "action": "reject"}, …]'
+OTHER_FORM: Final = re.compile(r"\s*(?:<[?!]?\w[^>]*>\s*<|\{\\rtf|(?:---\s+)?(?:\w+:\s+)?- \S|\w+ ?[=:] ?\[)")
 DELIMITERS: Final = (",", ";", "\t")  # a phrase with a comma needs quotes
 
 
@@ -32,6 +34,8 @@ class WordList(msgspec.Struct, frozen=True):
 
 
 def read_words(text: str) -> WordList:
+    if OTHER_FORM.match(text):
+        return WordList((), ("1: this is XML, YAML or a document. Write one word per line, CSV or JSON",))
     given = None
     if JSON_START.match(text):
         try:

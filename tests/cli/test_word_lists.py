@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from cli.captions import CaptionOption, read_captions
 from cli.text_files import read_file
 from cli.word_lists import Word, read_words
 
@@ -72,3 +73,16 @@ def test_files_are_read_as_windows_saves_them_and_a_guess_is_shown(tmp_path, cap
     (tmp_path / "words.csv").write_text("Wort\nMöhre\n", encoding)
     assert read_words(read_file(tmp_path / "words.csv")).words == (Word("Möhre"),)
     assert ("Möhre" in capsys.readouterr().err) == (encoding == "cp1252")
+
+
+@pytest.mark.parametrize("text", ["words:\n  - bad", "<words><word>bad</word></words>", 'words = ["bad"]'])
+def test_other_formats_are_not_taken_for_phrases(text):
+    found = read_words(text)
+    assert not found.words and "one word per line" in found.problems[0]
+
+
+def test_captions_in_an_older_encoding_are_shown_before_they_are_sent(tmp_path, capsys):
+    (tmp_path / "a.srt").write_text("1\n00:00:01,000 --> 00:00:02,000\nPřijďte včas.\n", "cp1250")
+    read_captions([CaptionOption(None, "cs", tmp_path / "a.srt")], [True])
+    shown = capsys.readouterr().err
+    assert "Windows-1250" in shown and "Přijďte včas." in shown
