@@ -80,7 +80,7 @@ async def promise_upload(
     limit="reads",
     problems=(
         "invalid_signature", "not_found", "upload_expired", "upload_mismatch", "size_mismatch",
-        "type_mismatch",
+        "type_mismatch", "quota_reached",
     ),
 )  # fmt: skip
 async def upload(services: Services, request: Request, query: UploadQuery, media_id: int) -> Response:
@@ -89,6 +89,8 @@ async def upload(services: Services, request: Request, query: UploadQuery, media
         await services.database.require_current(partition_of(query.owner))
         if not is_promised(services, media_id, query):
             raise Problem("not_found", "this upload does not exist, or its post was deleted")
+    if query.type.startswith(VIDEO):
+        await services.upload_receiver.quota.check_room(query.owner, query.size)
     received = await receive(services, request, query)
     try:
         stored = await services.upload_receiver.store(received, query.owner, media_id)

@@ -13,6 +13,7 @@ from node.social.feature_levels import STRICT_LEVEL
 from node.social.quotas import AddsMedia, ClaimSpace, WithinQuota
 from node.social.records import BLOB_REFERENCES
 from node.social.resumable_uploads import check_quota
+from node.social.space_claims import claimed_bytes
 from storage.ids import partition_of
 from storage.rows import Reader
 
@@ -45,6 +46,18 @@ class AccountQuota:
             await self._database.do(
                 partition_of(owner), ClaimSpace(owner, tuple(new.items()), self._bytes_max)
             )
+
+    async def check_room(self, owner: int, size: int) -> None:
+        """Refuse a long upload before it is received. Raises Refused `quota_reached`, and the router's
+        errors."""
+        if not self._bytes_max:
+            return
+        await self._database.require_current(partition_of(owner))
+        with self._database.read() as rows:
+            if (
+                claimed_bytes(rows, owner, now_ms()) < size
+            ):  # otherwise it may be a retry, which has its space
+                check_quota(rows, owner, size, self._bytes_max, now_ms())
 
     def limited(self, owner: int, command: AddsMedia) -> msgspec.Struct:
         """The command in a form that is refused if it exceeds the quota."""

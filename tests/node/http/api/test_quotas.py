@@ -57,3 +57,9 @@ async def test_refused_captions_are_not_stored(ada):
     answer = await ada.ask("PUT", "/v1/media/5/captions/en", content=CAPTIONS + b"Hello\n")
     problem(answer, 404, "not_found")
     assert not [path for path in (ada.node.data / "blobs").rglob("*") if path.is_file()]
+
+
+async def test_a_video_without_room_is_refused_before_it_is_read(ada):
+    promise = await ada.call("POST", "/v1/media/upload", json={"content_type": "video/mp4", "size": 3 * SIZE})
+    # Reading these bytes would give 415.
+    problem(await ada.node.http.put(promise["upload_url"], content=bytes(3 * SIZE)), 403, "quota_reached")
