@@ -310,7 +310,7 @@ def _reported(reader: Readership, change: changes.Reported, _: int) -> Event | N
     rows, case = reader.rows, cases.find(reader.rows, change.case)
     item = CASE_ITEMS.get(rows, CaseItemKey(change.case, change.item))
     report = CASE_REPORTS.get(rows, CaseReportKey(change.case, change.by, change.source, change.item))
-    if case is None or item is None:
+    if case is None or item is None or cases.is_about(rows, change.case, case, reader.viewer):
         return None
     value = ReportValue(
         kind=item.kind,

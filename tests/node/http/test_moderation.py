@@ -166,6 +166,20 @@ async def test_moderators_have_fewer_rights_than_admins(tmp_path):
         assert [one["username"] for one in logged] == ["root"]
 
 
+async def test_moderators_neither_read_nor_undo_what_is_about_themselves(tmp_path):
+    async with running(tmp_path / "node") as node:
+        mod = await with_role(node, "mod", "moderator")
+        ada, ben = await node.sign_up("ada"), await node.sign_up("ben")
+        for accused in (mod, ada):
+            await reported(node, ben, "user", accused.id)
+        records = (await mod.call("GET", "/v1/topics/network.reported/records"))["records"]
+        assert [one["value"]["user_id"] for one in records] == [ada.id]
+        warning = {"kind": "user", "id": mod.id, "actions": ["warn"], "reason": "Hm."}
+        decision = (await node.admin.post("/v1/admin/decisions", json=warning)).json()["id"]
+        await node.settled()
+        assert code(await mod.ask("POST", f"/v1/admin/decisions/{decision}/undo")) == (403, "forbidden")
+
+
 async def test_moderators_see_no_private_post_that_nobody_reported(tmp_path):
     async with running(tmp_path / "node") as node:
         mod = await with_role(node, "mod", "moderator")
