@@ -12,7 +12,7 @@ from tests.node.http.api.answers import problem
 from tests.node.http.api.test_consumer_groups import Member
 from tests.node.http.api.test_topic_streams import listening
 from tests.node.http.api.test_topics import RECORDS, create, write
-from tests.node.node_fixture import User
+from tests.node.node_fixture import User, running
 
 GROUP = "/v1/topics/matches/groups/scores"
 
@@ -184,3 +184,44 @@ async def test_a_report_that_the_queue_would_drop_is_refused(node, monkeypatch, 
     second = {"kind": "event", "id": event["id"], "category": "spam"}
     problem(await ada.ask("POST", "/v1/reports", json=second), 409, "conflict")
     await ada.call("POST", "/v1/reports", json=first)
+
+
+async def acknowledged(user, requests):
+    """Send the requests at the same time, and return the paths and bodies of those that succeeded."""
+    accepted = []
+
+    async def send(path, body):
+        answer = await user.ask("POST", path, json=body)
+        assert answer.status_code != 500
+        if answer.is_success:
+            accepted.append((path, body))
+
+    async with trio.open_nursery() as nursery:
+        for request in requests:
+            nursery.start_soon(send, *request)
+    await user.node.settled()
+    return accepted
+
+
+async def test_requests_that_race_for_the_last_place_are_kept_or_refused(tmp_path, monkeypatch):
+    monkeypatch.setattr("node.social.follow_edges.FOLLOWS_MAX", 1)
+    for module in ("node.social.conversation_members", "node.http.conversations"):
+        monkeypatch.setattr(f"{module}.MEMBERS_MAX", 3)
+    async with running(tmp_path / "node", "topics.topics_per_account_max=1") as node:
+        ada, bob, *others = [await node.sign_up(name) for name in ("ada", "bob", "cem", "dan")]
+        for user in (bob, *others):
+            await user.follow(ada)
+
+        [(path, _)] = await acknowledged(ada, [(f"/v1/users/{one.id}/follow", None) for one in others])
+        [followed] = (await ada.call("GET", f"/v1/users/{ada.id}/following"))["users"]
+        assert followed["id"] in path
+
+        [(_, topic)] = await acknowledged(ada, [("/v1/topics", {"name": name}) for name in "abc"])
+        await ada.call("GET", f"/v1/topics/{topic['name']}")
+
+        group = await ada.call("POST", "/v1/conversations", json={"user_ids": [bob.id], "name": "Us"})
+        path = f"/v1/conversations/{group['id']}"
+        [(_, added)] = await acknowledged(
+            ada, [(f"{path}/members", {"user_ids": [one.id]}) for one in others]
+        )
+        assert [(await ada.call("GET", path))["members"][-1]["user"]["id"]] == added["user_ids"]
