@@ -26,9 +26,11 @@ TIMES: Final = re.compile(rf"\s*{TIME}\s*--?>\s*{TIME}(\s.*)?")
 MISTYPED: Final = re.compile(
     r"\W*\w{1,3}[:;.]\w\w[:;.,][\w:;.,\s]*(?:[-–—=]+\s?(?:>|&gt;)|→)"
     r"|\W*\d+:\d\d[:\d]*[.,]\d{3}\W+\d+:\d\d|.*-->\s*\d+[:;.]\d\d|\s*\d+:\d\d:\d\d[.,]\d{3}\s*$"
+    r"|\W*\d[\d\W]*-->\s*\d+[^\w\s]\d"
 )
 MISTYPED_MAX: Final = 80
 NUMBER: Final = re.compile(r"[\s#]{0,9}\d{1,9}[\s.]{0,9}")
+SETTINGS: Final = re.compile(r"(?:\s+[A-Za-z]+\d?:\S+)*")  # after the times, such as X1:40 or align:start
 COMMENT: Final = re.compile(r"NOTE(?:[\s:]|$)")
 DEFINITIONS: Final = ("STYLE", "REGION")  # blocks of WebVTT before its first caption
 LINE_BREAK: Final = re.compile(r"</?br ?/?>|\\N", re.IGNORECASE)
@@ -36,8 +38,10 @@ EMPHASIS: Final = re.compile(r"[<{] ?(/?) ?(b|i|u|em|strong) ?[>}]", re.IGNORECA
 EMPHASES: Final = {"em": "i", "strong": "b"}
 TAG: Final = re.compile(r"&lt;(/?[biu])&gt;")  # those that WebVTT has, too
 STYLE: Final = re.compile(
-    r"</?(?:font|span|div|[pscv])(?:[\s.][^<>]*)?>|\{(?:\\|[ycfs]:)[^{}]*\}", re.IGNORECASE
+    r"</?(?:font|span|div|lang|ruby|rt|[pscv])(?:[\s.][^<>]*)?>|<\d+:[\d:.]+>", re.IGNORECASE
 )
+OVERRIDE: Final = re.compile(r"\{(?:\\|[ycfs]:)[^{}]*\}", re.IGNORECASE)  # of SubStation and MicroDVD
+LESS_THAN: Final = re.compile(r"<(?!/?[A-Za-z][^<>]*>|\d+:[\d:.]+>)")  # browsers would hide what follows
 # Drones write a file next to the video, with the place of each second as captions.
 FLIGHT: Final = re.compile(
     r"\bGPS\s*[(:]\s*(?:[NSEW]\s*)?[-+]?\d{1,3}\s?[.,°]\s?\d|\blatitude\s*[:=]\s*[-+]?\d{1,3}[.,]\d",
@@ -70,7 +74,7 @@ def as_webvtt(data: bytes, language: str) -> bytes:
     if sum(map(plain.count, "<{&")) > MARKUP_MAX:
         raise InvalidCaptions(f"it has more than {MARKUP_MAX:,} tags and entities")
     is_webvtt = plain.lstrip()[: len(HEADER)].upper() == HEADER
-    definitions, cues = _read(plain.split("\n"))
+    definitions, cues = _read(plain.split("\n"), is_webvtt=is_webvtt)
     blocks = [block for cue in cues if (block := _block(cue, is_webvtt=is_webvtt))]
     if not cues and (not is_webvtt or "-->" in _without_comments(plain)):
         raise InvalidCaptions(
@@ -90,7 +94,7 @@ def _without_comments(text: str) -> str:
     return "".join(line for line in text.split("\n") if not COMMENT.match(line))
 
 
-def _read(lines: list[str]) -> tuple[list[str], list[_Cue]]:
+def _read(lines: list[str], *, is_webvtt: bool) -> tuple[list[str], list[_Cue]]:
     """The styles and regions, and the captions. Times begin a caption wherever they are (WebVTT §6.1), and
     text after an empty line still belongs to it. Raises InvalidCaptions."""
     # Some conversions of line ends leave an empty line after each one.
@@ -100,37 +104,48 @@ def _read(lines: list[str]) -> tuple[list[str], list[_Cue]]:
     cues: list[_Cue] = []
     block: list[str] = []  # where the next line goes
     is_first = True  # of a block
-    name, has_numbers = "", False
+    name, next_number = "", ""
+    is_after_comment = False  # which may have several paragraphs
     matches = [TIMES.fullmatch(line) for line in lines]
     for at, line in enumerate(lines):
         precedes_times = any(matches[at + 1 : at + 2])
         if times := matches[at]:
-            block = []
+            rest = (times[9] or "").rstrip()
+            is_text = not SETTINGS.fullmatch(rest) and not (is_webvtt and any(lines[at + 1 : at + 2]))
+            block = [rest.strip()] if is_text else []
             cues.append(_Cue(step * at + 1, name, times, block))
-            name = ""
+            name, is_after_comment = "", False
         elif not line.strip():
-            block = cues[-1].text if cues else []
+            block = cues[-1].text if cues and not is_after_comment else []
         elif is_first and (COMMENT.match(line) or line.lstrip().upper().startswith(HEADER)):
-            block = []
+            block, is_after_comment = [], is_webvtt
         elif MISTYPED.match(line[:MISTYPED_MAX]):
-            raise InvalidCaptions(
-                f"line {step * at + 1}: {line[:MISTYPED_MAX]!r} are no times such as "
-                "00:00:01,000 --> 00:00:03,500; correct them"
-            )
+            raise _no_times(step * at + 1, line)
         elif NUMBER.fullmatch(line) and (
-            (precedes_times and (is_first or has_numbers))
+            (precedes_times and (is_first or next_number))
             or (is_first and any(matches[at + 2 : at + 3]) and not lines[at + 1].strip())
         ):
-            name, has_numbers = line, True
-        elif is_first and precedes_times and (not cues or cues[-1].text):
+            name, next_number = line, str(int("".join(filter(str.isdecimal, line))) + 1)
+        elif is_first and line.strip() == next_number and cues and cues[-1].text:
+            if following := "".join(lines[at + 1 : at + 2]).strip():
+                raise _no_times(step * (at + 1) + 1, following)
+            next_number = str(int(next_number) + 1)
+        elif is_first and precedes_times and (is_webvtt or not cues or cues[-1].text):
             name = line
-        elif is_first and not cues and line.strip() in DEFINITIONS:
+        elif is_first and (is_webvtt or not cues) and line.strip() in DEFINITIONS:
             block = [line]
             definitions.append(block)
         else:
             block.append(line)
         is_first = not line.strip()
     return ["\n".join(one) for one in definitions], cues
+
+
+def _no_times(number: int, line: str) -> InvalidCaptions:
+    return InvalidCaptions(
+        f"line {number}: {line[:MISTYPED_MAX]!r} are no times such as 00:00:01,000 --> 00:00:03,500; "
+        "correct them"
+    )
 
 
 def _block(cue: _Cue, *, is_webvtt: bool) -> str:
@@ -141,8 +156,10 @@ def _block(cue: _Cue, *, is_webvtt: bool) -> str:
         raise InvalidCaptions(
             f"line {cue.line}: correct the times, so that the caption ends after its beginning"
         )
-    text = LINE_BREAK.sub("\n", EMPHASIS.sub(_emphasis, "\n".join(cue.text))).split("\n")
-    text = [line.replace("-->", "--&gt;") if is_webvtt else _line(line) for line in text]
+    whole = LINE_BREAK.sub("\n", OVERRIDE.sub("", EMPHASIS.sub(_emphasis, "\n".join(cue.text))))
+    if is_webvtt:
+        whole = LESS_THAN.sub("&lt;", whole.replace("-->", "--&gt;"))
+    text = [line if is_webvtt else _line(line) for line in whole.split("\n")]
     text = [line for line in text if line.strip()]
     if not text or ends == begins:
         return ""
@@ -159,7 +176,7 @@ def _emphasis(tag: re.Match[str]) -> str:
 
 
 def _line(text: str) -> str:
-    plain = STYLE.sub("", text.strip())
+    plain = STYLE.sub("", text.strip()).replace("\\h", "\xa0")
     with suppress(ValueError):  # the number of a character has thousands of digits
         plain = unescape(plain)
     return TAG.sub(r"<\1>", escape(plain, quote=False))

@@ -176,3 +176,31 @@ def test_large_lines_take_no_longer_than_others(part):
 def test_other_files_are_refused_with_the_reason(data, why):
     with pytest.raises(InvalidCaptions, match=why):
         as_webvtt(data, "ja")
+
+
+FIRST, SECOND = "00:00:01.000 --> 00:00:02.000", "00:00:03.000 --> 00:00:04.000"
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        f"1\n{FIRST} A < B\n\n2\n{SECOND} C\n",
+        f"1\n{FIRST}\nA < B\n\n2\n\n\n{SECOND}\n<00:00:03.500>C\n\n3\n",
+        f"WEBVTT\n\n{FIRST}\n{{\\an8}}A < B\n\nNOTE private\n\nand more\n\n{SECOND}\nC\n",
+    ],
+)
+def test_captions_have_their_whole_text_and_nothing_else(text):
+    assert as_webvtt(text.encode(), "en").decode() == f"WEBVTT\n\n{FIRST}\nA &lt; B\n\n{SECOND}\nC\n"
+
+
+@pytest.mark.parametrize(
+    ("text", "line"),
+    [
+        (f"1\n{FIRST}\nA\n\n2\nB\n", 6),
+        (f"1\n{FIRST}\nA\n\n2\n00:00:03 - 00:00:04\nB\n", 6),
+        (f"WEBVTT\n\n1.0 --> 2.5\nA\n\n{SECOND}\nB\n", 3),
+    ],
+)
+def test_a_caption_without_usable_times_is_refused_with_its_line(text, line):
+    with pytest.raises(InvalidCaptions, match=f"line {line}:"):
+        as_webvtt(text.encode(), "en")
