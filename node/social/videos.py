@@ -143,6 +143,7 @@ class RemakeVideo(msgspec.Struct, array_like=True, frozen=True, tag=236):
     variants: tuple[VariantPair, ...]  # of the poster
     settings: int
     steps: tuple[VideoStep, ...]
+    size: tuple[int, int] | None = None  # width and height, which a crop changes; only from STRICT_LEVEL on
 
 
 def complete_video(apply: Apply, command: CompleteVideo) -> None:
@@ -262,6 +263,8 @@ def remake_video(apply: Apply, command: RemakeVideo) -> None:
     ENCODINGS.put(apply, EncodingKey(apply.partition, media_id), encoding)
     remake = VideoRemake(command.settings, duration_ms=video.duration_ms)
     after = replace(medium, placeholder=command.placeholder, variants=command.variants)
+    if command.size is not None:
+        after = replace(after, width=command.size[0], height=command.size[1])
     _write(apply, owner, media_id, medium, replace(video, remake=remake, progress=None), after)
 
 

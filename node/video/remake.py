@@ -16,6 +16,7 @@ from node.media.job_runner import store_variants
 from node.media.uploads import UploadReceiver
 from node.social import encodings
 from node.social import media as media_rows
+from node.social.feature_levels import STRICT_LEVEL
 from node.social.records import Media, Video
 from node.social.videos import RemakeVideo
 from node.video.recipes import VIDEO_SETTINGS, steps_again
@@ -65,6 +66,7 @@ class VideoRemaker:
             variants,
             VIDEO_SETTINGS,
             steps_again(found.facts),
+            (found.facts.width, found.facts.height) if self._database.level >= STRICT_LEVEL else None,
         )
         partition = partition_of(media)
         await self._database.do(partition, command, grows=False, delivered_to=ALL_DESTINATIONS)

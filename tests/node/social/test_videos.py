@@ -102,11 +102,22 @@ def test_the_first_pieces_of_a_short_video_can_be_played(network):
     network.check()
 
 
-def begin_again(network, owner, media_id):
+def begin_again(network, owner, media_id, size=None):
     original = network.medium(owner, media_id).original
     variants = network.variants(media_id, owner, original)
-    command = videos.RemakeVideo(owner, media_id, original, "L0", variants, 2, (SOUND, SMALL))
+    command = videos.RemakeVideo(owner, media_id, original, "L0", variants, 2, (SOUND, SMALL), size)
     network.run(media_id, command)
+
+
+def test_a_video_that_is_made_again_gets_its_cropped_size(network):
+    ada = network.sign_up("ada")
+    media_id = network.begin_video(ada, (SMALL,)).media[0]
+    finish(network, ada, media_id, 0, sizes=1)
+    begin_again(network, ada, media_id, (180, 170))
+    medium = network.medium(ada, media_id)
+    assert (medium.width, medium.height) == (180, 170)
+    network.settle()
+    network.check()
 
 
 @pytest.mark.parametrize("ends", ["complete", "failed", "deleted"])
