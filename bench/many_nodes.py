@@ -39,7 +39,7 @@ def measure(run: Run) -> list[Row]:
     folder = run.folder / "many-nodes"
     try:
         return [
-            *_layouts(run.benchmark),
+            *_layouts(run),
             _relay_cost(run, folder / "relays"),
             *_six_nodes(run, folder / "six"),
         ]
@@ -48,9 +48,10 @@ def measure(run: Run) -> list[Row]:
 
 
 # --- layouts -----------------------------------------------------------------------------------------
-def _layouts(benchmark: str) -> list[Row]:
-    worst = max(_moved_share(nodes) * (nodes + 1) for nodes in range(COPIES, 64))
-    nodes, partitions = LARGE
+def _layouts(run: Run) -> list[Row]:
+    benchmark = run.benchmark
+    worst = max(_moved_share(nodes) * (nodes + 1) for nodes in range(COPIES, run.size(64, quick=64)))
+    nodes, partitions = run.size(LARGE, quick=LARGE)
     places = {os.urandom(16): Place(f"zone-{number % ZONES}", 100) for number in range(nodes)}
     began = time.process_time()
     assigned = assign(range(partitions), COPIES, places, {})
@@ -131,7 +132,7 @@ def _idle(run: Run, cluster: Cluster) -> Row:
 def _visible(run: Run, cluster: Cluster) -> Row:
     """Measure how long after the first node the last one shows a post. All clocks are the same."""
     for node in cluster.nodes:
-        node.process.send("post", concurrency=POSTS_AT_ONCE, posts=POSTS // NODES)
+        node.process.send("post", concurrency=POSTS_AT_ONCE, posts=run.size(POSTS, quick=POSTS) // NODES)
     for node in cluster.nodes:
         node.process.receive()
     cluster.wait_until_replicated()
