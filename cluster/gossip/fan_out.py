@@ -25,6 +25,7 @@ from cluster.gossip.relay_tree import receivers
 COMPARE_INTERVAL_MS: Final = 250  # for changes that must be known everywhere within 2 s
 IN_TRANSIT_MS: Final = 100  # missing entries that another node has may be on their way for this long
 FETCH_TIMEOUT_MS: Final = 250  # then the next comparison finds another node that has them
+FETCH_ROUND_TRIPS: Final = 2  # are added to it: its own, and as much for variation
 CATCH_UP_TIMEOUT_MS: Final = 5_000  # after which the leader is asked again for a snapshot
 RELAY_BYTES: Final = 1 << 20  # a message is complete when its entries have this size
 
@@ -111,6 +112,7 @@ class FanOut:
         self._random = random
         self._zones: dict[bytes, str] = {}
         self._others: list[bytes] = []
+        self._round_trips_ms: Mapping[bytes, int] = {}
         self._receivers: dict[int, tuple[Group, list[bytes]]] = {}  # by partition, for this group and view
         self._delivered: dict[int, int] = {}  # by partition: the last entry received in this call
         self._relayed_up_to: dict[int, int] = {}  # by partition: the last entry that was passed on
@@ -133,6 +135,13 @@ class FanOut:
             self._zones = dict(zones)
             self._others = [node for node in zones if node != self._me]
             self._receivers.clear()
+
+    def set_round_trips(self, round_trips_ms: Mapping[bytes, int]) -> None:
+        """Set the measured round trips to other nodes."""
+        self._round_trips_ms = round_trips_ms
+
+    def _fetch_timeout_ms(self, source: bytes) -> int:
+        return FETCH_TIMEOUT_MS + FETCH_ROUND_TRIPS * self._round_trips_ms.get(source, 0)
 
     def _votes(self, partition: int) -> bool:
         return self._me in self._logs.group(partition).voters
@@ -242,8 +251,9 @@ class FanOut:
         if gap is None:
             return
         if gap.source == sender and gap.is_requested:
+            latest = now + self._fetch_timeout_ms(sender)
             for other in self._gaps.values():
-                if other.source == sender and other.is_requested and other.deadline <= now + FETCH_TIMEOUT_MS:
+                if other.source == sender and other.is_requested and other.deadline <= latest:
                     other.is_requested, other.deadline = False, now
         if gap.index <= self._delivered[partition]:
             del self._gaps[partition]
@@ -259,7 +269,7 @@ class FanOut:
                 del self._gaps[number]
                 continue
             wanted.setdefault(gap.source, []).append((number, index))
-            gap.is_requested, gap.deadline = True, now + FETCH_TIMEOUT_MS
+            gap.is_requested, gap.deadline = True, now + self._fetch_timeout_ms(gap.source)
         self._fetched += len(wanted)
         effects: list[Effect] = [Send(source, Fetch(tuple(after))) for source, after in wanted.items()]
         if self._compare_at <= now:

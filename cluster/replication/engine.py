@@ -236,6 +236,10 @@ class Engine:
         entries through relays. All members must support `relays.RELAY_LEVEL`."""
         self._raft_thread.relay_to(zones)
 
+    def set_round_trips(self, round_trips_ms: Mapping[bytes, int]) -> None:
+        """Set the measured round trips to other nodes, so that relays wait long enough for distant ones."""
+        self._raft_thread.set_round_trips(round_trips_ms)
+
     def relay_statistics(self) -> FanOutStatistics:
         return self._raft_thread.relay_statistics()
 

@@ -121,6 +121,9 @@ class RaftThread:
         call."""
         self._queue.put(partial(self._replicator.relays.set_nodes, dict(zones)))
 
+    def set_round_trips(self, round_trips_ms: Mapping[bytes, int]) -> None:
+        self._queue.put(partial(self._replicator.relays.set_round_trips, dict(round_trips_ms)))
+
     def relay_statistics(self) -> FanOutStatistics:
         """Return the counters of the relays, from any thread."""
         return self._replicator.relays.statistics()

@@ -83,6 +83,9 @@ class Relays:
         self._reachable = frozenset(zones)
         self._fan_out.set_nodes(zones)
 
+    def set_round_trips(self, round_trips_ms: Mapping[bytes, int]) -> None:
+        self._fan_out.set_round_trips(round_trips_ms)
+
     def statistics(self) -> FanOutStatistics:
         return self._fan_out.statistics()
 

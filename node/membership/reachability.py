@@ -103,6 +103,9 @@ class Reachability:
             self._wake = trio.Event()
             if trio.current_time() - self._described_at[0] >= DESCRIBE_INTERVAL_S:
                 self._core.describe(self._describe(), _now())
+                self._engine.set_round_trips(
+                    {node: round(1000 * self._links.round_trip_s(node)) for node in self._engine.peers}
+                )
             self._carry_out(self._core.tick(_now()))
             self._wakes_at = self._core.next_deadline()
             with trio.move_on_at(self._wakes_at / 1000):

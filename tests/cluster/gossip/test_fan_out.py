@@ -145,6 +145,16 @@ def test_the_leader_is_asked_for_deleted_entries():
     assert node.receive(ADA, Relay((run(501),)), 2)[0] == Deliver(run(501))
 
 
+def test_the_response_of_a_distant_node_is_awaited():
+    node = make()
+    node.fan_out.set_round_trips({ADA: 300})
+    node.tick(0)
+    node.receive(ADA, Relay((run(500),)), 0)
+    assert node.tick(0) == [Send(ADA, Fetch(((7, 10),)))]
+    node.tick(300)
+    assert node.receive(ADA, Compacted(7, LEADER), 300) == [CatchUp(7, LEADER)]
+
+
 def test_only_raft_writes_the_log_of_a_voter():
     voter = make(VOTER)
     assert voter.receive(ADA, Relay((run(11),)), 0) == voter.receive(ADA, Ahead(((7, 12),)), 0) == []
