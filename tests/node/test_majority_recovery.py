@@ -10,7 +10,7 @@ from cluster.partition.keys import OUTBOX_CURSORS, OutboxCursor, OutboxCursorKey
 from node.maintenance import recovery
 from storage.ids import partition_of
 from storage.rows import Overlay
-from tests.node.cluster_fixture import READY_S, Member, running_cluster
+from tests.node.cluster_fixture import READY_S, Member, invited, ready, running_cluster
 from tests.node.node_fixture import GROUPS, picture, running
 from tests.node.test_cluster import order, see, stopped, well
 
@@ -85,6 +85,27 @@ async def test_a_survivor_that_was_offline_gets_what_it_missed_from_the_others(t
                 assert not (await order(e, "digest"))["different"]
             for name in names:
                 await node.sign_in(name)
+
+
+async def test_an_edge_node_with_the_newest_copy_hands_its_groups_over(tmp_path):
+    async with (
+        running_cluster(tmp_path, "abc") as (a, b, c),
+        running(tmp_path / "e", "cluster.edge=true", token=await invited(a)) as edge,
+    ):
+        await ready(edge)
+        await well(a, 4)
+        await stopped(c)
+        await (await edge.sign_up("ada")).call("GET", "/v1/feed")  # so it is on this node
+        await stopped(a)
+        await stopped(b)
+        async with running(c.data) as node:
+            c = Member(node, c.data)
+            plan = await planned(c, 2)
+            await order(c, "recovery", lost=[one["node"] for one in plan["lost"]])
+            with trio.fail_after(READY_S):
+                while any(one["edge"] and one["votes"] for one in (await well(c, 2))["members"]):
+                    await trio.sleep(0.1)
+            await node.sign_in("ada")
 
 
 async def test_a_node_with_the_only_copy_of_a_file_is_revoked_only_on_demand(tmp_path):
