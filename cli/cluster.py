@@ -158,7 +158,7 @@ def _remarks(member: dict[str, Any], me: str, *, shows_version: bool) -> Iterato
         yield "edge"
     if member["full"]:
         yield "FULL"
-    if member.get("switched_off"):
+    if member.get("switched_off") and not member.get("edge"):
         yield "drained"
     if shows_version and member["heard"]:
         yield f"version {member['version']}, level {member['level']}"

@@ -116,7 +116,7 @@ class Seen(msgspec.Struct, frozen=True):
     blob_bytes: int = 0  # of its photographs
     edge: bool = False  # it serves readers, but never votes or stores photographs
     cache: CacheReport = CacheReport()
-    switched_off: bool = False  # it is unreachable, which is no problem, because it was drained
+    switched_off: bool = False  # it is unreachable, which is no problem for a drained or an edge node
 
 
 class CopiesStatus(msgspec.Struct, frozen=True):
@@ -188,11 +188,12 @@ def picture(
     """Derive the status. `addresses`: of all members; `reports`: of the reachable ones, including this node;
     `unreachable`: why the others are unreachable; `notes`: about the layout; `gossip`: what is known about
     members by gossip; `owners`: the nodes that should store the photographs of each partition; `copies`: how
-    many of them are enough; `edges`: the members that are edge nodes; `switched_off`: the drained ones,
-    which need not be reachable; `removed`: those that the layout removes; `levels`: the feature levels with
-    which the members last started."""
+    many of them are enough; `edges`: the members that are edge nodes; `switched_off`: the drained ones and
+    the edge nodes, which need not be reachable; `removed`: those that the layout removes; `levels`: the
+    feature levels with which the members last started."""
     leaderless = sorted(set(groups) - set(leaders(reports)))
-    switched_off = set(switched_off).difference(reports)
+    reached = {node for report in reports.values() for node in report.reaches or () if node in edges}
+    switched_off = set(switched_off).difference(reports, reached, removed)
     behind = {node: count for node, count in _behind(reports).items() if node not in switched_off}
     lag = _lag(reports, gossip)
     members = tuple(
@@ -236,11 +237,18 @@ def picture(
         changing=changing,
         words=words,
         members=members,
-        warnings=tuple(warning for node in sorted(reports) for warning in _warnings(reports[node])),
+        warnings=(
+            *(warning for node in sorted(reports) for warning in _warnings(reports[node])),
+            *(_absent_edge(member) for member in members if member.switched_off and member.edge),
+        ),
         notes=(
             *notes,
             *(_drained(node) for node in sorted(reports) if reports[node].is_drained),
-            *(f"{_name(member)} is drained and switched off" for member in members if member.switched_off),
+            *(
+                f"{_name(member)} is drained and switched off"
+                for member in members
+                if member.switched_off and not member.edge
+            ),
             *_version_notes(members, levels),
         ),
         copies=stored,
@@ -396,6 +404,13 @@ def _absence(member: Seen, reports: Mapping[str, NodeReport], *, is_removed: boo
     if is_removed:
         return f"{words}. It is removed once the others have all its data; {revoke} does not wait for that"
     return f"{words}. Start it, or run {revoke} if it is lost forever" if has_leaders else words
+
+
+def _absent_edge(member: Seen) -> str:
+    return (
+        f"edge {_name(member)} is unreachable: {member.why}. No other node depends on it. Start it, or run "
+        f"`heliograph cluster revoke {member.node_id[:NAME_LETTERS]}` if it is lost forever"
+    )
 
 
 def broken_links(reports: Mapping[str, NodeReport]) -> dict[tuple[str, str], str]:

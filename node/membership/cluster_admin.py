@@ -230,11 +230,11 @@ class ClusterAdmin:
         return self._is_reachable(node) or (node in peers and peers[node].connected)
 
     def _switched_off(self) -> frozenset[bytes]:
-        """Return the unreachable nodes that nothing depends on: the layout drains them, and they have no
-        vote. Photographs that only they have are reported by the nodes that lack them."""
+        """Return the unreachable nodes that nothing depends on: drained ones and edge nodes, if they have
+        no vote. Photographs that only they have are reported by the nodes that lack them."""
         with self._router.read() as rows:
-            drained = layout_rows.leaving(rows, layout_rows.DRAIN)
-        nodes = {node for node in drained if not self._is_reachable(node)}
+            optional = layout_rows.leaving(rows, layout_rows.DRAIN) | meta_rows.edges(rows)
+        nodes = {node for node in optional if not self._is_reachable(node)}
         for number in self._engine.partitions if nodes else ():
             nodes.difference_update(self._engine.configuration(number).voters)
         return frozenset(nodes)

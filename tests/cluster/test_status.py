@@ -49,6 +49,15 @@ def test_a_drained_node_may_be_switched_off():
     assert found.notes == (f"node {C[:8]} (10.0.0.3:8002) is drained and switched off",)
 
 
+def test_an_edge_node_may_be_switched_off():
+    reports = {A: NodeReport(A, leads=GROUPS, behind={C: (0, 1)}), B: NodeReport(B)}
+    found = picture(A, "0c" * 16, ADDRESSES, reports, {}, GROUPS, edges=[C], switched_off=[C])
+    (warning,) = found.warnings
+    assert found.healthy and not found.notes and warning.startswith(f"edge node {C[:8]}")
+    reports[B] = NodeReport(B, reaches=(A, C))  # so it runs, and a link is cut
+    assert not picture(A, "0c" * 16, ADDRESSES, reports, {}, GROUPS, edges=[C], switched_off=[C]).healthy
+
+
 def test_a_dead_node_that_is_being_removed_gets_advice():
     reports = {A: NodeReport(A, leads=GROUPS), B: NodeReport(B)}
     (word,) = picture(A, "0c" * 16, ADDRESSES, reports, {}, GROUPS, removed=[C]).words

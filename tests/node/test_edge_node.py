@@ -120,6 +120,17 @@ async def test_a_normal_node_cannot_become_an_edge_node(tmp_path):
 
 
 @pytest.mark.proof
+async def test_an_edge_node_that_is_switched_off_is_no_problem(tmp_path):
+    async with running_cluster(tmp_path, "a") as (a,):
+        async with running(tmp_path / "e", "cluster.edge=true", token=await invited(a)) as node:
+            await ready(node)
+        with trio.fail_after(READY_S):
+            while (found := await well(a, 2))["heard"] == 2:
+                await trio.sleep(0.1)
+        assert any(warning.startswith("edge node") for warning in found["warnings"])
+
+
+@pytest.mark.proof
 async def test_a_disconnected_edge_node_serves_what_it_has(tmp_path):
     async with running_cluster(tmp_path, "ab") as (a, b):
         ada = await a.node.sign_up("ada")
