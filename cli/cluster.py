@@ -527,7 +527,8 @@ def _show_survivors(plan: dict[str, Any]) -> None:
         note(f"`{called()} backup restore-photos` brings back the files that a backup has")
     note(
         "Writes that only the unreachable nodes received are lost. If one of these nodes still has its disk, "
-        "start it first"
+        "start it first. Make sure that the others are stopped: if they are only cut off, the site "
+        "splits in two"
     )
 
 
