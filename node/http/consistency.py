@@ -34,7 +34,12 @@ log = get_logger("http")
 def add_token(request: Request, done: CommandResult[Any]) -> None:
     """Send the token of a write. It also names the writes of the request's own token, so that clients need to
     keep only the newest."""
-    token, before = done.token, request.header("heliograph-token")
+    send_token(request, done.token)
+
+
+def send_token(request: Request, token: str) -> None:
+    """Like `add_token`, for a write without a CommandResult."""
+    before = request.header("heliograph-token")
     if before is not None:
         with suppress(ValueError):  # routes without sign-in did not check it
             token = join_tokens(token, before)
@@ -94,12 +99,13 @@ def remember_write(services: ReadServices, request: Request) -> None:
 
 
 def _name_write(database: Database, request: Request, user: int) -> list[tuple[str, str]]:
-    """Return the headers that name a finished write. They also cover the user's partition as it is now,
-    because a request may write more than its handler's token names."""
+    """Complete the token of a finished write, or return a browser's cookie with it. It also covers the user's
+    partition as it is now, because a request may write more than its handler's token names."""
     named = request.answer_headers.get(TOKEN_HEADER)
-    if named is not None and not request.by_cookie:
-        return []
     token = f"{partition_of(user)}:{database.router.newest_index(partition_of(user))}"
+    if named is not None and not request.by_cookie:
+        request.answer_headers[TOKEN_HEADER] = join_tokens(named, token)
+        return []
     for older in (named, request.header("heliograph-token"), request.cookies.get(WRITES_COOKIE)):
         with suppress(ValueError):  # the last two are the client's
             token = join_tokens(token, older) if older else token

@@ -42,11 +42,11 @@ def finish(request: Request, response: Response) -> Response:
     add(("X-Request-Id", request.id))
     if "x-content-type-options" not in present:
         add(("X-Content-Type-Options", "nosniff"))
+    if request.last_headers is not None:  # first, because it may change `answer_headers`
+        headers += request.last_headers()
     for name, value in request.answer_headers.items():
         if name.lower() not in present:
             add((name, value))
-    if request.last_headers is not None:
-        headers += request.last_headers()
     if STALE_HEADER in request.answer_headers:  # the content may have been deleted or made private since
         headers = [line for line in headers if line[0].lower() != "cache-control"]
         headers.append(("Cache-Control", "no-store"))

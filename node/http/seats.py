@@ -22,7 +22,7 @@ from node.http.booking_views import (
     own_reservations,
     render_reservation,
 )
-from node.http.consistency import TOKEN_HEADER, add_token
+from node.http.consistency import add_token, send_token
 from node.http.idempotency import IdempotencyKeys
 from node.http.problem_mapping import problem_of
 from node.http.problems import Body, Problem
@@ -158,7 +158,7 @@ async def reserve_seats(
         except (Refused, Overloaded, StorageFull, Unavailable) as error:
             _raise_with_token(error, token)
     home = partition_of(event_id)
-    request.answer_headers[TOKEN_HEADER] = f"{home}:{services.database.version(home)}"
+    send_token(request, f"{home}:{services.database.version(home)}")
     return _answer(services, event_id, sale, outcome, token)
 
 

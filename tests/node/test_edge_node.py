@@ -8,6 +8,8 @@ from node.auth.tokens import EDGE_SECRET_BYTES
 from node.media import prefetch_queue
 from node.membership import member
 from node.membership.join_state import CannotJoin, check_has_cluster
+from storage.ids import partition_of
+from tests.node.booking.test_api import EVENTS, new_event
 from tests.node.cluster_fixture import READY_S, Member, invited, ready, running_cluster
 from tests.node.node_fixture import PARTITIONS, picture, running
 from tests.node.test_cluster import ends_with, see, well
@@ -146,3 +148,20 @@ async def test_a_disconnected_edge_node_serves_what_it_has(tmp_path):
             assert answer.status_code == 200
             other = post["media"][0]["urls"]["thumbnail"]["jpeg"]
             assert (await node.http.get(other)).status_code == 503
+
+
+@pytest.mark.proof
+async def test_a_token_covers_what_a_read_without_a_leader_must_show(tmp_path):
+    async with (
+        running_cluster(tmp_path, "a") as (a,),
+        running(tmp_path / "e", "cluster.edge=true", token=await invited(a)) as edge,
+    ):
+        await ready(edge)
+        ada, bob = await a.node.sign_up("ada"), await a.node.sign_up("bob")
+        event = await ada.call("POST", EVENTS, json=new_event(seats=2))
+        path, earlier = f"{EVENTS}/{event['id']}/reservations", {"Heliograph-Token": "1>0:1"}
+        answer = await bob.ask("POST", path, json={"count": 1}, headers=earlier)
+        assert answer.status_code == 201, answer.text
+        (token,) = answer.headers.get_list("Heliograph-Token")
+        places = {mark.partition(":")[0] for mark in token.split(",")}
+        assert places == {"1>0", *(str(partition_of(int(one))) for one in (event["id"], bob.id))}
