@@ -34,6 +34,8 @@ MIX_TURNS: Final = 800  # of the mix in a round, more than it needs; twice the n
 
 def measure(run: Run) -> list[Row]:
     assert run.against is not None
+    if not (run.against / "cli" / "main.py").is_file():  # Python would find this version instead
+        raise FileNotFoundError(f"{run.against} is not a checkout of Heliograph")
     folder = run.folder / "against"
     if folder.exists():
         shutil.rmtree(folder)

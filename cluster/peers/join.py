@@ -15,7 +15,7 @@ import trio
 
 from cluster.peers import certificates, frames, hello, messages
 from cluster.peers.certificates import BadCertificate
-from cluster.peers.client import CONNECT_TIMEOUT_S, Transport
+from cluster.peers.client import Transport
 from cluster.peers.errors import PeerRefused, PeerSilent, PeerUnreachable
 from cluster.peers.handshake import LinkBroken, LinkRefused, Wire, open_wire
 from cluster.peers.hello import ID_BYTES, Hello
@@ -23,6 +23,7 @@ from cluster.peers.invitations import Invitation, is_authority
 from cluster.peers.links import introduction, tcp
 from cluster.peers.messages import Describe, Described, Failed, Join, Joined
 
+CONNECT_TIMEOUT_S: Final = 10.0  # longer than for links, which try again
 DESCRIBE_TIMEOUT_S: Final = 5.0
 JOIN_TIMEOUT_S: Final = 25.0  # a majority of the meta group must commit it
 

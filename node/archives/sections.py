@@ -602,6 +602,7 @@ EXCLUDED: Final[dict[str, str]] = {  # by the name of the table
     **dict.fromkeys(("BLOBS", "BLOB_REFERENCES", "RESERVATIONS", "UNCONFIRMED_REFERENCES"), _FILES),
     **dict.fromkeys(("IDLE_BLOBS", "PART_LISTS", "SPACE_CLAIMS"), _FILES),
     **dict.fromkeys(("AUDIT_HEADS", "CASE_COUNTS", "SITE_TEXTS", "LOGOS", "PUSH_KEYS", "TAG_RULES"), _SITE),
+    "GENERATIONS": _SITE,
     **dict.fromkeys(("HASH_LISTS", "HASH_CHUNKS", "FORBIDDEN_WORDS", "FLOODS"), _SITE),
     **dict.fromkeys(("WAITING_UNTIL", "RECENT_SIGN_UPS"), "an index of accounts"),
     **dict.fromkeys(("LOGGED", "REMOVED_DUE"), "an index of decisions, which are in the archive"),

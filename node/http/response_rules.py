@@ -53,7 +53,8 @@ def finish(request: Request, response: Response) -> Response:
     elif "cache-control" not in present:
         # Responses depend on the user, and a photo that is missing now may exist later.
         add(("Cache-Control", "no-store"))
-    if not isinstance(response.body, bytes) and "x-accel-buffering" not in present:
+    is_streamed = not isinstance(response.body, bytes) or "accept-ranges" in present  # also for HEAD
+    if is_streamed and "x-accel-buffering" not in present:
         # nginx would store the body in a file of at most 1 GiB, and then read no more until a timeout.
         headers.append(("X-Accel-Buffering", "no"))
     allowed = request.http.cors_origins

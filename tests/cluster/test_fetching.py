@@ -129,9 +129,16 @@ async def test_too_many_fetches_are_rejected_and_not_queued(tmp_path, monkeypatc
         first, second = a.rows.refer(DATA), a.rows.refer(DATA * 2)
         b.put(DATA)
         b.put(DATA * 2)
+        rejected = []
+
+        async def fetch(digest):
+            try:
+                await a.fetching.fetch(digest)
+            except BlobUnavailable:
+                rejected.append(digest)
+
         async with trio.open_nursery() as nursery:
-            nursery.start_soon(a.fetching.fetch, first)
-            await trio.testing.wait_all_tasks_blocked()
-            with pytest.raises(BlobUnavailable):
-                await a.fetching.fetch(second)
-        await a.fetching.fetch(second)
+            for digest in (first, second):
+                nursery.start_soon(fetch, digest)
+        [digest] = rejected
+        await a.fetching.fetch(digest)

@@ -21,6 +21,7 @@ from node.social.resumable_uploads import (
     FinishUpload,
     JoinUploads,
 )
+from node.social.uploads import MORE_VIDEO_TYPES, VIDEO_TYPES
 from storage.ids import partition_of
 from storage.part_list import PART_BYTES, PARTS_MAX, Part, PartList, list_name
 from storage.rows import Overlay
@@ -253,7 +254,7 @@ def test_the_largest_uploads_change_a_bounded_number_of_rows(network):
 
 
 def test_types_are_those_that_the_node_detects():
-    assert {kind.mime for kind in probe.VIDEO_TYPES} == uploads.VIDEO_TYPES
+    assert {kind.mime for kind in probe.VIDEO_TYPES} == VIDEO_TYPES | MORE_VIDEO_TYPES
 
 
 def test_uploads_never_need_more_parts_than_a_list_can_have():

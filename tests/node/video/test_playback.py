@@ -156,7 +156,7 @@ async def test_captions_are_checked(tmp_path, monkeypatch):
         ada = await node.sign_up("ada")
         photo = (await ada.post_photo())["media"][0]["id"]
         path = f"/v1/media/{photo}/captions/en"
-        assert (await ada.ask("PUT", path, content=b"Dear Anna,")).status_code == 415
+        assert (await ada.ask("POST", "/v1/imports/captions", content=b"Dear Anna,")).status_code == 415
         assert (await ada.ask("PUT", path, content=CAPTIONS)).status_code == 409
         assert (await ada.ask("PUT", f"{path}%20us", content=CAPTIONS)).status_code == 422
         assert (await ada.ask("DELETE", path)).status_code == 409
