@@ -59,7 +59,7 @@ def end(purposes: tuple[str, ...], yes: bool, target: Target) -> None:
     confirm(f"What earlier keys signed for {', '.join(purposes)} stops working for good. Continue?", yes)
     with admin(target) as client:
         client.post("/v1/admin/keys/end", type(None), {"purposes": purposes})
-    note("the earlier keys have ended")
+    note(f"ended for {', '.join(purposes)}: everything from before the last rotation")
 
 
 @keys.command("export")

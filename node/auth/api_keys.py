@@ -42,4 +42,4 @@ def parse(signer: Signer, text: str) -> KeyIds:
             ids = KeyIds(*(int.from_bytes(data[at : at + _ID_BYTES], "big") for at in (0, _ID_BYTES)))
             if hmac.compare_digest(key_text(signer, *ids).encode(), text.encode()):
                 return ids
-    raise TokenError("this is not an API key of this site")
+    raise TokenError("this is not an API key of this site, or an admin has ended it")

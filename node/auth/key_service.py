@@ -86,6 +86,9 @@ class KeyService:
         """End all keys of these purposes but those in force. Raises Refused."""
         _check(purposes)
         await self._database.require_current(SITE_PARTITION)
+        if unrotated := [purpose for purpose in purposes if len(self.signer.salts().get(purpose, ())) < 2]:
+            detail = f"{', '.join(unrotated)}: there is no earlier key; run `heliograph keys rotate` first"
+            raise Refused("conflict", detail)
         if API_KEYS in purposes:
             starts = self.signer.starts_between(PURPOSES[API_KEYS][0], 0, now_ms())
             for partition in set(self._engine.partitions) - {META_PARTITION}:

@@ -97,6 +97,8 @@ async def test_an_old_key_forges_nothing_new_and_works_until_it_is_ended(tmp_pat
         await command(node, "end", "guest-links", "--yes")
         assert await accepted(node, old.texts) == [False] * 3
         assert await accepted(node, new.texts) == [True] * 3
+        again = await node.admin.post("/v1/admin/keys/end", json={"purposes": ["guest-links"]})
+        assert again.status_code == 409 and "keys rotate" in again.json()["detail"]
 
 
 @pytest.mark.parametrize("path", ["rotate?purposes=everything", "end"])
