@@ -120,6 +120,9 @@ def postgres(folder: Path, core: int | None = None) -> Iterator[Server]:
         for name, value in settings.items():
             command += ["-c", f"{name}={value}"]
         with _run_server(command, folder, port, core, user=user, stop=signal.SIGINT) as process:
+            # It listens before it accepts clients.
+            while process.poll() is None and "ready" not in (folder / "postmaster.pid").read_text():
+                time.sleep(0.02)
             yield Server(process.pid, port, folder, sockets)
 
 

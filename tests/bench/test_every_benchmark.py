@@ -1,6 +1,7 @@
 """Every benchmark runs, and one that crashes fails the run."""
 
 import json
+import os
 import subprocess
 import sys
 import tempfile
@@ -14,7 +15,8 @@ def bench(out, *words):
     # Not in the folder of the tests: PostgreSQL runs as another user, and its socket needs a short path.
     with tempfile.TemporaryDirectory(dir="/tmp") as folder:
         command = [sys.executable, "-m", "bench", "--tiny", "--out", out, "--folder", folder, *words]
-        done = subprocess.run(command, capture_output=True, text=True, check=False)
+        environment = {**os.environ, "TMPDIR": "/tmp"}
+        done = subprocess.run(command, capture_output=True, text=True, check=False, env=environment)
     return done, json.loads((out / "bench-quick.json").read_text())["rows"]
 
 
