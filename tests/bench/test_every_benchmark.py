@@ -9,6 +9,11 @@ import tempfile
 import pytest
 
 from bench.registry import BENCHMARKS, DATA
+from tests import proof_scale
+
+NAMES = [benchmark.name for benchmark in BENCHMARKS if benchmark.name != DATA]
+if proof_scale.IS_PART:  # each keeps both cores busy, so only a ninth runs before a landing
+    NAMES = NAMES[proof_scale.part_of_commit(9) // 3 :: 3]
 
 
 def bench(out, *words):
@@ -21,7 +26,7 @@ def bench(out, *words):
 
 
 @pytest.mark.proof
-@pytest.mark.parametrize("name", [benchmark.name for benchmark in BENCHMARKS if benchmark.name != DATA])
+@pytest.mark.parametrize("name", NAMES)
 def test_a_benchmark_runs_with_tiny_data(tmp_path, name):
     done, rows = bench(tmp_path, "--only", name)
     assert done.returncode == 0, done.stderr
