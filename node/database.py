@@ -12,6 +12,7 @@ import msgspec
 import trio
 from blake3 import blake3
 
+from cluster.partition import mailbox
 from cluster.partition.commands import Refused
 from cluster.partition.keys import META_PARTITION
 from cluster.partition.outbox_relay import MessageId
@@ -278,6 +279,17 @@ class Database:
                 nursery.start_soon(confirm, partition)
         if unconfirmed:
             raise Behind(min(unconfirmed))
+
+    async def require_delivered(self, destination: int) -> None:
+        """Wait until reads show the effects of all messages to `destination` that they show as sent,
+        whichever node delivers them. Raises Behind after VISIBLE_TIMEOUT_S."""
+        with self.read() as rows:
+            messages = list(mailbox.newest_under_way(rows, self._partitions, destination))
+        with trio.move_on_after(VISIBLE_TIMEOUT_S):
+            for message in messages:
+                await self.router.wait_for(message)
+            return
+        raise Behind(destination)
 
     def is_current(self, partitions: Sequence[int] | None = None) -> bool:
         """Whether this node receives changes of these partitions (None: of all) without delay. Sends no

@@ -70,6 +70,18 @@ def undelivered(rows: Reader, source: int) -> Iterator[Message]:
         yield Message(key.destination, Delivery(source, row.previous, key.sequence, row.body))
 
 
+def newest_under_way(
+    rows: Reader, sources: Iterable[int], destination: int
+) -> Iterator[tuple[int, int, int]]:
+    """Yield source, destination and sequence of each source's last message, unless it was accepted."""
+    for source in sources:
+        sent = OUTBOX_CURSORS.get(rows, OutboxCursorKey(source, destination))
+        if sent is not None:
+            accepted = INBOX_CURSORS.get(rows, InboxCursorKey(destination, source))
+            if accepted is None or accepted.sequence < sent.sequence:
+                yield source, destination, sent.sequence
+
+
 def trim(rows: Writer, head: Head, source: int, sequences: Iterable[tuple[int, int]]) -> None:
     """Delete delivered messages, each given as (destination, sequence), from the outbox. The list of
     sequences saves a scan. Messages that are already deleted are ignored."""

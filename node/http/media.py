@@ -100,6 +100,8 @@ async def resolve_current(
     digest = bytes.fromhex(match[1])
     if not services.database.is_single_node:
         await services.database.require_current(blobs.blob_partition(digest))
+        if _is_known(services, digest):  # another node may have yet to deliver the message that publishes it
+            await services.database.require_delivered(blobs.blob_partition(digest))
     due = trio.current_time() + PUBLISHED_WITHIN_S
     while services.engine.messages_queued and _is_known(services, digest) and trio.current_time() < due:
         with suppress(Problem):

@@ -1,10 +1,12 @@
 """A node that cannot tell whether it has the newest rows never says for good that something is missing."""
 
 import pytest
+import trio
 
 from cluster.routing.read_index import ReadIndexes
-from tests.node.cluster_fixture import running_cluster
-from tests.node.node_fixture import picture
+from tests import late
+from tests.node.cluster_fixture import READY_S, invited, ready, running_cluster
+from tests.node.node_fixture import picture, running
 
 
 async def test_a_node_without_a_leader_asks_clients_to_try_again(tmp_path):
@@ -35,3 +37,18 @@ async def test_a_node_without_a_leader_asks_clients_to_try_again(tmp_path):
 
 async def no_leader_answers(*_):
     return None
+
+
+async def test_a_new_photo_is_not_denied_while_another_node_publishes_it(tmp_path, monkeypatch):
+    async with running_cluster(tmp_path, "a") as (a,):
+        ada = await a.node.sign_up("ada")
+        async with running(tmp_path / "e", "cluster.edge=true", token=await invited(a)) as edge:
+            await ready(edge)  # it leads nothing, so it has no messages to deliver
+            medium = await ada.upload(picture())
+            await a.node.settled()
+            monkeypatch.setenv(late.IN_FORCE, "700")
+            post = await ada.call("POST", "/v1/posts", json={"media_ids": [medium]})
+            with trio.fail_after(READY_S):
+                while not (shown := await edge.http.get(f"/v1/posts/{post['id']}")).is_success:
+                    await trio.sleep(0.02)
+            assert (await edge.http.get(shown.json()["photo_url"])).status_code == 200
