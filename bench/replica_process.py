@@ -137,6 +137,9 @@ class NodeCommands:
 
                 async def work(number: int) -> None:
                     nonlocal failed
+                    while not led:  # on a busy machine, elections can leave a node without partitions
+                        await trio.sleep(TICK_MS / 1000)
+                        led[:] = await self.led_partitions()
                     while True:
                         number += concurrency
                         began = time.perf_counter()

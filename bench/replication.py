@@ -50,7 +50,8 @@ def _minimal(run: Run, folder: Path) -> list[Row]:
     with minimal_cluster(folder / "three", NODES, PARTITIONS) as processes:
         measure_load(processes, CONCURRENCY, WARM_S)
         three_nodes = median(measure_load(processes, CONCURRENCY, seconds) for _ in range(rounds))
-        one_at_a_time = measure_load(processes[:1], 1, seconds)
+        leader = max(processes, key=lambda process: len(process.call("led_partitions")))
+        one_at_a_time = measure_load([leader], 1, seconds)
     details = f"one node: {alone.rate:,.0f}/s, {alone.cpu_s * 1e6:.0f} µs of CPU per command"
     note = (
         f"{three_nodes.cpu_s * 1e6:.0f} µs of CPU per command; {three_nodes.failed} attempts found no leader"
