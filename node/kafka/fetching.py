@@ -30,6 +30,9 @@ FETCH_BYTES_MAX: Final = 4 << 20  # of one response, unless a single batch is la
 WAIT_S_MAX: Final = 30.0  # for new records
 COLLECT_S: Final = 0.05  # between looks, if a client wants more than the first new records
 CONVERTED_AT_ONCE: Final = 200  # records of the API: 1 ms. A thread converts more
+# Records that were served are never truncated. With an epoch, clients would ask a new leader whether theirs
+# were (OffsetForLeaderEpoch), and some wait forever if it does not know that request.
+NO_EPOCH: Final = -1
 LATEST: Final = -1  # instead of a time
 EARLIEST: Final = -2
 NEWEST: Final = -3  # the record with the greatest time
@@ -118,10 +121,9 @@ async def _read(
     records = b""
     if offset < bounds.next and (room > 0 or is_first):
         limit = min(max(one.partition_max_bytes, 0), room, PAGE_BYTES)
-        epoch = node.services.engine.leader_status(partition_of(topic.log_id(number))).term
         try:
             page = await node.services.topics.read(topic, number, offset, call.user, limit, kafka_bytes)
-            records = await _convert(node, page, epoch)
+            records = await _convert(node, page)
         except msgspec.DecodeError:
             return PartitionData(number, Code.CORRUPT_MESSAGE)
         except EXPECTED:
@@ -129,10 +131,10 @@ async def _read(
     return PartitionData(number, Code.NONE, bounds.next, bounds.next, bounds.first, records=records)
 
 
-async def _convert(node: Node, page: Fetched, epoch: int) -> bytes:
+async def _convert(node: Node, page: Fetched) -> bytes:
     if sum(batch.count for batch in page.batches if batch.format != KAFKA) <= CONVERTED_AT_ONCE:
-        return page_for_kafka(page, epoch)
-    return await trio.to_thread.run_sync(page_for_kafka, page, epoch, limiter=node.threads)
+        return page_for_kafka(page, NO_EPOCH)
+    return await trio.to_thread.run_sync(page_for_kafka, page, NO_EPOCH, limiter=node.threads)
 
 
 async def _bounds(node: Node, topic: TopicInfo, number: int, offset: int) -> Bounds | None:
@@ -177,13 +179,12 @@ async def _find_offset(
     home = partition_of(topic.log_id(number))
     if not await services.database.catch_up(None, (home,)) and at_ms != EARLIEST:
         return ListOffsetsPartitionResponse(number, Code.NOT_LEADER)
-    epoch = services.engine.leader_status(home).term
     with services.database.read() as rows:
         bounds = services.topics.bounds(rows, topic, number)
         if at_ms == LATEST:
-            return ListOffsetsPartitionResponse(number, offset=bounds.next, leader_epoch=epoch)
+            return ListOffsetsPartitionResponse(number, offset=bounds.next, leader_epoch=NO_EPOCH)
         if at_ms == EARLIEST:
-            return ListOffsetsPartitionResponse(number, offset=bounds.first, leader_epoch=epoch)
+            return ListOffsetsPartitionResponse(number, offset=bounds.first, leader_epoch=NO_EPOCH)
         if at_ms == NEWEST:  # times never go back
             offset = max(bounds.next - 1, bounds.first)
         else:
@@ -195,4 +196,4 @@ async def _find_offset(
     except EXPECTED:
         return ListOffsetsPartitionResponse(number, Code.STORAGE_ERROR)
     found_ms = page.batches[0].at_ms if page.batches else at_ms
-    return ListOffsetsPartitionResponse(number, Code.NONE, found_ms, offset, epoch)
+    return ListOffsetsPartitionResponse(number, Code.NONE, found_ms, offset, NO_EPOCH)

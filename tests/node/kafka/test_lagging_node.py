@@ -83,3 +83,16 @@ async def test_nothing_is_missing_for_a_node_that_lags(tmp_path, monkeypatch):
         other = Client(await trio.open_tcp_stream(host, int(port)))
         with pytest.raises(TypeError):  # the connection ends without an answer
             await other.sign_in(type(site)(site.address, "bob", site.key))
+
+
+async def test_positions_have_no_epoch_that_a_new_leader_would_have_to_confirm(tmp_path):
+    async with running(tmp_path / "node", *KAFKA) as node:
+        ada, site = await site_of(node)
+        await ada.call("POST", "/v1/topics", json={"name": "tides", "partitions": 1})
+        await ada.call("POST", "/v1/topics/tides/records", json={"records": [{"value": 1}]})
+        host, _, port = site.address.rpartition(":")
+        client = Client(await trio.open_tcp_stream(host, int(port)))
+        await client.sign_in(site)
+        place = FetchTopic("tides", (FetchPartition(0, -1, 0, -1, -1, 1 << 20),))
+        fetched = await client.ask(FetchRequest(-1, 10, 1, 1 << 20, 0, 0, -1, (place,)))
+        assert bytes(fetched.responses[0].partitions[0].records[12:16]) == b"\xff" * 4
