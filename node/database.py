@@ -26,6 +26,9 @@ T = TypeVar("T")
 TOKEN_MARKS_MAX: Final = 8
 CATCH_UP_TIMEOUT_S: Final = 1.0  # how long a read waits for writes that it must see
 VISIBLE_TIMEOUT_S: Final = 5.0  # how long a response waits until it can show the write
+# A node that has just started has no links yet. Its decisions wait as long as its writes would.
+CURRENT_TIMEOUT_S: Final = 2.0
+CONFIRM_PAUSE_S: Final = 0.05
 _MARK: Final = "[0-9]{1,4}(?:>[0-9]{1,4})?:[0-9]{1,20}"
 TOKEN_PATTERN: Final = f"{_MARK}(?:, ?{_MARK}){{0,{TOKEN_MARKS_MAX - 1}}}"
 _TOKEN: Final = re.compile(TOKEN_PATTERN)
@@ -269,10 +272,13 @@ class Database:
             await self.visible(*existing)
             return
         unconfirmed: list[int] = []
+        deadline = trio.current_time() + CURRENT_TIMEOUT_S
 
         async def confirm(partition: int) -> None:
-            if not await self.router.confirm(partition):
-                unconfirmed.append(partition)
+            while not await self.router.confirm(partition):
+                if trio.current_time() >= deadline:
+                    return unconfirmed.append(partition)
+                await trio.sleep(CONFIRM_PAUSE_S)
 
         async with trio.open_nursery() as nursery:
             for partition in existing:
