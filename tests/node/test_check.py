@@ -88,6 +88,7 @@ def data(intact, tmp_path):
     return shutil.copytree(intact[0], tmp_path / "node")
 
 
+@pytest.mark.proof
 async def test_intact_data_passes_before_and_after_compaction(data):
     before = check(data, silent)
     assert before.damage == () and before.at_rest and before.blobs > 0

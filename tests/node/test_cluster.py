@@ -80,6 +80,7 @@ async def stopped(member):
             await trio.sleep(0.05)
 
 
+@pytest.mark.proof
 async def test_three_nodes_as_their_operators_see_them(tmp_path):
     async with running_cluster(tmp_path, "abc") as (a, b, c):
         seen = [await _of_one_mind(member) for member in (a, b, c)]
@@ -295,6 +296,7 @@ async def test_invitations_are_refused_when_the_cluster_is_full(tmp_path, monkey
         assert "the cluster has 2 nodes, edge nodes included, and cannot have more" in answer.text
 
 
+@pytest.mark.proof
 async def test_an_unreachable_node_is_left_out_when_replicas_are_compared(tmp_path):
     async with running_cluster(tmp_path, "abc") as (a, _, c):
         await well(a, 3)

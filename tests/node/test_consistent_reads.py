@@ -150,6 +150,7 @@ async def test_the_token_of_a_write_shows_its_effect_on_other_users_at_every_nod
             await check(nodes, ada, followed, (token,))
 
 
+@pytest.mark.proof
 async def test_a_new_account_can_be_blocked_at_another_node_at_once(tmp_path):
     async with three_nodes(tmp_path) as nodes:
         ada = await nodes[0].sign_up("ada")

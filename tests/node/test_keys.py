@@ -43,7 +43,7 @@ async def refuses(data, words):
             pass
 
 
-@pytest.mark.parametrize("has_fingerprint", [True, False])
+@pytest.mark.parametrize("has_fingerprint", [pytest.param(True, marks=pytest.mark.proof), False])
 async def test_a_node_does_not_start_with_a_wrong_secret(tmp_path, has_fingerprint):
     data = tmp_path / "node"
     async with running(data) as node:
@@ -91,6 +91,7 @@ async def test_the_secret_can_be_restored_from_a_backup_and_a_wrong_one_is_rejec
     assert (keys / "cluster.secret").read_bytes() == secret
 
 
+@pytest.mark.proof
 async def test_a_member_can_get_the_secret_from_another_member(tmp_path):
     async with running_cluster(tmp_path, "ab") as (a, b):
         pass
@@ -123,17 +124,17 @@ async def test_a_damaged_signing_key_is_replaced(tmp_path):
         assert not key.exists() and list(key.parent.glob("*.damaged"))
 
 
-@pytest.mark.parametrize("content", [b"", b"\n", b"abc", b"\xff\xfe" * 20])
-async def test_an_invalid_admin_token_is_replaced_and_admits_nobody(tmp_path, content):
+async def test_an_invalid_admin_token_is_replaced_and_admits_nobody(tmp_path):
     data = tmp_path / "node"
     async with running(data):
         pass
-    (data / "keys" / "admin.token").write_bytes(content)
-    async with running(data) as node:
-        assert (await node.admin.get("/v1/admin/status")).status_code == 200
-        for given in ("", "Bearer", "Bearer abc"):
-            answer = await node.admin.get("/v1/admin/status", headers={"Authorization": given})
-            assert answer.status_code == 401
+    for content in (b"", b"\n", b"abc", b"\xff\xfe" * 20):
+        (data / "keys" / "admin.token").write_bytes(content)
+        async with running(data) as node:
+            assert (await node.admin.get("/v1/admin/status")).status_code == 200, content
+            for given in ("", "Bearer", "Bearer abc"):
+                answer = await node.admin.get("/v1/admin/status", headers={"Authorization": given})
+                assert answer.status_code == 401, (content, given)
 
 
 async def test_the_permissions_of_readable_keys_are_restricted_at_the_start(tmp_path):
@@ -147,6 +148,7 @@ async def test_the_permissions_of_readable_keys_are_restricted_at_the_start(tmp_
     assert modes == {0}
 
 
+@pytest.mark.proof
 async def test_the_certificate_and_key_of_a_member_are_created_again(tmp_path):
     async with running_cluster(tmp_path, "ab") as (a, b):
         pass
@@ -159,16 +161,18 @@ async def test_the_certificate_and_key_of_a_member_are_created_again(tmp_path):
                 await ready(node)
 
 
-@pytest.mark.parametrize("content", [None, b"", b"1", b"\xff\n"])
-async def test_a_lost_boot_count_is_restored_from_the_rows(tmp_path, content):
+async def test_a_lost_boot_count_is_restored_from_the_rows(tmp_path):
     data = tmp_path / "node"
     for _ in range(2):
         async with running(data) as node:
             pass
-    replace(data / "boots", content)
-    for _ in range(2):
-        async with running(data) as node:
-            assert (await node.admin.get("/v1/admin/status")).json()["boots"] > 2
+    boots = 2
+    for content in (None, b"", b"1", b"\xff\n"):
+        replace(data / "boots", content)
+        for _ in range(2):
+            async with running(data) as node:
+                before, boots = boots, (await node.admin.get("/v1/admin/status")).json()["boots"]
+                assert boots > before, content
 
 
 async def test_a_single_node_restored_from_a_copy_starts_after_its_boot_count_is_reset(tmp_path):

@@ -1,5 +1,6 @@
 """Photos of more than 8 MiB are stored as parts, and behave like all others."""
 
+import pytest
 import trio
 from blake3 import blake3
 
@@ -136,6 +137,7 @@ async def test_deleted_large_photos_free_their_space(tmp_path, monkeypatch):
     assert (report.damage, report.blobs) == ((), 0)
 
 
+@pytest.mark.proof
 async def test_a_backup_has_the_parts_of_large_photos(tmp_path):
     photo = large_picture(SIZE)
     async with running(tmp_path / "node") as node:
@@ -168,6 +170,7 @@ async def test_a_missing_part_is_damage(tmp_path):
     assert part in found and "missing" in found
 
 
+@pytest.mark.proof
 async def test_large_photos_in_a_cluster(tmp_path):
     photos = [large_picture(PART_BYTES + 1000, seed=seed) for seed in range(2)]
     parts = {part for photo in photos for part in parts_of(photo)}

@@ -31,6 +31,7 @@ async def votes(member):
     return {node: voters.count(node) for node in sorted(voters)}
 
 
+@pytest.mark.proof
 async def test_changes_wait_until_an_admin_applies_them(tmp_path):
     async with running_cluster(tmp_path, "abcd") as (a, b, c, d):
         await well(a, 4)

@@ -2,6 +2,7 @@
 
 import re
 
+import pytest
 import trio
 
 from cluster.partition.commands import FEATURE_LEVEL
@@ -26,6 +27,7 @@ async def until(node, **expected):
             await trio.sleep(0.05)
 
 
+@pytest.mark.proof
 async def test_a_stopped_node_is_unreachable_until_it_returns(tmp_path):
     async with running_cluster(tmp_path, "abc") as (a, b, c):
         for member in (a, b, c):

@@ -37,6 +37,7 @@ async def populated(node, count=PEOPLE):
     return [await node.sign_up(f"person{number}") for number in range(count)]
 
 
+@pytest.mark.proof
 async def test_a_single_node_rebuilds_a_shard_with_damaged_branch_pages(tmp_path):
     data = tmp_path / "node"
     async with running(data, partitions=PARTITION_COUNT) as node:
@@ -180,6 +181,7 @@ async def test_a_replica_that_differs_from_the_majority_is_rebuilt(tmp_path, mon
             assert any("repaired 1 damaged shard " in warning for warning in found["warnings"])
 
 
+@pytest.mark.proof
 async def test_a_node_reports_that_it_is_repairing_its_data(tmp_path):
     """The only other member is offline, so the repair waits for it, also after a restart."""
     async with running_cluster(tmp_path, "ab") as (a, b):

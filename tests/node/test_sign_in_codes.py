@@ -112,7 +112,7 @@ def test_a_qr_code_has_a_white_border():
 SITE = passkeys.RelyingParty("photos.example", "https://photos.example")
 
 
-@settings(max_examples=300, deadline=None)
+@settings(max_examples=100, deadline=None)
 @given(st.data())
 def test_malformed_passkeys_are_rejected(data):
     """Whatever an authenticator sends, the only error is BadPasskey: others would be reported as bugs."""

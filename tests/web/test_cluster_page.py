@@ -3,6 +3,7 @@
 import re
 from urllib.parse import quote
 
+import pytest
 import trio
 
 from cluster.partition.commands import Deliver, Delivery
@@ -125,6 +126,7 @@ async def test_a_cluster_of_three_nodes_is_shown(tmp_path):
             assert re.findall(r'class="letter" aria-hidden="true">(\w)<', html) == ["A", "B", "C"]
 
 
+@pytest.mark.proof
 async def test_layouts_are_staged_planned_and_applied_without_scripts(tmp_path):
     async with running_cluster(tmp_path, "ab", *CHEAP) as (first, *_):
         await make_admin(first.node, await first.node.sign_up("ada"))

@@ -103,11 +103,8 @@ def test_every_text_is_used():
             "booking_form_",
         ),
     )
-    unused = [
-        key
-        for key in WORDS["en"].texts
-        if not key.startswith(put_together) and not re.search(rf"""["']{key}["']""", everything)
-    ]
+    quoted = set(re.findall(r"""["'](\w+)(?=["'])""", everything))
+    unused = [key for key in WORDS["en"].texts if not key.startswith(put_together) and key not in quoted]
     assert not unused
 
 

@@ -5,7 +5,6 @@ import re
 from io import BytesIO
 from types import SimpleNamespace
 
-import pytest
 from PIL import Image
 
 from node.feeds.post_details import FactsView
@@ -301,12 +300,11 @@ async def test_pages_are_compressed_if_the_client_accepts_it(node):
         assert gzip.decompress(raw) == plain.content and "Content-Encoding" not in plain.headers
 
 
-@pytest.mark.parametrize("path", ["/nothing", "/@nobody", "/p/12", "/p/x", "/@a%20b", "/@ada/x"])
-async def test_browsers_get_a_page_for_unknown_addresses(node, path):
+async def test_browsers_get_a_page_for_unknown_addresses(node):
     async with Visitor(node) as visitor:
-        assert "Page not found" in (await visitor.get(path, 404)).text
-    if path == "/nothing":
-        problem(await node.http.get(path, headers={"Accept": "*/*"}), 404, "not_found")
+        for path in ("/nothing", "/@nobody", "/p/12", "/p/x", "/@a%20b", "/@ada/x"):
+            assert "Page not found" in (await visitor.get(path, 404)).text, path
+    problem(await node.http.get("/nothing", headers={"Accept": "*/*"}), 404, "not_found")
 
 
 async def test_unknown_addresses_of_the_api_return_a_problem_to_every_client(node):

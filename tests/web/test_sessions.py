@@ -6,6 +6,7 @@ import re
 import pytest
 
 from cluster.clock import now_ms, now_s
+from tests.node.cases import case
 from tests.node.http.api.answers import problem
 from tests.node.http.api.conftest import CHEAP
 from tests.node.node_fixture import PASSWORD, running
@@ -43,46 +44,47 @@ async def test_signing_out_ends_the_session(node):
         await ada.get("/settings", 303)
 
 
-@pytest.mark.parametrize(
-    ("fields", "status", "said"),
-    [
+async def test_a_failed_sign_in_is_explained(node):
+    await node.sign_up("ada")
+    for fields, status, said in (
         ({"username": "ada", "password": "something else"}, 401, "Wrong username or password."),
         ({"username": "nobody", "password": PASSWORD}, 401, "Wrong username or password."),
         ({}, 401, "Wrong username or password."),
-    ],
-)
-async def test_a_failed_sign_in_is_explained(node, fields, status, said):
+    ):
+        with case(fields):
+            async with Visitor(node) as visitor:
+                answer = await visitor.send("/sign-in", "/sign-in", **fields)
+                assert answer.status_code == status and said in answer.text
+                assert f'value="{fields.get("username", "")}"' in answer.text and PASSWORD not in answer.text
+                assert SESSION not in visitor.http.cookies
+
+
+async def test_a_failed_sign_up_is_explained(node):
     await node.sign_up("ada")
-    async with Visitor(node) as visitor:
-        answer = await visitor.send("/sign-in", "/sign-in", **fields)
-        assert answer.status_code == status and said in answer.text
-        assert f'value="{fields.get("username", "")}"' in answer.text and PASSWORD not in answer.text
-        assert SESSION not in visitor.http.cookies
-
-
-@pytest.mark.parametrize(
-    ("fields", "status", "said"),
-    [
+    for fields, status, said in (
         ({"username": "ada", "password": PASSWORD}, 409, "This username is already taken."),
         ({"username": "bob", "password": "short"}, 422, "Passwords need 8 to 1024 characters"),
         ({"username": "b b", "password": PASSWORD}, 422, "Usernames have up to 30"),
-    ],
-)
-async def test_a_failed_sign_up_is_explained(node, fields, status, said):
-    await node.sign_up("ada")
-    async with Visitor(node) as visitor:
-        answer = await visitor.send("/sign-up", "/sign-up", display_name="B <b>", **fields)
-        assert answer.status_code == status and said in answer.text
-        assert 'value="B &lt;b&gt;"' in answer.text
+    ):
+        with case(fields):
+            async with Visitor(node) as visitor:
+                answer = await visitor.send("/sign-up", "/sign-up", display_name="B <b>", **fields)
+                assert answer.status_code == status and said in answer.text
+                assert 'value="B &lt;b&gt;"' in answer.text
 
 
-@pytest.mark.parametrize(
-    "there", ["//elsewhere.example/", "https://elsewhere.example", "/\\elsewhere.example", "javascript:1", ""]
-)
-async def test_sign_in_redirects_only_to_this_site(node, there):
+async def test_sign_in_redirects_only_to_this_site(node):
     await node.sign_up("ada")
-    async with Visitor(node) as ada:
-        assert (await ada.sign_in("ada", next=there)).headers["Location"] == "/"
+    for there in (
+        "//elsewhere.example/",
+        "https://elsewhere.example",
+        "/\\elsewhere.example",
+        "javascript:1",
+        "",
+    ):
+        with case(there):
+            async with Visitor(node) as ada:
+                assert (await ada.sign_in("ada", next=there)).headers["Location"] == "/"
 
 
 async def test_forms_are_accepted_only_from_pages_of_this_site(node):
@@ -254,18 +256,20 @@ async def test_a_session_survives_several_lost_responses(node, monkeypatch, lost
     assert await renewed(third, 303) == ""
 
 
-@pytest.mark.parametrize("value", ["", "~", "garbage", "a~b", "a~b~c", "é~"])
-async def test_an_invalid_cookie_is_ignored(node, value):
+async def test_an_invalid_cookie_is_ignored(node):
     """The session may have ended. The user then sees public pages like any visitor."""
     ada = await node.sign_up("ada")
-    async with Visitor(node, Cookie=f"{SESSION}={value}".encode()) as visitor:
-        for path in ("/", "/people", "/@ada", f"/v1/users/{ada.id}"):
-            answer = await visitor.get(path)
-            # The cookie is not deleted, because the browser may already receive a newer one.
-            assert "Set-Cookie" not in answer.headers and 'name="me"' not in answer.text
-        assert (await visitor.get("/settings", 303)).headers["Location"] == "/sign-in?next=%2Fsettings"
-        problem(await visitor.http.get("/v1/users/me"), 401, "unauthenticated")
-        assert (await visitor.http.get("/sign-in")).status_code == 200
+    for value in ("", "~", "garbage", "a~b", "a~b~c", "é~"):
+        with case(value):
+            async with Visitor(node, Cookie=f"{SESSION}={value}".encode()) as visitor:
+                for path in ("/", "/people", "/@ada", f"/v1/users/{ada.id}"):
+                    answer = await visitor.get(path)
+                    # The cookie is not deleted, because the browser may already receive a newer one.
+                    assert "Set-Cookie" not in answer.headers and 'name="me"' not in answer.text
+                answer = await visitor.get("/settings", 303)
+                assert answer.headers["Location"] == "/sign-in?next=%2Fsettings"
+                problem(await visitor.http.get("/v1/users/me"), 401, "unauthenticated")
+                assert (await visitor.http.get("/sign-in")).status_code == 200
 
 
 async def test_signing_in_again_ends_the_previous_session(node):

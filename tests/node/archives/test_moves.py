@@ -119,6 +119,7 @@ async def post_album(person, folder):
     await typed(person, "post", *names, *texts, "--captions", f"3:de={folder / 'c.srt'}")
 
 
+@pytest.mark.proof
 async def test_an_account_moves_to_another_installation_and_further(tmp_path):
     async with running(tmp_path / "one") as one, running(tmp_path / "two") as two:
         ada = await furnished(one)

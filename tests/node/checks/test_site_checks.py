@@ -99,11 +99,11 @@ async def test_moderators_decide_about_the_photo_of_a_guest(tmp_path):
         assert photo["name"] == "Eve" and photo["state"] == "shown"
 
 
-@pytest.mark.parametrize("text", ["", "nothing\n", "\0\1\2", "[" * 100_000])
-async def test_files_without_hashes_make_no_list(tmp_path, text):
+async def test_files_without_hashes_make_no_list(tmp_path):
     async with running(tmp_path / "node") as node:
-        made = await import_list(node, text)
-        assert made["list"] is None and (await node.admin.get(HASHES)).json()["lists"] == []
+        for text in ("", "nothing\n", "\0\1\2", "[" * 100_000):
+            made = await import_list(node, text)
+            assert made["list"] is None and (await node.admin.get(HASHES)).json()["lists"] == [], text[:20]
         answer = await node.admin.post(HASHES, params={"name": "x", "category": "?"}, content=b"0" * 32)
         assert answer.json()["code"] == "invalid_field"
 
@@ -253,6 +253,7 @@ async def test_a_local_model_looks_at_new_photos(tmp_path):
         assert "violence" in json.dumps(case) and "red: 57%" in json.dumps(case)
 
 
+@pytest.mark.proof
 async def test_all_nodes_of_a_cluster_have_the_lists(tmp_path):
     async with running_cluster(tmp_path, "ab") as (a, b):
         digests = random.Random(1).randbytes(16 * 60_000).hex("\n", 16)  # more than one command has

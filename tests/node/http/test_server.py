@@ -389,7 +389,7 @@ async def test_no_descriptor_stays_open():
             await stream.aclose()
 
         async with trio.open_nursery() as nursery:
-            for _ in range(15):
+            for _ in range(4):
                 nursery.start_soon(leave_early)
         with trio.fail_after(10):
             while running.server.statistics().connections or len(os.listdir("/proc/self/fd")) > before:

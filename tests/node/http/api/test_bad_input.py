@@ -3,9 +3,9 @@
 import io
 import zipfile
 
-import pytest
 import trio
 
+from tests.node.cases import case
 from tests.node.http.api.answers import problem
 from tests.node.http.api.conftest import CHEAP
 from tests.node.media.sample_images import FORMATS, encode, photo, png_chunk
@@ -163,9 +163,9 @@ async def test_texts_are_stored_unchanged(node):
         assert (await ada.feed())[0]["caption"] == text
 
 
-@pytest.mark.parametrize(
-    ("body", "status", "code"),
-    [
+async def test_invalid_json_is_refused(node):
+    ada = await node.sign_up("ada")
+    for body, status, code in (
         (b"", 400, "malformed_json"),
         (b"{", 400, "malformed_json"),
         (b"[" * 100_000, 422, "invalid_field"),
@@ -189,13 +189,10 @@ async def test_texts_are_stored_unchanged(node):
         (b'{"text": "a\0b"}', 400, "malformed_json"),
         (b'{"text": "' + b"x" * 2201 + b'"}', 422, "invalid_field"),
         (b'{"text": "' + b"x" * 2**20 + b'"}', 413, "too_large"),
-    ],
-    ids=lambda value: repr(value[:24]) if isinstance(value, bytes) else None,
-)
-async def test_invalid_json_is_refused(node, body, status, code):
-    ada = await node.sign_up("ada")
-    answer = await ada.ask("POST", f"/v1/posts/{ada.id}/comments", content=body)
-    problem(answer, status, code)
+    ):
+        with case(body):
+            answer = await ada.ask("POST", f"/v1/posts/{ada.id}/comments", content=body)
+            problem(answer, status, code)
 
 
 async def test_json_with_another_content_type_is_refused(node):

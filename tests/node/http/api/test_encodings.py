@@ -3,30 +3,27 @@
 import gzip
 import json
 
-import pytest
-
+from tests.node.cases import case
 from tests.node.node_fixture import picture
 
 BODY = {"text": "Schönes Licht."}
 
 
-@pytest.mark.parametrize(
-    ("raw", "kind"),
-    [
+async def test_json_in_a_declared_encoding_is_read(node):
+    ada = await node.sign_up("ada")
+    post = await ada.post_photo()
+    for raw, kind in (
         (json.dumps(BODY, ensure_ascii=False).encode("utf-8-sig") + b"\r\n", "application/json"),
         (json.dumps(BODY, ensure_ascii=False).encode("utf-16"), "Application/JSON; Charset=UTF-16"),
         (json.dumps(BODY, ensure_ascii=False).encode("utf-16-le"), "application/json; charset=UTF-16LE"),
         (json.dumps(BODY, ensure_ascii=False).encode("cp1252"), "application/json; charset=ISO-8859-1"),
         (json.dumps(BODY, ensure_ascii=False).encode(), "application/json; charset=ISO-8859-1"),
-    ],
-)
-async def test_json_in_a_declared_encoding_is_read(node, raw, kind):
-    ada = await node.sign_up("ada")
-    post = await ada.post_photo()
-    made = await ada.call(
-        "POST", f"/v1/posts/{post['id']}/comments", content=raw, headers={"Content-Type": kind}
-    )
-    assert made["text"] == BODY["text"]
+    ):
+        with case(raw):
+            made = await ada.call(
+                "POST", f"/v1/posts/{post['id']}/comments", content=raw, headers={"Content-Type": kind}
+            )
+            assert made["text"] == BODY["text"]
 
 
 async def test_line_ends_and_tabs_of_other_programs_are_converted_in_profiles(node):

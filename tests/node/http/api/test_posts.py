@@ -2,10 +2,10 @@
 
 import re
 
-import pytest
 import trio
 from blake3 import blake3
 
+from tests.node.cases import case
 from tests.node.http.api.answers import problem
 from tests.node.node_fixture import picture
 
@@ -364,15 +364,16 @@ async def test_an_upload_must_have_the_announced_size_and_be_an_image(node):
     assert list((node.data / "staging").iterdir()) == []
 
 
-@pytest.mark.parametrize("declared", ["image/jpg", "image/heif", "image/png", "IMAGE/JPEG; q=1"])
-async def test_the_type_of_an_upload_is_detected_from_its_content(node, declared):
+async def test_the_type_of_an_upload_is_detected_from_its_content(node):
     ada = await node.sign_up("ada")
-    data = picture()
-    promise = await promised(ada, data, "/v1/media/upload", content_type=declared)
-    assert (await node.http.put(promise["upload_url"], content=data)).status_code == 200
-    body = {"media_ids": [promise["media_id"]]}
-    made = (await ada.ask("POST", "/v1/posts", json=body)).json()
-    assert made["media"][0]["type"] == "image/jpeg"
+    for number, declared in enumerate(("image/jpg", "image/heif", "image/png", "IMAGE/JPEG; q=1")):
+        with case(declared):
+            data = picture((50 * number, 0, 0))
+            promise = await promised(ada, data, "/v1/media/upload", content_type=declared)
+            assert (await node.http.put(promise["upload_url"], content=data)).status_code == 200
+            body = {"media_ids": [promise["media_id"]]}
+            made = (await ada.ask("POST", "/v1/posts", json=body)).json()
+            assert made["media"][0]["type"] == "image/jpeg"
 
 
 async def test_concurrent_uploads_of_the_same_file_all_succeed(node):

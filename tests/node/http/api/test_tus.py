@@ -116,7 +116,7 @@ async def test_small_requests_are_joined_to_whole_parts(node):
     assert await download(node, original_of(made)) == photo
 
 
-@pytest.mark.parametrize("size", [3000, 4 * PART_BYTES + 1000])
+@pytest.mark.parametrize("size", [3000, pytest.param(4 * PART_BYTES + 1000, marks=pytest.mark.proof)])
 async def test_partial_uploads_are_joined_in_order(node, size):
     ada = await node.sign_up("ada")
     photo = large_picture(size)
@@ -376,6 +376,7 @@ async def test_unfinished_uploads_expire_with_their_bytes(tmp_path, monkeypatch)
     assert check(tmp_path / "node", silent).damage == ()
 
 
+@pytest.mark.proof
 async def test_data_with_an_unfinished_upload_is_consistent(tmp_path):
     photo = large_picture(3 * PART_BYTES)
     async with running(tmp_path / "node", *CHEAP) as node:
@@ -410,6 +411,7 @@ async def test_a_body_with_a_wrong_checksum_is_not_kept(node):
     assert await download(node, original_of(await post(ada, path))) == photo
 
 
+@pytest.mark.proof
 async def test_an_upload_continues_after_the_loss_of_the_node_that_received_it(tmp_path):
     photo = large_picture(3 * PART_BYTES + 1000)
     async with running_cluster(tmp_path, "abc") as (a, _, c):
