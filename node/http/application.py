@@ -11,6 +11,7 @@ from time import perf_counter
 from typing import Any
 
 import trio
+from quart.routing import QuartRule
 from quart_trio import QuartTrio
 from quart_trio.asgi import TrioASGIHTTPConnection
 from quart_trio.wrappers.request import TrioRequest
@@ -223,10 +224,18 @@ class IdConverter(BaseConverter):
         return int(value)
 
 
+class MatchingRule(QuartRule):
+    """A rule that only matches paths. Compiling the code that builds URLs would take a third of a start."""
+
+    def _compile_builder(self, append_unknown: bool = True) -> Any:
+        return lambda *_, **__: None
+
+
 class Application(QuartTrio):
     """A QuartTrio that uses `RequestHandler` and responds to every error with a problem."""
 
     request_class = LimitedRequest
+    url_rule_class = MatchingRule
     asgi_http_class = RequestHandler
 
     def __init__(self, name: str, http: Http, observe: Observe) -> None:

@@ -7,7 +7,7 @@
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from typing import Any
 
-from quart import Blueprint, Quart, has_request_context
+from quart import Quart, has_request_context
 from quart import Response as QuartResponse
 from quart import request as current_request
 from quart.wrappers.response import DataBody
@@ -31,17 +31,13 @@ def mount(
 ) -> list[Endpoint]:
     """Serve `routes`, and return their endpoints. `given` are the parameters that handlers can take besides
     those of the request."""
-    blueprint = Blueprint(routes.name, __name__)
     endpoints = []
     for route, handler in routes.handlers:
         endpoint = Endpoint(route, routes.answer(route, handler, given), check, on_problem)
         view = _view(endpoint)
-        blueprint.add_url_rule(route.path, endpoint=route.name, view_func=view, methods=[route.method])
-        if route.allows_slash:
-            other = f"{route.name}_with_slash"
-            blueprint.add_url_rule(f"{route.path}/", endpoint=other, view_func=view, methods=[route.method])
+        for path in (route.path, f"{route.path}/") if route.allows_slash else (route.path,):
+            app.add_url_rule(path, f"{route.method} {path}", view, methods=[route.method])
         endpoints.append(endpoint)
-    app.register_blueprint(blueprint)
     return endpoints
 
 

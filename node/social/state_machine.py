@@ -7,7 +7,7 @@ and raise `Refused` to change nothing.
 """
 
 from collections.abc import Callable, Iterable, Mapping
-from functools import reduce
+from functools import cache, reduce
 from operator import or_
 from types import ModuleType
 from typing import Any
@@ -28,8 +28,9 @@ def _join(modules: Iterable[ModuleType], name: str) -> dict[type, Callable[..., 
     return table
 
 
-def _decoder(table: Table) -> msgspec.msgpack.Decoder[Any]:
-    return msgspec.msgpack.Decoder(reduce(or_, table) if table else type(None))
+@cache  # a decoder for hundreds of types takes tens of milliseconds to build
+def _decoder(*types: type) -> msgspec.msgpack.Decoder[Any]:
+    return msgspec.msgpack.Decoder(reduce(or_, types) if types else type(None))
 
 
 class SocialMachine:
@@ -40,9 +41,9 @@ class SocialMachine:
         self._commands = _join(modules, "COMMANDS")
         self._messages = _join(modules, "MESSAGES")
         self._work = _join(modules, "WORK")
-        self._decode_command = _decoder(self._commands).decode
-        self._decode_message = _decoder(self._messages).decode
-        self._decode_work = _decoder(self._work).decode
+        self._decode_command = _decoder(*self._commands).decode
+        self._decode_message = _decoder(*self._messages).decode
+        self._decode_work = _decoder(*self._work).decode
 
     def execute(self, apply: Apply, body: bytes) -> bytes:
         command = self._decode_command(body)
