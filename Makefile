@@ -5,6 +5,9 @@ BIN    := $(VENV)/bin
 STAMP  := $(VENV)/.installed
 TO_RUN := $(VENV)/.installed-to-run
 PIP    := $(BIN)/pip install --quiet --disable-pip-version-check --constraint requirements.lock
+# uv installs in a fifth of the time. pip takes over where only pip knows the way to the packages.
+INSTALL = { test -x $(BIN)/uv || $(PIP) uv; } 2> /dev/null && $(BIN)/uv pip install --quiet --python $(BIN)/python \
+	--compile-bytecode --constraint requirements.lock --editable '.[$(1)]' 2> /dev/null || $(PIP) --editable '.[$(1)]'
 LOWEST := .venv-lowest
 QUICK  := tests/storage tests/node/http tests/node/media tests/web tests/cli/test_operator.py
 PYTEST := $(BIN)/python -m pytest --dist worksteal -rs
@@ -13,19 +16,19 @@ SUDO   := $(if $(filter 0,$(shell id -u)),,sudo)
 # A second node on this machine needs an admin listener of its own: a free port, which the commands find by its data.
 ADMIN_PORT := $(if $(filter-out 8000,$(PORT)),--admin 127.0.0.1:0)
 
-.PHONY: help install run demo test quick-tests test-programs proofs test-lowest test-web test-web-needs test-web-programs screenshots lint bench bench-needs simulate fuzz chaos clean
+.PHONY: help install run demo test test-programs proofs test-lowest test-web test-web-needs test-web-programs screenshots lint bench bench-needs simulate fuzz chaos clean
 help:
 	@sed -n 's/^\([a-z-]*\):.*## /  make \1	/p' $(MAKEFILE_LIST) | expand -t 20
 
 # The stamps make a second `make run` start at once: the install is redone only when its inputs change.
 $(TO_RUN): setup.cfg pyproject.toml requirements.lock | $(BIN)/pip
 	@echo 'Installing what Heliograph needs into $(VENV); once, and again when that changes. It may take a minute.'
-	@$(PIP) --editable '.[video]'
+	@$(call INSTALL,video)
 	@touch $@
 
 $(STAMP): setup.cfg pyproject.toml requirements.lock | $(BIN)/pip
 	@echo 'Installing Heliograph and the tools for its development into $(VENV). It may take a minute.'
-	@$(PIP) --editable '.[dev]'
+	@$(call INSTALL,dev)
 	@touch $@ $(TO_RUN)
 
 $(BIN)/pip:
@@ -45,8 +48,9 @@ lint: $(STAMP)  ## style and types
 	$(BIN)/ruff check .
 	$(BIN)/mypy storage cluster node cli
 
-test: $(STAMP)  ## lint, types and the quick tests, in eight minutes on two cores; PROOFS=part adds a part of the long proofs
-	@$(MAKE) --no-print-directory --jobs 2 lint quick-tests
+# Two tests per core, because quick tests wait half of their time for disks and other processes.
+test: $(STAMP)  ## the quick tests, within five minutes on two cores; PROOFS=part adds a part of the long proofs
+	PROOFS=$(PROOFS) $(PYTEST) --numprocesses $$((2 * $$(nproc))) $(if $(PROOFS),,-m 'not proof')
 
 # For the proofs: one of Kafka's clients, and what the benchmarks compare with. What cannot be installed is left out.
 test-programs:
@@ -54,11 +58,6 @@ test-programs:
 		&& test -d /usr/lib/postgresql || { $(SUDO) apt-get update -q && $(SUDO) apt-get install -y -q \
 		--no-install-recommends kcat redis-server nginx-light postgresql; } > /dev/null \
 		|| echo 'some proofs are left out; install the packages kcat, redis-server, nginx-light and postgresql'
-
-# Run with lint at the same time, which uses only one core. Two tests per core, because quick tests wait half of their
-# time for disks and other processes.
-quick-tests:
-	PROOFS=$(PROOFS) $(PYTEST) --numprocesses $$((2 * $$(nproc))) $(if $(PROOFS),,-m 'not proof')
 
 # One more than there are cores, because proofs wait for disks, elections and restarts most of the time. Each process
 # gets one proof at a time, the longest first (tests/proof_scale.py).
