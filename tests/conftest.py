@@ -7,16 +7,20 @@ tries new examples.
 import compileall
 import gc
 import os
+import re
 import shutil
+import subprocess
+import sys
 import tempfile
 from pathlib import Path
 
 import pytest
 from hypothesis import settings
+from hypothesis.internal.conjecture import providers
 
 from node import supervision
 from node.app import GC_THRESHOLDS
-from tests import late, proof_scale, quick
+from tests import forks, late, proof_scale, quick
 from tests.node.node_fixture import spread_blobs
 
 COUNTED = "counted"
@@ -28,6 +32,8 @@ ROOT = Path(__file__).parent.parent
 SOURCES = ("storage", "cluster", "node", "cli", "bench", "tests")
 # All temporary files are below this directory of the clone. Only the data of the last failed tests stays.
 TEST_DATA = ROOT / ".test-data"
+OF_NEW_PROCESSES = ("test_pool.py", "test_worker.py")  # they test limits that are set before any import
+NEW_MODULES_MIN = 100  # fewer are compiled sooner than pytest starts
 PROOFS_LEFT_OUT = pytest.StashKey[int]()
 TEMPORARY = pytest.StashKey[str]()
 
@@ -36,19 +42,36 @@ def is_worker(config):
     return hasattr(config, "workerinput")
 
 
+def compile_once():
+    """In a new clone, each worker would compile all tests and rewrite their assertions, for ten seconds."""
+    for name in SOURCES:
+        compileall.compile_dir(ROOT / name, quiet=2, workers=0, rx=re.compile(r"/test_\w+\.py$"))
+    modules = (ROOT / "tests").rglob("test_*.py")
+    new = [path for path in modules if not any(path.parent.glob(f"__pycache__/{path.stem}.*pytest*"))]
+    if len(new) > NEW_MODULES_MIN:
+        collect = [sys.executable, "-m", "pytest", "--collect-only"]
+        halves = [subprocess.Popen([*collect, *new[half::2]], stdout=subprocess.DEVNULL) for half in (0, 1)]
+        for half in halves:
+            half.wait()
+
+
 def pytest_configure(config):
     config.stash[PROOFS_LEFT_OUT] = 0
     gc.set_threshold(*GC_THRESHOLDS)
     quick.install()
     late.install()
+    forks.install()
+    if config.getoption("hypothesis_profile") is None:
+        # Hypothesis would parse all sources for constants, which also changes its examples with each edit.
+        providers._get_local_constants = lambda: providers._local_constants
     if is_worker(config):
         return  # workers and the programs that tests start inherit the environment
     if proof_scale.IS_PART:
         proof_scale.third()
     # Programs that tests start would otherwise compile what they import, each anew.
     os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
-    for name in SOURCES:
-        compileall.compile_dir(ROOT / name, quiet=2, workers=0)
+    if config.getoption("numprocesses"):
+        compile_once()
     TEST_DATA.mkdir(exist_ok=True)
     config.stash[TEMPORARY] = tempfile.mkdtemp(prefix="run-", dir=TEST_DATA)
     os.environ["PYTEST_DEBUG_TEMPROOT"] = os.fspath(TEST_DATA)
@@ -57,7 +80,9 @@ def pytest_configure(config):
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_setup(item):
-    late.switch(not item.get_closest_marker("proof") and "browser" not in item.path.parts)
+    is_quick = not item.get_closest_marker("proof") and "browser" not in item.path.parts
+    late.switch(is_quick)
+    forks.is_on = is_quick and item.path.name not in OF_NEW_PROCESSES
     spread_blobs()
 
 

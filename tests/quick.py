@@ -1,7 +1,7 @@
 """Speeds tests up without changing what they check.
 
 Each node and each HTTP client of a test process would repeat some work, which is done only once here:
-compiling the templates and routes takes longer than the rest of a node's start, and reading the public
+compiling the templates takes longer than the rest of a node's start, and reading the public
 certificate authorities takes longer than a request. The results depend only on the arguments. Passphrases are
 hashed at low cost, and worker processes do not give way to other tests.
 """
@@ -13,15 +13,12 @@ from functools import cache, wraps
 import httpx._transports.default as http_transport
 import structlog
 from jinja2 import Environment
-from werkzeug.routing import Rule
 
 from node.backups import seal
 from node.http import api, routes
 from node.media import pool
 from node.media.worker import Limits
 from node.web import assets
-
-COMPILED = ("_parts", "_trace", "_converters", "arguments", "_build", "_build_unknown")
 
 
 def install():
@@ -31,7 +28,6 @@ def install():
     assets._asset = cache(assets._asset)
     http_transport.create_ssl_context = cache(http_transport.create_ssl_context)
     Environment.compile = _once(Environment.compile, lambda _, *arguments: arguments)
-    Rule.compile = _compile_once(Rule.compile)
     routes.signature = cache(routes.signature)
     api.Assets = _once(api.Assets, lambda _: None)
 
@@ -48,17 +44,3 @@ def _once(method, key_of):
         return results[key]
 
     return kept
-
-
-def _compile_once(compile_rule):
-    """Return `Rule.compile` with a cache of what it adds to a rule."""
-    results = {}
-
-    def compile_or_copy(rule):
-        key = rule.rule, rule.merge_slashes, str(rule.defaults)
-        if key not in results:
-            compile_rule(rule)
-            results[key] = {name: getattr(rule, name) for name in COMPILED}
-        vars(rule).update(results[key])
-
-    return compile_or_copy

@@ -148,9 +148,7 @@ class Requests:
         return found
 
 
-@pytest.mark.parametrize(
-    "part", [0, *(pytest.param(part, marks=pytest.mark.proof) for part in range(1, PARTS))]
-)
+@pytest.mark.parametrize("part", range(PARTS))
 async def test_each_repeated_request_takes_effect_once(node, monkeypatch, part):
     monkeypatch.setattr(ArchiveBuilder, "_due", lambda *_: [])  # archives stay as requested
     api = (await node.http.get("/openapi.json")).json()

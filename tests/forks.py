@@ -1,0 +1,129 @@
+"""Starts the command and media workers by forking a process that has already imported them.
+
+A node needs a second for its imports and a worker a fifth of one, and the quick tests start hundreds of them.
+`subprocess.Popen` is used as always, and gets a real child of the test with its own pipes, environment and
+exit status. Proofs, and tests of how processes start, get new interpreters.
+
+The server forks twice and the process in between exits. The child then passes to the test process, which is a
+"subreaper" (prctl(2)) for that moment.
+"""
+
+import ctypes
+import gc
+import importlib
+import os
+import pickle
+import runpy
+import socket
+import subprocess
+import sys
+import threading
+from pathlib import Path
+
+ROOT = Path(__file__).parent.parent
+PR_SET_CHILD_SUBREAPER = 36  # linux/prctl.h
+REQUEST_BYTES_MAX = 1 << 17
+COMMAND_MODULES = ("cli.main", "cli.serve")
+WORKER_MODULES = ("node.media.worker", "node.media.variants", "node.media.derived", "node.video.inspection")
+
+is_on = False
+_servers = {}
+_lock = threading.Lock()
+_fork_exec = subprocess._fork_exec
+
+
+def install():
+    subprocess._fork_exec = _start
+
+
+def _start(*arguments):
+    """Return the id of a new process. The arguments are those that `Popen` passes to `fork_exec`."""
+    words, _, _, kept, cwd, variables, stdin, _, _, stdout, _, stderr = arguments[:12]
+    session, group, user, prepare = arguments[15], arguments[16], arguments[19], arguments[21]
+    words = [*map(os.fspath, words)]
+    modules = _preloaded(words)
+    environment = dict(os.environ if variables is None else (os.fsdecode(v).split("=", 1) for v in variables))
+    is_special = len(kept) > 1 or user is not None or prepare or "LD_PRELOAD" in environment
+    if not is_on or not modules or is_special or cwd not in (None, ROOT, "/"):
+        return _fork_exec(*arguments)
+    request = pickle.dumps((words, cwd, environment, session, group))
+    streams = [own if given == -1 else given for own, given in enumerate((stdin, stdout, stderr))]
+    with _lock:
+        server = _server(modules, environment)
+        prctl = ctypes.CDLL(None).prctl
+        prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
+        try:
+            socket.send_fds(server, [request], streams)
+            return int(server.recv(20))
+        finally:
+            prctl(PR_SET_CHILD_SUBREAPER, 0, 0, 0, 0)
+
+
+def _preloaded(words):
+    """Return the modules that the server for this program imports, or nothing if it has no server."""
+    match words:
+        case [sys.executable, "-m", "tests.cli.heliograph" | "tests.crash.heliograph", *_]:
+            return COMMAND_MODULES
+        case [sys.executable, "-c", program, *_] if program.endswith("main(prog_name='heliograph')"):
+            return COMMAND_MODULES
+        case [sys.executable, "-s", "-P", "-m", "node.media.worker", *_]:
+            return WORKER_MODULES
+    return ()
+
+
+def _server(modules, environment):
+    """Return the connection to the server that has imported these modules. It ends with the connection."""
+    if modules not in _servers:
+        ours, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
+        with theirs:
+            words = [sys.executable, "-m", __name__, *modules]
+            _servers[modules] = ours, subprocess.Popen(words, stdin=theirs, cwd=ROOT, env=environment)
+    return _servers[modules][0]
+
+
+def _serve():
+    """Fork for each request. Returns only in a child, with its command line."""
+    connection, test = socket.socket(fileno=os.dup(0)), os.getppid()
+    while True:
+        request, streams, _, _ = socket.recv_fds(connection, REQUEST_BYTES_MAX, 3)
+        if not request:
+            os._exit(0)
+        if (between := os.fork()) == 0:
+            if os.fork():
+                os._exit(0)
+            break
+        os.waitpid(between, 0)
+        for stream in streams:
+            os.close(stream)
+    while os.getppid() != test:
+        os.sched_yield()
+    words, cwd, environment, session, group = pickle.loads(request)
+    if session:
+        os.setsid()
+    if group >= 0:
+        os.setpgid(0, group)
+    for number, stream in enumerate(streams):
+        os.dup2(stream, number)
+        os.close(stream)
+    sys.stdin, sys.stdout, sys.stderr = open(0), open(1, "w", 1), open(2, "w", 1, errors="backslashreplace")  # noqa: SIM115
+    os.chdir(cwd or ROOT)
+    os.environ.clear()
+    os.environ.update(environment)
+    with connection:
+        connection.send(b"%d" % os.getpid())
+    return words
+
+
+if __name__ == "__main__":
+    gc.disable()
+    for name in sys.argv[1:]:
+        importlib.import_module(name)
+    gc.freeze()
+    gc.enable()
+    sys.orig_argv = _serve()
+    option, program, *sys.argv[1:] = (word for word in sys.orig_argv[1:] if word not in ("-s", "-P"))
+    if option == "-c":
+        exec(program, {"__name__": "__main__"})
+    else:
+        sys.modules.pop(program, None)
+        runpy.run_module(program, run_name="__main__", alter_sys=True)
