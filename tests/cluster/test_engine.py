@@ -383,16 +383,17 @@ async def test_a_frozen_copy_is_consistent_during_transfers(tmp_path):
         async with trio.open_nursery() as nursery:
             for start in range(80):  # enough transfers for a batch to wait at all times
                 nursery.start_soon(move, start)
-            commits = 0
             for _ in range(8):
-                await trio.sleep(0.02)
+                commits = node.engine.statistics().commits
+                with trio.fail_after(LONG_S):  # the apply threads continue
+                    while node.engine.statistics().commits == commits:
+                        await trio.sleep(0.005)
                 frozen = await node.engine.freeze()
                 assert len(frozen) == 2
                 assert frozen_sum(frozen) == 1000 * PARTITIONS
                 for shard in frozen:
                     shard.close()
-                assert node.engine.statistics().commits > commits  # the apply threads continue
-                commits = node.engine.statistics().commits
+                assert node.engine.statistics().commits > commits
             nursery.cancel_scope.cancel()
         await node.engine.at_rest()
         assert sum(node.balances()) == 1000 * PARTITIONS
