@@ -226,6 +226,11 @@ def tree(path):
 
 
 @cache
+def nodes(path):
+    return list(ast.walk(tree(path)))
+
+
+@cache
 def imports(path):
     return list(_imports(path))
 
@@ -237,7 +242,7 @@ def _imports(path):
     `from package import name` counts as `package.name` if that is one of the project's modules.
     """
     here = path.removesuffix(".py").split("/")
-    for node in ast.walk(tree(path)):
+    for node in nodes(path):
         if isinstance(node, ast.Import):
             for alias in node.names:
                 yield alias.name, node.lineno
@@ -356,8 +361,7 @@ def test_the_social_package_imports_no_other_package_of_the_node():
     assert not wrong, named(wrong)
 
 
-@pytest.mark.parametrize("path", CORE_SOURCES + sources(*EDGE_CORES))
-def test_cores_are_pure(path):
+def impurities(path):
     wrong = []
     for module, line in imports(path):
         package = module.split(".")[0]
@@ -365,7 +369,7 @@ def test_cores_are_pure(path):
             wrong.append(f"{path}:{line}: a core imports {module}")
         elif path in CORE_SOURCES and package in LAYERS and module_path(module) not in CORE_SOURCES:
             wrong.append(f"{path}:{line}: a core imports {module}, which is not a core")
-    for node in ast.walk(tree(path)):
+    for node in nodes(path):
         if not isinstance(node, ast.Call):
             continue
         called = node.func
@@ -375,14 +379,17 @@ def test_cores_are_pure(path):
             owner = called.value.id
             if called.attr == "urandom" or (owner in {"datetime", "date", "time"} and called.attr in CLOCKS):
                 wrong.append(f"{path}:{node.lineno}: a core calls {owner}.{called.attr}()")
+    return wrong
+
+
+def test_cores_are_pure():
+    wrong = [finding for path in CORE_SOURCES + sources(*EDGE_CORES) for finding in impurities(path)]
     assert not wrong, named(wrong)
 
 
-@pytest.mark.parametrize("path", APPLIED)
-def test_apply_functions_use_no_floats_and_no_order_of_sets(path):
-    """Sets of bytes and strings have a different order in each process."""
+def floats_and_orders_of_sets(path):
     wrong = []
-    for node in ast.walk(tree(path)):
+    for node in nodes(path):
         if isinstance(node, ast.For | ast.comprehension) and isinstance(node.iter, ast.Set | ast.SetComp):
             wrong.append(f"{path}:{node.iter.lineno}: iterates over a set")
         if isinstance(node, ast.Call) and isinstance(node.func, ast.Name) and node.func.id == "float":
@@ -391,6 +398,12 @@ def test_apply_functions_use_no_floats_and_no_order_of_sets(path):
             wrong.append(f"{path}:{node.lineno}: divides into a float")
         if isinstance(node, ast.Constant) and isinstance(node.value, float):
             wrong.append(f"{path}:{node.lineno}: has a float")
+    return wrong
+
+
+def test_apply_functions_use_no_floats_and_no_order_of_sets():
+    """Sets of bytes and strings have a different order in each process."""
+    wrong = [finding for path in APPLIED for finding in floats_and_orders_of_sets(path)]
     assert not wrong, named(wrong)
 
 
@@ -430,7 +443,7 @@ def test_no_caller_ignores_that_the_node_may_lag():
     wrong = [
         f"{path}:{node.lineno}: ignores the result of {call.func.attr}"
         for path in SOURCES
-        for node in ast.walk(tree(path))
+        for node in nodes(path)
         if isinstance(node, ast.Expr | ast.Assign) and isinstance(node.value, ast.Await)
         if isinstance(node, ast.Expr) or ast.unparse(node.targets[0]) == "_"
         if isinstance(call := node.value.value, ast.Call) and isinstance(call.func, ast.Attribute)

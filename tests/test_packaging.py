@@ -1,6 +1,5 @@
 """The files used to install Heliograph: the systemd unit, the container image, the requirements."""
 
-import ast
 import re
 import sys
 from importlib.metadata import packages_distributions
@@ -8,6 +7,7 @@ from pathlib import Path
 
 from cli.output import DENIED, USAGE
 from tests.lowest import pins
+from tests.test_layering import imports
 
 ROOT = Path(__file__).parents[1]
 OURS = ("storage", "cluster", "node", "cli", "bench")
@@ -45,10 +45,7 @@ def test_every_imported_package_is_required_with_a_lower_bound():
     distributions = packages_distributions()
     for folder in OURS[:-1]:
         for file in (ROOT / folder).rglob("*.py"):
-            for node in ast.walk(ast.parse(file.read_text())):
-                names = [alias.name for alias in node.names] if isinstance(node, ast.Import) else []
-                if isinstance(node, ast.ImportFrom) and not node.level:
-                    names = [node.module]
-                for name in {name.partition(".")[0] for name in names} - set(OURS) - sys.stdlib_module_names:
-                    found = {one.lower().replace("_", "-") for one in distributions[name]}
-                    assert found & required, f"{file.relative_to(ROOT)} imports {name}"
+            names = {module.partition(".")[0] for module, _ in imports(file.relative_to(ROOT).as_posix())}
+            for name in names - set(OURS) - sys.stdlib_module_names:
+                found = {one.lower().replace("_", "-") for one in distributions[name]}
+                assert found & required, f"{file.relative_to(ROOT)} imports {name}"

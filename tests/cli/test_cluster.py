@@ -190,12 +190,14 @@ def test_members_can_be_changed_by_command(pair):
         assert heliograph("cluster", *words, "--data", first).returncode == 2
 
 
+@pytest.mark.proof
 def test_a_node_with_an_invalid_invitation_cannot_join(pair, tmp_path):
     wrong = heliograph("node", "run", "--data", tmp_path / "x", *FREE, *peers(), "--join", "abc")
     assert wrong.returncode == 1 and "an invitation begins with" in wrong.stderr
     assert not (tmp_path / "x").exists()
 
 
+@pytest.mark.proof
 def test_a_port_in_use_does_not_use_up_the_invitation(pair, tmp_path):
     first, _ = pair
     token = heliograph("cluster", "invite", "--data", first).stdout.strip()

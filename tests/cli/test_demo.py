@@ -54,6 +54,7 @@ def until(stream, last):
     return "".join(lines)
 
 
+@pytest.mark.proof
 def test_the_demo_has_twelve_users_until_it_is_interrupted(photos, temporary):
     process = start(temporary, "--photos", photos, "--http", "127.0.0.1:0", "--json")
     try:

@@ -31,6 +31,7 @@ def packed(path, files):
     return path
 
 
+@pytest.mark.proof
 def test_an_account_moves_to_another_installation(node, tmp_path):
     ada = Person(node, tmp_path / "ada").sign_up("ada")
     for number in range(3):

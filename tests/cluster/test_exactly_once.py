@@ -14,6 +14,7 @@ from cluster.partition.keys import INBOX_CURSORS, OUTBOX, InboxCursorKey
 from cluster.partition.outbox_relay import OutboxRelay
 from tests.cluster.bank_machine import Bank, balance, decode, encode, notes
 from tests.partition_fixture import Partitions
+from tests.storage.examples import examples
 
 PARTITIONS = 3
 MONEY = 100  # of each account at the start
@@ -147,4 +148,4 @@ class LossyWay(RuleBasedStateMachine):
 
 
 TestLossyWay = LossyWay.TestCase
-TestLossyWay.settings = settings(max_examples=60, stateful_step_count=40, deadline=None)
+TestLossyWay.settings = settings(max_examples=examples(60), stateful_step_count=40, deadline=None)

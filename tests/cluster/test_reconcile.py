@@ -7,6 +7,7 @@ from hypothesis import strategies as st
 from cluster.members.reconcile import CAUGHT_UP_LAG, Transfer, is_needed, next_step
 from cluster.raft.messages import Configuration
 from cluster.raft.ready import AddLearner, Demote, Promote, RaftStatistics, Remove
+from tests.storage.examples import examples
 
 LAST = 10_000
 STEPS_MAX = 40  # each of seven nodes is added, promoted, demoted and removed at most, plus one transfer
@@ -237,7 +238,7 @@ def is_settled(group):
 
 
 @given(groups())
-@settings(max_examples=500, deadline=None)
+@settings(max_examples=examples(500), deadline=None)
 def test_steps_reach_the_layout_and_keep_a_majority(group):
     group.settle()
     assert group.learners <= group.members
@@ -255,7 +256,7 @@ def test_steps_reach_the_layout_and_keep_a_majority(group):
 
 
 @given(groups())
-@settings(max_examples=500, deadline=None)
+@settings(max_examples=examples(500), deadline=None)
 @pytest.mark.proof
 def test_the_layout_is_reached_when_all_members_are_alive(group):
     group.settle()
@@ -267,7 +268,7 @@ def test_the_layout_is_reached_when_all_members_are_alive(group):
 
 
 @given(groups(), st.sets(st.sampled_from(NODES)))
-@settings(max_examples=500, deadline=None)
+@settings(max_examples=examples(500), deadline=None)
 @pytest.mark.proof
 def test_a_group_ends_with_a_fit_leader_and_an_odd_number_of_voters(group, unfit):
     group.alive |= group.members

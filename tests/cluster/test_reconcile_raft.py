@@ -8,6 +8,7 @@ from cluster.members.reconcile import Transfer, next_step
 from cluster.raft.messages import is_configuration
 from tests.cluster.raft.manual_network import ManualNetwork
 from tests.cluster.raft.replica_fixture import name, node
+from tests.storage.examples import examples
 
 NODES = range(1, 8)
 PARTITIONS = 4
@@ -127,7 +128,7 @@ histories = st.lists(st.tuples(st.sampled_from(DEEDS), st.sampled_from(NODES)), 
 
 
 @given(histories, st.integers(0, PARTITIONS - 1))
-@settings(max_examples=100, deadline=None)
+@settings(max_examples=examples(100), deadline=None)
 def test_groups_follow_the_layout_and_lose_nothing(history, partition):
     cluster = Cluster(partition)
     for deed, number in history:

@@ -122,7 +122,7 @@ async def test_positions_of_a_token_are_waited_for(tmp_path):
             await follower.router.wait_for((2, P, 1))
 
 
-@pytest.mark.parametrize("way", ["cut", "freeze"])
+@pytest.mark.parametrize("way", ["cut", pytest.param("freeze", marks=pytest.mark.proof)])
 async def test_a_node_without_links_is_not_current(tmp_path, way):
     async with three(tmp_path) as (cluster, leader, follower, _other):
         network = cluster.network

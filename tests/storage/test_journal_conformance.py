@@ -14,6 +14,7 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, pr
 
 from storage.journal import Entry, HardState, Journal, JournalFailed, JournalFull, Truncation
 from storage.memory_journal import MemoryJournal
+from tests.storage.examples import examples
 
 SEGMENT_BYTES = 16 << 10
 SECTOR_BYTES = 512
@@ -387,7 +388,7 @@ class InMemoryAgainstAList(AgainstAList):
 
 
 EFFORT = settings(
-    max_examples=60, stateful_step_count=30, deadline=None, suppress_health_check=list(HealthCheck)
+    max_examples=examples(60), stateful_step_count=30, deadline=None, suppress_health_check=list(HealthCheck)
 )
 TestOnDiskAgainstAList = OnDiskAgainstAList.TestCase
 TestOnDiskAgainstAList.settings = EFFORT

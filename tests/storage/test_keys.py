@@ -19,6 +19,7 @@ from storage.keys import (
     partition_range,
 )
 from tests.storage.declared import KEY_TYPES, key_example, key_fields, key_strategy
+from tests.storage.examples import examples
 
 # Types with the same fields share their code, so one of each layout stands for all.
 LAYOUTS = {
@@ -26,7 +27,7 @@ LAYOUTS = {
     for key_type in KEY_TYPES
 }
 every_key_type = pytest.mark.parametrize("key_type", LAYOUTS.values(), ids=lambda t: t.__name__)
-few = settings(max_examples=15)  # for each of the layouts
+few = settings(max_examples=examples(20))  # for each of the layouts
 
 
 def home(key):

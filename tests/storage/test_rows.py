@@ -14,6 +14,7 @@ from storage.memory_rows import MemoryRows
 from storage.records import Codec, RecordDamaged
 from storage.rows import PRESENT, Overlay, Present, Table
 from storage.shard import Shard
+from tests.storage.examples import examples
 
 ALL_KEYS = [b"\0", b"\0\0", b"\1", b"\1\2", b"\2", b"\3"]  # few, so that each is changed often
 KEYS = st.sampled_from(ALL_KEYS)
@@ -151,10 +152,10 @@ class OverlayOverLmdb(OverlayAgainstDict):
 
 
 SETTINGS = settings(
-    max_examples=60, stateful_step_count=40, deadline=None, suppress_health_check=list(HealthCheck)
+    max_examples=examples(60), stateful_step_count=40, deadline=None, suppress_health_check=list(HealthCheck)
 )
 TestOverlayInMemory = OverlayAgainstDict.TestCase
-TestOverlayInMemory.settings = settings(SETTINGS, max_examples=150)
+TestOverlayInMemory.settings = settings(SETTINGS, max_examples=examples(150))
 TestOverlayOverLmdb = OverlayOverLmdb.TestCase
 TestOverlayOverLmdb.settings = SETTINGS
 

@@ -31,7 +31,7 @@ def disturb(cluster):
         cluster.pause(cluster.scheduler.between(0, count - 1), cluster.scheduler.between(50, 400) * MS)
 
 
-@pytest.mark.parametrize("loss", [0.0, 0.05])
+@pytest.mark.parametrize("loss", [0.0, pytest.param(0.05, marks=pytest.mark.proof)])
 def test_six_nodes_know_of_a_failure_within_a_second(loss, tell):
     delays = []
     for seed in range(30):

@@ -29,6 +29,12 @@ def run(seeds, options, processes):
     return total
 
 
+def test_a_few_operations_leave_enough_copies():
+    total = run(range(2), QUICK, processes=1)
+    assert total.layouts and total.blobs
+
+
+@pytest.mark.proof
 def test_operations_leave_enough_copies():
     total = run(range(10), QUICK, processes=1)
     assert total.layouts >= 20 and total.blobs >= 15 and total.surplus_deleted >= 30

@@ -96,7 +96,7 @@ def test_a_history_with_too_few_events_is_reported():
     assert insufficient_coverage(busy, 60) == []
 
 
-@pytest.mark.parametrize("nodes", [1, 2, 7])
+@pytest.mark.parametrize("nodes", [1, 2, pytest.param(7, marks=pytest.mark.proof)])
 def test_clusters_of_other_sizes_can_be_simulated(nodes):
     world = World(3, SocialApplication(), Options(nodes=nodes, seconds=20))
     assert world.run().commits > 50

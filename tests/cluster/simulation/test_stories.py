@@ -197,6 +197,11 @@ class Story:
         assert len(self.world.nodes) == self.world.options.nodes
 
 
-@pytest.mark.parametrize("name", STORIES)
+LONG = ("a node that was offline for long gets snapshots", "a node with a new disk joins as another node")
+
+
+@pytest.mark.parametrize(
+    "name", [pytest.param(name, marks=pytest.mark.proof if name in LONG else ()) for name in STORIES]
+)
 def test_the_invariants_hold_after_each_story(name):
     Story(STORIES[name]).play()

@@ -17,6 +17,7 @@ from node.feeds.rendering import PostView, Renderer
 from node.social.audiences import AUDIENCES
 from tests.node.feeds.feed_fixture import Network, sign
 from tests.node.feeds.page_reader import ids_of
+from tests.storage.examples import examples
 
 PEOPLE = 6
 WHO = st.integers(0, PEOPLE - 1)
@@ -179,7 +180,7 @@ class EvictingMachine(FeedsMachine):
 @pytest.mark.parametrize("machine", [FeedsMachine, EvictingMachine])
 def test_cached_merged_and_simple_feeds_are_equal(machine):
     run_state_machine_as_test(
-        machine, settings=settings(max_examples=60, stateful_step_count=40, deadline=None)
+        machine, settings=settings(max_examples=examples(60), stateful_step_count=40, deadline=None)
     )
 
 

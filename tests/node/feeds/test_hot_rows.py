@@ -13,6 +13,7 @@ from node.settings import Feed
 from node.social import accounts, blocks, follows, likes
 from storage.memory_rows import MemoryRows
 from tests.node.social.media_fixture import MediaNetwork
+from tests.storage.examples import examples
 
 KEYS = [b"\0\0%d" % number for number in range(12)]
 
@@ -20,7 +21,7 @@ KEYS = [b"\0\0%d" % number for number in range(12)]
 @given(
     st.lists(st.tuples(st.booleans(), st.lists(st.sampled_from(KEYS), min_size=1)), max_size=60), st.data()
 )
-@settings(max_examples=200)
+@settings(max_examples=examples(200))
 def test_the_cache_returns_the_same_rows_as_the_store(steps, data):
     rows = MemoryRows()
     hot = HotRows(data.draw(st.sampled_from([0, 3 * ROW_BYTES, 8 * ROW_BYTES, 1 << 20])))
@@ -118,7 +119,7 @@ class FeedsWithHotRows(RuleBasedStateMachine):
 
 
 TestFeedsWithHotRows = FeedsWithHotRows.TestCase
-TestFeedsWithHotRows.settings = settings(max_examples=25, stateful_step_count=25, deadline=None)
+TestFeedsWithHotRows.settings = settings(max_examples=examples(25), stateful_step_count=25, deadline=None)
 
 
 def test_a_snapshot_that_replaces_rows_clears_them():

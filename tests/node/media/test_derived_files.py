@@ -145,6 +145,7 @@ async def test_an_offered_original_can_be_downloaded_without_private_data(tmp_pa
         assert (await node.http.get(url)).status_code == 404
 
 
+@pytest.mark.proof
 async def test_a_large_original_is_stored_and_sent_in_parts(tmp_path):
     data = large_picture(PART_BYTES + 5_000)  # most of it in comments, which are removed
     noise = encode(Image.effect_noise((4_000, 3_000), 90).convert("RGB"), "jpeg", quality=98)
@@ -228,6 +229,7 @@ async def test_new_posts_get_avif_files_while_the_node_is_idle(tmp_path, monkeyp
         assert all(len(urls[size]["avif"]) > 64 for size in ("small", "medium", "large"))
 
 
+@pytest.mark.proof
 async def test_a_focal_point_does_not_wait_for_a_remake(tmp_path, monkeypatch):
     monkeypatch.setattr(remaker, "REST", 1e6)  # a minute after each photo, as after a long video
     async with running(tmp_path / "node") as node:
@@ -245,6 +247,7 @@ async def test_a_focal_point_does_not_wait_for_a_remake(tmp_path, monkeypatch):
                 await trio.sleep(0.1)
 
 
+@pytest.mark.proof
 async def test_a_remake_continues_after_a_restart(tmp_path, monkeypatch):
     path = "/v1/admin/media/remake"
     async with running(tmp_path / "node") as node:

@@ -56,6 +56,7 @@ async def create(services, home, author, stored):
     return made.result.media[0]
 
 
+@pytest.mark.proof
 async def test_a_job_that_is_announced_before_its_commit_is_not_missed(tmp_path):
     async with node(tmp_path / "node", "storage.commit_delay_ms=1000") as services:
         # Each user is in another partition, so no other job wakes the runner for it.
@@ -109,7 +110,11 @@ def crashes_on_this_image(process):
 
 
 @pytest.mark.parametrize(
-    "make_faulty, words", [(reports_wrong_hashes, "hash"), (crashes_on_this_image, "signal 11")]
+    "make_faulty, words",
+    [
+        pytest.param(reports_wrong_hashes, "hash", marks=pytest.mark.proof),
+        (crashes_on_this_image, "signal 11"),
+    ],
 )
 async def test_failures_that_only_this_image_causes_count_as_attempts(
     tmp_path, monkeypatch, make_faulty, words
@@ -166,7 +171,10 @@ def kills_workers(process, is_over):
     return raising
 
 
-@pytest.mark.parametrize("make_faulty", [cannot_start_workers, crashes_on_every_image, kills_workers])
+@pytest.mark.parametrize(
+    "make_faulty",
+    [cannot_start_workers, crashes_on_every_image, pytest.param(kills_workers, marks=pytest.mark.proof)],
+)
 async def test_failures_of_the_node_do_not_count_as_attempts(
     tmp_path, monkeypatch, short_retry_delays, make_faulty
 ):

@@ -78,6 +78,7 @@ async def test_one_worker_processes_every_format(original, tmp_path):
     await until(lambda: has_ended(figures.worker_pids[0]))
 
 
+@pytest.mark.proof
 async def test_derived_files_are_made_from_one_decoding(original, tmp_path):
     source, into = original(encode(photo(2_500, 1_500), "jpeg")), tmp_path / "out"
     async with open_pool(PoolSettings(workers=1)) as pool:
@@ -373,7 +374,9 @@ ENDLESS_RESPONSE = "os.write(1, (60_000).to_bytes(4, 'big'))\n" + BUSY_LOOP.form
 
 
 @pytest.mark.parametrize(
-    "program", [BUSY_LOOP.format(before="pass"), ENDLESS_RESPONSE], ids=["busy loop", "endless response"]
+    "program",
+    [BUSY_LOOP.format(before="pass"), pytest.param(ENDLESS_RESPONSE, marks=pytest.mark.proof)],
+    ids=["busy loop", "endless response"],
 )
 @pytest.mark.parametrize(
     "limits, blame, words",
@@ -394,6 +397,7 @@ async def test_the_node_ends_a_worker_that_ignores_its_limits(
         assert pool.statistics().worker_pids == ()
 
 
+@pytest.mark.proof
 async def test_the_image_is_not_blamed_for_a_worker_that_never_becomes_ready(
     original, tmp_path, replace_worker, monkeypatch
 ):

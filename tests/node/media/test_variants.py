@@ -62,7 +62,9 @@ def colour_at(picture, x, y):
     return picture.convert("RGB").getpixel((int(x * picture.width), int(y * picture.height)))
 
 
-@pytest.mark.parametrize("name", FORMATS)
+@pytest.mark.parametrize(
+    "name", [pytest.param(name, marks=pytest.mark.proof if name == "gif" else ()) for name in FORMATS]
+)
 def test_every_format_gives_all_variants_with_the_reported_sizes(make, name, tmp_path):
     processed, picture = make(encode(photo(1300, 900), name))
     assert (processed.width, processed.height, processed.type) == (1300, 900, MIMES[name])

@@ -115,7 +115,13 @@ STEPS = {
 }
 
 
-@pytest.mark.parametrize("steps", [*itertools.permutations(STEPS, 4)], ids=" | ".join)
+ORDERS = [
+    pytest.param(steps, marks=pytest.mark.proof if number % 11 else ())
+    for number, steps in enumerate(itertools.permutations(STEPS, 4))
+]
+
+
+@pytest.mark.parametrize("steps", ORDERS, ids=" | ".join)
 def test_every_order_of_steps_with_pending_messages_ends_consistently(steps):
     """Tries each order of the steps, without deliveries in between, and with one message delivered after each
     step, in either direction."""

@@ -22,6 +22,7 @@ from node.social.close_friends import AddCloseFriend, RemoveCloseFriend
 from node.social.follows import Accept, Follow, Reject, RemoveFollower, Unfollow
 from node.social.mutes import MuteUser, UnmuteUser
 from tests.node.social.social_fixture import SocialNetwork
+from tests.storage.examples import examples
 
 PEOPLE = 4
 ANYBODY = st.integers(0, PEOPLE - 1)
@@ -117,5 +118,5 @@ class GraphWithFewFollows(Graph):
 TestGraph = Graph.TestCase
 TestGraphWithFewFollows = GraphWithFewFollows.TestCase
 TestGraph.settings = TestGraphWithFewFollows.settings = settings(
-    max_examples=150, stateful_step_count=40, deadline=None
+    max_examples=examples(150), stateful_step_count=40, deadline=None
 )

@@ -1,5 +1,7 @@
 """Floods of sign-ups, and other groups of accounts that are decided as one."""
 
+import pytest
+
 from node.social import cases, decision_log, groups, listings
 from node.social.account_deletion import DeleteAccount
 from node.social.accounts import UpdateProfile
@@ -55,6 +57,7 @@ def listed(network):
         after = page.after
 
 
+@pytest.mark.proof
 def test_a_flood_of_accounts_that_post_is_invisible_and_one_entry_in_the_queue():
     network = MediaNetwork()
     member = network.sign_up("member", 3)

@@ -28,6 +28,7 @@ from node.social.focal_points import SetFocus
 from node.social.post_choices import Choices
 from tests.node.social.media_fixture import MediaNetwork, all_rows, parts
 from tests.node.social.moderation_fixture import MODERATOR, decide
+from tests.storage.examples import examples
 
 USERS = 4
 # Large photos, some with the same parts, which the last one has twice.
@@ -353,7 +354,7 @@ class Lives(RuleBasedStateMachine):
 
 TestLives = Lives.TestCase
 TestLives.settings = settings(
-    max_examples=30,
+    max_examples=examples(30),
     stateful_step_count=40,
     deadline=None,
     suppress_health_check=[HealthCheck.too_slow, HealthCheck.data_too_large],

@@ -2,6 +2,7 @@
 
 from functools import partial
 
+import pytest
 import trio
 
 from node.video.tasks import VideoTasks
@@ -33,6 +34,7 @@ VideoTasks.encode_piece = encode_and_wait
 """
 
 
+@pytest.mark.proof
 async def test_only_the_piece_of_a_killed_node_is_repeated(tmp_path, monkeypatch):
     encode, encoded = VideoTasks.encode_piece, []
 

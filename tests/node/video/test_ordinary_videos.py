@@ -116,13 +116,13 @@ def is_near(one, other):
     ("name", "codec", "sound"),
     [
         ("a.avi", "libx264", "libmp3lame"),
-        ("a.avi", "mpeg4", "pcm_s16le"),
-        ("a.mts", "libx264", "aac"),
+        pytest.param("a.avi", "mpeg4", "pcm_s16le", marks=pytest.mark.proof),
+        pytest.param("a.mts", "libx264", "aac", marks=pytest.mark.proof),
         ("a.mts", "mpeg2video", "ac3"),
         ("a.mpg", "mpeg2video", "mp2"),
         ("a.wmv", "wmv2", "mp2"),
-        ("a.flv", "libx264", "aac"),
-        ("a.flv", "flv", "aac"),
+        pytest.param("a.flv", "libx264", "aac", marks=pytest.mark.proof),
+        pytest.param("a.flv", "flv", "aac", marks=pytest.mark.proof),
     ],
 )
 def test_each_picture_is_shown_once_and_in_order(tmp_path, name, codec, sound):

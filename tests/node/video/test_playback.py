@@ -4,6 +4,7 @@ import os
 import signal
 from pathlib import Path
 
+import pytest
 import trio
 
 from cluster.partition.commands import FEATURE_LEVEL
@@ -126,6 +127,7 @@ async def test_a_short_clip_of_a_private_account_plays_for_its_followers(tmp_pat
         await playlists(node.http, item["post"]["media"][0]["video"]["hls"])
 
 
+@pytest.mark.proof
 async def test_a_video_is_encoded_in_two_sizes_although_its_workers_are_killed(tmp_path):
     async with running(tmp_path / "node") as node:
         ada = await node.sign_up("ada")

@@ -152,7 +152,10 @@ TURN = 2 * math.pi / PERIOD  # radians between two samples
 WAVE = array("f", (LOUD * math.sin(TURN * at) for at in range(PERIOD)))
 
 
-@pytest.mark.parametrize(("name", "codec"), [("copied.mp4", "aac"), ("encoded.mkv", "libopus")])
+@pytest.mark.parametrize(
+    ("name", "codec"),
+    [("copied.mp4", "aac"), pytest.param("encoded.mkv", "libopus", marks=pytest.mark.proof)],
+)
 def test_sound_has_no_audible_join(tmp_path, name, codec):
     """The sound of a video with two pieces is one wave: a jump would bend it sharply."""
     shop = Workshop(tmp_path, tone(tmp_path / name, 22, codec))
