@@ -46,7 +46,7 @@ def compile_once():
     """In a new clone, each worker would compile all tests and rewrite their assertions, for ten seconds."""
     for name in SOURCES:
         compileall.compile_dir(ROOT / name, quiet=2, workers=0, rx=re.compile(r"/test_\w+\.py$"))
-    modules = (ROOT / "tests").rglob("test_*.py")
+    modules = [path for path in (ROOT / "tests").rglob("test_*.py") if "browser" not in path.parts]
     new = [path for path in modules if not any(path.parent.glob(f"__pycache__/{path.stem}.*pytest*"))]
     if len(new) > NEW_MODULES_MIN:
         collect = [sys.executable, "-m", "pytest", "--collect-only"]

@@ -22,6 +22,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).parent.parent
 PR_SET_CHILD_SUBREAPER = 36  # linux/prctl.h
+START_TIMEOUT_S = 60
 REQUEST_BYTES_MAX = 1 << 17
 COMMAND_MODULES = ("cli.main", "cli.serve")
 WORKER_MODULES = ("node.media.worker", "node.media.variants", "node.media.derived", "node.video.inspection")
@@ -75,6 +76,7 @@ def _server(modules, environment):
     """Return the connection to the server that has imported these modules. It ends with the connection."""
     if modules not in _servers:
         ours, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
+        ours.settimeout(START_TIMEOUT_S)
         with theirs:
             words = [sys.executable, "-m", __name__, *modules]
             _servers[modules] = ours, subprocess.Popen(words, stdin=theirs, cwd=ROOT, env=environment)
