@@ -1,7 +1,7 @@
 """Speeds tests up without changing what they check.
 
 Each node and each HTTP client of a test process would repeat some work, which is done only once here:
-compiling the templates takes longer than the rest of a node's start, and reading the public
+compiling the templates and routes takes longer than the rest of a node's start, and reading the public
 certificate authorities takes longer than a request. The results depend only on the arguments. Passphrases are
 hashed at low cost, and worker processes do not give way to other tests.
 """
@@ -15,10 +15,12 @@ import structlog
 from jinja2 import Environment
 
 from node.backups import seal
-from node.http import api, routes
+from node.http import api, quart_adapter, routes
+from node.http.application import Application, make_application
 from node.media import pool
 from node.media.worker import Limits
-from node.web import assets
+from node.settings import Http
+from node.web import assets, i18n
 
 
 def install():
@@ -29,6 +31,8 @@ def install():
     http_transport.create_ssl_context = cache(http_transport.create_ssl_context)
     Environment.compile = _once(Environment.compile, lambda _, *arguments: arguments)
     routes.signature = cache(routes.signature)
+    i18n.decode = cache(i18n.decode)
+    _share_url_maps()
     api.Assets = _once(api.Assets, lambda _: None)
 
 
@@ -44,3 +48,29 @@ def _once(method, key_of):
         return results[key]
 
     return kept
+
+
+def _share_url_maps():
+    """Let the listeners of all nodes share the framework's table of rules, half of a start's work."""
+    add_rule, make_adapter = Application.add_url_rule, Application.create_url_adapter
+
+    @cache
+    def url_map(rules):
+        model = make_application(Http())
+        for path, name, method in rules:
+            add_rule(model, path, name, methods=[method])
+        return model.url_map
+
+    def note_rule(app, path, endpoint=None, view_func=None, **options):
+        if view_func is None or view_func.__module__ != quart_adapter.__name__:  # a test's own route
+            return add_rule(app, path, endpoint, view_func, **options)
+        app.view_functions[endpoint] = view_func
+        vars(app).setdefault("rules", []).append((path, endpoint, *options["methods"]))
+
+    def adapter(app, request):
+        if rules := vars(app).pop("rules", None):
+            assert not any(app.url_map.iter_rules()), "a listener has routes of both kinds"
+            app.url_map = url_map(tuple(rules))
+        return make_adapter(app, request)
+
+    Application.add_url_rule, Application.create_url_adapter = note_rule, adapter
