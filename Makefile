@@ -16,7 +16,7 @@ SUDO   := $(if $(filter 0,$(shell id -u)),,sudo)
 # A second node on this machine needs an admin listener of its own: a free port, which the commands find by its data.
 ADMIN_PORT := $(if $(filter-out 8000,$(PORT)),--admin 127.0.0.1:0)
 
-.PHONY: help install run demo test test-programs proofs test-lowest test-web test-web-needs test-web-programs screenshots lint bench bench-needs simulate fuzz chaos clean
+.PHONY: help install run demo test test-slow test-programs proofs test-lowest test-web test-web-needs test-web-programs screenshots lint bench bench-needs simulate fuzz chaos clean
 help:
 	@sed -n 's/^\([a-z-]*\):.*## /  make \1	/p' $(MAKEFILE_LIST) | expand -t 20
 
@@ -50,7 +50,10 @@ lint: $(STAMP)  ## style and types
 
 # Two tests per core, because quick tests wait half of their time for disks and other processes.
 test: $(STAMP)  ## the quick tests, within five minutes on two cores; PROOFS=part adds a part of the long proofs
-	PROOFS=$(PROOFS) $(PYTEST) --numprocesses $$((2 * $$(nproc))) $(if $(PROOFS),,-m 'not proof')
+	PROOFS=$(PROOFS) $(PYTEST) --numprocesses $$((2 * $$(nproc))) $(if $(PROOFS),,-m 'not proof and not slow')
+
+test-slow: $(STAMP)  ## the tests that take a second or more each, most of them with a cluster
+	$(PYTEST) --numprocesses $$((2 * $$(nproc))) -m 'slow and not proof'
 
 # For the proofs: one of Kafka's clients, and what the benchmarks compare with. What cannot be installed is left out.
 test-programs:

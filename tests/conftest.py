@@ -96,9 +96,10 @@ def has_only_proofs(config):
 
 
 def pytest_ignore_collect(collection_path, config):
-    """If only proofs run, import only their modules: importing all tests takes each process ten seconds."""
+    """If only proofs or slow tests run, import only their modules, because importing all takes seconds."""
+    mark = config.option.markexpr.partition(" ")[0]
     is_tests = collection_path.suffix == ".py" and collection_path.name.startswith("test_")
-    if has_only_proofs(config) and is_tests and "mark.proof" not in collection_path.read_text():
+    if mark in ("proof", "slow") and is_tests and f"mark.{mark}" not in collection_path.read_text():
         return True
     return None
 
@@ -161,5 +162,5 @@ def pytest_terminal_summary(terminalreporter, config):
     elif left_out := config.stash[PROOFS_LEFT_OUT]:
         terminalreporter.write_line(
             f"Not run: {left_out} long proofs, such as kills, power cuts and simulated histories "
-            "(`make proofs`), and the web app in a browser (`make test-web`)."
+            "(`make proofs`), the slow tests (`make test-slow`), and the browser tests (`make test-web`)."
         )

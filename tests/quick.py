@@ -8,10 +8,12 @@ hashed at low cost, and worker processes do not give way to other tests.
 
 import logging
 import os
-from functools import cache, wraps
+from functools import cache, partial, wraps
+from types import SimpleNamespace
 
 import httpx._transports.default as http_transport
 import structlog
+import zxcvbn
 from jinja2 import Environment
 
 from node.backups import seal
@@ -31,9 +33,16 @@ def install():
     http_transport.create_ssl_context = cache(http_transport.create_ssl_context)
     Environment.compile = _once(Environment.compile, lambda _, *arguments: arguments)
     routes.signature = cache(routes.signature)
-    i18n.decode = cache(i18n.decode)
+    languages = cache(partial(_languages, i18n.Catalogue.__init__))
+    i18n.Catalogue.__init__ = lambda self, folder=i18n.FOLDER: setattr(self, "languages", languages(folder))
+    zxcvbn.zxcvbn = _once(zxcvbn.zxcvbn, lambda password, names, **_: (password, *names))
     _share_url_maps()
     api.Assets = _once(api.Assets, lambda _: None)
+
+
+def _languages(initialise, folder):
+    initialise(catalogue := SimpleNamespace(), folder)
+    return catalogue.languages
 
 
 def _once(method, key_of):
@@ -41,10 +50,10 @@ def _once(method, key_of):
     results = {}
 
     @wraps(method)
-    def kept(*arguments):
-        key = key_of(*arguments)
+    def kept(*arguments, **options):
+        key = key_of(*arguments, **options)
         if key not in results:
-            results[key] = method(*arguments)
+            results[key] = method(*arguments, **options)
         return results[key]
 
     return kept

@@ -23,7 +23,7 @@ def test_each_like_of_a_round_is_a_new_one():
     assert len(likes) == len(set(likes)) == sum(map(len, rounds)) // len(MIX)
 
 
-@pytest.mark.proof
+@pytest.mark.slow
 def test_a_node_of_a_source_tree_serves_the_content(tmp_path, monkeypatch):
     for name, value in {"USERS": 4, "FOLLOWS": 2, "POSTS": 3, "LIKES": 2, "PAGE_POSTS": 9}.items():
         monkeypatch.setattr(api_content, name, value)
@@ -33,7 +33,7 @@ def test_a_node_of_a_source_tree_serves_the_content(tmp_path, monkeypatch):
         assert "node_id" in node.command("cluster", "init")
 
 
-@pytest.mark.proof
+@pytest.mark.slow
 def test_a_node_that_cannot_start_is_reported_with_its_output(tmp_path):
     with (
         pytest.raises(RuntimeError, match="nonsense"),

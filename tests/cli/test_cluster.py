@@ -175,6 +175,7 @@ def test_layouts_are_staged_planned_and_applied(pair):
     well(second, 2)
 
 
+@pytest.mark.slow
 def test_members_can_be_changed_by_command(pair):
     first, second = pair
     for what in ("repair", "scrub"):
@@ -190,14 +191,14 @@ def test_members_can_be_changed_by_command(pair):
         assert heliograph("cluster", *words, "--data", first).returncode == 2
 
 
-@pytest.mark.proof
+@pytest.mark.slow
 def test_a_node_with_an_invalid_invitation_cannot_join(pair, tmp_path):
     wrong = heliograph("node", "run", "--data", tmp_path / "x", *FREE, *peers(), "--join", "abc")
     assert wrong.returncode == 1 and "an invitation begins with" in wrong.stderr
     assert not (tmp_path / "x").exists()
 
 
-@pytest.mark.proof
+@pytest.mark.slow
 def test_a_port_in_use_does_not_use_up_the_invitation(pair, tmp_path):
     first, _ = pair
     token = heliograph("cluster", "invite", "--data", first).stdout.strip()

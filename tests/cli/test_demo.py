@@ -54,7 +54,7 @@ def until(stream, last):
     return "".join(lines)
 
 
-@pytest.mark.proof
+@pytest.mark.slow
 def test_the_demo_has_twelve_users_until_it_is_interrupted(photos, temporary):
     process = start(temporary, "--photos", photos, "--http", "127.0.0.1:0", "--json")
     try:
@@ -115,6 +115,7 @@ def test_two_of_three_demo_nodes_continue_after_one_is_killed(photos, temporary)
             os.kill(node["pid"], 0)
 
 
+@pytest.mark.slow
 def test_a_port_in_use_is_reported_in_one_line(photos, temporary):
     with socket.create_server(("127.0.0.1", 0)) as used_port:
         process = start(temporary, "--photos", photos, "--http", f"127.0.0.1:{used_port.getsockname()[1]}")
@@ -124,6 +125,7 @@ def test_a_port_in_use_is_reported_in_one_line(photos, temporary):
     assert list(temporary.iterdir()) == []
 
 
+@pytest.mark.slow
 def test_a_demo_cluster_does_not_start_if_a_port_is_in_use(photos, temporary):
     with socket.create_server(("127.0.0.1", 0)) as used_port:
         port = used_port.getsockname()[1]
@@ -147,6 +149,7 @@ def test_a_folder_without_photos_is_rejected(temporary):
     assert process.returncode == 2 and "no photos" in output
 
 
+@pytest.mark.slow
 def test_the_photos_of_a_folder_are_used(photos):
     pictures = found_in(photos)
     assert [picture.title for picture in pictures] == ["a bridge", "cut", "page", "the hills"]

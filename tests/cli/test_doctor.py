@@ -67,6 +67,7 @@ def findings(data):
     return {one["check"]: one for one in json.loads(doctor(data, "--json").stdout)}
 
 
+@pytest.mark.slow
 def test_behind_a_proxy(tmp_path):
     data = tmp_path / "data"
     with proxy() as (handler, url), running(data, f"http.public_url={url}") as own:

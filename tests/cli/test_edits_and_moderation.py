@@ -203,6 +203,7 @@ def test_admins_manage_lists_of_forbidden_pictures_and_words(data, node, tmp_pat
     admin("node", "reindex")
 
 
+@pytest.mark.slow
 def test_admins_keep_evidence_and_download_it(people, data, tmp_path):
     ada, ben, post = people
     link = ben.type("comment", post["id"], "A threat").stderr.split()[-1]

@@ -31,7 +31,7 @@ def packed(path, files):
     return path
 
 
-@pytest.mark.proof
+@pytest.mark.slow
 def test_an_account_moves_to_another_installation(node, tmp_path):
     ada = Person(node, tmp_path / "ada").sign_up("ada")
     for number in range(3):
@@ -67,6 +67,7 @@ def archived(path):
         ]
 
 
+@pytest.mark.slow
 def test_instagram_in_two_parts(node, tmp_path, monkeypatch):
     bob = Person(node, tmp_path / "bob").sign_up("bob")
     media = [

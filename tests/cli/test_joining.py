@@ -81,6 +81,7 @@ def test_applications_can_be_approved_and_rejected(operator, data, tmp_path):
     assert "Full." in told.stderr
 
 
+@pytest.mark.slow
 def test_the_site_has_texts_colours_and_a_logo(operator, data, tmp_path):
     operator.ask(
         "site", "set", "--colours", "wood", "--welcome", "Hi", "--front-posts", "http://x.example/p/12, 13"

@@ -112,7 +112,7 @@ def test_a_second_node_on_the_directory_says_so(served):
     assert "in use by the node with process id" in done.stderr and "Traceback" not in done.stderr
 
 
-@pytest.mark.proof
+@pytest.mark.slow
 def test_ends_that_are_the_worlds_fault_have_a_clear_word(tmp_path):
     with socket.create_server(("127.0.0.1", 0)) as taken:
         at = f"127.0.0.1:{taken.getsockname()[1]}"
@@ -179,10 +179,10 @@ def test_a_damaged_shard_stops_the_start_and_is_found_by_check(tmp_path):
     ("words", "said"),
     [
         (("--set", "http.prt=1"), "did you mean http.port?"),
-        pytest.param(("--set", "media.workers=many"), "media.workers", marks=pytest.mark.proof),
+        pytest.param(("--set", "media.workers=many"), "media.workers", marks=pytest.mark.slow),
         (("--http", "8000"), "write HOST:PORT"),
         (("--http", "::1:8000"), "write HOST:PORT"),
-        pytest.param(("--config", "/nonexistent.toml"), "cannot be read", marks=pytest.mark.proof),
+        pytest.param(("--config", "/nonexistent.toml"), "cannot be read", marks=pytest.mark.slow),
     ],
 )
 def test_bad_settings_exit_2(tmp_path, words, said):
@@ -191,7 +191,7 @@ def test_bad_settings_exit_2(tmp_path, words, said):
     assert not (tmp_path / "node").exists()
 
 
-@pytest.mark.proof
+@pytest.mark.slow
 def test_an_interrupt_drains_and_a_restart_is_quick(tmp_path):
     with node(tmp_path / "node") as process:
         process.send_signal(signal.SIGINT)
@@ -200,6 +200,7 @@ def test_an_interrupt_drains_and_a_restart_is_quick(tmp_path):
         assert result("node", "status", "--data", tmp_path / "node")["boots"] == 2
 
 
+@pytest.mark.slow
 def test_console_logs_come_with_a_greeting(tmp_path):
     process = subprocess.Popen(
         [
@@ -324,7 +325,7 @@ def test_toml_has_the_same_values_and_nothing_that_a_terminal_obeys(tmp_path):
     assert tomllib.loads(shown)["cluster"]["zone"] == zone
 
 
-@pytest.mark.proof
+@pytest.mark.slow
 def test_backup_check_compact_and_restore(tmp_path):
     data, destination, secret = tmp_path / "node", tmp_path / "backups", tmp_path / "passphrase"
     secret.write_text("two words or more\n")

@@ -29,7 +29,7 @@ async def until_lines(reader, count):
     return [json.loads(line)["value"] for line in printed.splitlines()]
 
 
-@pytest.mark.proof
+@pytest.mark.slow
 async def test_commands_continue_at_another_node(tmp_path, monkeypatch):
     monkeypatch.setattr(resumable, "ELSEWHERE_S", 0.5)
     monkeypatch.setattr(resumable, "REQUEST_BYTES", PART_BYTES)

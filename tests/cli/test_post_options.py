@@ -13,6 +13,7 @@ def ada(tmp_path_factory):
         yield Person(url, folder / "ada").sign_up("ada")
 
 
+@pytest.mark.slow
 def test_posts_can_be_drafted_changed_and_published(ada, tmp_path):
     files = [tmp_path / f"{number}.jpg" for number in range(3)]
     for number, file in enumerate(files):
@@ -48,6 +49,7 @@ def test_close_friends_and_muted_people(ada, tmp_path):
     assert (ada.json("mute", "bob")["mute"], ada.json("unmute", "bob")["mute"]) == (True, False)
 
 
+@pytest.mark.slow
 def test_preferences(ada):
     assert ada.json("preferences", "--audience", "everyone")["license"] == "all-rights-reserved"
     changed = ada.json("preferences", "--show", "camera", "--show", "lens", "--original")

@@ -66,7 +66,7 @@ def check_posted(post, url, photo):
     assert found.content == photo.read_bytes()
 
 
-@pytest.mark.proof
+@pytest.mark.slow
 def test_an_upload_continues_after_the_node_was_killed(tmp_path, photo):
     data = tmp_path / "data"
     with ExitStack() as stack:
@@ -83,7 +83,7 @@ def test_an_upload_continues_after_the_node_was_killed(tmp_path, photo):
             check_posted(json.loads(out), url, photo)
 
 
-@pytest.mark.proof
+@pytest.mark.slow
 def test_finished_uploads_are_not_sent_again_until_there_is_a_post(tmp_path, photo):
     """After a broken file in the same album, and after a refused post."""
     broken = tmp_path / "broken.jpg"
@@ -103,6 +103,7 @@ def test_finished_uploads_are_not_sent_again_until_there_is_a_post(tmp_path, pho
         assert json.loads((ada.home / "uploads.json").read_text()) == {}
 
 
+@pytest.mark.slow
 def test_an_upload_continues_when_the_command_is_started_again(tmp_path, photo):
     data = tmp_path / "data"
     with running(data) as url, gate_to(url) as gate:
@@ -119,7 +120,7 @@ def test_an_upload_continues_when_the_command_is_started_again(tmp_path, photo):
         check_posted(post, url, photo)
 
 
-@pytest.mark.parametrize("count", [pytest.param(1, marks=pytest.mark.proof), 2])
+@pytest.mark.parametrize("count", [pytest.param(1, marks=pytest.mark.slow), 2])
 def test_small_photos_are_posted_once_although_responses_are_lost(tmp_path, monkeypatch, count):
     small = tmp_path / "small.jpg"
     small.write_bytes(picture())

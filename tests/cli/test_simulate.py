@@ -2,6 +2,7 @@
 
 import json
 
+import pytest
 from click.testing import CliRunner
 
 from cli.main import main
@@ -23,6 +24,7 @@ def test_the_output_summarises_one_history(tmp_path):
     assert "all heals" in trace.read_text()
 
 
+@pytest.mark.slow
 def test_the_same_seed_gives_the_same_hash():
     one, other = (json.loads(run("--seed", "4", "--json").stdout) for _ in range(2))
     assert one == other

@@ -80,6 +80,7 @@ def test_topics_are_changed_and_groups_are_found(ada):
     assert "slow" in ada.type("topic", "lag", *data).stdout
 
 
+@pytest.mark.slow
 def test_mistakes_are_explained(ada):
     for words, stdin, code, said in (
         (("create", "a b"), None, 1, "name"),

@@ -509,6 +509,7 @@ def test_requests_to_block_can_be_repeated(photo):
     assert max(moved) == photo.stat().st_size
 
 
+@pytest.mark.slow
 def test_a_post_that_was_accepted_is_not_reported_as_failed(tmp_path):
     with socket.create_server(("127.0.0.1", 0)) as closed:
         url = f"http://127.0.0.1:{closed.getsockname()[1]}"

@@ -46,6 +46,7 @@ def check(assigned, nodes, copies):
             assert not emptier, f"partition {partition}: {zones} of {sizes}"
 
 
+@pytest.mark.slow
 @given(PLACES, PLACES, st.integers(1, 7))
 @settings(max_examples=80, deadline=None)
 def test_every_assignment_is_valid_whatever_came_before(before, nodes, copies):

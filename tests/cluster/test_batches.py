@@ -64,6 +64,7 @@ async def test_a_node_fetches_small_and_large_blobs_in_one_stream(tmp_path, monk
         assert not list((b.path / "staging").iterdir())
 
 
+@pytest.mark.slow
 async def test_damaged_and_missing_blobs_come_from_another_node(tmp_path):
     async with cluster(tmp_path, "abc") as (a, b, c):
         use_batches(a, b, c)

@@ -3,6 +3,7 @@
 from contextlib import asynccontextmanager
 from functools import partial
 
+import pytest
 import trio
 
 from cluster.partition.keys import HEADS, HEADS_PARTITION, HeadKey
@@ -134,6 +135,7 @@ class Held:
         return self.engine.committed_index(partition)
 
 
+@pytest.mark.slow
 async def test_a_change_of_leader_during_a_snapshot_does_no_harm(tmp_path, monkeypatch):
     """The received state is committed. Only its old term is refused, and the snapshot requested again."""
     monkeypatch.setattr(Replicator, "segments_kept", 0)
@@ -161,6 +163,7 @@ async def test_a_change_of_leader_during_a_snapshot_does_no_harm(tmp_path, monke
                 await trio.sleep(0.01)
 
 
+@pytest.mark.slow
 async def test_an_installation_continues_after_a_crash(tmp_path, monkeypatch):
     monkeypatch.setattr(Replicator, "segments_kept", 0)
     monkeypatch.setattr("cluster.snapshots.installing.INSTALL_ROWS", 20)

@@ -1,5 +1,6 @@
 """The relay: order per pair, one batch per destination, and the handling of responses."""
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -106,6 +107,7 @@ def test_trims_are_limited():
     assert max(cuts) <= TRIMS_PER_COMMAND_MAX and sum(cuts) == count
 
 
+@pytest.mark.slow
 def test_the_relay_is_full_at_its_limit():
     relay = OutboxRelay()
     relay.add(message(1, 5, n) for n in range(1, QUEUED_MAX))

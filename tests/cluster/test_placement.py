@@ -137,6 +137,7 @@ async def test_wrong_or_too_many_bytes_of_a_peer_are_rejected(tmp_path):
             await a.node.links.call(b.me, OfferBlob(b"no hash", 5, 1), deadline_s=5)
 
 
+@pytest.mark.slow
 async def test_many_small_blobs_at_once(tmp_path, monkeypatch):
     monkeypatch.setattr(placement, "PLACE_TIMEOUT_S", 60.0)  # a busy machine needs long for 300 files
     async with cluster(tmp_path, "abc") as keepers:

@@ -237,6 +237,7 @@ def is_settled(group):
     return group.voters == set(group.wanted) and group.leader == group.wanted[0]
 
 
+@pytest.mark.slow
 @given(groups())
 @settings(max_examples=examples(500), deadline=None)
 def test_steps_reach_the_layout_and_keep_a_majority(group):

@@ -23,6 +23,7 @@ def fill(keepers, count, size=1000):
     return found
 
 
+@pytest.mark.slow
 async def test_an_empty_node_gets_every_blob_from_the_others(tmp_path):
     async with cluster(tmp_path, "abc") as (a, b, c):
         held = fill([a, b], 60)

@@ -122,7 +122,7 @@ async def test_positions_of_a_token_are_waited_for(tmp_path):
             await follower.router.wait_for((2, P, 1))
 
 
-@pytest.mark.parametrize("way", ["cut", pytest.param("freeze", marks=pytest.mark.proof)])
+@pytest.mark.parametrize("way", ["cut", pytest.param("freeze", marks=pytest.mark.slow)])
 async def test_a_node_without_links_is_not_current(tmp_path, way):
     async with three(tmp_path) as (cluster, leader, follower, _other):
         network = cluster.network
@@ -231,6 +231,7 @@ async def test_a_leader_waits_for_distant_voters_unless_others_have_confirmed(tm
         assert found.indexes[0] == 0 < found.indexes[1]
 
 
+@pytest.mark.slow
 async def test_concurrent_readers_do_not_disturb_each_other(tmp_path, monkeypatch):
     monkeypatch.setattr(read_index, "ANNOUNCED_S", 0.0)  # the leader is asked at once
     async with three(tmp_path) as (_, leader, follower, _other):
@@ -259,6 +260,7 @@ async def _set(event):
     event.set()
 
 
+@pytest.mark.slow
 async def test_a_stopped_leader_only_delays_commands(tmp_path):
     async with three(tmp_path) as (cluster, leader, follower, other):
         done = 0
@@ -448,6 +450,7 @@ async def test_without_a_majority_writes_fail_and_reads_are_stale(tmp_path, soon
         )  # known for long, so callers do not wait again
 
 
+@pytest.mark.slow
 async def test_a_leader_without_followers_reports_an_unknown_outcome(tmp_path, soon_given_up):
     async with three(tmp_path) as (cluster, leader, follower, other):
         await cluster.network.cut(leader, follower)

@@ -100,6 +100,7 @@ async def test_a_state_is_installed_on_another_node(tmp_path):
         assert sent.sent_bytes == taken.received_bytes > 700_000
 
 
+@pytest.mark.slow
 async def test_a_state_that_the_follower_has_is_not_sent(tmp_path):
     async with nodes(tmp_path) as (a, b):
         a.fill(PARTITION, some_notes(100_000, 1), index=90, term=4)
@@ -145,6 +146,7 @@ async def test_concurrent_streams_are_limited(tmp_path, monkeypatch):
         assert most == 2 and len(b.installs) == 8
 
 
+@pytest.mark.slow
 async def test_a_damaged_row_is_not_sent(tmp_path):
     async with nodes(tmp_path) as (a, b):
         a.fill(PARTITION, some_notes(20_000, 1))

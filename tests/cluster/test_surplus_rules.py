@@ -122,6 +122,7 @@ class Cluster:
         return fewest
 
 
+@pytest.mark.slow
 def test_two_copies_always_remain():
     clusters = [Cluster(seed, SurplusRules) for seed in range(SEEDS)]
     assert min(cluster.run() for cluster in clusters) == OWNERS

@@ -38,6 +38,7 @@ def test_the_members_in_the_newest_log_decide_whether_there_is_a_majority():
     assert takeover({A: log(5, 6, voters=(A, B, C, D)), B: log(5, 5)}).node == A
 
 
+@pytest.mark.slow
 async def test_the_newest_survivor_takes_over_and_the_others_follow(tmp_path):
     async with formed(tmp_path, 4, voters=3) as cluster:
         first, second, voter, learner = cluster.nodes

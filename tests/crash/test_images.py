@@ -66,6 +66,7 @@ NO_SYNC_OF_DATA = GOOD.replace("os.fsync", "int")
 NO_SYNC_OF_NAME = GOOD.replace("sync(here);", "")
 
 
+@pytest.mark.slow
 def test_synced_data_is_always_there(scratch):
     assert outcomes(scratch, GOOD, new_file) == {DATA}
 

@@ -59,6 +59,7 @@ async def back_up(node, destination, passphrase=PASSPHRASE):
     return [json.loads(line) for line in answer.text.splitlines()]
 
 
+@pytest.mark.slow
 async def test_a_restored_backup_has_all_data_and_a_new_identity(tmp_path):
     destination, data = tmp_path / "backups", tmp_path / "node"
     async with running(data) as node:
@@ -101,6 +102,7 @@ async def test_a_second_backup_adds_only_new_blobs_and_both_are_complete(tmp_pat
     assert find_backup(destination) == backups_in(destination)[-1]
 
 
+@pytest.mark.slow
 async def test_a_backup_during_writes_is_consistent(tmp_path):
     """A follow is stored with the follower and with the followed user. A backup contains both records or can
     restore the missing one from a message."""
@@ -247,6 +249,7 @@ async def test_the_passphrase_can_be_changed_without_rewriting_the_backups(tmp_p
         assert verify(backup, silent, "another long one").damage_count == 0
 
 
+@pytest.mark.slow
 async def test_backups_in_the_old_format_stay_readable_and_new_ones_are_encrypted(tmp_path):
     fixture = Path(__file__).parents[1] / "fixtures" / "format-1" / "backup.tar.xz"
     with tarfile.open(fixture) as archive:
@@ -326,6 +329,7 @@ async def test_a_removed_disk_ends_a_backup_with_one_clear_line(tmp_path, monkey
         assert not destination.exists()  # nothing is written under the mount point
 
 
+@pytest.mark.slow
 async def test_a_backup_that_does_not_fit_is_rejected_at_once(tmp_path, monkeypatch):
     destination, data = tmp_path / "backups", tmp_path / "restored"
     async with running(tmp_path / "node") as node:
@@ -347,6 +351,7 @@ async def test_a_backup_that_does_not_fit_is_rejected_at_once(tmp_path, monkeypa
         assert failed["type"] == "failed" and "more machines" in failed["reason"]
 
 
+@pytest.mark.slow
 async def test_missing_files_are_named_and_restored_from_an_older_backup(tmp_path):
     complete, body = tmp_path / "complete", {"passphrase": PASSPHRASE}
     async with running(tmp_path / "node") as node:

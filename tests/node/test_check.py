@@ -88,7 +88,7 @@ def data(intact, tmp_path):
     return shutil.copytree(intact[0], tmp_path / "node")
 
 
-@pytest.mark.proof
+@pytest.mark.slow
 async def test_intact_data_passes_before_and_after_compaction(data):
     before = check(data, silent)
     assert before.damage == () and before.at_rest and before.blobs > 0
@@ -101,6 +101,7 @@ async def test_intact_data_passes_before_and_after_compaction(data):
         assert len(await (await node.sign_in("bob")).feed()) == 1
 
 
+@pytest.mark.slow
 def test_each_kind_of_damage_is_described(intact, tmp_path):
     intact, (ada, bob, post, digest) = intact
     (blob,) = (intact / "blobs").rglob(digest + ".*")
@@ -160,6 +161,7 @@ def test_a_damaged_journal_is_reported_and_not_changed(data):
     assert segment.read_bytes() == content
 
 
+@pytest.mark.slow
 async def test_commands_that_the_shards_have_not_applied_are_not_damage(data, tmp_path):
     """After a kill, the journal may be ahead of the shards."""
     early = tmp_path / "early"
@@ -195,6 +197,7 @@ def test_the_counts_of_a_partition_are_compared_with_its_rows(intact, data):
     assert finding == f"partition {partition}: dead_rows is 3, but the number of rows is 0"
 
 
+@pytest.mark.slow
 def test_an_unfinished_snapshot_is_damage_only_if_its_file_is_missing(intact, tmp_path, monkeypatch):
     monkeypatch.setattr("cluster.snapshots.installing.INSTALL_ROWS", 20)
     data, source = shutil.copytree(intact[0], tmp_path / "n"), MemoryRows()

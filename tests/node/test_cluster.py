@@ -80,7 +80,7 @@ async def stopped(member):
             await trio.sleep(0.05)
 
 
-@pytest.mark.proof
+@pytest.mark.slow
 async def test_three_nodes_as_their_operators_see_them(tmp_path):
     async with running_cluster(tmp_path, "abc") as (a, b, c):
         seen = [await _of_one_mind(member) for member in (a, b, c)]
@@ -186,6 +186,7 @@ async def test_only_a_node_that_has_left_says_that_its_data_can_be_deleted(tmp_p
         services.cluster._expelled = None
 
 
+@pytest.mark.slow
 async def test_who_may_join_and_who_may_not(tmp_path):
     async with running_cluster(tmp_path, "a") as (a,), running_cluster(tmp_path / "other", "x") as (x,):
         token = await invited(a)
@@ -218,6 +219,7 @@ async def test_a_node_that_nobody_could_reach_says_so_before_it_is_one_of_a_clus
         assert (await node.admin.get("/v1/admin/cluster/status")).json()["alone"]
 
 
+@pytest.mark.slow
 async def test_a_join_that_was_cut_goes_on_where_it_was(tmp_path):
     settings = load(flags=SMALL, environment={})
     async with running_cluster(tmp_path, "a") as (a,):
@@ -284,6 +286,7 @@ async def test_a_restored_copy_is_refused_and_a_restarted_node_catches_up(tmp_pa
             await well(a, 2)
 
 
+@pytest.mark.slow
 async def test_invitations_are_refused_when_the_cluster_is_full(tmp_path, monkeypatch):
     async with running_cluster(tmp_path, "ab") as (a, b):
         assert (await order(a, "invitations", code=201))["free_places"] == MEMBERS_MAX - 2
@@ -296,7 +299,7 @@ async def test_invitations_are_refused_when_the_cluster_is_full(tmp_path, monkey
         assert "the cluster has 2 nodes, edge nodes included, and cannot have more" in answer.text
 
 
-@pytest.mark.proof
+@pytest.mark.slow
 async def test_an_unreachable_node_is_left_out_when_replicas_are_compared(tmp_path):
     async with running_cluster(tmp_path, "abc") as (a, _, c):
         await well(a, 3)

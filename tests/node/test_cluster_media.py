@@ -69,7 +69,7 @@ async def test_every_node_stores_and_serves_all_photos_and_old_records(tmp_path,
         await read_old_records(a, ada, c)
 
 
-@pytest.mark.proof
+@pytest.mark.slow
 async def test_any_node_makes_larger_sizes_also_at_the_same_time(tmp_path):
     async with running_cluster(tmp_path, "abc") as members:
         ada = await members[0].node.sign_up("ada")
@@ -92,7 +92,7 @@ async def test_any_node_makes_larger_sizes_also_at_the_same_time(tmp_path):
             assert not letters
 
 
-@pytest.mark.proof
+@pytest.mark.slow
 async def test_the_steps_of_an_upload_can_use_different_nodes(tmp_path):
     async with running_cluster(tmp_path, "abc") as (a, b, c):
         ada = await a.node.sign_up("ada")

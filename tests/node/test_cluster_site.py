@@ -1,5 +1,6 @@
 """Everything about joining a site is shared by all nodes of a cluster."""
 
+import pytest
 import trio
 
 from tests.node.cluster_fixture import READY_S, running_cluster
@@ -20,6 +21,7 @@ async def test_an_invitation_that_is_used_up_at_one_node_is_invalid_at_the_other
         assert again.json()["code"] == "invitation_used"
 
 
+@pytest.mark.slow
 async def test_texts_lists_and_logos_of_one_node_are_known_to_the_others(tmp_path):
     async with running_cluster(tmp_path, "ab") as (a, b):
         text = {"text": "Be kind.", "important": True}
@@ -54,6 +56,7 @@ async def queue(member, count):
     return found["cases"]
 
 
+@pytest.mark.slow
 async def test_a_report_at_one_node_is_decided_at_another(tmp_path):
     async with running_cluster(tmp_path, "ab") as (a, b):
         eve, ada = await a.node.sign_up("eve"), await b.node.sign_up("ada")

@@ -125,6 +125,7 @@ async def test_users_see_their_own_writes_at_every_node_with_any_token(tmp_path)
             await send_write(writer, "DELETE", f"/v1/users/{bob.id}/block")
 
 
+@pytest.mark.slow
 async def test_the_token_of_a_write_shows_its_effect_on_other_users_at_every_node(tmp_path):
     async with three_nodes(tmp_path) as nodes:
         ada, bob = await nodes[0].sign_up("ada"), await nodes[1].sign_up("bob")
@@ -150,7 +151,7 @@ async def test_the_token_of_a_write_shows_its_effect_on_other_users_at_every_nod
             await check(nodes, ada, followed, (token,))
 
 
-@pytest.mark.proof
+@pytest.mark.slow
 async def test_a_new_account_can_be_blocked_at_another_node_at_once(tmp_path):
     async with three_nodes(tmp_path) as nodes:
         ada = await nodes[0].sign_up("ada")

@@ -3,6 +3,7 @@
 from contextlib import nullcontext
 from types import SimpleNamespace
 
+import pytest
 import trio
 
 from node.discovery.trend_watch import TrendWatch
@@ -39,6 +40,7 @@ async def test_push_messages_and_trends_wait_for_the_repair(autojump_clock):
         assert rows.reads > 3
 
 
+@pytest.mark.slow
 async def test_live_events_begin_without_damaged_streams(nursery):
     damaged = Damaged()
     reads = iter([damaged.read] * PARTITIONS)

@@ -21,6 +21,7 @@ def cached(member):
     return {path.name.partition(".")[0] for path in (member.data / "cache").glob("??/??/*")}
 
 
+@pytest.mark.slow
 async def test_an_edge_node_makes_larger_sizes_for_the_owners(tmp_path):
     async with running_cluster(tmp_path, "a") as (a,):
         ada = await a.node.sign_up("ada")
@@ -36,7 +37,7 @@ async def test_an_edge_node_makes_larger_sizes_for_the_owners(tmp_path):
             assert hash_of(file) in a.blobs() and hash_of(file) not in e.blobs()
 
 
-@pytest.mark.proof
+@pytest.mark.slow
 async def test_an_edge_node_serves_photos_from_its_cache(tmp_path, monkeypatch):
     monkeypatch.setattr(prefetch_queue, "FOLLOWERS_MIN", 0)
     async with running_cluster(tmp_path, "abc") as (a, b, c):
@@ -95,7 +96,7 @@ async def test_an_edge_node_serves_photos_from_its_cache(tmp_path, monkeypatch):
             assert not e.blobs()
 
 
-@pytest.mark.proof
+@pytest.mark.slow
 async def test_other_nodes_renew_the_certificate_of_an_edge_node(tmp_path, monkeypatch):
     monkeypatch.setattr(member, "CERTIFICATE_CHECK_INTERVAL_S", 0.2)
     async with (

@@ -44,6 +44,7 @@ def cut_in_half(data):
         file.truncate((HEADER_BYTES + end) // 2)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("harm", [damage_records, cut_in_half])
 async def test_a_single_node_with_a_damaged_journal_starts_with_all_its_data(tmp_path, harm):
     data = tmp_path / "node"

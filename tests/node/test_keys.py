@@ -43,7 +43,7 @@ async def refuses(data, words):
             pass
 
 
-@pytest.mark.parametrize("has_fingerprint", [pytest.param(True, marks=pytest.mark.proof), False])
+@pytest.mark.parametrize("has_fingerprint", [pytest.param(True, marks=pytest.mark.slow), False])
 async def test_a_node_does_not_start_with_a_wrong_secret(tmp_path, has_fingerprint):
     data = tmp_path / "node"
     async with running(data) as node:
@@ -91,7 +91,7 @@ async def test_the_secret_can_be_restored_from_a_backup_and_a_wrong_one_is_rejec
     assert (keys / "cluster.secret").read_bytes() == secret
 
 
-@pytest.mark.proof
+@pytest.mark.slow
 async def test_a_member_can_get_the_secret_from_another_member(tmp_path):
     async with running_cluster(tmp_path, "ab") as (a, b):
         pass
@@ -104,6 +104,7 @@ async def test_a_member_can_get_the_secret_from_another_member(tmp_path):
             await ready(node)
 
 
+@pytest.mark.slow
 async def test_a_damaged_signing_key_is_replaced(tmp_path):
     data = tmp_path / "node"
     async with running(data) as node:
@@ -124,6 +125,7 @@ async def test_a_damaged_signing_key_is_replaced(tmp_path):
         assert not key.exists() and list(key.parent.glob("*.damaged"))
 
 
+@pytest.mark.slow
 async def test_an_invalid_admin_token_is_replaced_and_admits_nobody(tmp_path):
     data = tmp_path / "node"
     async with running(data):
@@ -137,6 +139,7 @@ async def test_an_invalid_admin_token_is_replaced_and_admits_nobody(tmp_path):
                 assert answer.status_code == 401, (content, given)
 
 
+@pytest.mark.slow
 async def test_the_permissions_of_readable_keys_are_restricted_at_the_start(tmp_path):
     data = tmp_path / "node"
     async with running(data):
@@ -148,7 +151,7 @@ async def test_the_permissions_of_readable_keys_are_restricted_at_the_start(tmp_
     assert modes == {0}
 
 
-@pytest.mark.proof
+@pytest.mark.slow
 async def test_the_certificate_and_key_of_a_member_are_created_again(tmp_path):
     async with running_cluster(tmp_path, "ab") as (a, b):
         pass
@@ -161,6 +164,7 @@ async def test_the_certificate_and_key_of_a_member_are_created_again(tmp_path):
                 await ready(node)
 
 
+@pytest.mark.slow
 async def test_a_lost_boot_count_is_restored_from_the_rows(tmp_path):
     data = tmp_path / "node"
     for _ in range(2):
@@ -175,6 +179,7 @@ async def test_a_lost_boot_count_is_restored_from_the_rows(tmp_path):
                 assert boots > before, content
 
 
+@pytest.mark.slow
 async def test_a_single_node_restored_from_a_copy_starts_after_its_boot_count_is_reset(tmp_path):
     data = tmp_path / "node"
     for _ in range(2):

@@ -40,6 +40,7 @@ async def no_leader_answers(*_):
     return None
 
 
+@pytest.mark.slow
 async def test_a_new_photo_is_not_denied_while_another_node_publishes_it(tmp_path, monkeypatch):
     async with running_cluster(tmp_path, "a") as (a,):
         ada = await a.node.sign_up("ada")

@@ -40,6 +40,7 @@ async def download(node, url, **headers):
     return answer.content
 
 
+@pytest.mark.slow
 async def test_a_large_photo_is_stored_as_parts_and_served_in_ranges(tmp_path):
     photo = large_picture(SIZE)
     async with running(tmp_path / "node") as node:
@@ -87,6 +88,7 @@ async def test_an_upload_url_accepts_a_large_photo_again(tmp_path):
         assert other.json()["code"] == "upload_mismatch"
 
 
+@pytest.mark.slow
 async def test_large_photos_from_before_the_upgrade_stay_files_and_are_shared(tmp_path, monkeypatch):
     """Also if the response to an upload was lost, and the client repeats it after the upgrade."""
     photo = large_picture(SIZE)
@@ -110,6 +112,7 @@ async def test_large_photos_from_before_the_upgrade_stay_files_and_are_shared(tm
     assert check(tmp_path / "node", silent).damage == ()
 
 
+@pytest.mark.slow
 async def test_deleted_large_photos_free_their_space(tmp_path, monkeypatch):
     monkeypatch.setattr(gc, "ROUND_INTERVAL_S", 0.2)
     monkeypatch.setattr(gc, "SHORT_ROUND_INTERVAL_S", 0.1)
@@ -137,7 +140,7 @@ async def test_deleted_large_photos_free_their_space(tmp_path, monkeypatch):
     assert (report.damage, report.blobs) == ((), 0)
 
 
-@pytest.mark.proof
+@pytest.mark.slow
 async def test_a_backup_has_the_parts_of_large_photos(tmp_path):
     photo = large_picture(SIZE)
     async with running(tmp_path / "node") as node:
@@ -157,6 +160,7 @@ async def test_a_backup_has_the_parts_of_large_photos(tmp_path):
     assert check(tmp_path / "restored", silent).damage == ()
 
 
+@pytest.mark.slow
 async def test_a_missing_part_is_damage(tmp_path):
     photo = large_picture(SIZE)
     async with running(tmp_path / "node") as node:
@@ -170,7 +174,7 @@ async def test_a_missing_part_is_damage(tmp_path):
     assert part in found and "missing" in found
 
 
-@pytest.mark.proof
+@pytest.mark.slow
 async def test_large_photos_in_a_cluster(tmp_path):
     photos = [large_picture(PART_BYTES + 1000, seed=seed) for seed in range(2)]
     parts = {part for photo in photos for part in parts_of(photo)}

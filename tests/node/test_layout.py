@@ -31,7 +31,7 @@ async def votes(member):
     return {node: voters.count(node) for node in sorted(voters)}
 
 
-@pytest.mark.proof
+@pytest.mark.slow
 async def test_changes_wait_until_an_admin_applies_them(tmp_path):
     async with running_cluster(tmp_path, "abcd") as (a, b, c, d):
         await well(a, 4)
@@ -133,6 +133,7 @@ async def test_each_photo_is_stored_by_three_nodes_and_served_by_all(tmp_path, q
     assert lost.name.partition(".")[0] in missing
 
 
+@pytest.mark.slow
 async def test_a_removed_node_gives_its_photos_away_before_it_leaves(tmp_path, quick):
     async with running_cluster(tmp_path, "ab") as (a, b), trio.open_nursery() as nursery:
         token = await invited(a)

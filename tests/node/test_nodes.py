@@ -23,6 +23,7 @@ async def test_a_restarted_node_has_the_same_data(tmp_path):
         assert image.status_code == 200
 
 
+@pytest.mark.slow
 async def test_a_copy_with_an_old_boot_count_does_not_start(tmp_path):
     data = tmp_path / "node"
     for _ in range(2):

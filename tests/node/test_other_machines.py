@@ -35,6 +35,7 @@ async def test_an_old_sqlite_is_named_and_disables_only_the_search(tmp_path, mon
         assert (await ada.ask("GET", "/v1/search", params={"q": "ada"})).status_code in (200, 503)
 
 
+@pytest.mark.slow
 async def test_offline_commands_need_little_address_space(tmp_path):
     async with running(tmp_path / "node") as node:
         await node.sign_up("ada")

@@ -54,7 +54,7 @@ async def until(condition, member, post):
     return found
 
 
-@pytest.mark.proof
+@pytest.mark.slow
 async def test_a_post_is_traced_to_all_nodes(tmp_path, monkeypatch):
     async with running_cluster(tmp_path, "abc") as (a, b, c):
         await well(a, 3)

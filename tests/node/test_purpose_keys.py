@@ -55,6 +55,7 @@ async def command(node, *words):
     return await trio.to_thread.run_sync(lambda: heliograph("keys", *words, "--data", node.data))
 
 
+@pytest.mark.slow
 async def test_the_files_of_an_edge_node_open_no_account(tmp_path):
     async with running_cluster(tmp_path, "a") as (a,):
         ada = await a.node.sign_up("ada")
@@ -76,6 +77,7 @@ async def test_the_files_of_an_edge_node_open_no_account(tmp_path):
             assert (await second_step(a.node, step["token"], code=code)).status_code == 401
 
 
+@pytest.mark.slow
 async def test_an_old_key_forges_nothing_new_and_works_until_it_is_ended(tmp_path, monkeypatch):
     with monkeypatch.context() as patch:  # a site from before there were separate keys
         patch.setattr("node.auth.key_service.LEVEL", 1000)

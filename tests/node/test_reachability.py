@@ -27,7 +27,7 @@ async def until(node, **expected):
             await trio.sleep(0.05)
 
 
-@pytest.mark.proof
+@pytest.mark.slow
 async def test_a_stopped_node_is_unreachable_until_it_returns(tmp_path):
     async with running_cluster(tmp_path, "abc") as (a, b, c):
         for member in (a, b, c):
@@ -42,6 +42,7 @@ async def test_a_stopped_node_is_unreachable_until_it_returns(tmp_path):
                 await until(node, alive=3)
 
 
+@pytest.mark.slow
 async def test_nodes_do_not_gossip_before_all_members_can(tmp_path, monkeypatch):
     monkeypatch.setattr(reachability, "GOSSIP_LEVEL", FEATURE_LEVEL + 1)
     sent = []

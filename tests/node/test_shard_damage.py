@@ -37,7 +37,7 @@ async def populated(node, count=PEOPLE):
     return [await node.sign_up(f"person{number}") for number in range(count)]
 
 
-@pytest.mark.proof
+@pytest.mark.slow
 async def test_a_single_node_rebuilds_a_shard_with_damaged_branch_pages(tmp_path):
     data = tmp_path / "node"
     async with running(data, partitions=PARTITION_COUNT) as node:
@@ -51,6 +51,7 @@ async def test_a_single_node_rebuilds_a_shard_with_damaged_branch_pages(tmp_path
     assert not check(data / "shards" / "00").finding
 
 
+@pytest.mark.slow
 async def test_a_single_node_continues_from_the_commit_before_a_damaged_page(tmp_path):
     """The commands applied since then are in the journal."""
     data = tmp_path / "node"
@@ -64,6 +65,7 @@ async def test_a_single_node_continues_from_the_commit_before_a_damaged_page(tmp
     assert not check(data / "shards" / "00").finding
 
 
+@pytest.mark.slow
 async def test_a_single_node_does_not_start_if_records_are_lost(tmp_path):
     data = tmp_path / "node"
     async with running(data) as node:
@@ -94,6 +96,7 @@ async def test_a_member_restores_a_damaged_shard_from_other_members(tmp_path, sh
         assert not check(c.data / "shards" / shard).finding
 
 
+@pytest.mark.slow
 async def test_damage_is_detected_while_a_node_runs(tmp_path, monkeypatch):
     monkeypatch.setattr(shard_watch, "PAUSE_S", 0.1)
     monkeypatch.setattr(shard_watch, "PAUSE_SHARE", 1)
@@ -111,6 +114,7 @@ async def test_damage_is_detected_while_a_node_runs(tmp_path, monkeypatch):
         await node.sign_in("person3")
 
 
+@pytest.mark.slow
 async def test_a_request_for_damaged_data_fails_and_others_succeed(tmp_path, monkeypatch):
     """A single node cannot repair its data, so it serves the rest and reports the damage."""
     monkeypatch.setattr(shard_watch, "PAUSE_SHARE", 1)
@@ -181,7 +185,7 @@ async def test_a_replica_that_differs_from_the_majority_is_rebuilt(tmp_path, mon
             assert any("repaired 1 damaged shard " in warning for warning in found["warnings"])
 
 
-@pytest.mark.proof
+@pytest.mark.slow
 async def test_a_node_reports_that_it_is_repairing_its_data(tmp_path):
     """The only other member is offline, so the repair waits for it, also after a restart."""
     async with running_cluster(tmp_path, "ab") as (a, b):

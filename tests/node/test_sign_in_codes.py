@@ -112,6 +112,7 @@ def test_a_qr_code_has_a_white_border():
 SITE = passkeys.RelyingParty("photos.example", "https://photos.example")
 
 
+@pytest.mark.slow
 @settings(max_examples=100, deadline=None)
 @given(st.data())
 def test_malformed_passkeys_are_rejected(data):

@@ -1,5 +1,6 @@
 """An error in a background task is reported, and stops neither the node nor the work for other users."""
 
+import pytest
 import trio
 
 from node import supervision
@@ -51,6 +52,7 @@ async def archive_of(user):
             await trio.sleep(0.02)
 
 
+@pytest.mark.slow
 async def test_an_archive_with_an_unreadable_file_fails_alone(tmp_path, monkeypatch):
     def unreadable(*_):
         raise OSError(5, "Input/output error")

@@ -76,6 +76,7 @@ def test_a_flipped_bit_after_the_last_mark_cuts_the_rest_off(tmp_path):
         assert found == (FIRST + LAST)[: len(found)] and len(FIRST) <= len(found) < len(FIRST + LAST)
 
 
+@pytest.mark.slow
 def test_a_flipped_bit_before_the_last_mark_is_corrected(tmp_path):
     segment, (end, _) = crashed(tmp_path / "a", FIRST, LAST)
     data = segment.read_bytes()

@@ -11,6 +11,7 @@ STORIES = sorted(Path(__file__).parent.glob("*.txt"))
 CHEAP = ("accounts.argon2_memory_kib=64", "accounts.argon2_passes=1", "accounts.argon2_lanes=1")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("story", STORIES, ids=lambda path: path.stem)
 async def test_every_line_of_a_story_holds(story, tmp_path):
     async with running(tmp_path / "node", *CHEAP) as node:

@@ -2,6 +2,8 @@
 
 import re
 
+import pytest
+
 from tests.web.visitors import Elements, Visitor, csrf_of
 
 FORM = {"title": "Concert <3", "place": "Old mill", "starts_at": "2099-01-02T18:00", "text": "Bring a friend"}
@@ -20,6 +22,7 @@ async def ticket_of(visitor, event):
     return path, re.search(r'class="code">([^<]+)', (await visitor.get(path)).text)[1]
 
 
+@pytest.mark.slow
 async def test_seats_are_booked_and_tickets_checked_without_scripts(node):
     await node.sign_up("ada")
     async with Visitor(node) as ada, Visitor(node) as bob, Visitor(node) as eve, Visitor(node) as guest:

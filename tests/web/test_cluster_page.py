@@ -87,6 +87,7 @@ async def create_dead_letters(fixture):
     await fixture.services.engine.visible(blob_partition(digest))
 
 
+@pytest.mark.slow
 async def test_dead_letters_are_shown_retried_and_dropped(tmp_path):
     await run_with_services(tmp_path / "node", create_dead_letters)
     async with running(tmp_path / "node", *CHEAP) as node, Visitor(node) as ada:
@@ -108,6 +109,7 @@ async def test_dead_letters_are_shown_retried_and_dropped(tmp_path):
         assert "None." in (await ada.get(PATH)).text
 
 
+@pytest.mark.slow
 async def test_a_cluster_of_three_nodes_is_shown(tmp_path):
     async with running_cluster(tmp_path, "abc", *CHEAP) as (first, *_):
         await make_admin(first.node, await first.node.sign_up("ada"))
@@ -126,7 +128,7 @@ async def test_a_cluster_of_three_nodes_is_shown(tmp_path):
             assert re.findall(r'class="letter" aria-hidden="true">(\w)<', html) == ["A", "B", "C"]
 
 
-@pytest.mark.proof
+@pytest.mark.slow
 async def test_layouts_are_staged_planned_and_applied_without_scripts(tmp_path):
     async with running_cluster(tmp_path, "ab", *CHEAP) as (first, *_):
         await make_admin(first.node, await first.node.sign_up("ada"))

@@ -135,7 +135,7 @@ async def test_without_a_majority_signed_in_users_can_read_for_an_hour(tmp_path,
             assert "Set-Cookie" not in answer.headers and "ada" not in answer.text, path
 
 
-@pytest.mark.proof
+@pytest.mark.slow
 async def test_a_node_that_does_not_know_a_new_session_keeps_its_cookie(tmp_path):
     async with running_cluster(tmp_path, "abc", *CHEAP) as members, Visitor(members[0].node) as ada:
         a, b, c = members

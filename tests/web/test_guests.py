@@ -35,6 +35,7 @@ def unpacked(answer):
     return {name: found.read(name) for name in found.namelist()}
 
 
+@pytest.mark.slow
 async def test_a_guest_sees_a_private_post_and_adds_photos(node):
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
     await ada.call("PATCH", "/v1/users/me", json={"private": True})
@@ -176,6 +177,7 @@ async def test_a_shared_profile_has_pages_of_its_posts(node, monkeypatch):
             await guest.get(f"/p/shared/{wrong}", 410)
 
 
+@pytest.mark.slow
 async def test_links_work_on_a_site_that_only_members_can_read(node):
     ada = await node.sign_up("ada")
     path = await shared(ada, await ada.post_photo(picture((9, 9, 200), (1500, 1000))))

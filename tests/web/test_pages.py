@@ -5,6 +5,7 @@ import re
 from io import BytesIO
 from types import SimpleNamespace
 
+import pytest
 from PIL import Image
 
 from node.feeds.post_details import FactsView
@@ -17,6 +18,7 @@ SCRIPT = "<script>alert('no')</script>"
 ARABIC = "صباح الخير من الجبل"
 
 
+@pytest.mark.slow
 async def test_the_feed_page_shows_the_posts_of_the_api(node):
     ada = await node.sign_up("ada")
     posts = [await ada.post_photo(picture((number, 40, 90)), caption=f"No. {number}") for number in range(12)]

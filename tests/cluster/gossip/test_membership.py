@@ -375,6 +375,7 @@ MESSAGES = st.one_of(
 )
 
 
+@pytest.mark.slow
 @given(st.lists(st.tuples(IDS, MESSAGES, st.integers(0, 400)), max_size=30))
 def test_any_messages_leave_a_consistent_view(received):
     node = Node(ADA, BOB, CAM, DAN)

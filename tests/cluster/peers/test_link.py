@@ -14,6 +14,7 @@ from tests.cluster.peers.linked_nodes import A, B, credentials, make_node
 from tests.cluster.peers.linked_pair import answers, wired
 
 
+@pytest.mark.slow
 async def test_an_idle_link_stays(tmp_path, autojump_clock):
     async with wired(tmp_path) as (_, a, _b):
         await trio.sleep(3600)
@@ -111,6 +112,7 @@ async def test_a_call_with_an_expired_deadline_ends_at_once(tmp_path, autojump_c
         assert await a.links.call(B, ReadIndex((1,)), deadline_s=1) == Index((1,))
 
 
+@pytest.mark.slow
 async def test_links_that_break_at_once_are_not_restored_in_a_loop(tmp_path, autojump_clock):
     async with wired(tmp_path, connect=False) as (network, a, _):
 

@@ -15,6 +15,7 @@ def commit(cluster, entries):
         cluster.run(20 * MS)
 
 
+@pytest.mark.slow
 def test_a_thousand_nodes_get_one_message_each(tell):
     cluster = FanOutCluster(1000 + VOTERS, zones=ZONES, seed=1)
     commit(cluster, 10)

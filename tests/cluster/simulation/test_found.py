@@ -139,7 +139,7 @@ def test_histories_with_five_voters_pass(seed):
     assert not result.detail, result.detail
 
 
-@pytest.mark.proof
+@pytest.mark.slow
 def test_new_members_are_relays_as_soon_as_they_are_reachable():
     """The simulated relays of a new node believed to be alone, until somebody was unreachable."""
     options = Options(

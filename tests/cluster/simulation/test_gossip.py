@@ -31,7 +31,7 @@ def disturb(cluster):
         cluster.pause(cluster.scheduler.between(0, count - 1), cluster.scheduler.between(50, 400) * MS)
 
 
-@pytest.mark.parametrize("loss", [0.0, pytest.param(0.05, marks=pytest.mark.proof)])
+@pytest.mark.parametrize("loss", [0.0, pytest.param(0.05, marks=pytest.mark.slow)])
 def test_six_nodes_know_of_a_failure_within_a_second(loss, tell):
     delays = []
     for seed in range(30):
@@ -44,6 +44,7 @@ def test_six_nodes_know_of_a_failure_within_a_second(loss, tell):
     assert max(delays) <= 1000
 
 
+@pytest.mark.slow
 def test_slow_nodes_cause_no_false_alarms(tell):
     cluster = GossipCluster(12, seed=1, loss=0.05)
     for _ in range(60):

@@ -34,7 +34,7 @@ def test_a_few_operations_leave_enough_copies():
     assert total.layouts and total.blobs
 
 
-@pytest.mark.proof
+@pytest.mark.slow
 def test_operations_leave_enough_copies():
     total = run(range(10), QUICK, processes=1)
     assert total.layouts >= 20 and total.blobs >= 15 and total.surplus_deleted >= 30

@@ -53,6 +53,7 @@ DIGEST = (
 )
 
 
+@pytest.mark.slow
 def test_a_seed_always_gives_the_same_history():
     """This includes other processes, in which sets and hashes have a different order."""
 
@@ -96,7 +97,7 @@ def test_a_history_with_too_few_events_is_reported():
     assert insufficient_coverage(busy, 60) == []
 
 
-@pytest.mark.parametrize("nodes", [1, 2, pytest.param(7, marks=pytest.mark.proof)])
+@pytest.mark.parametrize("nodes", [1, 2, pytest.param(7, marks=pytest.mark.slow)])
 def test_clusters_of_other_sizes_can_be_simulated(nodes):
     world = World(3, SocialApplication(), Options(nodes=nodes, seconds=20))
     assert world.run().commits > 50

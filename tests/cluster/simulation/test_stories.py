@@ -201,7 +201,7 @@ LONG = ("a node that was offline for long gets snapshots", "a node with a new di
 
 
 @pytest.mark.parametrize(
-    "name", [pytest.param(name, marks=pytest.mark.proof if name in LONG else ()) for name in STORIES]
+    "name", [pytest.param(name, marks=pytest.mark.slow if name in LONG else ()) for name in STORIES]
 )
 def test_the_invariants_hold_after_each_story(name):
     Story(STORIES[name]).play()

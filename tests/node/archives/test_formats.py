@@ -375,6 +375,7 @@ def test_the_time_for_a_text_does_not_grow_with_the_square_of_its_length(part):
     assert len(found) == 1 and time.process_time() - began < 5, "it took half a minute"
 
 
+@pytest.mark.slow
 def test_the_time_for_an_album_does_not_grow_with_the_square_of_its_texts():
     album = {"attachment": [{"url": "a"}] * 40_000, "summary": "x" * 2**19}
     began = time.process_time()

@@ -119,7 +119,7 @@ async def post_album(person, folder):
     await typed(person, "post", *names, *texts, "--captions", f"3:de={folder / 'c.srt'}")
 
 
-@pytest.mark.proof
+@pytest.mark.slow
 async def test_an_account_moves_to_another_installation_and_further(tmp_path):
     async with running(tmp_path / "one") as one, running(tmp_path / "two") as two:
         ada = await furnished(one)
@@ -156,6 +156,7 @@ async def test_an_account_moves_to_another_installation_and_further(tmp_path):
     assert moved == before
 
 
+@pytest.mark.slow
 async def test_photos_of_pixelfed_come_from_its_server(tmp_path):
     photos = {f"/storage/m/{number}.jpg": picture((number, 50, 50)) for number in range(3)}
     pages = {path: (200, {"Content-Type": "image/jpeg"}, data) for path, data in photos.items()}

@@ -53,6 +53,7 @@ def test_checksums_can_follow_the_contents_of_files(tmp_path):
         assert archive.read("Größe.txt") == archive.read("again.txt") == small
 
 
+@pytest.mark.slow
 def test_more_files_than_16_bits_count(tmp_path):
     path, writer = tmp_path / "many.zip", ZipWriter()
     with path.open("wb") as file:

@@ -68,6 +68,7 @@ def changed(picture):
     }
 
 
+@pytest.mark.slow
 def test_changed_photos_match_and_others_do_not():
     photos = [Image.open(BytesIO(landscape(seed))) for seed in range(4)]
     listed = [perceptual_hashes(photo)[0] for photo in photos]

@@ -50,6 +50,7 @@ async def import_list(node, text, **query):
     return found
 
 
+@pytest.mark.slow
 async def test_photos_on_a_list_wait_for_a_moderator(tmp_path):
     photo, exact = landscape(1), picture((1, 2, 3))
     hashes = perceptual_hashes(Image.open(BytesIO(photo)))
@@ -78,6 +79,7 @@ async def test_photos_on_a_list_wait_for_a_moderator(tmp_path):
         assert (await ann.post_photo(landscape(1)))["hidden"] is None
 
 
+@pytest.mark.slow
 async def test_moderators_decide_about_the_photo_of_a_guest(tmp_path):
     exact = picture((1, 2, 3))
     async with running(tmp_path / "node") as node:
@@ -148,6 +150,7 @@ async def test_texts_with_forbidden_words(tmp_path):
         assert "in_review" not in await bob.call("POST", comments, json={"text": "bad"})
 
 
+@pytest.mark.slow
 async def test_new_accounts_have_limits_and_invited_ones_do_not(tmp_path):
     limits = [f"moderation.new_account_{kind}=2" for kind in ("posts", "comments", "follows", "links")]
     limits.append("moderation.new_account_days=3")
@@ -237,6 +240,7 @@ async def test_a_program_of_the_operator_looks_at_new_photos(tmp_path, monkeypat
         assert len(await queue(node)) == 1
 
 
+@pytest.mark.slow
 async def test_a_local_model_looks_at_new_photos(tmp_path):
     (tmp_path / "model.onnx").write_bytes(colour_model(16))
     settings = (
@@ -253,7 +257,7 @@ async def test_a_local_model_looks_at_new_photos(tmp_path):
         assert "violence" in json.dumps(case) and "red: 57%" in json.dumps(case)
 
 
-@pytest.mark.proof
+@pytest.mark.slow
 async def test_all_nodes_of_a_cluster_have_the_lists(tmp_path):
     async with running_cluster(tmp_path, "ab") as (a, b):
         digests = random.Random(1).randbytes(16 * 60_000).hex("\n", 16)  # more than one command has

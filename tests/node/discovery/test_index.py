@@ -12,7 +12,7 @@ async def state(node):
     return (await node.admin.get("/v1/admin/status")).json()["search_index"]
 
 
-@pytest.mark.proof
+@pytest.mark.slow
 async def test_a_lost_damaged_or_old_index_is_replaced(tmp_path):
     data = tmp_path / "node"
     folder = data / "cache" / "discovery"
@@ -48,7 +48,7 @@ async def test_a_lost_damaged_or_old_index_is_replaced(tmp_path):
         assert await captions(ada, "afterwards") == ["afterwards"]
 
 
-@pytest.mark.proof
+@pytest.mark.slow
 async def test_a_node_that_joins_finds_what_was_there_before(tmp_path):
     async with running(tmp_path / "a") as node:
         ada = await node.sign_up("ada")

@@ -1,5 +1,6 @@
 """Search, hashtags and their moderation through the API of a real node."""
 
+import pytest
 import trio
 
 from node.http import tags
@@ -30,6 +31,7 @@ async def captions(user, text, **more):
     return [post["caption"] for post in found["posts"]]
 
 
+@pytest.mark.slow
 async def test_search_in_all_scripts_and_for_whom(tmp_path):
     async with running(tmp_path / "node") as node:
         ada, eve, bob = [await node.sign_up(name) for name in ("ada", "eve.adams", "bob")]
@@ -76,6 +78,7 @@ async def test_search_in_all_scripts_and_for_whom(tmp_path):
         assert await captions(eve, "hafen") == []
 
 
+@pytest.mark.slow
 async def test_pages_of_results_are_full_whatever_is_hidden(tmp_path, monkeypatch):
     async with running(tmp_path / "node") as node:
         ada, eve, bob = [await node.sign_up(name) for name in ("ada", "eve", "bob")]
@@ -159,6 +162,7 @@ async def test_hashtags_are_followed_and_moderated(tmp_path):
         assert (await bob.call("GET", "/v1/tags"))["tags"] == []
 
 
+@pytest.mark.slow
 async def test_posts_with_followed_hashtags_are_in_the_feed(tmp_path):
     async with running(tmp_path / "node") as node:
         ada, bob, eve = [await node.sign_up(name) for name in ("ada", "bob", "eve")]

@@ -1,6 +1,7 @@
 """Hot rows: the cache returns the same rows as the store, and feeds that use it are equal to feeds that do
 not, byte for byte."""
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule
@@ -18,6 +19,7 @@ from tests.storage.examples import examples
 KEYS = [b"\0\0%d" % number for number in range(12)]
 
 
+@pytest.mark.slow
 @given(
     st.lists(st.tuples(st.booleans(), st.lists(st.sampled_from(KEYS), min_size=1)), max_size=60), st.data()
 )

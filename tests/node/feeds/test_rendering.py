@@ -43,6 +43,7 @@ def rendered(network, feeds, viewer, post, now=NOW):
     return view
 
 
+@pytest.mark.slow
 @settings(deadline=None, max_examples=150)
 @given(
     caption=TEXT,

@@ -36,6 +36,7 @@ async def test_the_admin_listener_requires_its_token_except_for_health_checks(tm
         assert (await node.admin.get("/v1/admin/status")).json()["ready"] is True
 
 
+@pytest.mark.slow
 async def test_the_public_listener_accepts_admins_with_a_recent_sign_in(tmp_path):
     async with running(tmp_path / "node") as node:
         ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
@@ -197,6 +198,7 @@ def _status(services, post):
         return POSTS.get(rows, PostKey(post)).status
 
 
+@pytest.mark.slow
 async def test_failed_media_jobs_are_listed_retried_and_dropped(tmp_path):
     async def work(fixture):
         post, media = await failed_photo(fixture.services, "ada")

@@ -28,6 +28,7 @@ def code(answer):
     return answer.status_code, answer.json().get("code")
 
 
+@pytest.mark.slow
 async def test_the_name_rules_and_sign_up_mode_are_kept_after_a_restart(tmp_path):
     async with running(tmp_path / "node") as node:
         defaults = (await node.http.get("/v1/site")).json()
@@ -102,6 +103,7 @@ async def test_revoked_and_invalid_invitations_are_refused(tmp_path):
             assert answer.json()["code"] == "invalid_field"
 
 
+@pytest.mark.slow
 async def test_the_setup_link_of_a_new_site_creates_one_admin(tmp_path):
     async with running(tmp_path / "node") as node:
         link = node.addresses.setup
@@ -127,6 +129,7 @@ async def test_the_setup_link_stays_valid_until_there_is_an_admin(tmp_path):
         assert code(late) == (403, "invitation_unknown")
 
 
+@pytest.mark.slow
 async def test_a_site_with_accounts_gets_no_setup_link(tmp_path, monkeypatch):
     with monkeypatch.context() as released:
 

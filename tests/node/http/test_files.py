@@ -164,6 +164,7 @@ async def test_file_descriptors_are_closed_whatever_the_client_does(tmp_path):
                 await trio.sleep(0.01)
 
 
+@pytest.mark.slow
 async def test_a_file_that_is_truncated_while_it_is_sent_ends_the_connection(tmp_path):
     path = tmp_path / "blob"
     path.write_bytes(DATA)

@@ -33,6 +33,7 @@ async def unpacked(node, hold, folder):
     return lambda name: json.loads((folder / f"{name}.json").read_text())
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(not shutil.which("openssl"), reason="experts verify the signature with OpenSSL")
 async def test_evidence_survives_the_account_and_can_be_verified_without_heliograph(tmp_path):
     async with running(tmp_path / "node") as node:

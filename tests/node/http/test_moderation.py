@@ -39,6 +39,7 @@ async def reported(node, reporter, kind, subject, category="spam", **more):
     return made
 
 
+@pytest.mark.slow
 async def test_a_moderator_clears_the_queue_and_the_person_appeals(tmp_path):
     async with running(tmp_path / "node") as node:
         mod = await with_role(node, "mod", "moderator")
@@ -201,6 +202,7 @@ async def test_moderators_see_no_private_post_that_nobody_reported(tmp_path):
         assert own["text"] == "my secret" and (await node.http.get(own["thumbnail_url"])).is_success
 
 
+@pytest.mark.slow
 async def test_only_moderators_get_the_photos_of_what_was_reported_and_deleted(tmp_path):
     async with running(tmp_path / "node") as node:
         mod = await with_role(node, "mod", "moderator")

@@ -147,6 +147,7 @@ async def test_a_connection_closes_after_a_rejection_if_the_client_asked_for_it(
         assert got.startswith(b"HTTP/1.1 503 ") and b"\r\nconnection: close\r\n" in got
 
 
+@pytest.mark.slow
 async def test_a_burst_is_answered_without_rejections(running):
     """Twelve people open a page with sixty photos each, and a proxy forwards all requests at once."""
     streams = [await running.connect() for _ in range(12 * 60)]

@@ -82,6 +82,7 @@ async def test_arguments_that_other_sites_add_to_a_photos_link_are_ignored(node)
         assert answer.status == 200 and answer.body == whole.body
 
 
+@pytest.mark.slow
 async def test_head_returns_the_headers_of_get_without_a_body(node):
     for path in ("/", "/v1/feed", "/openapi.json", "/readyz", "/nowhere", "/sw.js", node.photo):
         answers = [Answer(await ask(node, f"{method} {path}")) for method in ("GET", "HEAD")]
@@ -130,6 +131,7 @@ async def test_100_continue_is_sent_only_if_the_body_will_be_read(node):
     assert b"HTTP/1.1 200 " in got and b'"asked"' in got
 
 
+@pytest.mark.slow
 async def test_cached_photos_are_readable_by_allowed_origins_whoever_requested_them_first(node):
     for path in (node.photo, "/openapi.json", "/sw.js", "/nowhere", "/v1/feed"):
         for lines in ([], ["Range: bytes=0-1"], [f"Origin: {ORIGIN}"], ["Origin: https://other.example"]):

@@ -371,6 +371,7 @@ async def test_the_listener_stays_open_until_load_balancers_see_the_shutdown():
             await running.ended.wait()
 
 
+@pytest.mark.slow
 async def test_no_descriptor_stays_open():
     async with running_server(make_app()) as running:
         await get_ok(running)

@@ -45,7 +45,7 @@ async def check_upload(user, node, url, photo):
     assert await download(node, original_of(made)) == photo
 
 
-@pytest.mark.proof
+@pytest.mark.slow
 async def test_tuspy_continues_after_interruptions_and_at_another_node(tmp_path):
     client = pytest.importorskip("tusclient.client")
     photo = large_picture(SIZE)

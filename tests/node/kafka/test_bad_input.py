@@ -7,6 +7,7 @@ import random
 from base64 import b64decode, b64encode
 
 import msgspec
+import pytest
 import trio
 
 from cluster.partition.commands import COMMAND_BYTES_MAX
@@ -102,6 +103,7 @@ class Client:
         assert bytes(answer.auth_bytes) == b"v=" + b64encode(expected), answer.error_message
 
 
+@pytest.mark.slow
 async def test_bad_input_harms_nobody(tmp_path):
     rng = random.Random(3)
     async with running(tmp_path / "node", *KAFKA) as node:

@@ -76,7 +76,7 @@ async def test_clients_write_and_read_over_tls(tmp_path, names):
                 nursery.start_soon(write_and_read, name, ada, site)
 
 
-@pytest.mark.proof
+@pytest.mark.slow
 async def test_groups_and_tools(tmp_path):
     async with running(tmp_path / "node", *KAFKA) as node:
         ada, site = await site_of(node)

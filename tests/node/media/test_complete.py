@@ -125,6 +125,7 @@ def test_flat_areas_of_a_jpeg_are_not_mistaken_for_missing_ones(form, colour):
     assert is_accepted(whole.removesuffix(END))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("options", [{}, {"lossless": True, "quality": 0, "method": 0}])
 def test_flat_areas_of_a_webp_are_not_mistaken_for_missing_ones(options):
     picture = Image.new("RGB", (3000, 2000), (250, 250, 250))

@@ -120,6 +120,7 @@ def test_a_valid_image_with_too_many_pixels_is_refused():
         decode(png_bomb(20_000, 20_000))
 
 
+@pytest.mark.slow
 def test_an_image_with_exactly_the_maximum_number_of_pixels_is_accepted():
     assert decode(png_bomb(10_000, PIXELS_MAX // 10_000)).width == 10_000
     with pytest.raises(ImageRefused, match="megapixels"):

@@ -48,6 +48,7 @@ async def made(node):
     return float(re.search(r"^heliograph_media_derived_total (.+)$", text, re.MULTILINE)[1])
 
 
+@pytest.mark.slow
 async def test_the_first_request_makes_a_file_and_posts_then_name_it(tmp_path, large):
     async with running(tmp_path / "node") as node:
         ada = await node.sign_up("ada")
@@ -145,7 +146,7 @@ async def test_an_offered_original_can_be_downloaded_without_private_data(tmp_pa
         assert (await node.http.get(url)).status_code == 404
 
 
-@pytest.mark.proof
+@pytest.mark.slow
 async def test_a_large_original_is_stored_and_sent_in_parts(tmp_path):
     data = large_picture(PART_BYTES + 5_000)  # most of it in comments, which are removed
     noise = encode(Image.effect_noise((4_000, 3_000), 90).convert("RGB"), "jpeg", quality=98)
@@ -179,6 +180,7 @@ async def test_photos_of_the_last_release_are_made_again(tmp_path, monkeypatch):
         assert (found["made"], found["failed"]) == (1, 0)
 
 
+@pytest.mark.slow
 async def test_old_photos_are_made_again(tmp_path, monkeypatch):
     monkeypatch.setattr(remaker, "REST", 0.0)
     async with running(tmp_path / "node") as node:
@@ -229,7 +231,7 @@ async def test_new_posts_get_avif_files_while_the_node_is_idle(tmp_path, monkeyp
         assert all(len(urls[size]["avif"]) > 64 for size in ("small", "medium", "large"))
 
 
-@pytest.mark.proof
+@pytest.mark.slow
 async def test_a_focal_point_does_not_wait_for_a_remake(tmp_path, monkeypatch):
     monkeypatch.setattr(remaker, "REST", 1e6)  # a minute after each photo, as after a long video
     async with running(tmp_path / "node") as node:
@@ -247,7 +249,7 @@ async def test_a_focal_point_does_not_wait_for_a_remake(tmp_path, monkeypatch):
                 await trio.sleep(0.1)
 
 
-@pytest.mark.proof
+@pytest.mark.slow
 async def test_a_remake_continues_after_a_restart(tmp_path, monkeypatch):
     path = "/v1/admin/media/remake"
     async with running(tmp_path / "node") as node:

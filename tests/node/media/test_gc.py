@@ -103,6 +103,7 @@ async def test_a_file_without_a_row_is_deleted_at_the_next_start(tmp_path, clock
         assert has_blob(services, held.hash)
 
 
+@pytest.mark.slow
 async def test_files_under_a_legal_hold_are_kept_until_its_time_is_over(tmp_path, clock):
     async with node(tmp_path / "node") as services:
         sign_up = accounts.SignUp("ada", "", "no hash", b"", 0)

@@ -56,7 +56,7 @@ async def create(services, home, author, stored):
     return made.result.media[0]
 
 
-@pytest.mark.proof
+@pytest.mark.slow
 async def test_a_job_that_is_announced_before_its_commit_is_not_missed(tmp_path):
     async with node(tmp_path / "node", "storage.commit_delay_ms=1000") as services:
         # Each user is in another partition, so no other job wakes the runner for it.
@@ -112,7 +112,7 @@ def crashes_on_this_image(process):
 @pytest.mark.parametrize(
     "make_faulty, words",
     [
-        pytest.param(reports_wrong_hashes, "hash", marks=pytest.mark.proof),
+        pytest.param(reports_wrong_hashes, "hash", marks=pytest.mark.slow),
         (crashes_on_this_image, "signal 11"),
     ],
 )
@@ -173,7 +173,7 @@ def kills_workers(process, is_over):
 
 @pytest.mark.parametrize(
     "make_faulty",
-    [cannot_start_workers, crashes_on_every_image, pytest.param(kills_workers, marks=pytest.mark.proof)],
+    [cannot_start_workers, crashes_on_every_image, pytest.param(kills_workers, marks=pytest.mark.slow)],
 )
 async def test_failures_of_the_node_do_not_count_as_attempts(
     tmp_path, monkeypatch, short_retry_delays, make_faulty
@@ -229,6 +229,7 @@ async def lost_photos(services, tmp_path, count, author, home=1):
     return media
 
 
+@pytest.mark.slow
 async def test_delayed_jobs_do_not_block_others_of_their_partition(tmp_path, monkeypatch):
     batches = []
 
@@ -274,6 +275,7 @@ async def test_more_delayed_jobs_than_can_be_remembered_block_no_others(
         assert most == 5, "the limit applies to the node, not to each partition"
 
 
+@pytest.mark.slow
 async def test_only_a_few_delayed_jobs_are_retried_at_once(tmp_path, monkeypatch, short_retry_delays):
     """Nodes with the originals do not respond. Workers and fetches must remain available for other jobs."""
     monkeypatch.setattr(module, "RETRIES_PARALLEL_MAX", 2)
@@ -319,6 +321,7 @@ async def test_unresponsive_nodes_block_no_worker_and_not_all_fetches(tmp_path, 
         assert fetching == 3
 
 
+@pytest.mark.slow
 async def test_the_number_of_running_jobs_is_limited(tmp_path, monkeypatch, short_retry_delays):
     monkeypatch.setattr(module, "JOBS_RUNNING_MAX", 3)
     async with node(tmp_path / "node") as services:
@@ -339,6 +342,7 @@ async def test_the_number_of_running_jobs_is_limited(tmp_path, monkeypatch, shor
         assert most == 3
 
 
+@pytest.mark.slow
 async def test_a_refused_report_is_not_counted_as_done(tmp_path, monkeypatch):
     async with node(tmp_path / "node") as services:
         process, taken_away = services.pool.process, 0
@@ -435,6 +439,7 @@ def job_of(services, medium):
         return JOBS.get(rows, JobKey(medium))
 
 
+@pytest.mark.slow
 async def test_the_claim_of_an_unreachable_node_is_released_and_does_not_count_as_an_attempt(
     tmp_path, monkeypatch
 ):

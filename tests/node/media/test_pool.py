@@ -78,7 +78,7 @@ async def test_one_worker_processes_every_format(original, tmp_path):
     await until(lambda: has_ended(figures.worker_pids[0]))
 
 
-@pytest.mark.proof
+@pytest.mark.slow
 async def test_derived_files_are_made_from_one_decoding(original, tmp_path):
     source, into = original(encode(photo(2_500, 1_500), "jpeg")), tmp_path / "out"
     async with open_pool(PoolSettings(workers=1)) as pool:
@@ -117,6 +117,7 @@ async def busy_pid(pool):
     return pool.statistics().worker_pids[0]
 
 
+@pytest.mark.slow
 async def test_a_killed_worker_is_replaced_and_the_image_is_not_blamed(slow, original, tmp_path):
     into = tmp_path / "out"
 
@@ -178,6 +179,7 @@ async def test_the_limit_on_cpu_is_per_job(original, tmp_path):
         assert pool.statistics().started == 1
 
 
+@pytest.mark.slow
 async def test_a_worker_that_exceeds_its_memory_is_ended(original, tmp_path):
     large = original(png_bomb(10_000, 4_900), "large")  # 49 million bytes as a grey picture
     async with open_pool(PoolSettings(workers=1, memory_bytes=110 * 2**20)) as pool:
@@ -231,6 +233,7 @@ async def test_a_slow_worker_may_finish_on_a_busy_machine(slow, tmp_path):
     assert stood_s > still_s, "the worker was not stopped for long enough to test the limit"
 
 
+@pytest.mark.slow
 async def test_a_result_that_arrived_while_the_node_was_frozen_is_accepted(original, tmp_path):
     picture = original(progressive_with_scans(Image.new("L", (2_500, 2_500), 128), 40))
     out = tmp_path / "out"
@@ -250,6 +253,7 @@ async def test_a_result_that_arrived_while_the_node_was_frozen_is_accepted(origi
         assert pool.statistics().died == 0
 
 
+@pytest.mark.slow
 async def test_a_cancelled_call_ends_its_worker_and_leaves_no_files(slow, tmp_path):
     into = tmp_path / "out"
     into.mkdir()
@@ -297,6 +301,7 @@ async def test_the_queue_and_the_number_of_workers_are_limited(original, tmp_pat
         assert (figures.processed, figures.started, figures.waiting) == (5, 2, 0)
 
 
+@pytest.mark.slow
 async def test_a_worker_is_replaced_after_a_number_of_jobs(original, tmp_path):
     async with open_pool(PoolSettings(workers=1, jobs_per_worker=2)) as pool:
         for _ in range(5):
@@ -375,7 +380,7 @@ ENDLESS_RESPONSE = "os.write(1, (60_000).to_bytes(4, 'big'))\n" + BUSY_LOOP.form
 
 @pytest.mark.parametrize(
     "program",
-    [BUSY_LOOP.format(before="pass"), pytest.param(ENDLESS_RESPONSE, marks=pytest.mark.proof)],
+    [BUSY_LOOP.format(before="pass"), pytest.param(ENDLESS_RESPONSE, marks=pytest.mark.slow)],
     ids=["busy loop", "endless response"],
 )
 @pytest.mark.parametrize(
@@ -397,7 +402,7 @@ async def test_the_node_ends_a_worker_that_ignores_its_limits(
         assert pool.statistics().worker_pids == ()
 
 
-@pytest.mark.proof
+@pytest.mark.slow
 async def test_the_image_is_not_blamed_for_a_worker_that_never_becomes_ready(
     original, tmp_path, replace_worker, monkeypatch
 ):
@@ -408,6 +413,7 @@ async def test_the_image_is_not_blamed_for_a_worker_that_never_becomes_ready(
             await pool.process(original(sample("jpeg")), tmp_path / "out")
 
 
+@pytest.mark.slow
 async def test_no_image_is_refused_if_a_codec_cannot_be_loaded(original, tmp_path, monkeypatch):
     packages = tmp_path / "packages"
     (packages / "node").mkdir(parents=True)
@@ -427,6 +433,7 @@ async def test_no_image_is_refused_if_a_codec_cannot_be_loaded(original, tmp_pat
             await pool.process(original(sample("jpeg")), tmp_path / "out", alone=True)
 
 
+@pytest.mark.slow
 async def test_a_job_can_get_its_own_worker(original, tmp_path):
     picture = original(sample("jpeg"))
     async with open_pool(PoolSettings(workers=1)) as pool:
@@ -464,6 +471,7 @@ async def test_a_result_with_unexpected_file_names_is_rejected(original, tmp_pat
             await pool.process(original(sample("jpeg")), tmp_path / "out")
 
 
+@pytest.mark.slow
 async def test_a_worker_has_limits_and_no_access_to_the_nodes_files_and_environment(
     original, tmp_path, monkeypatch
 ):
@@ -507,6 +515,7 @@ trio.run(main)
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("moment", ["in its job", "idle"])
 async def test_a_worker_ends_with_its_node(moment, slow, original, tmp_path):
     source = slow if moment == "in its job" else original(sample("jpeg"))

@@ -256,6 +256,7 @@ def test_an_unknown_critical_chunk_is_refused():
         without_private_data(data[:8] + png_chunk(b"CgBI", b"\0\0\0\1") + data[8:], PNG)
 
 
+@pytest.mark.slow
 @needs_exiftool
 @pytest.mark.parametrize("name", FORMATS)
 def test_exiftool_finds_nothing_private(name, tmp_path):

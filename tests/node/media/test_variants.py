@@ -63,7 +63,7 @@ def colour_at(picture, x, y):
 
 
 @pytest.mark.parametrize(
-    "name", [pytest.param(name, marks=pytest.mark.proof if name == "gif" else ()) for name in FORMATS]
+    "name", [pytest.param(name, marks=pytest.mark.slow if name == "gif" else ()) for name in FORMATS]
 )
 def test_every_format_gives_all_variants_with_the_reported_sizes(make, name, tmp_path):
     processed, picture = make(encode(photo(1300, 900), name))

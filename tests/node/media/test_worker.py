@@ -101,6 +101,7 @@ def test_an_operating_system_error_ends_the_worker_with_its_own_exit_status(tmp_
     assert ended.stderr.splitlines()[-1].startswith(b"NotADirectoryError")
 
 
+@pytest.mark.slow
 def test_the_worker_ends_when_its_input_is_closed():
     assert (run(b"").returncode, run(b"").stdout) == (0, b"")
     assert run(b"\x00\x00").returncode == 0

@@ -164,6 +164,7 @@ async def test_nothing_is_sent_that_was_read_deleted_or_is_not_wanted(node, serv
     assert len(device.messages) == 1
 
 
+@pytest.mark.slow
 async def test_what_a_stopped_node_had_begun_to_send_is_sent_later(tmp_path, service, soon):
     """The device stays claimed for a while: no other node could know whether the message has arrived."""
     async with running(tmp_path / "node", service.allowed) as node:

@@ -70,6 +70,7 @@ async def clients(node, person, count=CONNECTIONS):
             await client.aclose()
 
 
+@pytest.mark.slow
 async def test_both_processes_answer_and_every_connection_shows_each_write_at_once(tmp_path, readers):
     async with with_reader(tmp_path, readers) as node:
         ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
@@ -200,7 +201,7 @@ async def test_a_reader_that_is_not_needed_returns_its_connections(tmp_path, rea
         assert readers[0].statistics().died == 0
 
 
-@pytest.mark.proof
+@pytest.mark.slow
 async def test_reads_are_limited_once_for_all_processes(tmp_path, readers):
     flags = ("limits.reads_count=100", "limits.reads_window_s=3600")
     async with with_reader(tmp_path, readers, *flags) as node:
@@ -293,7 +294,7 @@ async def test_a_new_reader_keeps_uploads_in_progress(tmp_path, readers):
         assert upload.exists()
 
 
-@pytest.mark.proof
+@pytest.mark.slow
 async def test_readers_send_photos(tmp_path, readers):
     # Readers are processes of their own, in which blobs are always spread over all partitions.
     async with running(tmp_path / "node", "http.processes=2", partitions=PARTITION_COUNT) as node:

@@ -116,7 +116,7 @@ STEPS = {
 
 
 ORDERS = [
-    pytest.param(steps, marks=pytest.mark.proof if number % 11 else ())
+    pytest.param(steps, marks=pytest.mark.slow if number % 11 else ())
     for number, steps in enumerate(itertools.permutations(STEPS, 4))
 ]
 

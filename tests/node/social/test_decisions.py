@@ -74,6 +74,7 @@ def test_what_is_done_to_a_post_can_be_undone(network, ann, bob, action, others,
     assert decision_log.find(network.rows, decision).undone_by == MODERATOR
 
 
+@pytest.mark.slow
 def test_a_hundred_posts_are_removed_by_one_decision_and_deleted_after_the_time_for_an_appeal(
     network, ann, bob
 ):
@@ -132,6 +133,7 @@ def test_a_post_that_a_check_held_back_is_published_in_the_end(network, ann, bob
     assert is_seen(network, post, bob) and is_seen(network, other, bob)
 
 
+@pytest.mark.slow
 def test_decisions_about_one_post_can_be_undone_in_any_order(network, ann, bob):
     actions = ("hide", "remove", "sensitive", "sensitive", "warn")
     for order in ((0, 1, 2, 3, 4), (4, 3, 2, 1, 0), (1, 3, 0, 4, 2)):

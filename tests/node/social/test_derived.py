@@ -1,5 +1,6 @@
 """Derived files: who may see them, deletion, two nodes that make the same file, and variants made again."""
 
+import pytest
 from blake3 import blake3
 
 from node.social import derived, media
@@ -99,6 +100,7 @@ def test_new_variants_replace_the_old_ones_everywhere(network, ann):
     assert BLOBS.get(network.rows, BLOBS.key(blob_partition(old), old)) is None
 
 
+@pytest.mark.slow
 def test_media_with_many_files_are_deleted_in_smaller_pieces(network, ann):
     names = [f"{number}.webp" for number in range(derived.DERIVED_MAX)]
     for _ in range(media.MEDIA_PER_PIECE + 1):

@@ -57,7 +57,7 @@ def listed(network):
         after = page.after
 
 
-@pytest.mark.proof
+@pytest.mark.slow
 def test_a_flood_of_accounts_that_post_is_invisible_and_one_entry_in_the_queue():
     network = MediaNetwork()
     member = network.sign_up("member", 3)

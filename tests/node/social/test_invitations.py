@@ -95,6 +95,7 @@ def test_expired_and_revoked_invitations_admit_nobody(network):
     assert USERS.get(network.rows, USERS.key(ada)).role == "admin"
 
 
+@pytest.mark.slow
 def test_invalid_and_too_many_invitations_are_refused(network):
     for uses, days in ((0, 1), (USES_MAX + 1, 1), (1, 400), (1, -1)):
         refused("invalid_field", invite, network, uses, days)

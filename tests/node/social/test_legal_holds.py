@@ -160,6 +160,7 @@ def test_nobody_can_fill_the_disk_through_a_hold(network, ann, monkeypatch):
     assert rows_of_holds(network) == set()
 
 
+@pytest.mark.slow
 def test_large_albums_and_many_comments_stay_within_the_limits_of_an_apply(network, ann, bob):
     albums = [network.album(ann, *[network.ready_medium(ann) for _ in range(10)]).post for _ in range(8)]
     made = []

@@ -91,6 +91,7 @@ def test_a_post_and_its_liker_can_be_deleted_while_messages_are_pending(network,
     assert network.row(post) is None
 
 
+@pytest.mark.slow
 def test_many_likes_of_a_deleted_user_are_removed_in_pieces(network, ann, bob):
     liked = [network.post(ann) for _ in range(account_deletion.OBJECTS_PER_PIECE + 10)]
     for post in liked:

@@ -171,6 +171,7 @@ def test_uploading_a_photo_again_repairs_a_list_that_has_lost_a_part(network, an
     network.check()
 
 
+@pytest.mark.slow
 def test_the_longest_list_is_kept_and_released_in_pieces(network, ann):
     listed = parts(*range(PARTS_MAX))
     network.photo(ann, parts=listed)

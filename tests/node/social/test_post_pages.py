@@ -132,6 +132,7 @@ def test_posts_that_are_published_between_two_pages_are_neither_repeated_nor_ski
     assert walk(network, ann, ann, 2) == [late.post, *between[::-1], early.post]
 
 
+@pytest.mark.slow
 @settings(max_examples=60, deadline=None)
 @given(
     begun=st.lists(st.booleans(), min_size=1, max_size=10),

@@ -412,6 +412,7 @@ def test_the_visibility_of_many_media_changes_in_pieces(network, ann):
 
 
 # --- limits --------------------------------------------------------------------------------------------
+@pytest.mark.slow
 def test_the_largest_commands_stay_within_the_limit_of_rows(network, ann, monkeypatch):
     """The last medium of four full albums publishes all of them. Then the account is deleted."""
     most = 0

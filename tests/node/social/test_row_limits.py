@@ -3,6 +3,8 @@
 `Partition.apply` raises AssertionError otherwise, which stops every node.
 """
 
+import pytest
+
 from cluster.partition.apply import Apply
 from node.social import api_keys, mail_queue, media, reports, second_factors, sessions
 from node.social.account_deletion import OBJECTS_PER_PIECE, DeleteAccount
@@ -87,6 +89,7 @@ def test_the_last_video_of_four_albums_publishes_them(network, ann):
     network.check()
 
 
+@pytest.mark.slow
 def test_scheduled_albums_of_videos_are_published_hidden_and_deleted(network, ann):
     at = network.now + 10**9
     for _ in range(4):
@@ -108,6 +111,7 @@ def test_scheduled_albums_of_videos_are_published_hidden_and_deleted(network, an
     assert not network.dead_letters() and network.leftovers() == set()
 
 
+@pytest.mark.slow
 def test_moderators_decide_about_albums_of_videos_and_about_full_cases(network, ann, bob):
     albums = [network.album(ann, *[clip(network, ann) for _ in range(10)]).post for _ in range(4)]
     decision = decide(network, ann, "remove limit", *[("post", album) for album in albums])

@@ -112,6 +112,7 @@ async def test_readers_continue_from_segments_into_rows(tmp_path, monkeypatch, i
             assert (await services.topics.read(topic, 0, log.next, topic.owner)).batches == []
 
 
+@pytest.mark.slow
 async def test_an_unexpected_error_concerns_only_its_log(tmp_path, monkeypatch):
     monkeypatch.setattr(upkeep, "SEGMENT_BYTES", SEGMENT_BYTES)
     monkeypatch.setattr(keeper, "FAILED_DELAY_S", 0.05)

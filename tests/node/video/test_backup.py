@@ -25,7 +25,7 @@ async def files_of(node, post):
     return {url.partition("?")[0]: data for url, data in signed.items() if b"#EXTM3U" not in data[:7]}
 
 
-@pytest.mark.proof
+@pytest.mark.slow
 async def test_a_video_survives_a_backup_and_damaged_files(tmp_path):
     clip = video(tmp_path / "clip.mp4", (160, 90), 2, 10)
     with clip.open("ab") as file:

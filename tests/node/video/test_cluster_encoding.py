@@ -34,7 +34,7 @@ VideoTasks.encode_piece = encode_and_wait
 """
 
 
-@pytest.mark.proof
+@pytest.mark.slow
 async def test_only_the_piece_of_a_killed_node_is_repeated(tmp_path, monkeypatch):
     encode, encoded = VideoTasks.encode_piece, []
 

@@ -1,6 +1,7 @@
 """New videos play before they are finished: those that are encoded as soon as the first piece exists, and
 those that are copied at once."""
 
+import pytest
 import trio
 
 from node.media.uploads import UploadReceiver
@@ -30,6 +31,7 @@ def urls_in(answer):
     return [answer.url.join(url) for url in found + [line for line in lines if line and line[0] != "#"]]
 
 
+@pytest.mark.slow
 async def test_the_first_pieces_play_while_others_are_encoded(tmp_path, monkeypatch):
     join, is_watched = VideoTasks.join_pieces, trio.Event()
 

@@ -37,6 +37,7 @@ def test_a_size_that_is_too_large_ends_the_encoding_at_once():
     assert (command.tries_max, command.again) == (1, False)
 
 
+@pytest.mark.slow
 async def test_a_node_survives_files_that_are_too_large(tmp_path, monkeypatch):
     monkeypatch.setattr(tasks, "FILE_BYTES_MAX", 1000)
     async with running(tmp_path / "node") as node:

@@ -43,6 +43,7 @@ def filmed(tmp_path):
     return film(path), path.read_bytes(), Workshop(tmp_path, path, part_bytes=20_000)
 
 
+@pytest.mark.slow
 def test_each_scene_of_a_video_is_compared(filmed, tmp_path):
     scenes, _, workshop = filmed
     for scene in (scenes[0], scenes[-1].transpose(Image.Transpose.FLIP_LEFT_RIGHT)):

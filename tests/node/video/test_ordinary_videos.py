@@ -116,13 +116,13 @@ def is_near(one, other):
     ("name", "codec", "sound"),
     [
         ("a.avi", "libx264", "libmp3lame"),
-        pytest.param("a.avi", "mpeg4", "pcm_s16le", marks=pytest.mark.proof),
-        pytest.param("a.mts", "libx264", "aac", marks=pytest.mark.proof),
+        pytest.param("a.avi", "mpeg4", "pcm_s16le", marks=pytest.mark.slow),
+        pytest.param("a.mts", "libx264", "aac", marks=pytest.mark.slow),
         ("a.mts", "mpeg2video", "ac3"),
         ("a.mpg", "mpeg2video", "mp2"),
         ("a.wmv", "wmv2", "mp2"),
-        pytest.param("a.flv", "libx264", "aac", marks=pytest.mark.proof),
-        pytest.param("a.flv", "flv", "aac", marks=pytest.mark.proof),
+        pytest.param("a.flv", "libx264", "aac", marks=pytest.mark.slow),
+        pytest.param("a.flv", "flv", "aac", marks=pytest.mark.slow),
     ],
 )
 def test_each_picture_is_shown_once_and_in_order(tmp_path, name, codec, sound):

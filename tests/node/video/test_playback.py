@@ -88,6 +88,7 @@ async def read_segments(http, url, text):
     return found
 
 
+@pytest.mark.slow
 async def test_a_short_clip_of_a_private_account_plays_for_its_followers(tmp_path):
     async with running(tmp_path / "node") as node:
         ada, ben, carl = [await node.sign_up(name) for name in ("ada", "ben", "carl")]
@@ -127,7 +128,7 @@ async def test_a_short_clip_of_a_private_account_plays_for_its_followers(tmp_pat
         await playlists(node.http, item["post"]["media"][0]["video"]["hls"])
 
 
-@pytest.mark.proof
+@pytest.mark.slow
 async def test_a_video_is_encoded_in_two_sizes_although_its_workers_are_killed(tmp_path):
     async with running(tmp_path / "node") as node:
         ada = await node.sign_up("ada")
@@ -185,6 +186,7 @@ async def test_videos_are_uploaded_to_upload_urls_too(tmp_path, monkeypatch):
         assert refused.status_code == 415 and "tus" in refused.json()["detail"]
 
 
+@pytest.mark.slow
 async def test_playlists_share_their_target_duration_and_captions_have_different_names(tmp_path):
     async with running(tmp_path / "node") as node:
         ada = await node.sign_up("ada")

@@ -72,6 +72,7 @@ def test_all_usual_formats_are_read(tmp_path, name, codec, sound):
     assert bool(files.sound.size) == facts.has_sound and not files.video.size
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("transfer", [16, 18], ids=["PQ", "HLG"])
 def test_high_dynamic_range_becomes_ordinary_colours(tmp_path, transfer):
     clip = video(
@@ -102,6 +103,7 @@ def psnr(one, other):
     return 10 * math.log10(255**2 / max(mean, 1e-6))
 
 
+@pytest.mark.slow
 def test_pieces_join_without_a_seam(tmp_path):
     """Around the joins, the pictures are those of an encoding in one piece."""
     shop = Workshop(tmp_path, video(tmp_path / "a.mp4", (160, 90), 10, 30, key_every_s=3, sound=None))
@@ -154,7 +156,7 @@ WAVE = array("f", (LOUD * math.sin(TURN * at) for at in range(PERIOD)))
 
 @pytest.mark.parametrize(
     ("name", "codec"),
-    [("copied.mp4", "aac"), pytest.param("encoded.mkv", "libopus", marks=pytest.mark.proof)],
+    [("copied.mp4", "aac"), pytest.param("encoded.mkv", "libopus", marks=pytest.mark.slow)],
 )
 def test_sound_has_no_audible_join(tmp_path, name, codec):
     """The sound of a video with two pieces is one wave: a jump would bend it sharply."""

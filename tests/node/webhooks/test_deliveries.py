@@ -81,6 +81,7 @@ async def test_a_leader_that_does_not_know_a_new_topic_yet_asks_for_it(node, rec
         await wait_for(receiver, goals=1)
 
 
+@pytest.mark.slow
 async def test_signed_messages_reach_only_those_whom_they_concern(node, receiver):
     ada, bob, eve = [await node.sign_up(name) for name in ("ada", "bob", "eve")]
     post = await ada.post_photo()
@@ -121,6 +122,7 @@ async def test_signed_messages_reach_only_those_whom_they_concern(node, receiver
     assert not (await ada.call("GET", "/v1/webhooks"))["webhooks"]
 
 
+@pytest.mark.slow
 async def test_receivers_that_fail_hang_redirect_or_answer_garbage(node, receiver, monkeypatch):
     monkeypatch.setattr(sending, "TIMEOUT_S", 2.0)
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
@@ -148,6 +150,7 @@ async def test_receivers_that_fail_hang_redirect_or_answer_garbage(node, receive
     assert not found["paused"] and found["failing_since"] is None
 
 
+@pytest.mark.slow
 async def test_what_is_rejected_for_long_becomes_a_dead_letter(node, receiver, mails, monkeypatch):
     monkeypatch.setattr(schedule, "GIVE_UP_MS", 200)
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
@@ -176,6 +179,7 @@ async def test_what_is_rejected_for_long_becomes_a_dead_letter(node, receiver, m
     await until(ada, hook, lambda one: one["delivered_count"] == 3)
 
 
+@pytest.mark.slow
 async def test_a_restarted_node_continues(tmp_path, receiver, soon):
     receiver.answer = lambda _: 503
     async with running(tmp_path / "node", receiver.allowed) as node:
@@ -233,6 +237,7 @@ async def test_a_webhook_ends_with_the_key_that_chose_its_url(node, receiver):
     assert [one["id"] for one in (await ada.call("GET", "/v1/webhooks"))["webhooks"]] == [kept["id"]]
 
 
+@pytest.mark.slow
 async def test_webhooks_go_on_after_their_task_has_failed(node, receiver, monkeypatch):
     ada = await node.sign_up("ada")
     await hooked(ada, receiver)

@@ -45,6 +45,7 @@ async def opened(ask, archive):
     return found
 
 
+@pytest.mark.slow
 async def test_an_archive_has_everything_and_opens_from_disk(node):
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
     photos = [picture((number, 1, 1)) for number in range(4)] + [large_picture(2 * PART_BYTES + 7)]

@@ -3,6 +3,7 @@
 import io
 import zipfile
 
+import pytest
 import trio
 
 from tests.node.cases import case
@@ -67,6 +68,7 @@ async def test_files_that_are_not_images_are_refused_whatever_their_name(node):
     await assert_nothing_was_created(node, ada)
 
 
+@pytest.mark.slow
 async def test_damaged_images_become_failed_posts_with_a_reason(node):
     ada = await node.sign_up("ada")
     whole = {name: encode(photo(60, 44), name) for name in FORMATS}
@@ -138,6 +140,7 @@ async def test_invalid_forms_are_refused(node):
     await assert_nothing_was_created(node, ada)
 
 
+@pytest.mark.slow
 async def test_texts_are_stored_unchanged(node):
     ada = await node.sign_up("ada")
     texts = (
@@ -202,6 +205,7 @@ async def test_json_with_another_content_type_is_refused(node):
         problem(answer, 415, "unsupported_media")
 
 
+@pytest.mark.slow
 async def test_invalid_ids_are_not_found(node):
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
     numbers = (

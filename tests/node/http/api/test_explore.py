@@ -1,5 +1,6 @@
 """Explore, trends and the ranked feed as clients use them."""
 
+import pytest
 import trio
 
 from tests.node.http.api.answers import problem
@@ -29,6 +30,7 @@ async def all_pages(user, path):
     return found
 
 
+@pytest.mark.slow
 async def test_explore_shows_photos_of_strangers_with_a_reason(node):
     ada, bob, cleo, dan, eve = [await node.sign_up(name) for name in ("ada", "bob", "cleo", "dan", "eve")]
     for number, person in enumerate((bob, cleo, dan, eve)):

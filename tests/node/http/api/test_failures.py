@@ -105,6 +105,7 @@ async def test_a_photo_that_exceeds_the_workers_limits_can_be_retried(tmp_path):
         assert (await node.admin.get("/v1/admin/media/failed")).json()["failed"] == []
 
 
+@pytest.mark.slow
 async def test_a_full_node_refuses_writes_but_serves_reads_and_deletes(tmp_path):
     data = tmp_path / "node"
     async with running(data, *CHEAP) as node:

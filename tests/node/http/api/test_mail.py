@@ -185,6 +185,7 @@ async def test_a_mail_survives_a_rejected_password_and_a_restart(tmp_path, monke
             link_of(await server.next(ADDRESS))
 
 
+@pytest.mark.slow
 async def test_two_nodes_send_each_mail_once(tmp_path, server):
     async with running_cluster(tmp_path, "ab", *CHEAP, *server.settings) as (a, b):
         people = [await (a, b)[number % 2].node.sign_up(f"p{number}") for number in range(4)]

@@ -1,5 +1,6 @@
 """Requests that are retried with an Idempotency-Key take effect once and get the same response."""
 
+import pytest
 import trio
 
 from tests.node.http.api.answers import problem
@@ -56,6 +57,7 @@ async def test_a_refusal_is_repeated(node):
     assert (await ada.ask("POST", "/v1/posts", json=body, headers=KEY)).status_code == 201
 
 
+@pytest.mark.slow
 async def test_photos_posts_and_uploads_are_created_once(node):
     ada = await node.sign_up("ada")
     form = {"files": {"photo": ("x.jpg", picture(), "image/jpeg")}, "data": {"caption": "one"}}

@@ -116,7 +116,7 @@ async def test_small_requests_are_joined_to_whole_parts(node):
     assert await download(node, original_of(made)) == photo
 
 
-@pytest.mark.parametrize("size", [3000, pytest.param(4 * PART_BYTES + 1000, marks=pytest.mark.proof)])
+@pytest.mark.parametrize("size", [3000, pytest.param(4 * PART_BYTES + 1000, marks=pytest.mark.slow)])
 async def test_partial_uploads_are_joined_in_order(node, size):
     ada = await node.sign_up("ada")
     photo = large_picture(size)
@@ -315,6 +315,7 @@ async def test_one_user_cannot_take_all_places(node, monkeypatch):
         nursery.cancel_scope.cancel()
 
 
+@pytest.mark.slow
 async def test_any_node_continues_an_upload(tmp_path):
     photo = large_picture(3 * PART_BYTES + 1000)
     async with running_cluster(tmp_path, "ab") as (a, b):
@@ -376,7 +377,7 @@ async def test_unfinished_uploads_expire_with_their_bytes(tmp_path, monkeypatch)
     assert check(tmp_path / "node", silent).damage == ()
 
 
-@pytest.mark.proof
+@pytest.mark.slow
 async def test_data_with_an_unfinished_upload_is_consistent(tmp_path):
     photo = large_picture(3 * PART_BYTES)
     async with running(tmp_path / "node", *CHEAP) as node:
@@ -390,6 +391,7 @@ async def test_data_with_an_unfinished_upload_is_consistent(tmp_path):
         assert await download(node, original_of(await post(ada, path))) == photo
 
 
+@pytest.mark.slow
 async def test_a_body_with_a_wrong_checksum_is_not_kept(node):
     ada = await node.sign_up("ada")
     photo = large_picture(6 * PART_BYTES)  # more parts than are under way at the same time
@@ -411,7 +413,7 @@ async def test_a_body_with_a_wrong_checksum_is_not_kept(node):
     assert await download(node, original_of(await post(ada, path))) == photo
 
 
-@pytest.mark.proof
+@pytest.mark.slow
 async def test_an_upload_continues_after_the_loss_of_the_node_that_received_it(tmp_path):
     photo = large_picture(3 * PART_BYTES + 1000)
     async with running_cluster(tmp_path, "abc") as (a, _, c):
