@@ -9,7 +9,7 @@ PIP    := $(BIN)/pip install --quiet --disable-pip-version-check --constraint re
 INSTALL = { test -x $(BIN)/uv || $(PIP) uv; } 2> /dev/null && $(BIN)/uv pip install --quiet --python $(BIN)/python \
 	--compile-bytecode --constraint requirements.lock --editable '.[$(1)]' 2> /dev/null || $(PIP) --editable '.[$(1)]'
 LOWEST := .venv-lowest
-QUICK  := tests/storage tests/node/http tests/node/media tests/web tests/cli/test_operator.py
+QUICK  := tests/storage tests/node/http tests/node/media tests/web tests/cli/operator/test_operator.py
 PYTEST := $(BIN)/python -m pytest --dist worksteal -rs
 SUDO   := $(if $(filter 0,$(shell id -u)),,sudo)
 
@@ -85,7 +85,7 @@ test-web-programs:
 		chromium firefox-esr libavcodec-extra fonts-noto-core nginx-light libimage-exiftool-perl; }
 
 # These also use exiftool, which may not be installed before.
-PRIVATE := tests/node/media/test_private_data.py tests/node/video/test_private_data.py
+PRIVATE := tests/node/images/test_private_data.py tests/node/features/video/test_private_data.py
 
 # A browser on a busy machine may be late: what fails is tried again, and told as such.
 test-web: test-web-needs  ## the web app in Debian's Chromium; PHOTOS=dir for your own photographs, WEB=part for a sixth of it

@@ -18,9 +18,9 @@ from rich.markup import escape
 from rich.table import Table
 
 from bench import chart, machine
-from bench.baselines import missing_programs
 from bench.registry import AGAINST, BENCHMARKS, DATA, Benchmark, Run, find
 from bench.results import Report, Row, Verdict, failed
+from bench.servers.baselines import missing_programs
 
 COLOURS: Final = {
     Verdict.MET: "green",

@@ -11,17 +11,18 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
-from bench import api_content, cli_node
-from bench.api_content import Content
-from bench.cli_node import ROOT, CliNode
+from bench.cases.serve_media import publish
+from bench.clients.load import Load, request
+from bench.clients.load import run as run_load
 from bench.comparison import compare
-from bench.load import Load, request
-from bench.load import run as run_load
+from bench.content import api_content
+from bench.content.api_content import Content
+from bench.content.pictures import photograph
 from bench.machine import SERVER_CORE
-from bench.pictures import photograph
 from bench.registry import Run
 from bench.results import Row
-from bench.serve_media import publish
+from bench.servers import cli_node
+from bench.servers.cli_node import ROOT, CliNode
 
 IMAGE_SIZE: Final = (2400, 1800)  # of the photo whose variant is served
 OTHER: Final = "the other version"

@@ -6,12 +6,12 @@ from typing import Final
 
 import msgspec
 
-from bench.cli_node import CliNode
-from bench.load import Load
-from bench.load import run as run_load
+from bench.clients.load import Load
+from bench.clients.load import run as run_load
 from bench.measure import cpu_seconds, with_children
 from bench.registry import Run
 from bench.results import Row
+from bench.servers.cli_node import CliNode
 
 CONNECTIONS: Final = 16
 WARM_S: Final = 4.0  # fills caches, and lets a node start further processes

@@ -16,66 +16,52 @@ from typing import Final
 import msgspec
 import trio
 
-from cluster.clock import now_ms, now_s
-from cluster.partition.keys import META_PARTITION
+from cluster.clock import now_s
+from cluster.members import meta_rows
 from cluster.replication.engine import Engine
 from cluster.routing.router import Router
-from node.archives.tasks import run_archives
-from node.audit import AuditLog
-from node.auth import cluster_secret
-from node.auth.cluster_secret import partition_of_name
-from node.auth.key_files import admin_token
-from node.auth.key_service import KeyService
-from node.auth.passwords import Passwords
-from node.auth.purpose_keys import PurposeSigner
-from node.auth.tokens import Keyring, derive, load_secret
-from node.blob_services import make_blob_services
-from node.cluster_services import make_cluster_services, public_keys
-from node.database import Database
-from node.discovery.explorer import Explorer
-from node.discovery.features import FEATURES
-from node.discovery.feed_tags import tag_places
-from node.discovery.index import DiscoveryIndex, ShardSource
-from node.discovery.trend_watch import TrendWatch
-from node.ended_stories import end_stories
+from node.admin_listener import make_admin
+from node.blobs.receiver import UploadReceiver
+from node.blobs.services import BlobServices, make_blob_services
+from node.blobs.worker_files import FETCHES_MAX, PhotoFiles
 from node.engine_start import open_engine
-from node.event_services import make_event_services
-from node.feeds.reader import Feeds
-from node.feeds.rendering import Renderer
-from node.guarded_client import GuardedClient
-from node.http.admin import make_admin
-from node.http.admin_site import first_admin_url
-from node.http.api import make_api
+from node.features.installation import App, install_all
+from node.features.kafka.listener import run_kafka
+from node.features.site.admin_api import first_admin_url
 from node.http.attempts import Attempts
-from node.http.cursors import Cursors
-from node.http.limits import Limits, Proxies
-from node.http.media import sign_view
-from node.http.metrics import Metrics
-from node.http.server import Address, Server
-from node.kafka.listener import run_kafka
-from node.listeners import check_free
-from node.logs import get_logger
-from node.mail.forgotten_passwords import ForgottenPasswords
-from node.mail.mailer import Mailer
-from node.mail.sender import Sender
-from node.maintenance import startup
-from node.maintenance.crash_log import crashes_logged
-from node.maintenance.disk_space import DiskSpaceMonitor, Usage
-from node.maintenance.shard_repair import StartCheck
-from node.media_services import MediaPools, make_media_services, open_media_pools
+from node.http.idempotency import IdempotencyKeys
+from node.images.worker_pool import PoolSettings, open_pools
 from node.membership import join_state
 from node.membership.member import PeerListener, listen
 from node.membership.reachability import Reachability
-from node.readers.supervisor import Readers
-from node.removed_posts import delete_removed_posts
-from node.scheduled_posts import publish_scheduled_posts
-from node.services import Services
-from node.settings import Settings
-from node.site import Site
-from node.supervision import supervised
-from node.topics.group_sweeper import sweep_groups
-from node.topics.tasks import keep_logs
-from node.video.index_cache import IndexCache
+from node.membership.rebalancer import Rebalancer
+from node.operations import feature as operations
+from node.operations.admin.cluster_admin import ClusterAdmin
+from node.operations.maintenance import startup
+from node.operations.maintenance.crash_log import crashes_logged
+from node.operations.maintenance.shard_repair import StartCheck
+from node.operations.readers.supervisor import Readers
+from node.public_listener import make_api
+from node.runtime import cluster_secret
+from node.runtime.audit_log import AuditLog
+from node.runtime.cursors import Cursors
+from node.runtime.database import Database
+from node.runtime.disk_space import DiskSpaceMonitor, Usage
+from node.runtime.guarded_client import GuardedClient
+from node.runtime.hot_rows import HotRows
+from node.runtime.key_service import KeyService
+from node.runtime.listeners import check_free
+from node.runtime.logs import get_logger
+from node.runtime.metrics import Metrics
+from node.runtime.node import Node
+from node.runtime.public_urls import SiteUrls
+from node.runtime.purpose_keys import PurposeSigner
+from node.runtime.rate_limits import Limits, Proxies
+from node.runtime.settings import Settings
+from node.runtime.site_settings import Site
+from node.runtime.tokens import Keyring, derive, load_secret
+from node.server.server import Address, Server
+from node.web import asset_pages, device_pages
 from storage.blob_cache import BlobCache
 from storage.blobs import Blobs
 from storage.directory import DataDirectory, write_durably
@@ -134,12 +120,12 @@ async def _serve(
     start_check: StartCheck,
     task_status: trio.TaskStatus[Addresses],
 ) -> None:
-    async with open_services(directory, settings, stop, start_check) as services:
-        public = Server(make_api(services), settings.http, services.readers)
+    async with open_node(directory, settings, stop, start_check) as node:
+        public = Server(make_api(node), settings.http, node.get(Readers))
         admin_settings = msgspec.structs.replace(
             settings.http, tls_cert="", tls_key="", ready_delay_s=0.0, event_streams_max=1
         )
-        admin = Server(make_admin(services, public), admin_settings)
+        admin = Server(make_admin(node, public), admin_settings)
         async with trio.open_nursery() as listeners:
             admin_stop = trio.Event()
             admin_address = await listeners.start(
@@ -158,13 +144,14 @@ async def _serve(
                     task_status=task_status,
                 )
             )
-            kafka = await listeners.start(run_kafka, services, settings.kafka, stop)
-            services.cluster_admin.serve(http_address.url, settings.http.public_url.rstrip("/"))
+            kafka = await listeners.start(run_kafka, node, settings.kafka, stop)
+            node.get(ClusterAdmin).serve(http_address.url, node.urls.own)
+            node.urls.own = node.urls.own or http_address.url
             addresses = Addresses(
                 http_address,
                 admin_address,
                 f"{kafka.host}:{kafka.port}" if kafka else "",
-                "" if services.keys.signer.is_edge else await first_admin_url(services),
+                "" if node.keys.signer.is_edge else await first_admin_url(node),
             )
             # Programs that wait for the log line below may read this file at once.
             write_addresses(directory, addresses)
@@ -175,7 +162,7 @@ async def _serve(
             task_status.started(addresses)
             await stop.wait()
             log.info("stopping")
-            await services.rebalancer.leave()  # meanwhile, the public listener finishes its requests
+            await node.get(Rebalancer).leave()  # meanwhile, the public listener finishes its requests
             admin_stop.set()
     log.info("stopped")
 
@@ -189,9 +176,9 @@ async def _open_directory(data: Path, settings: Settings, token: str | None) -> 
 
 
 @asynccontextmanager
-async def open_services(
+async def open_node(
     directory: DataDirectory, settings: Settings, stop: trio.Event, start_check: StartCheck | None = None
-) -> AsyncIterator[Services]:
+) -> AsyncIterator[Node]:
     """Run a node without listeners for clients: for `run_node`, and for tests that call the services
     directly. A member of a cluster listens for its peers. A joining node waits until it is admitted."""
     listening = await listen(settings.cluster) if join_state.has_cluster(directory) else None
@@ -201,14 +188,12 @@ async def open_services(
     engine, shards, stores = await trio.to_thread.run_sync(open_engine, directory, settings)
     with stores:  # closed last, after all tasks and threads that read or write have ended
         start_check = start_check or StartCheck(is_complete=True)
-        async with _running_services(
-            directory, settings, stop, engine, shards, listening, start_check
-        ) as services:
-            yield services
+        async with _running_node(directory, settings, stop, engine, shards, listening, start_check) as node:
+            yield node
 
 
 @asynccontextmanager
-async def _running_services(
+async def _running_node(
     directory: DataDirectory,
     settings: Settings,
     stop: trio.Event,
@@ -216,7 +201,7 @@ async def _running_services(
     shards: list[Shard],
     listening: PeerListener | None,
     start_check: StartCheck,
-) -> AsyncIterator[Services]:
+) -> AsyncIterator[Node]:
     async with trio.open_nursery() as outer:
         await outer.start(engine.run)
         blobs = Blobs(directory.blobs, directory.staging, directory.quarantine)
@@ -229,240 +214,112 @@ async def _running_services(
         await trio.to_thread.run_sync(disk_space.look)
         router = Router(engine, disk_space.full)
         async with (
-            open_media_pools(settings.media) as pools,
+            open_pools() as open_pool,
             trio.open_nursery() as tasks,
         ):
-            services = _make_services(
-                directory,
-                settings,
-                engine,
-                shards,
-                Database(router),
-                blobs,
-                blob_cache,
-                pools,
-                disk_space,
-                stop,
-                listening,
-                start_check,
+            secret = load_secret(directory.keys / CLUSTER_SECRET)
+            node = _make_node(
+                directory, settings, secret, Database(router), blobs, blob_cache, disk_space, stop
             )
-            await tasks.start(services.snapshot_sender.run)
-            await tasks.start(services.cluster_admin.run)
-            await tasks.start(services.cluster.run)
-            is_new_site = directory.boots == 1 and not services.site.has_accounts()
-            await tasks.start(services.keys.run, is_new_site)
-            tasks.start_soon(services.rebalancer.run)
-            tasks.start_soon(services.copy_restorer.run)
-            tasks.start_soon(services.reachability.run)
-            partitions = range(services.partitions)
-            tasks.start_soon(disk_space.run)
-            tasks.start_soon(_stop_on_failed_sync, blobs)
-            tasks.start_soon(_count_blobs, blobs)
-            await services.blob_services.start(tasks, partitions)
-            await tasks.start(services.part_receiver.run)
-            tasks.start_soon(services.departure.run, services.cluster.leave, router.confirm_everywhere)
-            if services.blob_services.owners.is_edge(directory.node_id):
-                tasks.start_soon(router.watch_lag)
-            tasks.start_soon(supervised, services.live_events.run, stop, settings.http.ready_delay_s)
-            tasks.start_soon(supervised, services.topic_appends.run)
-            tasks.start_soon(supervised, services.topic_streams.run, stop, settings.http.ready_delay_s)
-            tasks.start_soon(services.topics.signals.wake_at, stop)
-            tasks.start_soon(supervised, services.job_runner.run, partitions)
-            tasks.start_soon(supervised, services.videos.run, partitions)
-            tasks.start_soon(supervised, services.early_copies.run)
-            tasks.start_soon(supervised, services.derived_files.run)
-            tasks.start_soon(supervised, services.checks.lists.run)
-            tasks.start_soon(supervised, services.checks.classifier.run, partitions)
-            tasks.start_soon(supervised, services.remaker.run, partitions)
-            tasks.start_soon(supervised, publish_scheduled_posts, services.database, partitions)
-            tasks.start_soon(supervised, delete_removed_posts, services.database, partitions)
-            tasks.start_soon(supervised, end_stories, services.database, partitions)
-            tasks.start_soon(supervised, services.booking.run)
-            tasks.start_soon(supervised, sweep_groups, services.database, partitions)
-            tasks.start_soon(run_archives, services, partitions)
-            await tasks.start(keep_logs, services, partitions)
-            tasks.start_soon(supervised, services.mail_sender.run)
-            tasks.start_soon(supervised, services.forgotten_passwords.run)
-            tasks.start_soon(supervised, services.push.run)
-            tasks.start_soon(supervised, services.webhooks.run)
-            tasks.start_soon(supervised, services.audit.run)
-            tasks.start_soon(services.shard_watch.run)
-            tasks.start_soon(services.replica_comparison.run)
-            tasks.start_soon(services.discovery.run)
-            tasks.start_soon(supervised, services.explorer.run)
-            yield services
-            await services.guarded_client.aclose()
-            await services.push.aclose()
-            await services.webhooks.sender.aclose()
+            app = App(node, secret, shards, open_pool)
+            _install_core(app)
+            install_all(app)
+            operations.install(app, listening, start_check)
+            for task in app.starts:
+                await tasks.start(task)
+            for task in app.tasks:
+                tasks.start_soon(task)
+            yield node
+            for close in app.closers:
+                await close()
             tasks.cancel_scope.cancel()
         outer.cancel_scope.cancel()
 
 
-def _make_services(
+def _make_node(
     directory: DataDirectory,
     settings: Settings,
-    engine: Engine,
-    shards: list[Shard],
+    secret: bytes,
     database: Database,
     blobs: Blobs,
     blob_cache: BlobCache,
-    pools: MediaPools,
     disk_space: DiskSpaceMonitor,
     stop: trio.Event,
-    listening: PeerListener | None,
-    start_check: StartCheck,
-) -> Services:
-    secret, identity = load_secret(directory.keys / CLUSTER_SECRET), directory.identity
-    partitions = identity.partition_count
-    reachability = Reachability(
-        directory.node_id, directory.boots, engine, lambda: disk_space.disk.free_bytes
-    )
-    metrics = Metrics()
-    storing = make_blob_services(
-        directory, settings, engine, database, blobs, blob_cache, disk_space, reachability, metrics
-    )
-    media = make_media_services(
-        directory, settings.media, settings.moderation, engine, database, blobs, storing, pools
-    )
+) -> Node:
+    def member_keys() -> dict[str, meta_rows.PublicKey]:
+        with database.read() as rows:
+            return meta_rows.public_keys(rows)
+
+    partitions = directory.identity.partition_count
     signer = PurposeSigner(secret, database, directory.keys)
-    keys = KeyService(signer, database)
-    renderer = Renderer(partial(sign_view, signer), settings.http.public_url)
-    feeds = Feeds(settings.feed, renderer, shards=identity.shard_count, rows_bytes=settings.feed.rows_bytes)
-    engine.on_rows(feeds.hot.changed)
-    engine.on_changes(lambda changes: feeds.changed(changes, now_ms()))
-    engine.on_installed(lambda _: feeds.clear_cache())
-    discovery = _make_discovery(directory, engine, shards, feeds)
     keyring = Keyring(
         directory.keys / "tokens",
-        node_id=identity.node_id,
+        node_id=directory.identity.node_id,
         token_s=settings.accounts.access_token_s,
         cache_entries=settings.accounts.token_cache_entries,
         now=now_s(),
-        member_keys=partial(public_keys, database),
+        member_keys=member_keys,
     )
-    limits = Limits(settings.limits)
-    attempts = Attempts(limits, engine, partitions)
-    readers = Readers(directory, settings, engine, database, limits, metrics.observe, blob_cache.note_reads)
-    members = make_cluster_services(
-        directory,
-        settings,
-        engine,
-        shards,
-        database,
-        blobs,
-        blob_cache,
-        storing,
-        disk_space,
-        reachability,
-        keyring,
-        secret,
-        (media.job_runner, media.videos, attempts, readers, keys),
-        listening,
-        start_check,
-    )
-    site = Site(database, signer, partitions)
-    mail = Mailer(settings.mail, settings.http, database, site, signer, partitions)
-    name_key = derive(secret, "names")
-    events = make_event_services(
-        settings,
-        engine,
-        database,
-        renderer,
-        site,
-        mail,
-        signer,
-        members.cluster_admin,
-        secret,
-        partial(partition_of_name, key=name_key, partitions=partitions),
-        range(partitions),
-    )
-    return Services(
+    return Node(
         settings=settings,
         directory=directory,
-        engine=engine,
+        engine=database.router.engine,
         database=database,
+        hot=HotRows(settings.feed.rows_bytes),
         blobs=blobs,
         blob_cache=blob_cache,
-        blob_services=storing,
-        cluster=members.cluster,
-        rebalancer=members.rebalancer,
-        copy_restorer=members.copy_restorer,
-        reachability=reachability,
-        snapshot_sender=members.snapshot_sender,
-        cluster_admin=members.cluster_admin,
-        post_tracer=members.post_tracer,
-        departure=members.departure,
-        move_admin=members.move_admin,
-        majority_recovery=members.majority_recovery,
-        layout_admin=members.layout_admin,
-        shard_watch=members.shard_watch,
-        replica_comparison=members.replica_comparison,
-        upload_receiver=media.upload_receiver,
-        part_receiver=media.part_receiver,
-        pool=pools.photos,
-        job_runner=media.job_runner,
-        videos=media.videos,
-        early_copies=media.early_copies,
-        video_indexes=IndexCache(),
-        derived_files=media.derived_files,
-        remaker=media.remaker,
-        checks=media.checks,
         disk_space=disk_space,
-        feeds=feeds,
-        discovery=discovery,
-        explorer=Explorer(discovery, database, TrendWatch(discovery, database), lambda: engine.level),
-        site=site,
-        mail=mail,
-        mail_sender=Sender(mail, database, range(partitions)),
-        forgotten_passwords=ForgottenPasswords(mail, database, name_key, partitions),
+        site=Site(database, partitions),
         guarded_client=GuardedClient(settings.outgoing.allowed_hosts),
         audit=AuditLog(database),
-        passwords=Passwords(settings.accounts),
         keyring=keyring,
         signer=signer,
-        keys=keys,
+        keys=KeyService(signer, database),
         cursors=Cursors(derive(secret, "cursors")),
-        limits=limits,
+        limits=Limits(settings.limits),
         proxies=Proxies(settings.http.trusted_proxies),
-        attempts=attempts,
-        metrics=metrics,
-        live_events=events.live_events,
-        push=events.push,
-        topics=events.topics,
-        topic_appends=events.topic_appends,
-        topic_streams=events.topic_streams,
-        webhooks=events.webhooks,
-        booking=events.booking,
-        readers=readers,
-        name_key=name_key,
-        evidence_key=derive(secret, "evidence"),
+        metrics=Metrics(),
+        urls=SiteUrls(settings.http.public_url.rstrip("/")),
+        name_key=derive(secret, "names"),
         retry_key=derive(secret, "retries"),
         partitions=partitions,
-        admin_token=admin_token(directory.keys),
         stopping=stop,
+        services={},
     )
 
 
-def _make_discovery(
-    directory: DataDirectory, engine: Engine, shards: list[Shard], feeds: Feeds
-) -> DiscoveryIndex:
-    """Create the search index, which follows the change streams."""
-    discovery = DiscoveryIndex(
-        directory.cache / "discovery",
-        ShardSource(shards),
-        directory.identity.partition_count,
-        FEATURES,
-        lambda: engine.level,
+def _install_core(app: App) -> None:
+    """Install the services of the packages below the features."""
+    node, media = app.node, app.node.settings.media
+    directory, engine, database, blobs = node.directory, node.engine, node.database, node.blobs
+    engine.on_rows(node.hot.changed)
+    reachability = Reachability(
+        directory.node_id, directory.boots, engine, lambda: node.disk_space.disk.free_bytes
     )
-    feeds.with_tags(partial(tag_places, discovery))
-    engine.on_changes(discovery.changed)
-    engine.on_installed(partial(_installed, discovery))
-    return discovery
+    storing = make_blob_services(node, reachability)
+    photos = PoolSettings(
+        workers=media.workers or PoolSettings().workers,
+        still_s=media.job_still_s,
+        cpu_s=max(1, int(media.job_cpu_s)),
+        memory_bytes=media.job_memory_bytes,
+    )
+    attempts = Attempts(node.limits, engine, node.partitions)
+    app.add(app, reachability, storing, attempts, app.open_pool(photos), IdempotencyKeys(node.retry_key))
+    app.add(UploadReceiver(database, blobs, storing.placement, media.account_bytes_max))
+    app.add(PhotoFiles(database, blobs, storing.fetching, FETCHES_MAX))
+    app.serve(asset_pages.routes, device_pages.routes)
+    app.peers += attempts, node.keys
+    app.starts.append(partial(node.keys.run, directory.boots == 1 and not node.site.has_accounts()))
+    storing.add_tasks(app.starts, app.tasks, app.partitions)
+    app.tasks += node.disk_space.run, partial(_stop_on_failed_sync, blobs), partial(_count_blobs, blobs)
+    app.tasks.append(partial(_watch_lag, node))
+    app.run(node.audit.run)
+    app.closers.append(node.guarded_client.aclose)
 
 
-def _installed(discovery: DiscoveryIndex, partition: int) -> None:
-    if partition != META_PARTITION:  # it has no change stream
-        discovery.installed(partition)
+async def _watch_lag(node: Node) -> None:
+    if node.get(BlobServices).owners.is_edge(node.directory.node_id):
+        await node.database.router.watch_lag()
 
 
 async def _count_blobs(blobs: Blobs) -> None:

@@ -9,14 +9,14 @@ from cluster.partition.keys import META_PARTITION
 from cluster.replication.applier import ApplySettings
 from cluster.replication.engine import Engine
 from cluster.snapshots.spool import FOLDER, finish_installs
-from node.auth import cluster_secret
-from node.auth.key_files import protect
-from node.logs import get_logger
-from node.maintenance import boot_count
-from node.maintenance.journal_start import open_journal
+from node.features.state_machine import social_machine
 from node.membership import join_state
-from node.settings import Settings
-from node.social.application import social_machine
+from node.operations.maintenance import boot_count
+from node.operations.maintenance.journal_start import open_journal
+from node.runtime import cluster_secret
+from node.runtime.key_files import protect
+from node.runtime.logs import get_logger
+from node.runtime.settings import Settings
 from storage.directory import DataDirectory
 from storage.shard import Shard, Snapshot, check_shards_exist
 

@@ -7,7 +7,7 @@
     lock                locked (flock) by the running node; contains its process id
     reserve*            space for deletes and for starts on a full disk, see storage/space.py
     journal.state       what the next start needs if the journal is damaged, see storage/journal_state.py
-    crash               why damaged data ended the last run, see node/maintenance/crash_log.py
+    crash               why damaged data ended the last run, see node/operations/maintenance/crash_log.py
     journal/ shards/    the write-ahead log, and the rows
     blobs/ quarantine/  blobs, and files whose bytes no longer match their hash
     cache/              copies of blobs that other nodes store, see storage/blob_cache.py

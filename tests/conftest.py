@@ -18,8 +18,8 @@ import pytest
 from hypothesis import settings
 from hypothesis.internal.conjecture import providers
 
-from node import supervision
 from node.app import GC_THRESHOLDS
+from node.runtime import supervision
 from tests import forks, late, proof_scale, quick
 from tests.node.node_fixture import spread_blobs
 

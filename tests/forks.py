@@ -24,8 +24,13 @@ ROOT = Path(__file__).parent.parent
 PR_SET_CHILD_SUBREAPER = 36  # linux/prctl.h
 START_TIMEOUT_S = 60
 REQUEST_BYTES_MAX = 1 << 17
-COMMAND_MODULES = ("cli.main", "cli.serve")
-WORKER_MODULES = ("node.media.worker", "node.media.variants", "node.media.derived", "node.video.inspection")
+COMMAND_MODULES = ("cli.main", "cli.operator.serve")
+WORKER_MODULES = (
+    "node.worker",
+    "node.images.variants",
+    "node.images.derived",
+    "node.features.video.inspection",
+)
 
 is_on = False
 _servers = {}
@@ -67,7 +72,7 @@ def _preloaded(words):
             return COMMAND_MODULES
         case [sys.executable, "-c", program, *_] if program.endswith("main(prog_name='heliograph')"):
             return COMMAND_MODULES
-        case [sys.executable, "-s", "-P", "-m", "node.media.worker", *_]:
+        case [sys.executable, "-s", "-P", "-m", "node.worker", *_]:
             return WORKER_MODULES
     return ()
 

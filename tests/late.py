@@ -11,7 +11,7 @@ import trio
 
 from cluster.partition.commands import Continue, Deliver
 from cluster.replication.leader_task_runner import LeaderTaskRunner
-from node.discovery import index
+from node.features.discovery import index
 
 DELAY_MS = os.environ.get("LATE_MS", "40")  # several times what a request takes
 IN_FORCE = "LATE_MS_IN_FORCE"  # in the environment, which the nodes that tests start inherit

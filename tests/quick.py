@@ -16,12 +16,14 @@ import structlog
 import zxcvbn
 from jinja2 import Environment
 
-from node.backups import seal
-from node.http import api, quart_adapter, routes
-from node.http.application import Application, make_application
-from node.media import pool
-from node.media.worker import Limits
-from node.settings import Http
+from node.features import installation
+from node.http import routes
+from node.images import worker_pool as pool
+from node.images.worker_frames import Limits
+from node.operations.backups import seal
+from node.runtime.settings import Http
+from node.server import quart_adapter
+from node.server.application import Application, make_application
 from node.web import assets, i18n
 
 
@@ -37,7 +39,7 @@ def install():
     i18n.Catalogue.__init__ = lambda self, folder=i18n.FOLDER: setattr(self, "languages", languages(folder))
     zxcvbn.zxcvbn = _once(zxcvbn.zxcvbn, lambda password, names, **_: (password, *names))
     _share_url_maps()
-    api.Assets = _once(api.Assets, lambda _: None)
+    installation.Assets = _once(installation.Assets, lambda _: None)
 
 
 def _languages(initialise, folder):

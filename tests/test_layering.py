@@ -8,7 +8,6 @@ threads or files, and import only other cores.
 """
 
 import ast
-import configparser
 import subprocess
 import sys
 from functools import cache
@@ -79,99 +78,58 @@ CORES = (
         f"cluster/peers/{name}.py"
         for name in ("errors", "frames", "hello", "invitations", "messages", "rate_limit")
     ),
-    *(
-        f"node/media/{name}.py"
-        for name in (
-            *(
-                "bits",
-                "caption_files",
-                "colour",
-                "derived_queue",
-                "exif",
-                "expiring_pauses",
-                "heif",
-                "jpeg",
-                "photo_facts",
-                "png",
-            ),
-            *(
-                "private_data",
-                "private_heif",
-                "private_jpeg",
-                "private_parts",
-                "private_profile",
-                "probe",
-                "webp",
-                "xmp",
-            ),
-        )
-    ),
-    *(f"node/checks/{name}.py" for name in ("pdq", "words")),
-    "node/archives/formats/*.py",
-    *(
-        f"node/archives/{name}.py"
-        for name in (
-            *("bundle", "documents", "downloads", "evidence_documents", "plan", "sections", "zip_format"),
-        )
-    ),
-    "node/account_lists/*.py",
-    "node/text_encodings.py",
-    "node/text_input.py",
-    *(
-        f"node/events/{name}.py"
-        for name in (
-            *("event_types", "message_events", "notification_events", "positions", "recent_events"),
-            *("post_counts", "registry", "social_events"),
-        )
-    ),
-    "node/membership/propagation.py",
-    "node/media/prefetch_queue.py",
-    "node/push/news.py",
-    "node/readers/scaling.py",
-    *(f"node/kafka/{name}.py" for name in ("config_messages", "messages", "scram", "stored_batches", "wire")),
-    "node/social/*.py",
-    "node/booking/verification.py",
-    "node/social/booking/*.py",
-    "node/social/topics/*.py",
-    *(
-        f"node/topics/{name}.py"
-        for name in (
-            *(
-                "batches",
-                "compaction",
-                "event_text",
-                "group_lag",
-                "kafka_assignments",
-                "kafka_batches",
-                "keyed",
-            ),
-            *("log_rows", "network_events", "positions", "segments", "views"),
-        )
-    ),
-    *(
-        f"node/video/{name}.py"
-        for name in (
-            *("control_video", "fragments", "index_cache", "playlists", "recipes", "schedule", "webvtt"),
-        )
-    ),
-    "node/feeds/*.py",
-    *(f"node/webhooks/{name}.py" for name in ("messages", "schedule", "stream_watch")),
-    *(
-        f"node/discovery/{name}.py"
-        for name in (
-            *("closeness", "explore", "popularity", "ranked_feed", "ranking", "standing", "text", "trending"),
-        )
-    ),
-    *(f"node/web/{name}.py" for name in ("cluster_view", "mentions", "negotiation", "packing", "ring")),
 )
+# What apply functions and reads are made of. Everything that a core imports is a core, too.
+STATE = (
+    "node/social/*.py",
+    "node/features/*/*commands.py",
+    "node/features/*/*rows.py",
+    "node/features/*/state/*.py",
+)
+READS = ("node/features/*/reads.py", "node/features/*/*_reads.py", "node/features/*/export.py")
+OTHER_CORES = {  # folder of node/ → modules
+    "blobs": "expiring_pauses prefetch_queue",
+    "features/archives": "bundle downloads plan zip_format",
+    "features/booking": "verification",
+    "features/checks": "words",
+    "features/discovery": "closeness explore popularity ranked_feed ranking reputation text trending",
+    "features/feeds": "cache merge page_builder reader recent_changes reels tag_places",
+    "features/imports/formats": "activity_streams instagram instagram_html pixelfed planned quotes",
+    "features/kafka": "config_messages messages scram stored_batches wire",
+    "features/live_events": "event_types positions post_counts recent_events social_events",
+    "features/media": "derived_queue",
+    "features/messages": "events",
+    "features/moderation": "evidence_documents",
+    "features/network_topics": "events",
+    "features/notifications": "events push_news",
+    "features/posts": "detail_views video_views views",
+    "features/sign_up/lists": "columns decoding errors reading usernames writing",
+    "features/stories": "tray",
+    "features/topics": (
+        "batches compaction event_text group_lag kafka_assignments kafka_batches keyed "
+        "positions segments views "
+    ),
+    "features/video": (
+        "caption_files control_video fragments index_cache playlists recipes schedule webvtt "
+    ),
+    "features/webhooks": "messages schedule stream_watch",
+    "images": (
+        "bits colour exif heif jpeg pdq photo_facts png private_data private_heif "
+        "private_jpeg private_parts private_profile probe webp xmp "
+    ),
+    "operations/admin": "cluster_view propagation ring",
+    "operations/readers": "scaling",
+    "runtime": "byte_cache hot_rows text_encodings text_input",
+    "web": "negotiation packing text_links",
+}
 # Pure, but they raise errors of the HTTP edge, or know the specifications of variants, which name files.
 EDGE_CORES = (
-    "node/http/limits.py",
-    "node/http/device_names.py",
-    "node/http/cursors.py",
+    "node/runtime/rate_limits.py",
+    "node/features/sign_in/device_names.py",
+    "node/runtime/cursors.py",
     "node/http/moments.py",
-    "node/http/http1_parser.py",
-    "node/web/pictures.py",
+    "node/server/http1_parser.py",
+    "node/features/posts/pictures.py",
 )
 SHELL_ONLY = {  # modules that bring in time, randomness, threads, files or the network
     *("trio", "asyncio", "outcome", "threading", "queue", "concurrent", "multiprocessing", "subprocess"),
@@ -200,24 +158,12 @@ def sources(*patterns):
 
 
 SOURCES = sources(*(f"{layer}/**/*.py" for layer in LAYERS))
-CORE_SOURCES = sources(*CORES)
-HTTP_SERVER = sources(
-    *(
-        f"node/http/{name}.py"
-        for name in (
-            *("response_rules", "app_tasks", "application", "connections", "files", "http2", "quart_adapter"),
-            *("hypercorn_session", "request_body", "server"),
-        )
-    )
-)
+HTTP_SERVER = sources("node/server/*.py", "node/http/files.py")
 # Pure, but their results are for people, or computed by one node and then stored for all.
 NOT_APPLIED = {
     *("cluster/status.py", "cluster/members/assignment.py", "cluster/blob_replication/pace.py"),
     *("cluster/members/substitutes.py", "cluster/members/move_progress.py"),
 }
-APPLIED = [
-    path for path in CORE_SOURCES if path.startswith(("cluster/", "node/social/")) and path not in NOT_APPLIED
-]
 
 
 @cache
@@ -259,6 +205,22 @@ def module_path(module):
     """Return the source file of one of the project's modules, or None."""
     path = module.replace(".", "/")
     return next((name for name in (f"{path}.py", f"{path}/__init__.py") if (ROOT / name).exists()), None)
+
+
+def with_imports(paths):
+    """Return these source files and all that they import, directly or not."""
+    reached, pending = set(), list(paths)
+    while pending:
+        if (path := pending.pop()) not in reached:
+            reached.add(path)
+            pending += filter(None, (module_path(module) for module, _ in imports(path)))
+    return sorted(reached)
+
+
+@cache
+def cores():
+    others = [f"node/{folder}/{name}.py" for folder, names in OTHER_CORES.items() for name in names.split()]
+    return with_imports([*sources(*CORES, *STATE, *READS), *others])
 
 
 def named(findings):
@@ -346,19 +308,7 @@ def test_only_the_guarded_client_calls_urls_of_users():
         for module, _ in imports(path)
         if module in clients or module.split(".")[0] in clients
     }
-    assert users == {"node/guarded_client.py", "node/checks/classifier.py"}
-
-
-def test_the_social_package_imports_no_other_package_of_the_node():
-    """The state machine can be replicated without feeds, media and HTTP."""
-    wrong = [
-        f"{path}:{line}: imports {module}"
-        for path in SOURCES
-        if path.startswith("node/social/")
-        for module, line in imports(path)
-        if module.startswith("node.") and not module.startswith("node.social")
-    ]
-    assert not wrong, named(wrong)
+    assert users == {"node/runtime/guarded_client.py", "node/features/checks/classifier.py"}
 
 
 def impurities(path):
@@ -367,8 +317,6 @@ def impurities(path):
         package = module.split(".")[0]
         if package in SHELL_ONLY and module != "urllib.parse":  # only handles text
             wrong.append(f"{path}:{line}: a core imports {module}")
-        elif path in CORE_SOURCES and package in LAYERS and module_path(module) not in CORE_SOURCES:
-            wrong.append(f"{path}:{line}: a core imports {module}, which is not a core")
     for node in nodes(path):
         if not isinstance(node, ast.Call):
             continue
@@ -383,7 +331,7 @@ def impurities(path):
 
 
 def test_cores_are_pure():
-    wrong = [finding for path in CORE_SOURCES + sources(*EDGE_CORES) for finding in impurities(path)]
+    wrong = [finding for path in cores() + sources(*EDGE_CORES) for finding in impurities(path)]
     assert not wrong, named(wrong)
 
 
@@ -403,13 +351,14 @@ def floats_and_orders_of_sets(path):
 
 def test_apply_functions_use_no_floats_and_no_order_of_sets():
     """Sets of bytes and strings have a different order in each process."""
-    wrong = [finding for path in APPLIED for finding in floats_and_orders_of_sets(path)]
+    applied = {*sources(*STATE), *(path for path in cores() if path.startswith("cluster/"))} - NOT_APPLIED
+    wrong = [finding for path in sorted(applied) for finding in floats_and_orders_of_sets(path)]
     assert not wrong, named(wrong)
 
 
 def test_importing_the_cores_loads_no_impure_modules():
     """Checks the modules that a process really loads."""
-    modules = [path.removesuffix(".py").removesuffix("/__init__").replace("/", ".") for path in CORE_SOURCES]
+    modules = [path.removesuffix(".py").removesuffix("/__init__").replace("/", ".") for path in cores()]
     program = f"import sys\nfor name in {modules}: __import__(name)\nprint(*sorted(sys.modules))"
     loaded = subprocess.run(
         [sys.executable, "-c", program], cwd=ROOT, capture_output=True, text=True, check=True
@@ -431,11 +380,8 @@ def test_files_are_small_and_begin_with_a_docstring():
 
 
 def test_every_package_is_installed():
-    """A package missing from setup.cfg would only be noticed in an installed copy."""
-    parser = configparser.ConfigParser()
-    parser.read(ROOT / "setup.cfg")
-    listed = set(parser["options"]["packages"].split())
-    assert listed == {path.rsplit("/", 1)[0].replace("/", ".") for path in SOURCES}
+    """A folder without `__init__.py` would only be missed in an installed copy."""
+    assert [path for path in SOURCES if not (ROOT / path).with_name("__init__.py").exists()] == []
 
 
 def test_no_caller_ignores_that_the_node_may_lag():

@@ -5,7 +5,7 @@ import sys
 from importlib.metadata import packages_distributions
 from pathlib import Path
 
-from cli.output import DENIED, USAGE
+from cli.client.output import DENIED, USAGE
 from tests.lowest import pins
 from tests.test_layering import imports
 

@@ -24,11 +24,15 @@ from storage.journal import JournalFull
 from storage.shard import FrozenShard, Snapshot
 
 
-class Overloaded(Exception):
+class Postponed(Exception):
+    """The cluster cannot execute a command now, but may later. Background tasks try again."""
+
+
+class Overloaded(Postponed):
     """Too many commands are in progress. Raised before the command enters the log, so it can be retried."""
 
 
-class StorageFull(Exception):
+class StorageFull(Postponed):
     """The node's quota or disk is used up. Raised before the command enters the log. Deletes are accepted as
     long as the journal has space."""
 

@@ -40,7 +40,7 @@ from cluster.peers.messages import OVERLOADED, UNKNOWN_REQUEST, CloseLane, Index
 from cluster.raft.ready import LeaderStatus, Lost, NotLeader
 from cluster.replication.engine import Engine, Overloaded, StorageFull
 from cluster.replication.multiraft import Unknown
-from cluster.replication.waiters import TrackedCommand
+from cluster.replication.waiters import Postponed, TrackedCommand
 from cluster.routing import forwarding_state
 from cluster.routing.forwarding_state import WRITE_TIMEOUT_MS, Event, ForwardingState, State
 
@@ -80,7 +80,7 @@ _decode_outcome = msgspec.msgpack.Decoder(Outcome).decode
 _encode = msgspec.msgpack.Encoder().encode
 
 
-class Unavailable(Exception):
+class Unavailable(Postponed):
     """No majority was available, or there was no response in time. `settled`: the command certainly had no
     effect; otherwise it may have taken effect, or may still do so."""
 

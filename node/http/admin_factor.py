@@ -5,11 +5,11 @@ from typing import Final
 from cluster.members import meta
 from cluster.members.meta_rows import SETTINGS, SettingKey
 from cluster.partition.keys import META_PARTITION
-from node.http.problems import Problem
-from node.services import ReadServices, Services
+from node.runtime.node import Node, ReadNode
+from node.runtime.problems import Problem
 from node.social import session_details
+from node.social.feature_levels import Level
 from node.social.people import Signed
-from node.social.second_factors import LEVEL
 from storage.rows import Reader
 
 _SETTING: Final = "site.admin_second_factor"
@@ -21,25 +21,25 @@ def is_required(rows: Reader) -> bool:
     return row is not None and row.value == _ON
 
 
-def check_factor(services: ReadServices, signed: Signed) -> None:
+def check_factor(node: ReadNode, signed: Signed) -> None:
     """Raises Problem admin_second_factor if the site requires a second factor, and this session was opened
     without one."""
-    with services.database.read() as rows:
+    with node.database.read() as rows:
         if is_required(rows) and not session_details.read(rows, signed.user, signed.session).second_factor:
             detail = "this site requires a second factor from admins: set one up, then sign in with it"
             raise Problem("admin_second_factor", detail)
 
 
-async def require(services: Services, signed: Signed | None, *, is_on: bool) -> None:
+async def require(node: Node, signed: Signed | None, *, is_on: bool) -> None:
     """Change the setting. Admins must have a second factor themselves, so that they do not lock themselves
     out. Raises Problem admin_second_factor, conflict."""
-    if services.engine.level < LEVEL:
+    if node.engine.level < Level.MODERATION:
         raise Problem("conflict", "all nodes must be upgraded first")
     if is_on and signed is not None:
-        with services.database.read() as rows:
+        with node.database.read() as rows:
             if not session_details.read(rows, signed.user, signed.session).second_factor:
                 detail = "first set up a second factor for yourself, and sign in with it"
                 raise Problem("admin_second_factor", detail)
     command = meta.encode(meta.SetSetting(_SETTING, _ON if is_on else ""))
-    await services.database.router.execute(META_PARTITION, command, grows=False)
-    await services.database.visible(META_PARTITION)
+    await node.database.router.execute(META_PARTITION, command, grows=False)
+    await node.database.visible(META_PARTITION)

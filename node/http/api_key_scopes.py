@@ -2,8 +2,8 @@
 
 from typing import Final
 
-from node.http.problems import Problem
 from node.http.routes import Route
+from node.runtime.problems import Problem
 from node.social.api_keys import TOPICS
 from node.social.people import Signed
 

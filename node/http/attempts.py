@@ -15,9 +15,9 @@ from cluster.peers.errors import PeerRefused, PeerSilent, PeerUnreachable
 from cluster.peers.links import Links
 from cluster.peers.messages import AttemptCounted, CountAttempt
 from cluster.replication.engine import Engine
-from node.http.limits import Limits, Verdict
+from node.runtime.rate_limits import Limits, Verdict
+from node.social.feature_levels import Level
 
-LEVEL: Final = 3  # the feature level from which all nodes count for each other
 TIMEOUT_S: Final = 0.5
 COUNTED: Final = ("sign_in", "sign_in_wide")  # limits that other nodes may ask for
 
@@ -49,7 +49,7 @@ class Attempts:
 
     def _counter(self, key: str) -> bytes | None:
         """The other node that counts this key; None if it is this one."""
-        if self._engine.level < LEVEL:
+        if self._engine.level < Level.SHARED_ATTEMPTS:
             return None
         partition = int.from_bytes(blake3(key.encode()).digest(4), "big") % self._partitions
         leader = self._engine.leader_status(partition).leader

@@ -7,31 +7,31 @@ it.
 from typing import Final
 
 from cluster.clock import now_ms, now_s
-from node.auth import api_keys
-from node.auth.tokens import Claims, Expired, NotYetValid, TokenError
-from node.clock_check import clock_problem
 from node.http.admin_factor import check_factor
 from node.http.cookies import Cookies
 from node.http.known_sessions import KnownSessions
 from node.http.problem_mapping import MAJORITY_RETRY_AFTER_S
-from node.http.problems import Problem
 from node.http.request import Request
-from node.http.sessions import is_suspended
-from node.services import ReadServices, Services
-from node.social.people import Signed
+from node.membership.clock_check import clock_problem
+from node.runtime import api_key_format as api_keys
+from node.runtime.caller import is_admin, is_moderator
+from node.runtime.node import Node, ReadNode
+from node.runtime.problems import Problem
+from node.runtime.tokens import Claims, Expired, NotYetValid, TokenError
+from node.social.people import Signed, is_suspended
 
 SIGNED_OUT: Final = ("unauthenticated", "suspended")  # codes of a session that is not valid any more
 
 
 async def read_claims(
-    services: ReadServices, cookies: Cookies, request: Request, *, required: bool, checks_csrf: bool
+    node: ReadNode, cookies: Cookies, request: Request, *, required: bool, checks_csrf: bool
 ) -> Claims | None:
     """The verified claims of a request; None for a visitor, unless a session is `required`. Raises
     Problem."""
     scheme, _, credentials = (request.header("authorization") or "").partition(" ")
     # Browsers also send the password of a proxy in front of this site, with another scheme.
     if scheme.lower() == "bearer":
-        return _verify(services, credentials.strip())
+        return _verify(node, credentials.strip())
     if cookies.has_session(request):
         request.by_cookie = True
         return await cookies.claims(request, checks_csrf=checks_csrf)
@@ -40,25 +40,25 @@ async def read_claims(
     return None
 
 
-def _verify(services: ReadServices, token: str) -> Claims:
+def _verify(node: ReadNode, token: str) -> Claims:
     try:
         if token.startswith(api_keys.PREFIX):
-            return Claims(*api_keys.parse(services.signer, token), 0, 0, "")
-        return services.keyring.verify(token, now_s())
+            return Claims(*api_keys.parse(node.signer, token), 0, 0, "")
+        return node.keyring.verify(token, now_s())
     except TokenError as error:
         # Only tokens that this cluster signed are worth a look at the data.
         is_signed = isinstance(error, Expired | NotYetValid)
-        trouble = clock_problem(services) if is_signed and isinstance(services, Services) else None
+        trouble = clock_problem(node) if is_signed and isinstance(node, Node) else None
         if trouble:
             raise Problem("unavailable", trouble) from None
         raise Problem("unauthenticated", str(error)) from None
 
 
-def find_session(services: ReadServices, known: KnownSessions, claims: Claims, *, is_current: bool) -> Signed:
+def find_session(node: ReadNode, known: KnownSessions, claims: Claims, *, is_current: bool) -> Signed:
     """The session of verified claims. `is_current`: this node has all changes of the user's partition. Raises
     Problem unauthenticated, suspended, unavailable."""
-    with services.database.read() as rows:
-        signed = known.find(services.feeds.hot.over(rows), claims)
+    with node.database.read() as rows:
+        signed = known.find(node.hot.over(rows), claims)
         if signed is None and is_suspended(rows, claims.user_id):
             raise Problem("suspended")
     if signed is not None:
@@ -69,36 +69,15 @@ def find_session(services: ReadServices, known: KnownSessions, claims: Claims, *
     raise Problem("unauthenticated", "this session or API key has ended; sign in again")
 
 
-def check_accepted(services: ReadServices, signed: Signed | None) -> None:
-    """Let nobody publish before they have accepted the site's present texts. Reading and deleting go on, so
-    that old clients keep working. Raises Problem texts_not_accepted."""
-    site = services.site.view()
-    if signed is not None and signed.accepted_texts < site.accepted_version_min:
-        raise Problem(
-            "texts_not_accepted",
-            f"the texts of this site have changed: read them (GET /v1/site names them), then accept them "
-            f"with PUT /v1/site/accepted and texts_version {site.texts_version}",
-        )
-
-
-def is_admin(signed: Signed | None) -> bool:
-    return signed is not None and signed.role == "admin"
-
-
-def is_moderator(signed: Signed | None) -> bool:
-    """Return whether the user may decide cases, as a moderator or an admin."""
-    return signed is not None and signed.role in ("moderator", "admin")
-
-
-def check_admin(services: ReadServices, signed: Signed | None, *, moderators: bool = False) -> None:
+def check_admin(node: ReadNode, signed: Signed | None, *, moderators: bool = False) -> None:
     """Require an admin, or a moderator if `moderators`, who signed in recently: a browser left open in a café
     is no admin. Raises Problem forbidden, session_too_old, admin_second_factor."""
     if signed is None or not (is_moderator(signed) if moderators else is_admin(signed)):
         role = "moderator or admin" if moderators else "admin"
         raise Problem("forbidden", f"this requires an account with the role {role}")
     age_s = (now_ms() - signed.opened_ms) / 1000
-    age_s_max = services.settings.accounts.admin_session_s
+    age_s_max = node.settings.accounts.admin_session_s
     if age_s > age_s_max:
         detail = f"this session was opened {age_s:.0f} s ago; sign in again for admin actions"
         raise Problem("session_too_old", f"{detail} (limit: {age_s_max:.0f} s)")
-    check_factor(services, signed)
+    check_factor(node, signed)

@@ -15,10 +15,11 @@ from werkzeug.exceptions import RequestEntityTooLarge
 from werkzeug.http import parse_options_header
 from werkzeug.sansio import multipart
 
-from node import text_input
-from node.http.arriving_body import ArrivingBody
-from node.http.problems import Problem, parse
-from node.text_input import NotText
+from node.http.problems import parse
+from node.http.request import ArrivedBody
+from node.runtime import text_input
+from node.runtime.problems import Problem
+from node.runtime.text_input import NotText
 
 FORM_PARTS_MAX = 16  # the form of a photo has four
 FORM_TEXT_BYTES_MAX = 64 * 1024  # of a text field; the longest valid one has 5000 code points
@@ -143,7 +144,7 @@ def _json_text(request: Any, raw: bytes) -> bytes:
 
 async def read_whole(request: Any, limit: int) -> bytes:
     """Read a whole body of at most `limit` bytes. Raises Problem 408, 413."""
-    if isinstance(request.body, ArrivingBody):
+    if isinstance(request.body, ArrivedBody):
         announced = request.content_length
         if announced is not None and announced > limit:
             raise _too_large(limit, announced)

@@ -13,12 +13,12 @@ from functools import partial
 from typing import Any, Final
 
 from cluster.members import meta_rows
-from node.database import CommandResult, Database, join_tokens
 from node.http.conditions import SAFE
-from node.http.problems import Problem
 from node.http.request import STALE_HEADER, Request
-from node.logs import get_logger
-from node.services import ReadServices, Services
+from node.runtime.database import CommandResult, Database, join_tokens
+from node.runtime.logs import get_logger
+from node.runtime.node import Node, ReadNode
+from node.runtime.problems import Problem
 from storage.ids import partition_of
 
 TOKEN_HEADER: Final = "Heliograph-Token"
@@ -53,7 +53,7 @@ def mark_stale(request: Request) -> None:
         request.answer_headers[STALE_HEADER] = "true"
 
 
-async def catch_up(services: ReadServices, request: Request, own: Sequence[int]) -> bool:
+async def catch_up(node: ReadNode, request: Request, own: Sequence[int]) -> bool:
     """Wait for the writes that the request's token names, and for all writes in the partitions `own`.
 
     Returns whether a leader confirmed that this node is current. Raises Problem invalid_token.
@@ -62,7 +62,7 @@ async def catch_up(services: ReadServices, request: Request, own: Sequence[int])
     if token is None and not own:
         return True
     try:
-        is_current = await services.database.catch_up(token, own)
+        is_current = await node.database.catch_up(token, own)
     except ValueError as error:
         raise Problem("invalid_token", str(error)) from None
     if not is_current:
@@ -70,10 +70,10 @@ async def catch_up(services: ReadServices, request: Request, own: Sequence[int])
     return is_current
 
 
-async def shows_own_writes(services: ReadServices, request: Request) -> bool:
+async def shows_own_writes(node: ReadNode, request: Request) -> bool:
     """Return whether an edge node can answer this read without asking a leader, after waiting for the
     client's own writes."""
-    if not services.database.is_in_step or request.method not in SAFE:
+    if not node.database.is_in_step or request.method not in SAFE:
         return False
     tokens = [request.header("heliograph-token")]
     if request.by_cookie:
@@ -81,21 +81,21 @@ async def shows_own_writes(services: ReadServices, request: Request) -> bool:
     elif request.header(CONSISTENCY_HEADER) != SESSION:
         return False
     try:
-        return all([await services.database.catch_up(token) for token in tokens if token is not None])
+        return all([await node.database.catch_up(token) for token in tokens if token is not None])
     except ValueError:
         return False  # `catch_up` reports an invalid header, and ignores cookies
 
 
-def remember_write(services: ReadServices, request: Request) -> None:
+def remember_write(node: ReadNode, request: Request) -> None:
     """Make sure that the response to a write names it, if the next read may go to an edge node. Browsers get
     a cookie, because forms cannot keep a token, and scripts lose theirs with the page."""
     if request.method in SAFE or request.signed is None:
         return
-    if not isinstance(services, Services) or services.database.is_single_node:
+    if not isinstance(node, Node) or node.database.is_single_node:
         return
-    with services.database.read() as rows:
+    with node.database.read() as rows:
         if meta_rows.edges(rows):
-            request.last_headers = partial(_name_write, services.database, request, request.signed.user)
+            request.last_headers = partial(_name_write, node.database, request, request.signed.user)
 
 
 def _name_write(database: Database, request: Request, user: int) -> list[tuple[str, str]]:
@@ -115,28 +115,28 @@ def _name_write(database: Database, request: Request, user: int) -> list[tuple[s
     return [("Set-Cookie", f"{WRITES_COOKIE}={token}; {scope}; HttpOnly; SameSite=Lax")]
 
 
-async def catch_up_with_scripts(services: ReadServices, request: Request) -> None:
+async def catch_up_with_scripts(node: ReadNode, request: Request) -> None:
     """Wait for the last write of this browser's scripts, so that the page shows it."""
     if token := request.cookies.get(TOKEN_COOKIE):
         try:
-            if not await services.database.catch_up(token):
+            if not await node.database.catch_up(token):
                 mark_stale(request)
         except ValueError:
             log.debug("invalid_token_cookie")
 
 
-def mark_if_behind(services: ReadServices, request: Request) -> None:
+def mark_if_behind(node: ReadNode, request: Request) -> None:
     """Mark the response as stale if changes of its data may not reach this node now."""
     if request.method not in SAFE:
         return
-    if not (services.database.is_single_node or services.database.is_current(_partitions(services, request))):
+    if not (node.database.is_single_node or node.database.is_current(_partitions(node, request))):
         mark_stale(request)
 
 
-def _partitions(services: ReadServices, request: Request) -> list[int] | None:
+def _partitions(node: ReadNode, request: Request) -> list[int] | None:
     """The partitions of the users and posts in the path; None (all) if it names none, as for a feed."""
     named = request.parameters
     partitions = [partition_of(value) for value in named.values() if isinstance(value, int)]
     if "username" in named:
-        partitions.append(services.partition_of_name(named["username"]))
+        partitions.append(node.partition_of_name(named["username"]))
     return partitions or None

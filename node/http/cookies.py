@@ -13,22 +13,19 @@ with new random bytes for each page, so that the size of compressed pages reveal
 from base64 import urlsafe_b64decode, urlsafe_b64encode
 from collections.abc import Callable
 from os import urandom
-from typing import Final
+from typing import Final, Protocol
 from urllib.parse import urlsplit
 
 from cluster.clock import now_s
 from cluster.replication.engine import Overloaded
 from cluster.routing.router import Unavailable
-from node.auth.tokens import Claims, Expired, Signer, TokenError
 from node.http.conditions import SAFE
-from node.http.endpoints import ForMainProcess
 from node.http.forwarded import hint, is_over_tls
-from node.http.known_devices import DEVICE_COOKIE, DEVICE_S
-from node.http.problems import Problem
-from node.http.refresh_tokens import RefreshToken
 from node.http.request import Request
-from node.http.sessions import Sessions
-from node.services import ReadServices
+from node.runtime.node import ForMainProcess, ReadNode
+from node.runtime.problems import Problem
+from node.runtime.refresh_tokens import RefreshToken, Tokens
+from node.runtime.tokens import Claims, Expired, Signer, TokenError
 from storage.ids import partition_of
 
 CSRF_HEADER: Final = "Heliograph-CSRF"
@@ -40,25 +37,38 @@ MASK_BYTES: Final = 16
 # How long readers continue after their access token expired, if no leader is reachable. If the session was
 # ended elsewhere, this node does not know it yet.
 STALE_S_MAX: Final = 3600
+DEVICE_COOKIE: Final = "heliograph-device"
+DEVICE_S: Final = 365 * 86400  # how long a mark is valid
+
+
+class Sessions(Protocol):
+    """Renews sessions. The feature `sign_in` provides it."""
+
+    def is_over(self, token: RefreshToken) -> bool: ...
+
+    def is_renewable(self, token: RefreshToken) -> bool: ...
+
+    async def renew(self, request: Request, token: RefreshToken) -> RefreshToken: ...
+
+    def tokens(self, token: RefreshToken) -> Tokens: ...
 
 
 class Cookies:
     """The cookies of the public listener."""
 
-    def __init__(self, services: ReadServices, sessions: Sessions | None) -> None:
-        """Without `sessions`, in a reader process, sessions are checked but not renewed."""
-        http = services.settings.http
-        self._services = services
-        self._renewing = sessions
+    def __init__(self, node: ReadNode) -> None:
+        http = node.settings.http
+        self._node = node
+        self.sessions: Sessions | None = None  # reader processes check sessions, but do not renew them
         self._always_secure = bool(http.tls_cert) or http.public_url.startswith("https://")
         self._own_host = urlsplit(http.public_url).netloc.lower()
         self._path = http.path  # the same host may serve other sites under other paths
 
     @property
     def _sessions(self) -> Sessions:
-        if self._renewing is None:
+        if self.sessions is None:
             raise ForMainProcess
-        return self._renewing
+        return self.sessions
 
     # --- reading ---------------------------------------------------------------------------------------
     def has_session(self, request: Request) -> bool:
@@ -68,7 +78,7 @@ class Cookies:
         """The claims of the session cookie, which is renewed if necessary. Raises Problem."""
         access, _, refresh = request.cookies[self._name(request, SESSION)].partition(SEPARATOR)
         try:
-            claims = self._services.keyring.verify(access, now_s())
+            claims = self._node.keyring.verify(access, now_s())
         except TokenError as error:
             expired = error.claims if isinstance(error, Expired) else None
             claims = await self._renew(request, refresh, expired)
@@ -79,13 +89,13 @@ class Cookies:
     async def _renew(self, request: Request, refresh: str, expired: Claims | None) -> Claims:
         """The claims of a new pair of tokens, which is sent with the response. `expired` are those of the old
         access token. Raises Problem."""
-        token = RefreshToken.parse(refresh, self._services.signer)
+        token = RefreshToken.parse(refresh, self._node.signer)
         is_read = request.method in SAFE and _expired_recently(expired, token)
         # Counted per user, because a whole school may share one address. The token's signature proves the
         # user.
-        limits, keys = self._services.limits, [f"user:{token.user}"]
+        limits, keys = self._node.limits, [f"user:{token.user}"]
         limits.check("writes", keys, now_s())  # before anything waits
-        if await self._services.database.catch_up(None, (partition_of(token.user),)):
+        if await self._node.database.catch_up(None, (partition_of(token.user),)):
             if self._sessions.is_over(token):
                 limits.take("writes", keys, now_s())
                 raise Problem("unauthenticated", "this session has ended; sign in again")
@@ -111,7 +121,7 @@ class Cookies:
         """The refresh token in the session cookie, even if the session has ended; None without one."""
         _, _, refresh = request.cookies.get(self._name(request, SESSION), "").partition(SEPARATOR)
         try:
-            return RefreshToken.parse(refresh, self._services.signer)
+            return RefreshToken.parse(refresh, self._node.signer)
         except Problem:
             return None
 
@@ -145,7 +155,7 @@ class Cookies:
         return pair.access_token + SEPARATOR + pair.refresh_token
 
     def _lifetime_s(self) -> int:
-        return int(self._services.settings.accounts.refresh_token_s)
+        return int(self._node.settings.accounts.refresh_token_s)
 
     def _cookie(self, request: Request, name: str, value: str, lifetime_s: int | None) -> str:
         parts = [f"{self._name(request, name)}={value}", f"Path={self._path}/", "HttpOnly", "SameSite=Lax"]
@@ -164,19 +174,19 @@ class Cookies:
 
     def is_secure(self, request: Request) -> bool:
         """Whether the browser uses TLS, to this node or to a trusted proxy."""
-        return self._always_secure or is_over_tls(self._services, request)
+        return self._always_secure or is_over_tls(self._node, request)
 
     # --- CSRF ------------------------------------------------------------------------------------------
     def token(self, subject: str) -> str:
         """A CSRF token for the pages of `subject`: a session or a visit."""
-        return masked(self._services.signer, subject, urandom)
+        return masked(self._node.signer, subject, urandom)
 
     def check(self, request: Request, subject: str, token: str) -> None:
         """Raises Problem forbidden for a write that no page of `subject` sent."""
         if not self.is_same_origin(request):
             detail = "with a cookie, writes must come from a page of this site"
-            raise Problem("forbidden", detail + hint(self._services, request))
-        if not unmasked(self._services.signer, subject, token):
+            raise Problem("forbidden", detail + hint(self._node, request))
+        if not unmasked(self._node.signer, subject, token):
             detail = f"with a cookie, writes need the {CSRF_HEADER} of this session's pages; reload the page"
             raise Problem("forbidden", detail)
 

@@ -11,9 +11,9 @@ from io import FileIO
 import msgspec
 
 from node.http.conditions import precondition_status
-from node.http.problems import Problem
 from node.http.request import Request, Response
 from node.http.sendfile import FilePart
+from node.runtime.problems import Problem
 from storage.shared_files import SharedFile
 
 RANGE_CHARACTERS_MAX = 100  # of a Range header; longer ones have several ranges or are malformed

@@ -5,10 +5,11 @@
 
 from typing import Final
 
-from node.http.limits import address_key
-from node.http.problems import Problem, answer
+from node.http.problems import answer
 from node.http.request import Request, Response
-from node.services import ReadServices
+from node.runtime.node import ReadNode
+from node.runtime.problems import Problem
+from node.runtime.rate_limits import address_key
 
 IGNORED: Final = (
     "; X-Forwarded-* headers were ignored: if this site is behind a reverse proxy, its operator has to list "
@@ -16,10 +17,10 @@ IGNORED: Final = (
 )
 
 
-def client_key(services: ReadServices, request: Request) -> str:
+def client_key(node: ReadNode, request: Request) -> str:
     """The client's address as a rate limit key."""
     forwarded_for = request.header("x-forwarded-for") or ""
-    return address_key(services.proxies.client(request.peer, forwarded_for))
+    return address_key(node.proxies.client(request.peer, forwarded_for))
 
 
 def readable_address(request: Request) -> str:
@@ -27,21 +28,21 @@ def readable_address(request: Request) -> str:
     return request.address.removeprefix("address:")
 
 
-def is_over_tls(services: ReadServices, request: Request) -> bool:
+def is_over_tls(node: ReadNode, request: Request) -> bool:
     """Whether a trusted proxy says that the client used TLS."""
     proto = request.header("x-forwarded-proto")
-    return proto is not None and services.proxies.over_tls(request.peer, proto)
+    return proto is not None and node.proxies.over_tls(request.peer, proto)
 
 
-def hint(services: ReadServices, request: Request) -> str:
+def hint(node: ReadNode, request: Request) -> str:
     """For problems that a missing setting can cause: all clients of an unlisted proxy share one rate limit,
     and their forms seem to come from another site. Empty if no header was ignored."""
     forwarded = request.header("x-forwarded-for") or request.header("x-forwarded-proto")
-    return IGNORED if forwarded and not services.proxies.trusts(request.peer) else ""
+    return IGNORED if forwarded and not node.proxies.trusts(request.peer) else ""
 
 
-def answer_problem(services: ReadServices, request: Request, problem: Problem) -> Response:
+def answer_problem(node: ReadNode, request: Request, problem: Problem) -> Response:
     """The response of the API to a problem, with the hint if a rate limit was exceeded."""
     if problem.code == "rate_limited":
-        problem.detail += hint(services, request)
+        problem.detail += hint(node, request)
     return answer(problem)

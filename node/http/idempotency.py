@@ -9,9 +9,9 @@ from typing import Final
 
 from blake3 import blake3
 
-from node.database import Retry
-from node.http.problems import Problem
 from node.http.request import Request
+from node.runtime.database import Retry
+from node.runtime.problems import Problem
 
 KEY_CHARACTERS_MAX: Final = 255
 FINGERPRINT_BYTES: Final = 16

@@ -6,7 +6,7 @@ from typing import Final
 import msgspec
 
 from cluster.clock import now_ms
-from node.auth.tokens import Claims
+from node.runtime.tokens import Claims
 from node.social.api_keys import ApiKeyKey
 from node.social.people import Signed, check_api_key, read_session, session_keys
 from storage.rows import Reader

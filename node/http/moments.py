@@ -5,7 +5,7 @@ from typing import Annotated, Final
 
 from msgspec import Meta
 
-from node.http.problems import Problem
+from node.runtime.problems import Problem
 from node.social.people import TIME_MS_MAX
 
 Moment = Annotated[datetime, Meta(tz=True)]

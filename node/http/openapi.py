@@ -7,10 +7,11 @@ from typing import Any, Final, get_args
 
 import msgspec
 
-from node.database import TOKEN_PATTERN
-from node.http.problems import CODES, MEDIA_TYPE, Problem
+from node.http.problems import MEDIA_TYPE
 from node.http.request import JSON, Response
 from node.http.routes import PARAMETER, Route, Routes
+from node.runtime.database import TOKEN_PATTERN
+from node.runtime.problems import CODES, Problem
 
 STATIC: Final = Path(__file__).parent / "static"
 PAGES: Final = {

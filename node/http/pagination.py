@@ -6,12 +6,11 @@ from typing import Annotated, Any, Final, TypeVar
 import msgspec
 
 from cluster.clock import now_s
-from node.http.cursors import Cursors
 from node.http.problems import Body
 from node.http.request import Response, render
-from node.services import ReadServices
-from node.social.listings import PeoplePage
-from node.social.people import AvatarUrl, UserView
+from node.runtime.cursors import Cursors
+from node.runtime.node import ReadNode
+from node.social.people import AvatarUrl, PeoplePage, UserView
 
 T = TypeVar("T")
 PAGE_LIMIT: Final = 30  # items of a page, if neither the request nor the list says otherwise
@@ -52,14 +51,14 @@ class ListCursors:
 
 
 def render_people(
-    services: ReadServices,
+    node: ReadNode,
     viewer: int,
     query: PageQuery,
     name: str,
     page_of: Callable[[int | None, int, AvatarUrl], PeoplePage],
 ) -> Response:
     """A page of a list of users. `page_of` reads it, from a position and a limit."""
-    cursors = ListCursors(services.cursors, name, viewer)
+    cursors = ListCursors(node.cursors, name, viewer)
     after = cursors.position(query.cursor, int)
-    page = page_of(after, query.limit or PAGE_LIMIT, services.avatar_url)
+    page = page_of(after, query.limit or PAGE_LIMIT, node.avatar_url)
     return render(Users(page.users, cursors.next(page.after)))

@@ -9,9 +9,9 @@ from io import FileIO
 from typing import Protocol
 
 from node.http.files import decide
-from node.http.problems import Problem
 from node.http.request import Request, Response
 from node.http.sendfile import FilePart
+from node.runtime.problems import Problem
 from storage.part_list import Span
 from storage.shared_files import SharedFile
 

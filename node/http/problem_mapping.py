@@ -7,12 +7,9 @@ from cluster.blob_replication.placement import NotEnoughCopies
 from cluster.partition.commands import Refused
 from cluster.replication.engine import Overloaded, Stopped
 from cluster.routing.router import StorageFull, Unavailable
-from node.auth.passwords import Busy
-from node.database import Behind
-from node.http.problems import Problem, refusal
-from node.media.accepted_types import TypeNotAccepted
-from node.media.part_receiver import ChecksumMismatch
-from node.media.uploads import TooLarge
+from node.http.problems import refusal
+from node.runtime.database import Behind
+from node.runtime.problems import CodedError, Problem
 from storage.shard import DAMAGE
 
 MAJORITY_RETRY_AFTER_S: Final = "2"  # an election takes that long
@@ -40,13 +37,9 @@ def problem_of(error: BaseException) -> Problem | None:
             return refusal(error.code, DETAILS.get(error.code) or REWORDED.get(error.detail, error.detail))
         case StorageFull():
             return Problem("storage_full", str(error))
-        case TooLarge():
-            return Problem("too_large", str(error))
-        case ChecksumMismatch():
-            return Problem("checksum_mismatch", str(error))
-        case TypeNotAccepted():
-            return Problem("unsupported_media", str(error))
-        case Overloaded() | Busy() | NotEnoughCopies() | BlobUnavailable() | Behind():
+        case CodedError():
+            return Problem(error.code, str(error))
+        case Overloaded() | NotEnoughCopies() | BlobUnavailable() | Behind():
             return Problem("unavailable", str(error))
         case Stopped():
             return Problem("unavailable", "this node is stopping")

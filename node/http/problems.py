@@ -1,19 +1,15 @@
-"""Problems: all error responses (RFC 9457), and the one table of their codes.
-
-The layers below know no status codes: the state machine rejects a command with a code, which is looked up
-here. Clients may rely on `code`; `title` and `detail` are for people.
-"""
+"""Problems as HTTP responses (RFC 9457), and the strict parsing of request bodies."""
 
 import re
-from collections.abc import Mapping
 from functools import cache
-from types import MappingProxyType
 from typing import Any, Final, TypeVar, cast
 
 import msgspec
 
 from node.http.request import Response
-from node.logs import get_logger
+from node.runtime.logs import get_logger
+from node.runtime.problems import CODES, Problem
+from storage.ids import IdError, parse_id
 
 WANT: Final = re.compile(r"^(\w+): want ")  # in rejections by the state machine, whose words are stored
 MEDIA_TYPE: Final = "application/problem+json"
@@ -22,79 +18,6 @@ TYPE_PREFIX: Final = "/docs#problem-"  # RFC 9457 §3.1.1: an address that docum
 
 log = get_logger("http")
 
-
-class Kind(msgspec.Struct, frozen=True):
-    """The status and title of a code."""
-
-    status: int
-    title: str
-
-
-CODES: Final[dict[str, Kind]] = {
-    "malformed_request": Kind(400, "Bad request"),
-    "malformed_json": Kind(400, "Malformed JSON"),
-    "malformed_form": Kind(400, "Malformed form"),
-    "invalid_cursor": Kind(400, "Invalid cursor"),
-    "invalid_token": Kind(400, "Invalid Heliograph-Token header"),
-    "unauthenticated": Kind(401, "Authentication required"),
-    "wrong_credentials": Kind(401, "Wrong username or password"),
-    "second_factor_needed": Kind(401, "Second factor required"),
-    "wrong_code": Kind(401, "Wrong code"),
-    "forbidden": Kind(403, "Forbidden"),
-    "suspended": Kind(403, "Account suspended"),
-    "invalid_signature": Kind(403, "Invalid signature"),
-    "session_too_old": Kind(403, "Recent sign-in required"),
-    "admin_second_factor": Kind(403, "Second factor required for admins"),
-    "sign_up_closed": Kind(403, "Sign-up closed"),
-    "invitation_needed": Kind(403, "Invitation required"),
-    "invitation_unknown": Kind(403, "Invalid invitation"),
-    "invitation_expired": Kind(403, "Invitation expired"),
-    "invitation_used": Kind(403, "Invitation already used"),
-    "answer_needed": Kind(403, "Answer required"),
-    "waiting": Kind(403, "Waiting for approval"),
-    "application_rejected": Kind(403, "Application rejected"),
-    "password_needed": Kind(403, "New password required"),
-    "texts_not_accepted": Kind(403, "Texts of the site not accepted"),
-    "too_many_invitations": Kind(403, "Invitation limit reached"),
-    "quota_reached": Kind(403, "Storage quota reached"),
-    "new_account_limit": Kind(403, "Limit for new accounts reached"),
-    "not_found": Kind(404, "Not found"),
-    "method_not_allowed": Kind(405, "Method not allowed"),
-    "too_slow": Kind(408, "Request timeout"),
-    "conflict": Kind(409, "Conflict"),
-    "in_review": Kind(409, "Waits for a moderator"),
-    "sold_out": Kind(409, "Sold out"),
-    "not_open": Kind(409, "Not open yet"),
-    "username_taken": Kind(409, "Username already taken"),
-    "request_in_progress": Kind(409, "Request already in progress"),
-    "upload_mismatch": Kind(409, "Upload has different content"),
-    "upload_expired": Kind(410, "Upload URL expired"),
-    "removed": Kind(410, "Removed by an admin"),
-    "link_ended": Kind(410, "Link no longer valid"),
-    "length_required": Kind(411, "Length required"),
-    "precondition_failed": Kind(412, "Precondition failed"),
-    "too_large": Kind(413, "Content too large"),
-    "unsupported_media": Kind(415, "Unsupported media type"),
-    "range_not_satisfiable": Kind(416, "Range not satisfiable"),
-    "unknown_field": Kind(422, "Unknown field"),
-    "invalid_field": Kind(422, "Invalid field"),
-    "text_not_allowed": Kind(422, "Text not allowed"),
-    "invalid_username": Kind(422, "Invalid username"),
-    "invalid_password": Kind(422, "Invalid password"),
-    "invalid_media": Kind(422, "Invalid media"),
-    "size_mismatch": Kind(422, "Size does not match"),
-    "type_mismatch": Kind(422, "Content type does not match"),
-    "too_many_follows": Kind(422, "Follow limit reached"),
-    "too_many_uploads": Kind(422, "Too many unfinished uploads"),
-    "idempotency_key_reused": Kind(422, "Idempotency-Key already used"),
-    "rate_limited": Kind(429, "Too many requests"),
-    "headers_too_large": Kind(431, "Request header fields too large"),
-    "checksum_mismatch": Kind(460, "Checksum does not match"),  # the status is that of tus
-    "internal": Kind(500, "Internal server error"),
-    "unavailable": Kind(503, "Service unavailable"),
-    "outcome_unknown": Kind(503, "Outcome unknown"),
-    "storage_full": Kind(507, "Insufficient storage"),
-}
 
 # For errors that the web framework raises itself, by status; all others are malformed_request.
 FRAMEWORK_CODES: Final = {
@@ -109,35 +32,6 @@ FRAMEWORK_CODES: Final = {
     500: "internal",
     503: "unavailable",
 }
-# Used where an error has no detail of its own.
-DETAILS: Final = {
-    "precondition_failed": "the entity tags in If-Match or If-None-Match do not match",
-    "not_found": "it does not exist, or you may not see it",
-    "method_not_allowed": "the Allow header lists the methods of this address",
-    "too_large": "send a smaller body",
-    "internal": "this is a bug; the log has the cause under this X-Request-Id",
-}
-
-
-class Problem(Exception):
-    """An error response, raised by handlers and checks; nothing below HTTP raises it.
-
-    `code` is a key of CODES, or this raises KeyError. `detail` says what is wrong and what to do. `headers`
-    are sent with the response (Retry-After, RateLimit-*, …).
-    """
-
-    members: Mapping[str, Any] = MappingProxyType({})  # further members of the document (RFC 9457 §3.2)
-
-    def __init__(self, code: str, detail: str = "", headers: dict[str, str] | None = None) -> None:
-        super().__init__(code, detail)
-        self.kind = CODES[code]
-        self.code = code
-        self.detail = detail or DETAILS.get(code, self.kind.title)
-        self.headers = headers or {}
-
-    @property
-    def status(self) -> int:
-        return self.kind.status
 
 
 class Body(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
@@ -248,3 +142,11 @@ def _check_nul(value: object) -> None:
             pending.extend([*item.keys(), *item.values()])
         elif isinstance(item, list | tuple):
             pending.extend(item)
+
+
+def checked_id(field: str, text: str) -> int:
+    """The id in a field of the body. Raises Problem invalid_field."""
+    try:
+        return parse_id(text)
+    except IdError as error:
+        raise Problem("invalid_field", f"{field}: {error}") from None

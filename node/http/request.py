@@ -12,7 +12,8 @@ from urllib.parse import parse_qsl
 
 import msgspec
 
-from node.settings import Http
+from node.runtime.caller import AuditNote
+from node.runtime.settings import Http
 from node.social.people import NOBODY, Signed
 
 REQUEST_ID_BYTES: Final = 8
@@ -39,14 +40,6 @@ _ids: Final = _random_ids()
 def new_request_id() -> str:
     """16 random hex digits, to find a request in the logs. Not a counter, which would reveal the traffic."""
     return next(_ids)
-
-
-class AuditNote(msgspec.Struct):
-    """What the audit log will say about an admin's request. Handlers may correct it."""
-
-    subject: str = ""  # the account, post or setting that was changed
-    detail: str = ""
-    is_change: bool = True  # False: nothing was changed, so there is nothing to log
 
 
 class Request:
@@ -204,3 +197,10 @@ def size_of(headers: Iterable[tuple[bytes, bytes]]) -> int:
 
 async def _nothing() -> AsyncIterator[bytes]:
     yield b""
+
+
+class ArrivedBody:
+    """A request body that can tell whether it has arrived whole. The server's bodies derive from it."""
+
+    def take_whole(self) -> bytes | None:
+        raise NotImplementedError

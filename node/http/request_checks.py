@@ -12,11 +12,12 @@ from node.http.api_key_scopes import check_scope
 from node.http.conditions import SAFE
 from node.http.cookies import Cookies
 from node.http.known_sessions import KnownSessions
-from node.http.problems import Problem
 from node.http.request import Request
 from node.http.routes import Route
-from node.services import ReadServices, Services
-from node.site import MEMBERS
+from node.runtime.caller import check_accepted
+from node.runtime.node import Node, ReadNode
+from node.runtime.problems import Problem
+from node.runtime.site_settings import MEMBERS
 from storage.ids import partition_of
 
 OPERATIONS: Final = "operations"  # the tag of routes that report the node's state, whatever it is
@@ -26,28 +27,28 @@ COUNTED_BY_HANDLERS: Final = ("sign_up", "sign_in")  # limits that depend on the
 
 
 class RequestChecks:
-    def __init__(self, services: ReadServices, cookies: Cookies) -> None:
-        self._services = services
+    def __init__(self, node: ReadNode, cookies: Cookies) -> None:
+        self._node = node
         self._cookies = cookies
         self._known = KnownSessions()
 
     async def check(self, route: Route, request: Request) -> None:
         """Fill in the request's `signed` and `address`. Raises Problem for a request that is rejected."""
-        if not self._services.database.ready and route.tag != OPERATIONS:
+        if not self._node.database.ready and route.tag != OPERATIONS:
             raise joining()
-        if isinstance(self._services, Services) and self._services.keys.is_incomplete():
-            await self._services.keys.receive()
-        request.address = forwarded.client_key(self._services, request)
+        if isinstance(self._node, Node) and self._node.keys.is_incomplete():
+            await self._node.keys.receive()
+        request.address = forwarded.client_key(self._node, request)
         if route.sign_in != "ignored":
             await self._identify(route, request)
         self._count(route, request)
-        consistency.remember_write(self._services, request)
+        consistency.remember_write(self._node, request)
         if route.tag == WEB and route.sign_in != "ignored" and request.method in SAFE:
-            await consistency.catch_up_with_scripts(self._services, request)
+            await consistency.catch_up_with_scripts(self._node, request)
         if route.admins_only or route.moderators_only:
             self._check_admin(route, request)
         if route.publishes:
-            auth.check_accepted(self._services, request.signed)
+            check_accepted(self._node, request.signed)
 
     async def _identify(self, route: Route, request: Request) -> None:
         required = route.sign_in == "required" or self._is_for_members(route, request)
@@ -60,53 +61,53 @@ class RequestChecks:
                 if problem.code != "rate_limited":
                     self._count(route, request)  # against the address, so that guessing tokens is limited
                 raise
-        consistency.mark_if_behind(self._services, request)
+        consistency.mark_if_behind(self._node, request)
 
     def _is_for_members(self, route: Route, request: Request) -> bool:
         """Whether the route needs a session because only members may read the site. A signed URL of a file is
         proof enough: handlers that take a signature check it."""
         takes_signature = "signature" in getattr(route.query, "__struct_fields__", ())
         is_open = route.for_visitors or (takes_signature and "signature" in request.query)
-        return not is_open and self._services.site.view().readers == MEMBERS
+        return not is_open and self._node.site.view().readers == MEMBERS
 
     async def _authenticate(self, route: Route, request: Request, required: bool) -> None:
-        services = self._services
+        node = self._node
         claims = await auth.read_claims(
-            services, self._cookies, request, required=required, checks_csrf=route.tag != WEB
+            node, self._cookies, request, required=required, checks_csrf=route.tag != WEB
         )
         # Checked before anything waits, because a waiting request costs everybody a commit.
         if limit := _limit_of(route, request):
             keys = [f"user:{claims.user_id}"] if claims else [request.address]
-            services.limits.check(limit, keys, now_s())
+            node.limits.check(limit, keys, now_s())
         own = (partition_of(claims.user_id),) if claims else ()
         if claims is not None and await self._needs_no_leader(route, request, own):
             with suppress(Problem):  # the session may be about to arrive
-                request.signed = auth.find_session(services, self._known, claims, is_current=True)
+                request.signed = auth.find_session(node, self._known, claims, is_current=True)
             if request.signed is not None:
                 check_scope(route, request.signed)
                 return
-        is_current = await consistency.catch_up(services, request, own)
+        is_current = await consistency.catch_up(node, request, own)
         if claims is not None:
-            request.signed = auth.find_session(services, self._known, claims, is_current=is_current)
+            request.signed = auth.find_session(node, self._known, claims, is_current=is_current)
             check_scope(route, request.signed)
 
     async def _needs_no_leader(self, route: Route, request: Request, own: tuple[int, ...]) -> bool:
         """Return whether this node's copy is new enough, if it has the session."""
         if not route.needs_newest and request.header("heliograph-token") is None:
-            return self._services.database.is_current(own)
+            return self._node.database.is_current(own)
         is_privileged = route.admins_only or route.moderators_only
-        return not is_privileged and await consistency.shows_own_writes(self._services, request)
+        return not is_privileged and await consistency.shows_own_writes(self._node, request)
 
     def _count(self, route: Route, request: Request) -> None:
         if limit := _limit_of(route, request):
             keys = [f"user:{request.signed.user}"] if request.signed else [request.address]
-            verdict = self._services.limits.take(limit, keys, now_s())
+            verdict = self._node.limits.take(limit, keys, now_s())
             request.counted = limit, keys
             request.answer_headers.update(verdict.headers())
 
     def _check_admin(self, route: Route, request: Request) -> None:
         try:
-            auth.check_admin(self._services, request.signed, moderators=not route.admins_only)
+            auth.check_admin(self._node, request.signed, moderators=not route.admins_only)
         except Problem as problem:
             if route.tag == WEB and problem.code == "forbidden":
                 raise Problem("not_found") from None  # for others, these pages do not exist

@@ -4,20 +4,23 @@
 
     @routes.add("POST", "/v1/posts/<id:post_id>/comments", "Comment on a post",
                 body=NewComment, answers={201: Comment}, problems=("not_found",))
-    async def add_comment(services: Services, viewer: int, body: NewComment, post_id: int) -> Response:
+    async def add_comment(caller: Caller, body: NewComment, post_id: int) -> Response:
         ...
         return render(comment, 201)
 
-A handler takes what it needs, by name:
+A handler takes what it needs:
 
-| name | value |
+| parameter | value |
 |---|---|
-| a parameter of the path | the text, or the number of an `<id:…>` |
+| one of the path | the text, or the number of an `<id:…>` |
+| `caller` | the sender, for actions; with `idempotent_by_key`, a repeated request takes effect once |
 | `viewer` | the id of the signed-in user, or NOBODY |
 | `rows` | a snapshot of the data, open while the handler runs; only for plain functions, which cannot wait |
 | `query`, `body` | the query and the JSON body, parsed as the types in the description |
 | `request` | the request itself |
-| `services`, … | what the listener gives to all its handlers (`api.py`) |
+| any other | the service of its type, such as `Node`, `ReadNode` or `Web` |
+
+A handler whose repeated requests are not told apart by their JSON body takes `IdempotencyKeys` itself.
 
 The description is enforced before the handler runs: sign-in, rate limit and body type cannot be forgotten.
 """
@@ -30,18 +33,23 @@ from typing import Any, Final, Literal, TypeVar
 import msgspec
 
 from node.http.bodies import VISITOR_BYTES_MAX, LargeBody, read_json
+from node.http.callers import caller_of
 from node.http.conditions import SAFE, precondition_status
-from node.http.problems import CODES, Problem, of_validation
+from node.http.idempotency import IdempotencyKeys
+from node.http.problems import of_validation
 from node.http.request import Request, Response
+from node.runtime.node import Node, ReadNode
+from node.runtime.problems import CODES, Problem
 
 PARAMETER: Final = re.compile(r"<(?:([^:<>]+):)?([^<>]+)>")  # in a path: converter and name
-PER_REQUEST: Final = frozenset({"request", "viewer", "rows", "query", "body"})
+PER_REQUEST: Final = frozenset({"request", "caller", "viewer", "rows", "query", "body"})
 QUERIES_KEPT_MAX: Final = 256  # parsed queries of each route; parsing one costs 30 µs
 QUERY_KEPT_BYTES_MAX: Final = 16  # a longer one has a cursor or a search, and rarely comes again
 
 Handler = TypeVar("Handler", bound=Callable[..., Any])
 Answer = Callable[[Request], Awaitable[Response]]
 OnProblem = Callable[[Request, Problem], Response]
+AnswerProblem = Callable[[ReadNode, Request, Problem], Response]
 T = TypeVar("T")
 
 
@@ -89,10 +97,12 @@ Check = Callable[[Route, Request], Awaitable[None]]  # raises Problem for a requ
 class Routes:
     """The routes of one topic, with their handlers."""
 
-    def __init__(self, tag: str, name: str = "") -> None:
-        """`tag` groups routes in the documentation; `name` is needed if several objects have the same one."""
+    is_for_operator = False  # whether the admin listener serves them, too
+
+    def __init__(self, tag: str, on_problem: AnswerProblem | None = None) -> None:
+        """`tag` groups routes in the documentation. `on_problem` replaces the usual response to a problem."""
         self.tag = tag
-        self.name = name or tag
+        self.on_problem = on_problem
         self.handlers: list[tuple[Route, Callable[..., Any]]] = []
 
     def add(self, method: str, path: str, summary: str, **description: Any) -> Callable[[Handler], Handler]:
@@ -107,23 +117,31 @@ class Routes:
 
         return register
 
-    def answer(self, route: Route, handler: Callable[..., Any], given: Mapping[str, Any]) -> Answer:
+    def answer(self, route: Route, handler: Callable[..., Any], given: Mapping[type, Any]) -> Answer:
         """The handler as a function of the request alone. `given` are the values that all requests share."""
         return bind(route, handler, given)
 
 
-def bind(route: Route, handler: Callable[..., Any], given: Mapping[str, Any]) -> Answer:
+def bind(route: Route, handler: Callable[..., Any], given: Mapping[type, Any]) -> Answer:
     """Raises TypeError for a handler that cannot be called: nothing provides one of its parameters."""
-    takes = frozenset(signature(handler).parameters)
+    parameters = signature(handler).parameters
+    takes = frozenset(parameters)
     of_path = frozenset(name for _, name in PARAMETER.findall(route.path))
-    fixed = {name: given[name] for name in takes & given.keys()}
-    if unknown := takes - fixed.keys() - PER_REQUEST - of_path:
+    kinds = {name: parameters[name].annotation for name in takes - PER_REQUEST - of_path}
+    fixed = {name: given[kind] for name, kind in kinds.items() if kind in given}
+    if unknown := kinds.keys() - fixed.keys():
         raise TypeError(f"{route.name} takes {', '.join(sorted(unknown))}, which nothing provides")
     if unused := of_path - takes:
         raise TypeError(f"{route.name} does not take {', '.join(sorted(unused))} of its path")
     waits = iscoroutinefunction(handler)
     if waits and "rows" in takes:
         raise TypeError(f"{route.name} takes rows and can wait; a snapshot is for one synchronous block")
+    has_caller = "caller" in takes
+    keys = (
+        given[IdempotencyKeys]
+        if has_caller and route.idempotent_by_key and IdempotencyKeys not in kinds.values()
+        else None
+    )
     queries = Queries(route.query) if "query" in takes else None
     body_bytes_max = None if route.sign_in == "required" else VISITOR_BYTES_MAX
 
@@ -140,8 +158,14 @@ def bind(route: Route, handler: Callable[..., Any], given: Mapping[str, Any]) ->
             body = await read_json(request, route.body, body_bytes_max, route.large_body)
             if "body" in takes:
                 arguments["body"] = body
+        if keys is not None:
+            async with keys.once(request, b"" if route.body is None else msgspec.json.encode(body)) as retry:
+                once: Response = await handler(**arguments, caller=caller_of(given[Node], request, retry))
+                return once
+        if has_caller:
+            arguments["caller"] = caller_of(given[Node], request)
         if "rows" in takes:
-            with given["services"].database.read() as rows:
+            with given[ReadNode].database.read() as rows:
                 response: Response = handler(**arguments, rows=rows)
                 return response
         response = await handler(**arguments) if waits else handler(**arguments)

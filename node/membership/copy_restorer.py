@@ -29,11 +29,11 @@ from cluster.partition.keys import META_PARTITION
 from cluster.peers.errors import PeerRefused, PeerSilent, PeerUnreachable
 from cluster.peers.links import Links
 from cluster.peers.messages import NodeStatus, Status
-from cluster.replication.engine import Engine, Overloaded, StorageFull
-from cluster.routing.forwarding import Unavailable
+from cluster.replication.engine import Engine
+from cluster.replication.waiters import Postponed
 from cluster.routing.router import Router
 from cluster.status import NodeReport
-from node.logs import get_logger
+from node.runtime.logs import get_logger
 
 log = get_logger("cluster")
 
@@ -122,7 +122,7 @@ class CopyRestorer:
             try:
                 await self._router.execute(META_PARTITION, meta.encode(meta.Revoke(node)), grows=False)
                 log.info("removed_node_revoked", node=node.hex())
-            except (Refused, Unavailable, Overloaded, StorageFull) as error:
+            except (Refused, Postponed) as error:
                 log.info("removed_node_not_revoked", reason=str(error))  # the next check retries
 
     def _settle(self, version: int, lost: frozenset[bytes], until: float = inf) -> None:
@@ -179,7 +179,7 @@ class CopyRestorer:
         try:
             command = meta.encode(ApplyLayout(state.version, layout))
             await self._router.execute(META_PARTITION, command, grows=False)
-        except (Refused, Unavailable, Overloaded, StorageFull) as error:
+        except (Refused, Postponed) as error:
             log.info("copies_not_reassigned", reason=str(error))  # the next check retries
         else:
             lost = [node.hex() for node in layout.named(layout.lost)]

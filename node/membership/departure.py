@@ -13,11 +13,11 @@ import trio
 from cluster.blob_replication.surplus import Surplus
 from cluster.members.layout_rows import REMOVE
 from cluster.partition.commands import Refused
-from cluster.replication.engine import Engine, Overloaded, StorageFull
-from cluster.routing.forwarding import Unavailable
-from node.logs import get_logger
+from cluster.replication.engine import Engine
+from cluster.replication.waiters import Postponed
 from node.membership.blob_owners import BlobOwners
 from node.membership.member import NotAllowed, UnknownNode
+from node.runtime.logs import get_logger
 
 log = get_logger("cluster")
 
@@ -64,6 +64,6 @@ class Departure:
                     log.info("left_cluster", node=self._me.hex())
                 except (
                     *(NotAllowed, UnknownNode, Refused),
-                    *(Unavailable, Overloaded, StorageFull),
+                    Postponed,
                 ) as error:
                     log.warning("not_left", reason=str(error))

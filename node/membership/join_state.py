@@ -28,9 +28,9 @@ from cluster.peers.hello import Name
 from cluster.peers.invitations import BadInvitation, Invitation
 from cluster.peers.join import NotInvited
 from cluster.peers.messages import Described, Join, Joined
-from node.logs import get_logger
-from node.settings import Cluster as ClusterSettings
-from node.settings import Settings
+from node.runtime.logs import get_logger
+from node.runtime.settings import Cluster as ClusterSettings
+from node.runtime.settings import Settings
 from storage.directory import DataDirectory, cluster_file, has_identity, write_durably
 
 log = get_logger("cluster")

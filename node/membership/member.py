@@ -36,15 +36,15 @@ from cluster.peers.messages import (
     RenewedCertificate,
 )
 from cluster.raft.messages import MEMBERS_MAX
-from cluster.replication.engine import Engine, Overloaded, StorageFull
-from cluster.routing.forwarding import Unavailable
+from cluster.replication.engine import Engine
+from cluster.replication.waiters import Postponed
 from cluster.routing.router import Router
-from node.auth.tokens import EDGE_SECRET_BYTES, edge_secret
-from node.listeners import CannotListen, open_listeners
-from node.logs import get_logger
 from node.membership import join_state
 from node.membership.join_state import CannotJoin, Expelled, JoinState
-from node.settings import Cluster as ClusterSettings
+from node.runtime.listeners import CannotListen, open_listeners
+from node.runtime.logs import get_logger
+from node.runtime.settings import Cluster as ClusterSettings
+from node.runtime.tokens import EDGE_SECRET_BYTES, edge_secret
 from storage.directory import DataDirectory, cluster_file
 
 log = get_logger("cluster")
@@ -343,7 +343,7 @@ class ClusterMember:
                 await self._register()
             except Refused as refusal:
                 raise Expelled(f"{refusal.code}: {refusal.detail}") from refusal
-            except (Unavailable, Overloaded, StorageFull) as error:
+            except Postponed as error:
                 log.warning("not_registered", reason=str(error))
                 await trio.sleep(REGISTRATION_RETRY_DELAY_S)
             else:
@@ -542,7 +542,7 @@ class ClusterMember:
             raise PeerRefused(refusal.code, refusal.detail) from refusal
         except BadCertificate as error:
             raise PeerRefused("invalid_field", str(error)) from error
-        except (Unavailable, Overloaded, StorageFull) as error:
+        except Postponed as error:
             raise PeerRefused("unavailable", str(error)) from error
         await self._router.visible(META_PARTITION)
         with self._router.read() as rows:

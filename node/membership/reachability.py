@@ -1,7 +1,7 @@
 """Finds out by gossip which members are reachable, and tells them about this node.
 
 The rules are in `cluster.gossip.membership`. This module sends the messages over the links of this node, and
-observes the clock. It begins when the cluster's feature level is GOSSIP_LEVEL. Before, only open links show
+observes the clock. It begins when the cluster's feature level is Level.LAYOUTS. Before, only open links show
 who is reachable, because older nodes do not understand the messages.
 
 The answers of `Links.reachable` come from here. Elections do not depend on them.
@@ -25,11 +25,11 @@ from cluster.partition.keys import META_PARTITION
 from cluster.peers.links import Links
 from cluster.peers.tunnels import TUNNEL_LEVEL
 from cluster.replication.engine import Engine
-from node.logs import get_logger
+from node.runtime.logs import get_logger
+from node.social.feature_levels import Level
 
 log = get_logger("cluster")
 
-GOSSIP_LEVEL: Final = 4
 DESCRIBE_INTERVAL_S: Final = 1.0
 # Steps of the numbers that a node reports, so that small changes are not sent to all others.
 LOAD_STEP: Final = 10  # percent of a core
@@ -88,7 +88,7 @@ class Reachability:
     # --- the core --------------------------------------------------------------------------------------
     @property
     def _is_active(self) -> bool:
-        return self._links is not None and self._engine.level >= GOSSIP_LEVEL
+        return self._links is not None and self._engine.level >= Level.LAYOUTS
 
     async def run(self) -> None:
         """Run until cancelled."""

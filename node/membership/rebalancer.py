@@ -39,7 +39,7 @@ from cluster.raft.ready import ChangeRefused, LeaderStatus, Lost, NotLeader, Ove
 from cluster.raft.roles import Role
 from cluster.replication.engine import Engine, Overloaded, StorageFull
 from cluster.routing.router import Router
-from node.logs import get_logger
+from node.runtime.logs import get_logger
 from storage.shard import Snapshot
 
 log = get_logger("cluster")

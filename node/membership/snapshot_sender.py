@@ -16,7 +16,7 @@ from cluster.raft.ready import NeedSnapshot
 from cluster.replication.engine import Engine
 from cluster.snapshots.exchange import Snapshots, SnapshotStatistics
 from cluster.snapshots.spool import FOLDER
-from node.logs import get_logger
+from node.runtime.logs import get_logger
 from storage.shard import Shard
 
 log = get_logger("cluster")

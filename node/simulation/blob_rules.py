@@ -3,7 +3,7 @@
 from collections.abc import Awaitable, Callable
 from typing import Any
 
-from node.media.blob_index import BlobIndex
+from node.blobs.blob_index import BlobIndex
 from node.membership.blob_owners import BlobOwners
 from node.membership.departure import Departure
 

@@ -3,7 +3,7 @@
 Few events have few seats, so people compete for them. They ask, confirm, return and wait; requests are sent
 again although they had an answer; reservations expire, and some accounts are deleted. Anybody may propose
 what leaders do. At the end, the log of each event must explain who has which seats
-(`node/booking/verification.py`).
+(`node/features/booking/verification.py`).
 """
 
 from collections.abc import Iterator, Sequence
@@ -15,12 +15,8 @@ import msgspec
 
 from cluster.partition.commands import Accepted
 from cluster.simulation.traffic import Client, Read, Write
-from node.booking.verification import Replay
-from node.simulation.generator_client import UNSETTLED, GeneratorClient, Life, retry_scope
-from node.simulation.workload import SocialApplication
-from node.social.account_deletion import DeleteAccount
-from node.social.accounts import SignedUp, SignUp
-from node.social.booking.bookings import (
+from node.features.accounts.commands import SignedUp, SignUp
+from node.features.booking.booking_commands import (
     AskForSeats,
     ConfirmBooking,
     EndReservations,
@@ -28,10 +24,10 @@ from node.social.booking.bookings import (
     LeaveWaitingList,
     ReleaseBooking,
 )
-from node.social.booking.box_office import FREED as FREED_SEATS
-from node.social.booking.box_office import GIVEN
-from node.social.booking.events import CreateEvent, Seats
-from node.social.booking.rows import (
+from node.features.booking.box_office import FREED as FREED_SEATS
+from node.features.booking.box_office import GIVEN
+from node.features.booking.event_commands import CreateEvent, Seats
+from node.features.booking.rows import (
     ATTENDEES,
     BOOKED,
     BOOKINGS,
@@ -46,6 +42,10 @@ from node.social.booking.rows import (
     SaleKey,
     Terms,
 )
+from node.features.booking.verification import Replay
+from node.features.deletion.commands import DeleteAccount
+from node.simulation.generator_client import UNSETTLED, GeneratorClient, Life, retry_scope
+from node.simulation.workload import SocialApplication
 from node.social.state_machine import encode
 from storage.ids import compose, partition_of
 from storage.rows import Reader

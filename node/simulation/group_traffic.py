@@ -15,10 +15,8 @@ import msgspec
 from cluster.partition.commands import Accepted
 from cluster.simulation.history import Violation
 from cluster.simulation.traffic import Read, Write
-from node.simulation.generator_client import Life
-from node.social.state_machine import encode
-from node.social.topics import groups, queues
-from node.social.topics.offsets import (
+from node.features.topics.state import groups, queues
+from node.features.topics.state.offsets import (
     GROUPS,
     CommitOffsets,
     GroupKey,
@@ -27,8 +25,10 @@ from node.social.topics.offsets import (
     home_of_groups,
     offsets_of,
 )
-from node.social.topics.queues import DONE, RELEASE, RETRY, UNFINISHED_RECORDS, Held
-from node.social.topics.rows import LOGS, LogKey
+from node.features.topics.state.queues import DONE, RELEASE, RETRY, UNFINISHED_RECORDS, Held
+from node.features.topics.state.rows import LOGS, LogKey
+from node.simulation.generator_client import Life
+from node.social.state_machine import encode
 from storage.ids import partition_of
 from storage.rows import Reader
 

@@ -8,13 +8,14 @@ from collections.abc import Iterator
 from typing import Any, Final
 
 from cluster.simulation.linearizability import ILLEGAL, NEVER, Operation, is_linearizable
-from node.feeds.merge import Merge, Timelines, authors_in, pack_keys
-from node.maintenance import check_rows
+from node.features.feeds.merge import Merge, Timelines, authors_in, pack_keys
+from node.features.moderation import case_commands as cases
+from node.features.moderation import report_commands as reports
+from node.operations.maintenance import check_rows
 from node.simulation.message_invariants import messages
 from node.simulation.notification_traffic import check_notifications
 from node.simulation.story_traffic import check_stories
 from node.simulation.workload import Ledger
-from node.social import cases, reports
 from node.social.keys import (
     CommentKey,
     CountsKey,

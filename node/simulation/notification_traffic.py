@@ -11,18 +11,18 @@ import msgspec
 
 from cluster.partition.commands import Accepted
 from cluster.simulation.traffic import Read, Write
-from node.social import comments
-from node.social.keys import CommentPostKey, CountsKey, CredentialKey
-from node.social.notification_reads import ReadNotifications
-from node.social.push_subscriptions import (
+from node.features.accounts.push_subscription_commands import (
     PUSH_SUBSCRIPTIONS,
     ClaimPush,
     ReportPush,
     Subscribe,
     subscriptions_of,
 )
+from node.features.accounts.session_commands import OpenSession
+from node.features.notifications.read_mark_commands import ReadNotifications
+from node.features.posts import comment_commands as comments
+from node.social.keys import CommentPostKey, CountsKey, CredentialKey
 from node.social.records import COMMENT_POSTS, COUNTS, CREDENTIALS, SESSIONS, Credential
-from node.social.sessions import OpenSession
 from node.social.state_machine import encode
 from node.social.stored_notifications import READ_STATES, STORED_NOTIFICATIONS, ReadStateKey
 from storage.ids import partition_of

@@ -11,7 +11,8 @@ import msgspec
 from cluster.partition.commands import Accepted
 from cluster.simulation.linearizability import NEVER
 from cluster.simulation.traffic import Write
-from node.social import posts, stories
+from node.features.posts import commands as posts
+from node.features.stories import commands as stories
 from node.social.keys import CountsKey, PostKey
 from node.social.records import COUNTS, POSTS
 from node.social.state_machine import encode

@@ -13,8 +13,10 @@ from typing import Final
 import msgspec
 
 from cluster.simulation.history import Violation
-from node.simulation.group_traffic import ENDED, GroupLedger
-from node.social.topics.rows import (
+from node.features.topics.batches import Record, Stored, decode
+from node.features.topics.keyed import log_of
+from node.features.topics.log_reads import read_batches
+from node.features.topics.state.rows import (
     BATCHES,
     LOGS,
     OWN_TOPICS,
@@ -25,9 +27,7 @@ from node.social.topics.rows import (
     TopicKey,
     log_id,
 )
-from node.topics.batches import Record, Stored, decode
-from node.topics.keyed import log_of
-from node.topics.log_rows import read_batches
+from node.simulation.group_traffic import ENDED, GroupLedger
 from storage.rows import Reader
 
 SAME: Final = "all see the same records"

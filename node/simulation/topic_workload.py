@@ -16,19 +16,19 @@ from blake3 import blake3
 from cluster.partition.commands import Accepted
 from cluster.simulation.history import Violation
 from cluster.simulation.traffic import Client, Read, Step, Write
+from node.features.accounts.commands import SignedUp, SignUp
+from node.features.topics import batches
+from node.features.topics.batches import PACKED, Record, Stored
+from node.features.topics.keyed import log_of
+from node.features.topics.log_reads import read_batches
+from node.features.topics.state import logs, topics
+from node.features.topics.state.groups import Joined
+from node.features.topics.state.rows import LOGS, MEMBERS, LogKey, TopicSettings
 from node.simulation.generator_client import UNSETTLED, GeneratorClient, Life, retry_scope
 from node.simulation.group_traffic import consume, sweep, work
 from node.simulation.topic_ledger import CONDITION, LOST, ONCE, KnownTopic, TopicLedger
 from node.simulation.workload import SocialApplication
-from node.social.accounts import SignedUp, SignUp
 from node.social.state_machine import encode
-from node.social.topics import logs, topics
-from node.social.topics.groups import Joined
-from node.social.topics.rows import LOGS, MEMBERS, LogKey, TopicSettings
-from node.topics import batches
-from node.topics.batches import PACKED, Record, Stored
-from node.topics.keyed import log_of
-from node.topics.log_rows import read_batches
 from storage.ids import compose, partition_of
 from storage.rows import Reader
 

@@ -16,27 +16,25 @@ from cluster.partition.apply import StateMachine
 from cluster.partition.commands import Accepted, Declined
 from cluster.simulation.linearizability import NEVER, Operation
 from cluster.simulation.traffic import BlobRules, Client, Download, Read, Upload, Write
+from node.features.accounts import commands as accounts
+from node.features.deletion import commands as account_deletion
+from node.features.follows import commands as follows
+from node.features.messages import commands as conversations
+from node.features.moderation import decision_commands as decisions
+from node.features.moderation import report_commands as reports
+from node.features.moderation.decision_messages import Decision, Item
+from node.features.posts import commands as posts
+from node.features.posts import comment_commands as comments
+from node.features.posts import like_commands as likes
+from node.features.state_machine import social_machine
 from node.simulation.blob_rules import SocialBlobRules
 from node.simulation.generator_client import UNSETTLED, GeneratorClient, Life, retry_scope
 from node.simulation.notification_traffic import notify_somebody
 from node.simulation.story_traffic import tell_story
-from node.social import (
-    account_deletion,
-    accounts,
-    blobs,
-    comments,
-    conversations,
-    decisions,
-    follows,
-    jobs,
-    likes,
-    people,
-    posts,
-    reports,
-)
-from node.social.application import social_machine
+from node.social import blob_references as blobs
+from node.social import media_jobs as jobs
+from node.social import people
 from node.social.conversation_rows import MESSAGES_SENT
-from node.social.decision_messages import Decision, Item
 from node.social.keys import UserKey
 from node.social.records import USERS, VARIANTS, VariantPair
 from node.social.state_machine import encode

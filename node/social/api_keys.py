@@ -1,4 +1,5 @@
-"""API keys of accounts, for bots and other programs. The rows contain no secrets (`node/auth/api_keys.py`).
+"""API keys of accounts, for bots and other programs. The rows contain no secrets
+(`node/runtime/api_key_format.py`).
 
 They end with all sessions of an account: when it is suspended or deleted, or when its password is reset. They
 stay when the owner changes the password.
@@ -11,11 +12,11 @@ import msgspec
 
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
-from node.social import guest_links, webhooks
-from node.social.follows import require_active_user
+from node.social import guest_links
 from node.social.guest_links import MakeGuestLink
 from node.social.keys import USER_ROWS
-from node.social.webhooks import ChangeWebhook, CreateWebhook
+from node.social.visibility import require_active_user
+from node.social.webhook_rows import end_with_keys
 from storage.keys import U64, Id, Key
 from storage.records import Codec
 from storage.rows import Reader, Table
@@ -61,14 +62,6 @@ class DeleteApiKey(msgspec.Struct, array_like=True, frozen=True, tag=956):
     key: int
 
 
-class WriteWebhookWithKey(msgspec.Struct, array_like=True, frozen=True, tag=1000):
-    """Executes the command for an API key; if it chooses a URL, the webhook ends with the key. Refused
-    `unauthenticated`, and as the command."""
-
-    key: int
-    command: CreateWebhook | ChangeWebhook
-
-
 class MakeGuestLinkWithKey(msgspec.Struct, array_like=True, frozen=True, tag=1250):
     """Executes the command for an API key; the link ends with the key. Refused `unauthenticated`, and as the
     command."""
@@ -101,18 +94,8 @@ def delete_api_key(apply: Apply, command: DeleteApiKey) -> None:
     if not API_KEYS.has(apply, key):
         raise Refused("not_found", f"there is no API key {command.key}")
     API_KEYS.delete(apply, key)
-    webhooks.end_with_keys(apply, command.user, (command.key,))
+    end_with_keys(apply, command.user, (command.key,))
     guest_links.end_with_keys(apply, command.user, (command.key,))
-
-
-def write_webhook_with_key(apply: Apply, with_key: WriteWebhookWithKey) -> int | None:
-    command, key = with_key.command, with_key.key
-    if not API_KEYS.has(apply, ApiKeyKey(command.owner, key)):
-        raise Refused("unauthenticated", "this API key has ended")
-    if isinstance(command, CreateWebhook):
-        return webhooks.create_webhook(apply, command, key)
-    webhooks.change_webhook(apply, command, key)
-    return None
 
 
 def make_guest_link_with_key(apply: Apply, with_key: MakeGuestLinkWithKey) -> int:
@@ -125,7 +108,7 @@ def clear(apply: Apply, user: int) -> None:
     keys = tuple(keys_of(apply, user))
     for key in keys:
         API_KEYS.delete(apply, ApiKeyKey(user, key))
-    webhooks.end_with_keys(apply, user, keys)
+    end_with_keys(apply, user, keys)
     guest_links.end_with_keys(apply, user, keys)
 
 
@@ -133,6 +116,5 @@ _Functions = dict[type, Callable[..., Any]]
 COMMANDS: Final[_Functions] = {
     MakeApiKey: make_api_key,
     DeleteApiKey: delete_api_key,
-    WriteWebhookWithKey: write_webhook_with_key,
     MakeGuestLinkWithKey: make_guest_link_with_key,
 }

@@ -8,8 +8,6 @@ from typing import Final, Literal
 from cluster.partition.commands import Refused
 from node.social.records import Post
 
-LEVEL: Final = 7  # the feature level that introduced audiences, close friends and mutes
-
 EVERYONE: Final = ""
 FOLLOWERS: Final = "followers"
 CLOSE: Final = "close"  # the close friends of the author, who are followers

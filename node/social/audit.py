@@ -3,20 +3,20 @@ rows.
 
 Each of the three streams has its own bound, so that a flood of failed sign-ins cannot push out admin actions.
 Client addresses help to recognise an attack while it lasts, and are removed after a time that the site's
-settings determine (`legal_retention.py`). Entries contain names, ids and fixed words, never the content of a
-password field.
+settings determine (`moderation/legal_retention_commands.py`). Entries contain names, ids and fixed words,
+never the content of a password field.
 """
 
 import heapq
 from collections.abc import Callable, Iterable, Iterator
 from itertools import islice
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 import msgspec
 
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
-from node.social.invitations import SITE_PARTITION
+from node.social.keys import SITE_PARTITION
 from storage.ids import ID_MAX
 from storage.keys import U16, Descending, Key
 from storage.records import Codec
@@ -180,6 +180,14 @@ def _newest(rows: Reader, stream: int, after: int | None, count: int) -> list[tu
     beyond = AuditKey(SITE_PARTITION, stream, min(after, ID_MAX)) if after is not None else None
     found = AUDIT.scan(rows, SITE_PARTITION, stream, beyond=beyond)
     return [(key.entry, entry) for key, entry in islice(found, count)]
+
+
+class Periods(NamedTuple):
+    """How long something is kept, in ms."""
+
+    addresses: int
+    log: int  # 0: until newer entries replace it
+    decisions: int  # 0: until newer decisions replace it
 
 
 _Functions = dict[type, Callable[..., Any]]

@@ -4,8 +4,8 @@ Caches, the search index, live events and push notifications follow these record
 and the ids of the rows that hold everything else; a reader of the stream checks access when it uses them.
 The rows may have changed again since, or be gone.
 
-The types are open: a node skips those that it does not know (`Unknown`). From feature level OPEN_LEVEL on,
-every member does so; before, only the first four types are written.
+The types are open: a node skips those that it does not know (`Unknown`). From feature level
+Level.CONVERSATIONS on, every member does so; before, only the first four types are written.
 """
 
 from collections.abc import Iterable, Iterator
@@ -15,9 +15,7 @@ import msgspec
 
 from cluster.partition.apply import Apply
 from cluster.partition.change_stream import StreamRecord
-
-OPEN_LEVEL: Final = 7
-TOPICS_LEVEL: Final = 8  # introduced the types of `_FOR_TOPICS`
+from node.social.feature_levels import Level
 
 
 class Published(msgspec.Struct, array_like=True, frozen=True, tag=1):
@@ -265,5 +263,5 @@ def decode_all(records: Iterable[StreamRecord]) -> Iterator[Change | Unknown]:
 
 def announce(apply: Apply, change: Change) -> None:
     """Add a record of a type that older versions of the program cannot decode."""
-    if apply.level >= (TOPICS_LEVEL if isinstance(change, _FOR_TOPICS) else OPEN_LEVEL):
+    if apply.level >= (Level.TOPICS if isinstance(change, _FOR_TOPICS) else Level.CONVERSATIONS):
         apply.publish(_encode(change))

@@ -4,7 +4,7 @@ wait for the site's classifier.
 A mark keeps a picture from being published in another way, until a moderator has shown a post with it.
 
 The command that publishes a medium also asks for its classification, so none is forgotten if a node is lost.
-The leader of the partition has the classifier look at it afterwards (`node/checks/classifier.py`).
+The leader of the partition has the classifier look at it afterwards (`node/features/checks/classifier.py`).
 """
 
 from itertools import islice

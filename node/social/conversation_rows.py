@@ -3,7 +3,7 @@
 A conversation has a partition of its own, with everything about it: who belongs to it, what each member has
 read, and the messages. So sending a message is one command that changes two rows, however many people read
 it. The partition of a member only knows in which conversations they are. Lists, their order and unread counts
-are computed when they are read (`conversation_lists.py`).
+are computed when they are read (`messages/reads.py`).
 """
 
 from typing import Final
@@ -18,7 +18,6 @@ from storage.keys import U16, U64, Descending, Id, Key
 from storage.records import Codec, GrownCodec
 from storage.rows import Present, Reader, Table
 
-LEVEL: Final = 7  # the feature level that introduced conversations
 CONVERSATION_ROWS: Final = 0x44  # rows of a conversation: partition | 0x44 | conversation | kind | …
 
 MEMBERS_MAX: Final = 32  # of a group: their row is written with each message
@@ -239,3 +238,7 @@ def require_message(rows: Reader, conversation_id: int, member: Member, message_
 
 def messaging_of(rows: Reader, user: int) -> Messaging:
     return MESSAGING.get(rows, MessagingKey(user)) or Messaging()
+
+
+def find_reported(rows: Reader, message: int) -> ReportedMessage | None:
+    return REPORTED_MESSAGES.get(rows, ReportedMessageKey(partition_of(message), message))

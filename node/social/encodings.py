@@ -2,7 +2,7 @@
 
 An encoding is a list of steps. The pieces of its current step are recorded one by one, so that the loss of a
 node costs one piece. Their blobs are released when the step is finished, or the video deleted. The commands
-are in `videos.py`.
+are in `video/commands.py`.
 
 An encoding that failed too often is a dead letter, like a failed media job: an admin can retry or drop it.
 """
@@ -15,7 +15,7 @@ import msgspec
 from msgspec.structs import replace
 
 from cluster.partition.apply import Apply
-from node.social.blobs import send_drop
+from node.social.blob_references import send_drop
 from node.social.keys import EncodingKey, FailedEncodingKey, FailedJobKey, VideoPieceKey
 from node.social.records import (
     ENCODINGS,
@@ -33,8 +33,7 @@ from node.social.state_machine import encode
 from storage.ids import partition_of
 from storage.rows import Reader
 
-STEPS_LEVEL: Final = 6  # the feature level that introduced the last three kinds of steps
-# The kinds of steps, as `node/video/recipes.py` explains them.
+# The kinds of steps, as `node/features/video/recipes.py` explains them.
 STREAMS: Final = "streams"
 SIZES: Final = "sizes"
 PLAIN: Final = "plain"

@@ -11,8 +11,19 @@ import msgspec
 
 Kind = Literal["command", "message", "work"]
 
-# From this level on, apply functions enforce rules that level 8 lacked, and delete rows that it left behind.
-STRICT_LEVEL: Final = 9
+
+class Level:
+    """The feature levels, each named after the largest thing that it introduced."""
+
+    SITE: Final = 2  # the site's settings, invitations and the audit log
+    SHARED_ATTEMPTS: Final = 3  # nodes count attempts to sign in for each other
+    LAYOUTS: Final = 4  # layouts, edge nodes, gossip, and large blobs in parts
+    VIDEOS: Final = 5  # videos, resumable uploads, drafts, grids and derived files
+    MODERATION: Final = 6  # cases, checks, second factors, archives, imports and guest links
+    CONVERSATIONS: Final = 7  # messages, stories, audiences, mentions and stored notifications
+    TOPICS: Final = 8  # topics, webhooks and booking
+    STRICT: Final = 9  # key generations, and rules that apply functions of level 8 did not enforce
+
 
 # (first tag, level): the tags of a new level begin above all tags in use, so the level of a type follows
 # from its tag.

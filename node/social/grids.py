@@ -3,7 +3,7 @@
 A post has the place of its own date, else of its creation, and keeps it while it is processed. So a cursor is
 a place, and pages neither repeat nor skip posts. An imported post has that of its first publication.
 
-Posts that were created or published below GRIDS_LEVEL have no row here. Each partition stores the first id
+Posts that were created or published below Level.VIDEOS have no row here. Each partition stores the first id
 from which on all posts have one; older posts are found in timelines, and merged. One of them gets a row when
 its author gives it a date.
 """
@@ -13,8 +13,8 @@ from heapq import merge
 from typing import Final, NamedTuple
 
 from cluster.partition.apply import Apply
+from node.social.feature_levels import Level
 from node.social.keys import GridKey, GridStartKey, TimelineKey, UnfinishedKey
-from node.social.post_dates import UNIX_EPOCH_MS, date_ms, id_ms
 from node.social.records import (
     GRID_STARTS,
     GRIDS,
@@ -25,10 +25,9 @@ from node.social.records import (
     Post,
     TimelineEntry,
 )
+from node.social.validation import UNIX_EPOCH_MS, date_ms, id_ms
 from storage.ids import EPOCH_MS, ID_MAX, TIME_MAX, compose, partition_of
 from storage.rows import Reader
-
-GRIDS_LEVEL: Final = 5  # the feature level that introduced these rows
 
 
 class Place(NamedTuple):
@@ -56,7 +55,7 @@ def grid_key(post_id: int, post: Post) -> GridKey:
 def add(apply: Apply, post_id: int, post: Post) -> None:
     """List a new post, or a draft that was released, or show the post to others once it is published."""
     is_story = post.more is not None and post.more.story is not None
-    if apply.level >= GRIDS_LEVEL and not is_story:
+    if apply.level >= Level.VIDEOS and not is_story:
         GRIDS.put(apply, grid_key(post_id, post), InGrid(bool(post.published)))
 
 
@@ -76,7 +75,7 @@ def needs_mark(apply: Apply, published: int) -> bool:
 
 def start(apply: Apply) -> None:
     """Note that all posts that are created or published from now on have a row, if that is new."""
-    if apply.level >= GRIDS_LEVEL and not GRID_STARTS.has(apply, GridStartKey(apply.partition)):
+    if apply.level >= Level.VIDEOS and not GRID_STARTS.has(apply, GridStartKey(apply.partition)):
         GRID_STARTS.put(apply, GridStartKey(apply.partition), GridStart(apply.mint()))
 
 

@@ -2,7 +2,7 @@
 
 Whoever has a link sees posts of private accounts, too: as GUESTS (`visibility.py`). A link works as long as
 its row exists and the post is published, until it expires. Its address is a signature made with the cluster's
-secret (`node/http/guest_links.py`), so to revoke a link, its row is deleted.
+secret (`node/features/guests/links_api.py`), so to revoke a link, its row is deleted.
 
 Guests can add photos to a post if its link allows it (`guest_photos.py`).
 """
@@ -14,15 +14,20 @@ import msgspec
 
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
-from node.social.follows import require_active_user
 from node.social.keys import USER_ROWS
-from node.social.visibility import GUESTS, account_access, find_post, is_addressed, require_own_post
+from node.social.visibility import (
+    GUESTS,
+    account_access,
+    find_post,
+    is_addressed,
+    require_active_user,
+    require_own_post,
+)
 from storage.ids import partition_of
 from storage.keys import Descending, Id, Key
 from storage.records import GrownCodec
 from storage.rows import Reader, Table
 
-LEVEL: Final = 6  # the feature level that introduced these links
 LINKS_MAX: Final = 100  # of an account: its deletion removes them at once
 
 

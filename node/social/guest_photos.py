@@ -2,7 +2,7 @@
 
 Each has a row of its own in the partition of the post, whose row feeds read. Its medium belongs to the author
 of the post, counts against the author's quota, and names the post (`MediaMore.album`). Its files are never
-public: pages sign their URLs. `guest_uploads.py` adds the photos.
+public: pages sign their URLs. `guests/commands.py` adds the photos.
 """
 
 from collections.abc import Callable
@@ -14,7 +14,7 @@ import msgspec
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
 from node.social import checked_media, legal_copies, media
-from node.social.decision_messages import DELETE, DISMISS, HIDE, REMOVE
+from node.social.hiding import DELETE, DISMISS, HIDE, REMOVE
 from node.social.keys import POST_ROWS, PostKey
 from node.social.records import POSTS
 from node.social.visibility import require_own_post

@@ -2,7 +2,8 @@
 which purposes.
 
 The rows are in SITE_PARTITION. They contain no key, only the salt from which nodes that have the cluster's
-secret derive it (`node/auth/purpose_keys.py`). Without rows, all purposes use the key of the first releases.
+secret derive it (`node/runtime/purpose_keys.py`). Without rows, all purposes use the key of the first
+releases.
 """
 
 from collections.abc import Callable
@@ -17,7 +18,6 @@ from storage.keys import U16, U64, Key
 from storage.records import Codec
 from storage.rows import Reader, Table
 
-LEVEL: Final = 9
 GENERATIONS_MAX: Final = 200  # a wrong signature is compared with each
 
 

@@ -1,5 +1,5 @@
 """The keys of the rows that several modules use. `records.py` has their records. A row that belongs to one
-feature is declared in its module, such as `removals.py`.
+feature is declared in its module, such as `moderation/removal_commands.py`.
 
 Rows of one user are stored together (family USER_ROWS), so a command changes few pages. Rows that grow by
 minted ids (posts, comments) have ranges of their own, so new ones share a page with their neighbours.
@@ -66,7 +66,7 @@ class KnownAddressesKey(Key, kind=0x05, family=USER_ROWS):
 
 
 class WaitingKey(Key, kind=0x50, family=USER_ROWS):
-    """Accounts in the state `waiting` (`waiting_accounts.py`)."""
+    """Accounts in the state `waiting` (`accounts/waiting_account_commands.py`)."""
 
     user: Id
 
@@ -209,7 +209,7 @@ class ScheduledKey(Key, kind=0x2E):
 
 
 class ImportKey(Key, kind=0x56, family=USER_ROWS):
-    """An author's imported posts, by the marks of what they were made from (`imports.py`)."""
+    """An author's imported posts, by the marks of what they were made from (`imports/commands.py`)."""
 
     author: Id
     mark: Bytes16
@@ -231,7 +231,7 @@ class CommentKey(Key, kind=0x03, family=POST_ROWS):
 
 
 class HeldCommentKey(Key, kind=0x40, family=POST_ROWS):
-    """Comments that moderators hid or removed (`held_comments.py`)."""
+    """Comments that moderators hid or removed (`posts/held_comment_commands.py`)."""
 
     post: Id
     comment: Descending

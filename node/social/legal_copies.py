@@ -17,7 +17,7 @@ from typing import Any, Final
 import msgspec
 
 from cluster.partition.apply import Apply
-from node.social.blobs import OF_HOLDS, send_drop, send_keep
+from node.social.blob_references import OF_HOLDS, send_drop, send_keep
 from node.social.keys import MediaKey
 from node.social.legal_rows import (
     DELETED,

@@ -12,8 +12,6 @@ from storage.keys import U16, U64, Descending, Hash, Key
 from storage.records import Codec
 from storage.rows import Present, Table
 
-LEVEL: Final = 6  # the feature level that introduced legal holds
-
 # Why there is a copy.
 CHANGED: Final = "changed"  # how the content was until then
 DELETED: Final = "deleted"  # how it was until then

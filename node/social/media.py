@@ -18,9 +18,9 @@ from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
 from node.social import checked_media, legal_copies, space_claims
 from node.social.audiences import audience_of
-from node.social.blobs import send_drop, send_keep
+from node.social.blob_references import send_drop, send_keep
 from node.social.encodings import end_encoding, video_blobs
-from node.social.feature_levels import STRICT_LEVEL
+from node.social.feature_levels import Level
 from node.social.keys import (
     CountsKey,
     FailedJobKey,
@@ -72,6 +72,9 @@ ORIGINAL: Final = "original"  # the derived file for downloads: the original wit
 NO_MORE: Final = MediaMore()
 
 replace = msgspec.structs.replace
+SIGNED_S: Final = 3600  # the maximum validity of a signed URL
+SIGNED_STEP_S: Final = 900  # how long it stays unchanged
+VIDEO_SECONDS_MAX: Final = 6 * 3600  # 1,080 pieces
 
 
 class SetVisibility(msgspec.Struct, array_like=True, frozen=True, tag=120):
@@ -191,7 +194,7 @@ def with_more(media: Media, **changes: Any) -> Media:
 
 def with_caption_size(apply: Apply, media: Media, language: str, size: int) -> Media:
     """The medium with this size of its captions in a language; 0: none."""
-    if apply.level < STRICT_LEVEL:
+    if apply.level < Level.STRICT:
         return media
     sizes = {**dict((media.more or NO_MORE).caption_sizes), language: size}
     return with_more(media, caption_sizes=tuple(sorted(one for one in sizes.items() if one[1])))
@@ -395,6 +398,12 @@ def delete_media_piece(apply: Apply, owner: int, most: int) -> bool:
         legal_copies.keep_medium(apply, owner, key.media, media, album_of(media))
         delete_medium(apply, owner, key.media, media)
     return len(found) < most
+
+
+def signed_until(now_ms: int) -> int:
+    """The expiry, in seconds since 1970, of signatures made now: 45 to 60 minutes ahead."""
+    now_s = now_ms // 1000
+    return now_s - now_s % SIGNED_STEP_S + SIGNED_S
 
 
 _Functions = dict[type, Callable[..., Any]]

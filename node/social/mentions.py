@@ -14,6 +14,7 @@ import msgspec
 
 from cluster.partition.apply import Apply
 from node.social import stored_notifications
+from node.social.feature_levels import Level
 from node.social.keys import POST_ROWS, CommentKey
 from node.social.records import COMMENTS
 from node.social.visibility import find_post
@@ -21,7 +22,6 @@ from storage.keys import U64, Id, Key
 from storage.records import Codec
 from storage.rows import PRESENT, Present, Reader, Table
 
-LEVEL: Final = 7  # the feature level that introduced mentions and replies
 MENTIONS_MAX: Final = 10  # people whom one text notifies: more is spam
 NOTIFIED_MAX: Final = 50  # people whom one caption notifies, however often it is edited
 # Changes that the deletion of a comment may make here: two rows, and a message to each person.
@@ -83,7 +83,7 @@ def set_mentions(apply: Apply, post_id: int, people: tuple[int, ...]) -> None:
 
 def notify_mentioned(apply: Apply, post_id: int, author: int) -> None:
     """Notify those who wait and may see the post now."""
-    found = POST_MENTIONS.get(apply, PostMentionsKey(post_id)) if apply.level >= LEVEL else None
+    found = POST_MENTIONS.get(apply, PostMentionsKey(post_id)) if apply.level >= Level.CONVERSATIONS else None
     if found is None or not found.waiting:
         return
     seen = tuple(one for one in found.waiting if one != author and _sees(apply, post_id, one))
@@ -95,7 +95,7 @@ def notify_mentioned(apply: Apply, post_id: int, author: int) -> None:
 
 def forget_post(apply: Apply, post_id: int) -> bool:
     """Withdraw the notifications about a post that is deleted. Returns False if this apply has no room."""
-    found = POST_MENTIONS.get(apply, PostMentionsKey(post_id)) if apply.level >= LEVEL else None
+    found = POST_MENTIONS.get(apply, PostMentionsKey(post_id)) if apply.level >= Level.CONVERSATIONS else None
     if found is None:
         return True
     if not apply.has_room(ROWS_PER_POST):
@@ -143,7 +143,7 @@ def link_comment(apply: Apply, post_id: int, comment_id: int, answers: int, peop
 def notify_about_comment(apply: Apply, post_id: int, post_author: int, comment_id: int, author: int) -> None:
     """Notify those whom a comment answers or mentions, when others can read it for the first time."""
     key = CommentLinksKey(post_id, comment_id)
-    links = COMMENT_LINKS.get(apply, key) if apply.level >= LEVEL else None
+    links = COMMENT_LINKS.get(apply, key) if apply.level >= Level.CONVERSATIONS else None
     if links is None or links.is_notified:
         return
     COMMENT_LINKS.put(apply, key, msgspec.structs.replace(links, is_notified=True))
@@ -156,7 +156,7 @@ def notify_about_comment(apply: Apply, post_id: int, post_author: int, comment_i
 def forget_comment(apply: Apply, post_id: int, post_author: int, comment_id: int, author: int) -> None:
     """Withdraw the notifications about a comment that is deleted. Replies to it stay."""
     key = CommentLinksKey(post_id, comment_id)
-    links = COMMENT_LINKS.get(apply, key) if apply.level >= LEVEL else None
+    links = COMMENT_LINKS.get(apply, key) if apply.level >= Level.CONVERSATIONS else None
     if links is None:
         return
     COMMENT_LINKS.delete(apply, key)

@@ -15,14 +15,13 @@ import msgspec
 
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
-from node.social.follows import require_active_user
 from node.social.keys import USER_ROWS
 from node.social.records import User
+from node.social.visibility import require_active_user
 from storage.keys import Id, Key
 from storage.records import Codec
 from storage.rows import Table
 
-LEVEL: Final = 6  # the feature level that introduced these limits
 DAY_MS: Final = 24 * 3600 * 1000
 HOUR_MS: Final = 3600 * 1000
 

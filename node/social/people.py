@@ -12,7 +12,7 @@ from typing import Final
 
 import msgspec
 
-from node.social import follow_edges, visibility
+from node.social import visibility
 from node.social.api_keys import API_KEYS, ApiKeyKey
 from node.social.audiences import AUDIENCES, CLOSE, ME
 from node.social.audiences import FOLLOWERS as FOLLOWERS_ONLY
@@ -56,6 +56,7 @@ AvatarUrl = Callable[[int, Avatar], str]  # (user id, avatar) → its URL
 
 NOBODY: Final = visibility.NOBODY
 TIME_MS_MAX: Final = 253_402_300_799_999  # the end of the year 9999
+FOLLOWS_MAX: Final = 7500  # granted and requested together; bounds the merge of a feed
 
 
 class Signed(msgspec.Struct, frozen=True):
@@ -185,7 +186,7 @@ def may_follow_more(rows: Reader, viewer: int) -> bool:
     """Return whether the viewer is below the follow limit, for a clear error before the command. The viewer's
     partition enforces the limit by declining excess grants."""
     held = counts(rows, viewer)
-    return held.following + held.requested < follow_edges.FOLLOWS_MAX
+    return held.following + held.requested < FOLLOWS_MAX
 
 
 # --- users as the API shows them -----------------------------------------------------------------------
@@ -300,3 +301,19 @@ def short_users(rows: Reader, users: Iterable[int], avatar_url: AvatarUrl) -> di
         for key, account in found.items()
         if account.state == "active"
     }
+
+
+class PeoplePage(msgspec.Struct, frozen=True):
+    users: tuple[UserView, ...]
+    after: int | None  # the cursor for the next page; None at the end
+
+
+def is_suspended(rows: Reader, user: int) -> bool:
+    account = USERS.get(rows, UserKey(user))
+    return account is not None and account.state == "suspended"
+
+
+def usernames(rows: Reader, users: set[int]) -> dict[int, str]:
+    """The names of these accounts, without deleted ones."""
+    found = USERS.get_many(rows, [UserKey(user) for user in sorted(users)])
+    return {key.user: account.username for key, account in found.items() if account.username}

@@ -16,6 +16,7 @@ LARGER: Final = ("xlarge", "xxlarge")  # made on request in all formats
 THUMBNAIL: Final = "thumbnail"
 FORMATS: Final = ("avif", "webp", "jpeg")
 _SCALED: Final = tuple(size for size in EDGES if size != THUMBNAIL)
+LOGO_NAMES: Final = ("logo.png", "icon-192.png", "icon-512.png", "maskable-512.png")
 
 
 def exact_size(size: str, width: int, height: int) -> str:

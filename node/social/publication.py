@@ -2,7 +2,7 @@
 
 A post's status depends only on the states of its media. The post is published when the last medium becomes
 ready. That moment, and not the start of the upload, determines its place in feeds. A draft is only published
-after it was released, and a hidden post after it is shown (`standing.py`).
+after it was released, and a hidden post after it is shown (`hiding.py`).
 
 Imported posts are published in the grid only. They are in no timeline, so no feed and no notification can
 contain them, and the account's row has their number.

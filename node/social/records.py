@@ -246,8 +246,8 @@ class PostMore(_More, frozen=True):
     publish_at_ms: int = 0  # the time of a scheduled draft
     released_ms: int = 0  # when it stopped to be a draft; 0 if it never was one
     sensitive: bool = False  # its pictures are covered until a reader uncovers them
-    # The mark of what it was imported from (`imports.py`). Such a post is in no feed, and its `created_ms` is
-    # the time at which it was first published, elsewhere.
+    # The mark of what it was imported from (`imports/commands.py`). Such a post is in no feed, and its
+    # `created_ms` is the time at which it was first published, elsewhere.
     imported: bytes = b""
     unpublished: bool = False  # an imported draft that was never published: it becomes a post like any other
     # Why only its author sees it: "moderation" | "review"; or "removed", and not even its author does.
@@ -351,7 +351,7 @@ class Media(_Record, frozen=True):
 
 
 class VideoStep(_Record, frozen=True):
-    """A step of `Encoding`. `node/video/recipes.py` explains the kinds."""
+    """A step of `Encoding`. `node/features/video/recipes.py` explains the kinds."""
 
     kind: str  # "streams" | "sizes" | "plain"; from feature level 6 on also "first" | "idle" | "preview"
     sizes: tuple[tuple[int, int], ...]  # width and height in pixels; of `streams`: that of the copy

@@ -16,9 +16,9 @@ import msgspec
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
 from node.social import validation
-from node.social.follows import require_active_user
 from node.social.keys import USER_ROWS, UserKey
 from node.social.records import USERS, UserMore
+from node.social.visibility import require_active_user
 from storage.keys import U16, Descending, Id, Key
 from storage.records import Codec
 from storage.rows import Reader, Table

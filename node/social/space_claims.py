@@ -1,17 +1,19 @@
 """Bytes of an account that are stored, but belong to no medium yet. They count against its quota.
 
-A claim is made before a file is stored (`quotas.py`). It ends when a medium refers to the file, or when the
-unused file loses its reference. Sites without a quota have no claims.
+A claim is made before a file is stored (`quotas/commands.py`). It ends when a medium refers to the file, or
+when the unused file loses its reference. Sites without a quota have no claims.
 """
 
 from collections.abc import Iterable
 from itertools import islice
-from typing import Final
+from typing import Any, Final
 
 import msgspec
 
 from cluster.partition.apply import Apply
-from node.social.keys import USER_ROWS
+from cluster.partition.commands import Refused
+from node.social.keys import USER_ROWS, CountsKey
+from node.social.records import COUNTS
 from storage.keys import Hash, Id, Key
 from storage.records import Codec
 from storage.rows import Reader, Table
@@ -47,3 +49,48 @@ def delete_claims_piece(apply: Apply, user: int, most: int) -> bool:
     for key in keys:
         SPACE_CLAIMS.delete(apply, key)
     return not keys
+
+
+class UnfinishedUploadsKey(Key, kind=0x2C, family=USER_ROWS):
+    owner: Id
+
+
+class UnfinishedUploads(msgspec.Struct, array_like=True, frozen=True):
+    """What the unfinished uploads of an account use of its quotas."""
+
+    count: int
+    size: int  # bytes, as announced
+
+
+UNFINISHED_UPLOADS: Final = Table(UnfinishedUploadsKey, Codec(UnfinishedUploads))
+
+
+def unfinished_uploads(rows: Reader, owner: int) -> UnfinishedUploads:
+    return UNFINISHED_UPLOADS.get(rows, UnfinishedUploadsKey(owner)) or UnfinishedUploads(0, 0)
+
+
+def check_quota(rows: Reader, owner: int, size: int, bytes_max: int, now_ms: int) -> None:
+    """Raises Refused `quota_reached` if the account has no room for this many more bytes."""
+    counts = COUNTS.get(rows, CountsKey(owner))
+    used = (counts.uploads if counts else 0) + unfinished_uploads(rows, owner).size
+    used += claimed_bytes(rows, owner, now_ms)
+    if bytes_max and used + size > bytes_max:
+        detail = f"your photos, videos and unfinished uploads have {used} of {bytes_max} bytes"
+        raise Refused("quota_reached", f"{detail}, and this one has {size}; delete some of them")
+
+
+class ClaimSpace(msgspec.Struct, array_like=True, frozen=True, tag=1001):
+    """Claims space for all files, or for none. The same bytes are claimed once. Refused `unauthenticated`,
+    `quota_reached`."""
+
+    owner: int
+    files: tuple[tuple[bytes, int], ...]  # the name of each blob, and its size
+    bytes_max: int
+
+
+class WithinQuota(msgspec.Struct, array_like=True, frozen=True, tag=1002):
+    """Executes the command and returns its result. Refused `quota_reached`, and as the command."""
+
+    owner: int
+    command: Any  # one that adds media; `quotas/commands.py` decodes it
+    bytes_max: int

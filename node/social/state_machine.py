@@ -1,7 +1,7 @@
 """The social state machine: maps each command, message and piece of work to the function that applies it.
 
 A module of this package that has typed commands exports up to three tables, COMMANDS, MESSAGES and WORK, from
-a type to its apply function; `application.py` finds them. A type's integer tag is its name on disk: it is
+a type to its apply function; `state_machine.py` finds them. A type's integer tag is its name on disk: it is
 assigned once and never reused. Apply functions receive `Apply` as their only source of time, ids and rows,
 and raise `Refused` to change nothing.
 """

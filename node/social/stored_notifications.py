@@ -1,7 +1,7 @@
 """Stored notifications: events that no list in the recipient's partition shows.
 
-Likes, comments and follows are not stored a second time: `notifications.py` merges them from their lists.
-Everything else is a row of its own, which `notify` creates from any partition:
+Likes, comments and follows are not stored a second time: `notifications/reads.py` merges them from their
+lists. Everything else is a row of its own, which `notify` creates from any partition:
 
     stored_notifications.notify(apply, to=author, kind="mention", by=user, post=post, subject=comment)
 
@@ -17,6 +17,7 @@ import msgspec
 
 from cluster.partition.apply import Apply
 from node.social import changes
+from node.social.feature_levels import Level
 from node.social.keys import USER_ROWS, BlockKey, CountsKey, FollowingKey, MuteKey
 from node.social.records import BLOCKS, COUNTS, FOLLOWING, MUTES
 from node.social.state_machine import encode
@@ -25,7 +26,6 @@ from storage.keys import Descending, Id, Key
 from storage.records import Codec
 from storage.rows import Table
 
-LEVEL: Final = 7  # the feature level that introduced stored notifications
 STORED_MAX: Final = 300  # per user; the oldest are deleted
 LIFE_MS: Final = 90 * 24 * 3600 * 1000  # nobody looks for older ones
 DELETED_AT_ONCE: Final = 4  # of those that are too old, per new one: more than one, so that none stay
@@ -97,15 +97,16 @@ class Withdraw(msgspec.Struct, array_like=True, frozen=True, tag=831):
 def notify(
     apply: Apply, to: int, kind: StoredKind, *, by: int, post: int = 0, subject: int = 0, text: str = ""
 ) -> None:
-    """Notify a user, unless the recipient's partition knows a reason against it. Does nothing below LEVEL."""
-    if apply.level >= LEVEL and to != by:
+    """Notify a user, unless the recipient's partition knows a reason against it. Does nothing below
+    Level.CONVERSATIONS."""
+    if apply.level >= Level.CONVERSATIONS and to != by:
         message = Notify(to, kind, by, post, subject, text[:TEXT_MAX])
         apply.send(partition_of(to), encode(message))
 
 
 def withdraw(apply: Apply, to: int, subject: int) -> None:
     """Delete the user's notifications about a post, comment, story or message that is being deleted."""
-    if apply.level >= LEVEL:
+    if apply.level >= Level.CONVERSATIONS:
         apply.send(partition_of(to), encode(Withdraw(to, subject)))
 
 

@@ -7,7 +7,8 @@ it like one. But it is in no timeline and no grid, and `visibility.find_story` a
 
 Nobody sees a story after its time, even if the leader that deletes it is late: readers compare the time.
 
-This module has what other modules call. `stories.py` and `highlights.py` have the commands.
+This module has what other modules call. `stories/commands.py` and `stories/highlight_commands.py` have the
+commands.
 """
 
 from collections.abc import Callable, Iterator
@@ -18,7 +19,7 @@ import msgspec
 
 from cluster.partition.apply import Apply
 from node.social import media, stored_notifications
-from node.social.blobs import COLLECT_AFTER_MS, COLLECT_SOON_AFTER_MS, send_unused
+from node.social.blob_references import COLLECT_AFTER_MS, COLLECT_SOON_AFTER_MS, send_unused
 from node.social.changes import StoryPublished, StoryWithdrawn, announce
 from node.social.keys import USER_ROWS, PostKey
 from node.social.records import POSTS, UNFINISHED, EdgeEnd, Post, StoryMore
@@ -28,7 +29,6 @@ from storage.keys import U16, U64, Descending, Id, Key
 from storage.records import Codec
 from storage.rows import PRESENT, Present, Reader, Table
 
-LEVEL: Final = 7  # the feature level that introduced stories
 STORY_MS: Final = 24 * 3600 * 1000  # how long others see a story; also how long one may remain unfinished
 # How long a reported story stays for the moderators after its end. Decisions can be appealed for as long.
 EVIDENCE_MS: Final = 30 * 24 * 3600 * 1000

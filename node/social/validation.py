@@ -1,14 +1,16 @@
 """Validates usernames and profile texts. The state machine calls these checks before it writes."""
 
 import re
+from datetime import datetime
 from typing import Final
 
 from cluster.partition.commands import Refused
+from node.social.feature_levels import Level
+from storage.ids import time_of
 
 USERNAME_MAX: Final = 30  # characters
 DISPLAY_NAME_MAX: Final = 60
 BIO_MAX: Final = 300
-NO_FINAL_DOT_LEVEL: Final = 2  # the feature level from which new usernames have no dot at the end
 
 _USERNAME: Final = re.compile(rf"[a-zA-Z0-9_.]{{1,{USERNAME_MAX}}}", re.ASCII)
 _CONTROL: Final = re.compile("[\x00-\x1f\x7f-\x9f\ud800-\udfff]")
@@ -19,6 +21,12 @@ _INVISIBLE: Final = re.compile(
     "[\\s\u00ad\u034f\u061c\u115f\u1160\u17b4\u17b5\u180b-\u180f\u200b-\u200f\u202a-\u202e\u2060-\u206f\u2800\u3164"
     "\ufe00-\ufe0f\ufeff\uffa0\ufff9-\ufffb\U000e0000-\U000e0fff]*"
 )
+DAY_MS: Final = 24 * 3600 * 1000
+_DATE: Final = re.compile(r"([0-9]{4})(?:-([0-9]{2})(?:-([0-9]{2})(?:T([0-9]{2}):([0-9]{2}))?)?)?")
+INVITATIONS_EACH_MAX: Final = (
+    100  # people whom a member may invite: the member's deletion removes these rows at once
+)
+IMPORT_MARK_BYTES: Final = 16
 
 
 def folded(username: str) -> str:
@@ -40,7 +48,7 @@ def check_new_username(username: str, level: int) -> None:
     Raises Refused `invalid_field`. `level` is the cluster's feature level.
     """
     check_username(username)
-    if level >= NO_FINAL_DOT_LEVEL and username.endswith("."):
+    if level >= Level.SITE and username.endswith("."):
         raise Refused("invalid_field", "username: want no '.' at the end")
 
 
@@ -71,3 +79,26 @@ def check_bio(text: str) -> None:
     """Raises Refused `invalid_field`: lines may end in a line feed, no other control characters."""
     if len(text) > BIO_MAX or _CONTROL_IN_LINES.search(text):
         raise Refused("invalid_field", f"bio: want at most {BIO_MAX} characters, no control characters")
+
+
+UNIX_EPOCH_MS: Final = 719_162 * DAY_MS  # 1970-01-01, counted from 0001-01-01
+
+
+def date_ms(date: str) -> int:
+    """The beginning of the date, in the order of grids. Raises Refused `invalid_field`."""
+    found = _DATE.fullmatch(date)
+    if found:
+        year, month, day = int(found[1]), int(found[2] or 1), int(found[3] or 1)
+        try:
+            moment = datetime(year, month, day, int(found[4] or 0), int(found[5] or 0))
+        except ValueError:
+            pass
+        else:
+            minutes = 60 * moment.hour + moment.minute
+            return (moment.toordinal() - 1) * DAY_MS + minutes * 60_000
+    raise Refused("invalid_field", f"date: {date[:40]!r}, want 1954, 1954-07, 1954-07-12 or 1954-07-12T18:30")
+
+
+def id_ms(identifier: int) -> int:
+    """The time at which an id was minted, in the order of grids."""
+    return time_of(identifier) + UNIX_EPOCH_MS

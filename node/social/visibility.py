@@ -9,13 +9,14 @@ a viewer, the result is the same as if it did not exist. `viewer` is NOBODY for 
 
 Muted people are visible, but feeds, notifications and suggestions leave them out (`muted`).
 
-Feed pages repeat these checks in `node/feeds/feed_pages.py`, because they read the rows of many authors at
+Feed pages repeat these checks in `feeds/page_builder.py`, because they read the rows of many authors at
 once. A test compares the two.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Final, NamedTuple
 
+from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
 from node.social.audiences import AUDIENCES, audience_of
 from node.social.keys import BlockKey, CloseFriendKey, FollowerKey, MuteKey, PostKey, UserKey
@@ -217,3 +218,17 @@ def require_own_post(rows: Reader, post_id: int, actor: int) -> Post:
     if post.author != actor:
         raise Refused("forbidden", f"post {post_id} is not yours")
     return post
+
+
+def offers_originals(post: Post) -> bool:
+    """Return whether everybody who sees the post may download its originals."""
+    return bool(post.published) and post.more is not None and post.more.offers_original
+
+
+def require_active_user(apply: Apply, user: int) -> User:
+    """Return the user who acts in their own partition. Raises Refused `unauthenticated` unless the account is
+    active."""
+    account = USERS.get(apply, UserKey(user))
+    if account is None or account.state != "active":
+        raise Refused("unauthenticated", "this account is not active")
+    return account

@@ -10,7 +10,7 @@ from typing import Final
 
 import msgspec
 
-from node.text_input import decode
+from node.runtime.text_input import decode
 from node.web.negotiation import best_language
 
 FOLDER: Final = Path(__file__).parent / "words"

@@ -11,10 +11,10 @@ import pytest
 import trio
 from PIL import Image
 
-from bench.load import Load, request, run
+from bench.clients.load import Load, request, run
+from bench.clients.open_load import CYCLE, multipart, path_of
+from bench.content.pictures import photograph_of, unlike
 from bench.measure import percentile, resident_bytes, written_bytes
-from bench.open_load import CYCLE, multipart, path_of
-from bench.pictures import photograph_of, unlike
 
 
 async def run_load(port_of, status, bodies):

@@ -4,10 +4,11 @@ from pathlib import Path
 
 import pytest
 
-from bench import api_content, cli_node
 from bench.against import MIX, _mix
-from bench.api_content import Content
+from bench.content import api_content
+from bench.content.api_content import Content
 from bench.registry import Run
+from bench.servers import cli_node
 
 
 @pytest.mark.parametrize("against", [None, Path("/another/checkout")])

@@ -62,9 +62,8 @@ def chromium():
 @pytest.fixture(scope="session")
 def url(tmp_path_factory):
     from tests.cli.live import running
-    from tests.node.http.api.conftest import CHEAP
 
-    with running(tmp_path_factory.mktemp("node") / "data", *CHEAP) as url:
+    with running(tmp_path_factory.mktemp("node") / "data") as url:
         yield url
 
 

@@ -9,7 +9,6 @@ from cli.drawings import landscape
 from tests.browser.conftest import DESK, PHONE
 from tests.browser.test_quality import serious_findings
 from tests.cli.live import Person, running
-from tests.node.http.api.conftest import CHEAP
 
 PASSWORD = "correct horse battery"
 
@@ -22,7 +21,7 @@ def fill_account(page, name):
 @pytest.mark.parametrize(("device", "scripts"), [(PHONE, False), (DESK, True)], ids=["phone", "desk"])
 def test_an_admin_can_set_up_and_moderate_a_site(visit, tmp_path, device, scripts):
     data = tmp_path / "data"
-    with running(data, *CHEAP) as url:
+    with running(data) as url:
         operator = Person(url, tmp_path / "operator")
         setup = json.loads(operator.type("site", "show", "--json", "--data", data).stdout)["setup_url"]
         options = {"at": url, "java_script_enabled": scripts}

@@ -12,7 +12,6 @@ from cli.drawings import landscape
 from tests.browser import archive_samples
 from tests.browser.api_users import Newcomers
 from tests.cli.live import running
-from tests.node.http.api.conftest import CHEAP
 
 
 def write_archive(folder):
@@ -60,7 +59,7 @@ def test_posts_move_from_instagram_and_into_an_archive(visit, people, tmp_path):
         with zipfile.ZipFile(tmp_path / "archive.zip") as archive:
             assert archive.testzip() is None
             assert landscape(1) in [archive.read(one) for one in archive.namelist() if one.endswith(".jpg")]
-    with running(tmp_path / "second", *CHEAP) as url, visit(at=url) as browser:
+    with running(tmp_path / "second") as url, visit(at=url) as browser:
         again = Newcomers(url)("ada")
         page = browser.sign_in(again)
         page.goto(f"{url}/settings/archives")
@@ -84,7 +83,7 @@ def test_archives_of_three_networks_import_completely(visit, tmp_path):
     host = f"127.0.0.1:{server.server_port}"
     try:
         with (
-            running(tmp_path / "node", *CHEAP, f"outgoing.allowed_hosts={host}") as url,
+            running(tmp_path / "node", f"outgoing.allowed_hosts={host}") as url,
             visit(at=url) as browser,
         ):
             browser.expected = ["status of 403"]  # for the tabs of those who signed in before

@@ -14,7 +14,6 @@ from playwright.sync_api import expect
 from tests.browser.api_users import Newcomers, speck
 from tests.browser.conftest import PHONE
 from tests.cli.live import Person, running
-from tests.node.http.api.conftest import CHEAP
 
 GUIDE = Path(__file__).parents[2] / "docs/proxy.md"
 PROGRAM = shutil.which("nginx") or shutil.which("nginx", path="/usr/sbin")
@@ -72,7 +71,7 @@ def site(request, tmp_path_factory):
     folder = tmp_path_factory.mktemp("proxied")
     port = free_port()
     url = f"http://127.0.0.1:{port}/photos"
-    settings = (*CHEAP, f"http.public_url={url}", "http.trusted_proxies=127.0.0.1")
+    settings = (f"http.public_url={url}", "http.trusted_proxies=127.0.0.1")
     with running(folder / "data", *settings) as node, nginx(folder, port, node, request.param):
         yield url
 

@@ -12,8 +12,8 @@ from tests.browser.api_users import Newcomers
 from tests.browser.conftest import DESK, PHONE
 from tests.browser.test_quality import serious_findings
 from tests.chaos.processes import CommandFailed, Node, free_port
-from tests.node.http.test_admin import run_with_services
-from tests.web.test_cluster_page import create_dead_letters
+from tests.node.operations.admin.test_admin import run_with_services
+from tests.node.operations.admin.test_cluster_page import create_dead_letters
 
 PATH = "/admin/cluster"
 ASKED = "**/v1/admin/cluster/overview"

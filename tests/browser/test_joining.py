@@ -7,7 +7,6 @@ from playwright.sync_api import expect
 from tests.browser.conftest import DESK, PHONE
 from tests.browser.test_quality import serious_findings
 from tests.cli.live import Person, running
-from tests.node.http.api.conftest import CHEAP
 
 PASSWORD = "correct horse battery"
 LIST = "Mitglieder\r\n\r\nName;Vorname;Boot\r\nMüller;Anna;Vierer\r\nBär;Ben;Achter\r\n;Cem;Achter\r\n"
@@ -16,7 +15,7 @@ LIST = "Mitglieder\r\n\r\nName;Vorname;Boot\r\nMüller;Anna;Vierer\r\nBär;Ben;A
 def test_a_closed_club_is_ready_in_a_few_steps(visit, tmp_path):
     data, members = tmp_path / "data", tmp_path / "members.csv"
     members.write_bytes(LIST.encode("cp1252"))
-    with running(data, *CHEAP) as url:
+    with running(data) as url:
         operator = Person(url, tmp_path / "operator")
         setup = json.loads(operator.type("site", "show", "--json", "--data", data).stdout)["setup_url"]
         with visit(DESK, at=url) as browser, visit(PHONE, at=url, java_script_enabled=False) as phone:

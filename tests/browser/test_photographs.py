@@ -6,7 +6,7 @@ from playwright.sync_api import expect
 
 from tests.browser.api_users import speck
 from tests.browser.conftest import DESK, PHONE
-from tests.node.media.sample_images import encode
+from tests.node.images.sample_images import encode
 from tests.node.node_fixture import picture
 
 # Returns the size of the file that the browser chose for a tile, and the size at which it is drawn.

@@ -6,8 +6,8 @@ import pytest
 
 from tests.browser.firefox import firefox
 from tests.browser.test_videos import post_video
-from tests.node.video.sample_videos import video
-from tests.node.video.test_workers import matrix
+from tests.node.features.video.sample_videos import video
+from tests.node.features.video.test_workers import matrix
 
 # Plays the video of the page to its end. Returns its size, and which corners are red.
 WATCH = """async () => {

@@ -8,7 +8,6 @@ from tests.browser.conftest import PHONE
 from tests.browser.push_delivery import deliver, shown, use_push_service
 from tests.browser.test_quality import serious_findings
 from tests.cli.live import running
-from tests.node.http.api.conftest import CHEAP
 from tests.push_service import PushService
 
 
@@ -21,7 +20,7 @@ def service():
 
 @pytest.fixture
 def site(tmp_path, service):
-    with running(tmp_path / "node", *CHEAP, service.allowed) as url:
+    with running(tmp_path / "node", service.allowed) as url:
         yield url
 
 

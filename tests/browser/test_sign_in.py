@@ -5,7 +5,7 @@ from urllib.parse import urlsplit
 
 from playwright.sync_api import expect
 
-from node.auth.totp import STEP_S, code_at
+from node.features.sign_in.totp import STEP_S, code_at
 from tests.browser.conftest import PHONE
 from tests.browser.test_quality import serious_findings
 from tests.node.node_fixture import PASSWORD

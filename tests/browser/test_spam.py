@@ -6,7 +6,6 @@ from playwright.sync_api import expect
 
 from tests.browser.api_users import Newcomers, speck
 from tests.cli.live import Person, running
-from tests.node.http.api.conftest import CHEAP
 
 CLICKS_MAX = 5
 ROOT = SimpleNamespace(name="root", password="correct horse battery")
@@ -38,7 +37,7 @@ def decide(page, url, case, *choices):
 
 def test_a_spammer_and_a_flood_of_fake_accounts_disappear(visit, tmp_path):
     data = tmp_path / "data"
-    with running(data, *CHEAP, "moderation.flood_accounts=5") as url:
+    with running(data, "moderation.flood_accounts=5") as url:
         operator, people = Person(url, tmp_path / "operator"), Newcomers(url)
         for name, role in ((ROOT.name, "admin"), ("ada", "user")):
             options = ("--role", role, "--password-stdin", "--data", data)

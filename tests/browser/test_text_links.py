@@ -3,8 +3,8 @@
 import re
 
 from node.social.hashtags import hashtags
-from node.web.mentions import linked
-from tests.web.test_mentions import CASES, HOSTILE
+from node.web.text_links import linked
+from tests.node.web.test_mentions import CASES, HOSTILE
 
 LINKED = """async ([module, texts]) => {
     const { linked } = await import(module);

@@ -12,7 +12,7 @@ from tests.browser.conftest import PHONE
 from tests.browser.test_offline import KEPT
 from tests.browser.test_own_posts import PICTURES
 from tests.browser.test_reading import drawn
-from tests.node.video.sample_videos import video
+from tests.node.features.video.sample_videos import video
 
 # Browsers without HLS of their own, such as Firefox, play by Media Source Extensions.
 NO_HLS = "HTMLMediaElement.prototype.canPlayType = () => ''"

@@ -4,7 +4,7 @@ import pytest
 import trio
 
 from tests.chaos.small_site import small_site
-from tests.web.visitors import Elements, Visitor
+from tests.node.web.visitors import Elements, Visitor
 
 pytestmark = pytest.mark.proof
 

@@ -22,7 +22,7 @@ MOVED_S = 120.0  # until all photographs have moved, on a busy machine
 # Few partitions and short waits; a node may delete blobs at once.
 QUICK = """
 from cluster.blob_replication import repair, surplus
-from node.social import blobs
+from node.social import blob_references as blobs
 from storage.directory import DataDirectory
 DataDirectory.open.__func__.__kwdefaults__["partition_count"] = blobs.BLOB_PARTITIONS = 16
 surplus.KEPT_S, surplus.START_DELAY_S, surplus.UNCONFIRMED_INTERVAL_S = 0.0, 0.2, 0.3

@@ -16,9 +16,9 @@ from cluster.members import meta
 from cluster.partition import keys as cluster_keys
 from cluster.partition.keys import META_PARTITION
 from cluster.replication.engine import Engine
-from node.maintenance import check_rows
+from node.features.state_machine import social_machine
+from node.operations.maintenance import check_rows
 from node.social import records
-from node.social.application import social_machine
 from storage.blobs import Blobs
 from storage.directory import DataDirectory
 from storage.journal import Journal

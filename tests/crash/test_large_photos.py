@@ -3,7 +3,7 @@
 import httpx
 import pytest
 
-from node.maintenance.check import check
+from node.operations.maintenance.check import check
 from storage.part_list import PART_BYTES
 from tests.crash.node_process import NodeProcess
 from tests.node.node_fixture import PASSWORD, large_picture
@@ -17,7 +17,7 @@ TIMEOUT_S = 60
 # While the file exists, it has the number of steps that the node still does before it kills itself.
 KILL_AT_A_STEP = """
 import os, signal, threading
-from node.database import Database
+from node.runtime.database import Database
 from storage.blobs import Blobs
 
 lock = threading.Lock()

@@ -21,7 +21,7 @@ class FinishedOperations(Exception):
 def record_workers_too():
     """Record media workers too. They have their own environment, so the recorder's variables must be
     added."""
-    from node.media import pool
+    from node.images import worker_pool as pool
 
     clean = pool._environment
     traced = {name: value for name, value in os.environ.items() if name.startswith(("TRACE_", "LD_PRELOAD"))}

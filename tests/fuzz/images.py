@@ -16,9 +16,9 @@ from pathlib import Path
 import trio
 from PIL import Image
 
-from node.media.pool import PoolSettings, WorkerDied, WorkerHindered, open_pool
-from node.media.variant_specs import ImageRefused, variant_paths
-from tests.node.media.sample_images import (
+from node.images.variant_specs import ImageRefused, variant_paths
+from node.images.worker_pool import PoolSettings, WorkerDied, WorkerHindered, open_pool
+from tests.node.images.sample_images import (
     FORMATS,
     animated,
     corners,

@@ -19,9 +19,9 @@ import trio
 from PIL import Image
 
 from node.app import run_node
-from node.settings import load
-from node.social import blobs
-from node.social.topics import rows as topic_rows
+from node.features.topics.state import rows as topic_rows
+from node.runtime.settings import load
+from node.social import blob_references as blobs
 from storage.directory import PARTITION_COUNT, DataDirectory, has_identity
 
 PASSWORD = "correct horse battery"

@@ -11,11 +11,11 @@ from cluster.peers import invitations
 from cluster.raft.messages import MEMBERS_MAX
 from node.membership import join_state
 from node.membership.join_state import CannotJoin, Expelled, JoinState, decode_state
-from node.membership.member import NotAllowed
-from node.settings import load
+from node.membership.member import ClusterMember, NotAllowed
+from node.runtime.settings import load
 from storage.directory import DataDirectory, DirectoryInUse, cluster_file
+from tests.node.blobs.test_gc import node
 from tests.node.cluster_fixture import READY_S, Member, invited, ready, running_cluster
-from tests.node.media.test_gc import node
 from tests.node.node_fixture import GROUPS, SMALL, picture, running
 
 
@@ -178,12 +178,12 @@ async def test_two_nodes_have_one_voter_and_its_death_stops_writes(tmp_path):
 
 async def test_only_a_node_that_has_left_says_that_its_data_can_be_deleted(tmp_path):
     async with node(tmp_path / "node") as services:
-        await services.cluster.create_cluster()
+        await services.get(ClusterMember).create_cluster()
         with pytest.raises(NotAllowed, match="no reachable majority"):
-            await services.cluster.leave()
-        services.cluster._expel("revoked", "this node was revoked")
-        assert "can be deleted" not in str(services.cluster._expelled)
-        services.cluster._expelled = None
+            await services.get(ClusterMember).leave()
+        services.get(ClusterMember)._expel("revoked", "this node was revoked")
+        assert "can be deleted" not in str(services.get(ClusterMember)._expelled)
+        services.get(ClusterMember)._expelled = None
 
 
 @pytest.mark.slow

@@ -12,7 +12,7 @@ import pytest
 import trio
 from blake3 import blake3
 
-from node.auth.tokens import derive, load_secret
+from node.runtime.tokens import derive, load_secret
 from storage.ids import partition_of
 from tests.node.cluster_fixture import running_cluster
 from tests.node.node_fixture import PARTITIONS, picture
@@ -28,7 +28,7 @@ def long_timeouts(monkeypatch):
     monkeypatch.setattr("cluster.routing.router.READ_INDEX_TIMEOUT_S", 10.0)
     monkeypatch.setattr("cluster.routing.read_index.READ_INDEX_TIMEOUT_S", 10.0)
     monkeypatch.setattr("cluster.routing.read_index.SERVE_TIMEOUT_S", 9.0)
-    monkeypatch.setattr("node.database.CATCH_UP_TIMEOUT_S", 10.0)
+    monkeypatch.setattr("node.runtime.database.CATCH_UP_TIMEOUT_S", 10.0)
 
 
 @asynccontextmanager

@@ -10,7 +10,7 @@ import trio
 
 from tests.cli.live import HELIOGRAPH
 from tests.node.node_fixture import large_picture, running
-from tests.node.test_keys import heliograph
+from tests.node.operations.maintenance.test_keys import heliograph
 
 NOBODY = 65534
 

@@ -2,6 +2,7 @@
 
 import ast
 import importlib
+import re
 import types
 import typing
 from pathlib import Path
@@ -13,7 +14,8 @@ from cluster.members import meta
 from cluster.peers import messages as peer_messages
 from cluster.raft import messages as raft_messages
 from cluster.snapshots import state_stream
-from node.social import application, changes
+from node.features import state_machine as application
+from node.social import changes
 from storage import keys
 from storage.ids import ID_MAX, compose
 from storage.records import GrownCodec
@@ -47,7 +49,10 @@ DECLARED = {
     f"{module.__name__}.{name}": getattr(module, name) for module, names in _modules() for name in names
 }
 KEY_TYPES = tuple(value for value in DECLARED.values() if isinstance(value, type))
-TABLES = {name: value for name, value in DECLARED.items() if isinstance(value, Table)}
+TABLES = {  # by "cluster.NAME" or "node.NAME", which stay the same when a table moves to another module
+    re.sub(r"\..*\.", ".", name): value for name, value in DECLARED.items() if isinstance(value, Table)
+}
+assert len(TABLES) + len(KEY_TYPES) == len(DECLARED), "two tables have the same name"
 
 
 def _applied(name):

@@ -10,7 +10,7 @@ from blake3 import blake3
 
 from tests.chaos.processes import heliograph
 from tests.crash.node_process import ROOT, NodeProcess
-from tests.node.http.api.test_second_factors import PATH, App
+from tests.node.features.sign_in.test_second_factors_api import PATH, App
 from tests.upgrade.make_data import FLAGS, PASSPHRASE, PASSWORDS, Person, seen
 
 FORMATS = sorted((ROOT / "tests" / "fixtures").glob("format-*"))

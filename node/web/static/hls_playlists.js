@@ -1,4 +1,4 @@
-// Reads HLS playlists (RFC 8216), as far as node/video/playlists.py writes them: one file per track, cut into byte ranges.
+// Reads HLS playlists (RFC 8216), as far as node/features/video/playlists.py writes them: one file per track, cut into byte ranges.
 
 const ATTRIBUTE = /([A-Z0-9-]+)=("[^"]*"|[^,]*)/g;
 

@@ -1,4 +1,4 @@
-// Detects photos by their first bytes, like node/media/probe.py, because file names and types are often wrong. Also resizes
+// Detects photos by their first bytes, like node/images/probe.py, because file names and types are often wrong. Also resizes
 // photos that are too large for the server.
 
 import { Unreachable } from "./api.js";

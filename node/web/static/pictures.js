@@ -1,4 +1,4 @@
-// What a page contains for a photo or video before it is loaded, like node/web/pictures.py and videos.py. A test compares the
+// What a page contains for a photo or video before it is loaded, like node/features/posts/pictures.py and videos.py. A test compares the
 // two.
 
 import { h, svg } from "./dom.js";

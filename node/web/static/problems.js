@@ -40,7 +40,7 @@ const FIELDS = { display_name: "display_name", bio: "bio", caption: "caption", l
 // Fields whose rules need their own explanation.
 const RULES = { date: "problem_date", publish_at: "problem_time" };
 
-// Reasons why a photo or video could not be processed, by the texts of node/media/decode.py and node/video. Named groups are
+// Reasons why a photo or video could not be processed, by the texts of node/images/decode.py and node/video. Named groups are
 // values of the text.
 const FAILURES = [
   [/damaged or cut short|may be incomplete/, "photo_damaged"],

@@ -16,7 +16,7 @@ const BACK_PAGES_MAX = 20; // loaded to find the video that was shown before
 const WHEEL_MS = 600; // one turn of the wheel, or one movement on a touchpad, sends many events
 const KEYS = { ArrowDown: 1, PageDown: 1, ArrowUp: -1, PageUp: -1 };
 
-/** The post with only its upright video, as node/http/web_reels.py shows it. */
+/** The post with only its upright video, as node/features/feeds/reels_pages.py shows it. */
 const onlyReel = (post) => ({ ...post, media: [post.media.find(({ width, height, video }) => height > width && video?.hls)] });
 
 class ReelList extends HTMLElement {

@@ -282,7 +282,7 @@ async function keepPhoto(request, page, answer) {
   }
 }
 
-// --- notifications: node/push/texts.py makes their content
+// --- notifications: node/features/notifications/push_texts.py makes their content
 self.addEventListener("push", (event) => event.waitUntil(notify(event.data.json())));
 self.addEventListener("notificationclick", (event) => {
   event.notification.close();

@@ -6,11 +6,11 @@ from unittest.mock import patch
 import msgspec
 
 from cluster.simulation.world import Options
+from node.features.booking.booking_commands import AskForSeats, EndReservations, GiveSeats
+from node.features.booking.box_office import BoxOffice
+from node.features.booking.event_commands import AttendeeGone
+from node.features.booking.rows import REQUEST_BATCHES, SALES, RequestBatchKey, SaleKey
 from node.simulation.booking_workload import BookingApplication
-from node.social.booking.bookings import AskForSeats, EndReservations, GiveSeats
-from node.social.booking.box_office import BoxOffice
-from node.social.booking.events import AttendeeGone
-from node.social.booking.rows import REQUEST_BATCHES, SALES, RequestBatchKey, SaleKey
 from node.social.state_machine import encode
 from tests.cluster.simulation.injected_bugs import injected_into
 from tests.cluster.simulation.injected_story_bugs import _Machine, is_a

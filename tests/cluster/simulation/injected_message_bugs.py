@@ -1,9 +1,9 @@
 """Bugs injected into conversations, for `test_injected_bugs.py`."""
 
+from node.features.messages.commands import OpenConversation, Opened, opened
+from node.features.state_machine import social_machine
 from node.simulation.workload import MessageApplication
-from node.social.application import social_machine
 from node.social.conversation_rows import CONVERSATIONS, ConversationKey, pair_id
-from node.social.conversations import OpenConversation, Opened, opened
 from node.social.state_machine import encode
 from storage.ids import partition_of
 from tests.cluster.simulation.injected_bugs import FEW_PARTITIONS, inject

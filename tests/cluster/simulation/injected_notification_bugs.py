@@ -5,9 +5,9 @@ from functools import partial
 import msgspec
 
 from cluster.simulation.world import Options
+from node.features.accounts.push_subscription_commands import ClaimPush
+from node.features.notifications.read_mark_commands import ReadNotifications
 from node.simulation.workload import NotificationApplication
-from node.social.notification_reads import ReadNotifications
-from node.social.push_subscriptions import ClaimPush
 from node.social.stored_notifications import READ_STATES, ReadState, ReadStateKey, Withdraw
 from tests.cluster.simulation.injected_bugs import injected_into
 from tests.cluster.simulation.injected_story_bugs import _Machine, is_a

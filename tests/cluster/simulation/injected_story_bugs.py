@@ -5,8 +5,8 @@ from functools import partial
 import msgspec
 
 from cluster.simulation.world import Options
+from node.features.stories.commands import SeeStories
 from node.simulation.workload import StoryApplication
-from node.social.stories import SeeStories
 from node.social.story_rows import STORY_VIEWS, ForgetViews, StoryViewKey
 from tests.cluster.simulation.injected_bugs import injected_into
 

@@ -5,16 +5,22 @@ from functools import partial
 import msgspec
 
 from cluster.simulation.world import Options
+from node.features.topics.batches import Stored, decode
+from node.features.topics.batches import encode as encode_batch
+from node.features.topics.state.groups import GROUP_MEMBERS, MembershipKey, RenewLease
+from node.features.topics.state.logs import AppendBatch, ForgetLog
+from node.features.topics.state.offsets import CommitOffsets, put_offset
+from node.features.topics.state.queues import (
+    DONE,
+    UNFINISHED_RECORDS,
+    FinishRecords,
+    TakeRecords,
+    UnfinishedKey,
+)
+from node.features.topics.state.rows import BATCHES, LOGS, BatchKey, LogKey, log_id
+from node.features.topics.state.topics import DeleteTopic, MakeLog
 from node.simulation.topic_workload import TopicApplication
 from node.social.state_machine import encode
-from node.social.topics.groups import MEMBERSHIPS, MembershipKey, RenewLease
-from node.social.topics.logs import AppendBatch, ForgetLog
-from node.social.topics.offsets import CommitOffsets, put_offset
-from node.social.topics.queues import DONE, UNFINISHED_RECORDS, FinishRecords, TakeRecords, UnfinishedKey
-from node.social.topics.rows import BATCHES, LOGS, BatchKey, LogKey, log_id
-from node.social.topics.topics import DeleteTopic, MakeLog
-from node.topics.batches import Stored, decode
-from node.topics.batches import encode as encode_batch
 from tests.cluster.simulation.injected_bugs import ReadsWithoutWaiting, inject, injected_into
 from tests.cluster.simulation.injected_story_bugs import _Machine, is_a
 
@@ -137,8 +143,8 @@ class MovesPartitionsWithinAnEpoch(_Machine):
         result = self._machine.execute(apply, body)
         if is_a(body, RenewLease):
             key = MembershipKey(msgspec.msgpack.decode(body, type=RenewLease).group)
-            found = MEMBERSHIPS.get(apply, key)
-            MEMBERSHIPS.put(apply, key, replace(found, shares=(*found.shares[1:], found.shares[0])))
+            found = GROUP_MEMBERS.get(apply, key)
+            GROUP_MEMBERS.put(apply, key, replace(found, shares=(*found.shares[1:], found.shares[0])))
         return result
 
 

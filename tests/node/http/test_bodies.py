@@ -10,11 +10,11 @@ from hypothesis import strategies as st
 from quart import request
 
 from node.http import bodies
-from node.http.application import make_application
 from node.http.bodies import FORM_PARTS_MAX, Field, FileChunk, FileEnd, FileStart, Pace
-from node.http.quart_adapter import request_of
 from node.http.request import Request
-from tests.node.http.servers import make_settings, read_all, running_server
+from node.server.application import make_application
+from node.server.quart_adapter import request_of
+from tests.node.server.servers import make_settings, read_all, running_server
 
 LIMIT = 100_000
 TYPE = "multipart/form-data; boundary=frontier"

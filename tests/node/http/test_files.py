@@ -10,11 +10,11 @@ from hypothesis import given
 from hypothesis import strategies as st
 from quart import request
 
-from node.http.application import make_application
 from node.http.files import Plan, answer_file, plan
-from node.http.quart_adapter import request_of
 from node.http.sendfile import FilePart, read_at
-from tests.node.http.servers import make_settings, read_all, running_server
+from node.server.application import make_application
+from node.server.quart_adapter import request_of
+from tests.node.server.servers import make_settings, read_all, running_server
 
 DATA = os.urandom(1_000_003)
 HEADERS = {"Content-Type": "image/webp", "Cache-Control": "public, max-age=86400, immutable"}

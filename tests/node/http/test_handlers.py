@@ -4,15 +4,18 @@ import msgspec
 import pytest
 import trio
 
-from node.app import open_services
-from node.http import directory, follows, forwarded, reactions
+from node.app import open_node
+from node.features.accounts import directory_api as directory
+from node.features.accounts.commands import SignedUp, SignUp
+from node.features.follows import api as follows
+from node.features.posts import reactions_api as reactions
+from node.http import forwarded
 from node.http.idempotency import IdempotencyKeys
 from node.http.pagination import PageQuery
-from node.http.problems import Problem
 from node.http.request import Request
-from node.settings import load
-from node.site import SiteChanges
-from node.social.accounts import SignedUp, SignUp
+from node.runtime.problems import Problem
+from node.runtime.settings import load
+from node.runtime.site_settings import SiteChanges
 from node.social.people import Signed
 from storage.directory import DataDirectory
 from tests.node.node_fixture import SMALL
@@ -23,7 +26,7 @@ async def services(tmp_path):
     """The services of a node without listeners."""
     settings = load(flags=[*SMALL, "http.trusted_proxies=10.0.0.0/8"], environment={})
     with DataDirectory.open(tmp_path / "node", now=0) as data:
-        async with open_services(data, settings, trio.Event()) as services:
+        async with open_node(data, settings, trio.Event()) as services:
             yield services
 
 

@@ -4,9 +4,9 @@ from datetime import datetime
 
 import pytest
 
-from node.archives.formats.planned import iso_ms
+from node.features.imports.formats.planned import iso_ms
 from node.http.moments import moment_ms
-from node.http.problems import Problem
+from node.runtime.problems import Problem
 from node.social.people import TIME_MS_MAX, rfc3339
 
 

@@ -7,13 +7,14 @@ import httpx
 import pytest
 from msgspec import Meta, Struct
 
-from node.http.application import make_application
 from node.http.openapi import STATIC, docs, document
-from node.http.problems import Body, Problem
-from node.http.quart_adapter import check_nothing, mount
+from node.http.problems import Body
 from node.http.request import Request, render
 from node.http.routes import Routes, bind
-from tests.node.http.servers import make_settings, running_server
+from node.runtime.problems import Problem
+from node.server.application import make_application
+from node.server.quart_adapter import check_nothing, mount
+from tests.node.server.servers import make_settings, running_server
 
 
 class NewNote(Body):

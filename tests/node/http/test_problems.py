@@ -10,12 +10,13 @@ import pytest
 from quart import request
 
 from node.http import problems
-from node.http.application import make_application
 from node.http.bodies import read_json
-from node.http.problems import CODES, Body, Problem, parse
-from node.http.quart_adapter import request_of
+from node.http.problems import Body, parse
 from node.http.request import empty
-from tests.node.http.servers import make_settings, running_server
+from node.runtime.problems import CODES, DETAILS, Problem
+from node.server.application import make_application
+from node.server.quart_adapter import request_of
+from tests.node.server.servers import make_settings, running_server
 
 
 class Inner(Body):
@@ -42,7 +43,7 @@ def test_the_problem_codes_and_statuses_are_the_published_ones():
     for code, kind in CODES.items():
         assert code.replace("_", "").islower() and 400 <= kind.status < 600
         assert f"| {kind.status} | `{code}` | {kind.title} |" in problems.table()
-    assert set(problems.FRAMEWORK_CODES.values()) | set(problems.DETAILS) <= set(CODES)
+    assert set(problems.FRAMEWORK_CODES.values()) | set(DETAILS) <= set(CODES)
 
 
 @pytest.mark.parametrize(
@@ -208,4 +209,4 @@ def test_every_refusal_that_clients_can_get_is_in_the_table():
     sources = Path(problems.__file__).resolve().parents[1].glob("social/*.py")
     raised = {code for file in sources for code in re.findall(r'Refused\(\s*"([a-z_]+)"', file.read_text())}
     assert len(raised) > 8
-    assert raised - set(problems.CODES) == among_ourselves
+    assert raised - set(CODES) == among_ourselves

@@ -14,14 +14,14 @@ import trio
 from hypothesis import given
 from hypothesis import strategies as st
 
-from node.http.application import make_application
 from node.http.files import answer_file
-from node.http.problems import Problem
 from node.http.request import Request
 from node.http.routes import Routes
 from node.http.sendfile import PIECE_BYTES, FilePart, in_page_cache, send_file
-from tests.node.http.servers import H2, exchange, make_settings, running_server
-from tests.node.http.test_server import make_certificate
+from node.runtime.problems import Problem
+from node.server.application import make_application
+from tests.node.server.servers import H2, exchange, make_settings, running_server
+from tests.node.server.test_server import make_certificate
 
 DATA = os.urandom(3 * PIECE_BYTES + 12_345)
 HEADERS = {"Content-Type": "image/webp", "Cache-Control": "public, max-age=86400, immutable"}

@@ -4,26 +4,21 @@ from collections import Counter
 
 from blake3 import blake3
 
-from node.maintenance import check_rows
-from node.social import (
-    archives,
-    blobs,
-    grids,
-    imports,
-    jobs,
-    legal_rows,
-    media,
-    posts,
-    publication,
-    resumable_uploads,
-    story_rows,
-    uploads,
-    videos,
-)
+from node.features.archives import commands as archives
+from node.features.imports import commands as imports
+from node.features.media import resumable_upload_commands as resumable_uploads
+from node.features.media import upload_commands as uploads
+from node.features.posts import commands as posts
+from node.features.video import commands as videos
+from node.operations.maintenance import check_rows
+from node.social import blob_references as blobs
+from node.social import grids, legal_rows, media, publication, story_rows
+from node.social import media_jobs as jobs
 from node.social import records as tables
 from node.social.audiences import audience_of
 from node.social.hashtags import hashtags
 from node.social.records import VariantPair
+from node.social.validation import IMPORT_MARK_BYTES
 from node.social.visibility import is_closed, story_of
 from storage.ids import partition_of
 from storage.keys import KeyDamaged
@@ -246,7 +241,7 @@ class MediaNetwork(SocialNetwork):
     def import_post(self, author, mark, created_ms, count=1, **more):
         """Import a post with new photos. Returns `imports.Imported`."""
         files = [self.imported_file(author) for _ in range(count)]
-        mark = mark.encode().ljust(imports.MARK_BYTES)
+        mark = mark.encode().ljust(IMPORT_MARK_BYTES)
         command = imports.ImportPost(author, mark, created_ms, "", "", (), tuple(files), False, **more)
         return self.run(author, command, imports.Imported)
 

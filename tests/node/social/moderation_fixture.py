@@ -4,8 +4,8 @@ state machine that no command calls alone."""
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Deliver, Delivery
 from cluster.partition.keys import INBOX_CURSORS
-from node.social.decision_messages import Decision, Item
-from node.social.decisions import Decide, Decided
+from node.features.moderation.decision_commands import Decide, Decided
+from node.features.moderation.decision_messages import Decision, Item
 from node.social.keys import SITE_PARTITION
 from node.social.state_machine import encode
 from storage.ids import partition_of

@@ -1,11 +1,11 @@
 """Accounts that can be signed in to with more than a password."""
 
-from node.social.mail_addresses import Address, ConfirmAddress, SetAddress, read
-from node.social.mail_queue import Claimed, ClaimMail, Letter, ReportMail, due
+from node.features.accounts.second_factor_commands import Added, AddPasskey, SetApp, UsedChallenge
+from node.features.accounts.session_commands import Opened
+from node.features.mail.address_commands import Address, ConfirmAddress, SetAddress, read
+from node.features.mail.queue_commands import Claimed, ClaimMail, Letter, ReportMail, due
+from node.features.sign_in.second_step_commands import OpenWithApp, OpenWithPasskey, OpenWithRecoveryCode
 from node.social.people import credential
-from node.social.second_factors import Added, AddPasskey, SetApp, UsedChallenge
-from node.social.second_steps import OpenWithApp, OpenWithPasskey, OpenWithRecoveryCode
-from node.social.sessions import Opened
 from storage.ids import partition_of
 
 LETTER = Letter("Subject", "Text with a {link}")

@@ -6,13 +6,13 @@ import msgspec
 from cluster.partition import commands
 from cluster.partition.commands import FEATURE_LEVEL, Deliver, Refused
 from cluster.partition.keys import WORK
-from node.maintenance import check_rows
-from node.social import accounts
+from node.features.accounts import commands as accounts
+from node.features.accounts.commands import SignUp
+from node.features.follows.following_index import PACK_AUTHORS_MAX, read
+from node.features.state_machine import social_machine
+from node.operations.maintenance import check_rows
 from node.social import records as tables
-from node.social.accounts import SignUp
-from node.social.application import social_machine
 from node.social.feature_levels import level_of
-from node.social.following_index import PACK_AUTHORS_MAX, read
 from node.social.state_machine import encode
 from storage.ids import ID_MAX, partition_of
 from tests.partition_fixture import START_MS, Partitions

@@ -13,7 +13,7 @@ from node.social.audit import (
     Recorded,
     RecordEvents,
 )
-from node.social.invitations import SITE_PARTITION
+from node.social.keys import SITE_PARTITION
 from tests.node.social.social_fixture import SocialNetwork, refused
 
 

@@ -3,8 +3,8 @@
 import pytest
 
 from cluster.partition.commands import Deliver, Delivery
-from node.social import blobs
-from node.social.blobs import (
+from node.social import blob_references as blobs
+from node.social.blob_references import (
     PROVISIONAL,
     Collect,
     Collected,

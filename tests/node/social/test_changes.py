@@ -4,17 +4,18 @@ import msgspec
 import pytest
 
 from cluster.partition import change_stream
+from node.features.accounts.commands import UpdateProfile
+from node.features.blocks.commands import BlockUser
+from node.features.deletion.commands import DeleteAccount
+from node.features.follows.commands import Accept, Follow
+from node.features.moderation.decision_commands import UndoDecision
+from node.features.posts.commands import EditPost
+from node.features.posts.comment_commands import AddComment, Added, DeleteComment
+from node.features.posts.like_commands import Like, Unlike
 from node.social import changes
 from node.social import records as tables
-from node.social.account_deletion import DeleteAccount
-from node.social.accounts import UpdateProfile
-from node.social.blocks import BlockUser
 from node.social.changes import Published, Restricted, Withdrawn
-from node.social.comments import AddComment, Added, DeleteComment
-from node.social.decisions import UndoDecision
-from node.social.follows import Accept, Follow
-from node.social.likes import Like, Unlike
-from node.social.posts import EditPost
+from node.social.feature_levels import Level
 from storage.ids import partition_of
 from tests.node.social.moderation_fixture import MODERATOR, decide
 
@@ -124,7 +125,7 @@ def test_edits_of_posts_and_profiles_are_in_the_stream(network, post, ann):
 
 
 def test_older_clusters_write_only_what_older_nodes_can_decode(network, post, ann, bob):
-    network.level = changes.OPEN_LEVEL - 1
+    network.level = Level.CONVERSATIONS - 1
     start = end_of(network, ann)
     network.run(post, Like(bob, post))
     network.run(ann, Follow(ann, bob))

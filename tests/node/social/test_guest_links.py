@@ -2,12 +2,15 @@
 
 import pytest
 
-from node.social import checks
-from node.social.account_deletion import DeleteAccount
-from node.social.accounts import Suspend, UpdateProfile
-from node.social.blobs import PROVISIONAL
-from node.social.checks import PictureChecks
-from node.social.decisions import notices
+from node.features.accounts.commands import Suspend, UpdateProfile
+from node.features.deletion.commands import DeleteAccount
+from node.features.guests.commands import AddGuestPhoto
+from node.features.imports.commands import ImportedFile, ImportPost
+from node.features.moderation.decision_commands import notices
+from node.features.posts.commands import CreatePost
+from node.social import findings as checks
+from node.social.blob_references import PROVISIONAL
+from node.social.findings import PictureChecks
 from node.social.guest_links import LINKS_MAX, MakeGuestLink, RevokeGuestLink, find_link, links_of
 from node.social.guest_photos import (
     HELD,
@@ -17,15 +20,12 @@ from node.social.guest_photos import (
     RemoveGuestPhoto,
     photos_of,
 )
-from node.social.guest_uploads import AddGuestPhoto
-from node.social.imports import ImportedFile, ImportPost
-from node.social.posts import CreatePost
-from node.social.standing import MODERATION, hide_post, limited, show_post
+from node.social.hiding import MODERATION, hide_post, limited, show_post
 from node.social.visibility import GUESTS, find_post
+from tests.node.features.checks.test_commands import findings
 from tests.node.social.media_fixture import JPEG, MediaNetwork
 from tests.node.social.moderation_fixture import decide, within
 from tests.node.social.social_fixture import refused
-from tests.node.social.test_checks import findings
 
 
 def make_link(network, user, post=0, *, expires_ms=0, adds=True, reviews=False):
@@ -66,7 +66,7 @@ def test_a_link_shows_a_private_post_until_it_ends(network, ann, bob):
 
 
 def test_a_limited_account_has_no_working_links(network, ann):
-    from node.social import accounts
+    from node.features.accounts import commands as accounts
     from node.social.keys import UserKey
     from node.social.records import USERS
 

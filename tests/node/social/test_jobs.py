@@ -3,8 +3,8 @@ them."""
 
 import pytest
 
-from node.social import jobs
-from node.social.jobs import (
+from node.social import media_jobs as jobs
+from node.social.media_jobs import (
     BACKOFF_MS,
     TRIES_MAX,
     ClaimJob,

@@ -5,17 +5,17 @@ import msgspec
 import pytest
 
 from cluster.partition.commands import FEATURE_LEVEL
+from node.features.follows.close_friend_commands import AddCloseFriend
+from node.features.follows.commands import Follow
+from node.features.follows.mute_commands import MuteUser
+from node.features.posts.choices import Choices
+from node.features.posts.commands import Created, CreatePost, EditPost
+from node.features.posts.comment_commands import AddComment, Added, DeleteComment
+from node.features.posts.threads import REPLIES_SHOWN, replies_page, threads_page
 from node.social import stored_notifications
-from node.social.checks import Review
-from node.social.close_friends import AddCloseFriend
-from node.social.comments import AddComment, Added, DeleteComment
-from node.social.follows import Follow
+from node.social.findings import Review
 from node.social.mentions import MENTIONS_MAX, NOTIFIED_MAX
-from node.social.mutes import MuteUser
-from node.social.post_choices import Choices
-from node.social.posts import Created, CreatePost, EditPost
 from node.social.state_machine import encode
-from node.social.threads import REPLIES_SHOWN, replies_page, threads_page
 from storage.ids import partition_of
 from tests.node.social.media_fixture import MediaNetwork
 from tests.node.social.moderation_fixture import decide

@@ -3,10 +3,11 @@
 import pytest
 
 from cluster.partition.commands import Deliver, Delivery
-from node.backups.missing_photos import photos_of
-from node.social import account_deletion, blobs
+from node.features.deletion import commands as account_deletion
+from node.operations.backups.missing_photos import photos_of
+from node.social import blob_references as blobs
 from node.social import records as tables
-from node.social.blobs import PROVISIONAL, CollectSoon, Drop, ReferenceParts, blob_partition
+from node.social.blob_references import PROVISIONAL, CollectSoon, Drop, ReferenceParts, blob_partition
 from node.social.state_machine import encode
 from storage.part_list import PART_BYTES, PARTS_MAX, PartList, list_name
 from tests.node.social.media_fixture import JPEG, MediaNetwork, all_rows, parts

@@ -6,11 +6,11 @@ import json
 import msgspec
 import pytest
 
-from node.social import follow_edges
-from node.social.account_deletion import DeleteAccount
-from node.social.accounts import Suspend, UpdateProfile
-from node.social.blocks import BlockUser
-from node.social.follows import Follow, RemoveFollower
+from node.features.accounts.commands import Suspend, UpdateProfile
+from node.features.blocks.commands import BlockUser
+from node.features.deletion.commands import DeleteAccount
+from node.features.follows import edges as follow_edges
+from node.features.follows.commands import Follow, RemoveFollower
 from node.social.people import (
     NOBODY,
     following_edge,

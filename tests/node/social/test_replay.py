@@ -1,10 +1,16 @@
 """Replays recorded commands into an empty store and compares all rows."""
 
-from node.social.account_deletion import DeleteAccount
-from node.social.accounts import SetRole, Suspend, UpdateProfile
-from node.social.blocks import BlockUser, UnblockUser
-from node.social.follows import Accept, Follow, Reject, RemoveFollower, Unfollow
-from node.social.sessions import EndSession, Opened, OpenSession, RefreshSession, ResetPassword
+from node.features.accounts.commands import SetRole, Suspend, UpdateProfile
+from node.features.accounts.session_commands import (
+    EndSession,
+    Opened,
+    OpenSession,
+    RefreshSession,
+    ResetPassword,
+)
+from node.features.blocks.commands import BlockUser, UnblockUser
+from node.features.deletion.commands import DeleteAccount
+from node.features.follows.commands import Accept, Follow, Reject, RemoveFollower, Unfollow
 from tests.node.social.social_fixture import PARTITIONS, SocialNetwork
 
 

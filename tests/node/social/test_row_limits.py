@@ -6,22 +6,15 @@
 import pytest
 
 from cluster.partition.apply import Apply
-from node.social import api_keys, mail_queue, media, reports, second_factors, sessions
-from node.social.account_deletion import OBJECTS_PER_PIECE, DeleteAccount
-from node.social.accounts import UpdateProfile
-from node.social.archives import CHECKSUMS, PIECES_MAX, ChecksumsKey, RequestArchive
-from node.social.blobs import PROVISIONAL
-from node.social.cases import ITEMS_MAX, Finding, counts
-from node.social.comments import AddComment, Added
-from node.social.conversation_rows import HERE, MEMBERSHIPS, MembershipKey, pair_id
-from node.social.decisions import NOTICES_MAX, UndoDecision
-from node.social.drafts import PublishScheduled
-from node.social.encodings import piece_key, recorded_pieces
-from node.social.follow_edges import FOLLOWS_MAX
-from node.social.followed_tags import FOLLOWED_TAGS_MAX, FollowTag
-from node.social.following_index import PACK_AUTHORS_MAX
-from node.social.guest_links import LINKS_MAX, MakeGuestLink
-from node.social.imports import (
+from node.features.accounts import second_factor_commands as second_factors
+from node.features.accounts import session_commands as sessions
+from node.features.accounts.commands import UpdateProfile
+from node.features.accounts.push_subscription_commands import Subscribe
+from node.features.archives.commands import CHECKSUMS, PIECES_MAX, ChecksumsKey, RequestArchive
+from node.features.deletion.commands import OBJECTS_PER_PIECE, DeleteAccount
+from node.features.discovery.followed_tag_commands import FOLLOWED_TAGS_MAX, FollowTag
+from node.features.follows.following_index import PACK_AUTHORS_MAX
+from node.features.imports.commands import (
     COMMENTS_MAX,
     FileDetails,
     Imported,
@@ -30,28 +23,41 @@ from node.social.imports import (
     ImportedFile,
     ImportPost,
 )
-from node.social.invitations import (
-    EACH_MAX,
+from node.features.mail import queue_commands as mail_queue
+from node.features.moderation import report_commands as reports
+from node.features.moderation.case_commands import ITEMS_MAX, counts
+from node.features.moderation.decision_commands import NOTICES_MAX, UndoDecision
+from node.features.moderation.removal_commands import REMOVALS, REMOVALS_MAX, Removal, RemovalKey
+from node.features.posts.choices import Choices
+from node.features.posts.commands import ALBUM_MAX, Created, CreatePost, EditPost
+from node.features.posts.comment_commands import AddComment, Added
+from node.features.posts.draft_commands import PublishScheduled
+from node.features.saved.commands import PutCollection, SavePost
+from node.features.sign_up.invitation_commands import (
     INVITATION_USES,
     InvitationUse,
     InvitationUseKey,
     InviteAsMember,
     Made,
 )
+from node.features.topics.state.rows import OWN_TOPICS, OwnTopic, OwnTopicKey
+from node.features.video.commands import CAPTIONS_MAX, CompleteVideo
+from node.features.webhooks.commands import CreateWebhook
+from node.social import api_keys, media
+from node.social.blob_references import PROVISIONAL
+from node.social.conversation_rows import HERE, MEMBERSHIPS, MembershipKey, pair_id
+from node.social.encodings import piece_key, recorded_pieces
+from node.social.findings import Finding
+from node.social.guest_links import LINKS_MAX, MakeGuestLink
 from node.social.keys import FollowingPackKey
 from node.social.media import UNFINISHED_POSTS_PER_MEDIUM_MAX
 from node.social.mentions import MENTIONS_MAX, NOTIFIED_MAX
-from node.social.post_choices import Choices
-from node.social.posts import ALBUM_MAX, Created, CreatePost, EditPost
-from node.social.push_subscriptions import Subscribe
+from node.social.people import FOLLOWS_MAX
 from node.social.records import FOLLOWING_PACKS, VIDEO_PIECES, Caption, Video, VideoPiece, VideoStep
-from node.social.removals import REMOVALS, REMOVALS_MAX, Removal, RemovalKey
-from node.social.saved_posts import PutCollection, SavePost
 from node.social.site_texts import ACCEPTANCES_MAX, AcceptTexts
 from node.social.stored_notifications import STORED_MAX, STORED_NOTIFICATIONS, Notify, notified
-from node.social.topics.rows import OWN_TOPICS, OwnTopic, OwnTopicKey
-from node.social.videos import CAPTIONS_MAX, CompleteVideo
-from node.social.webhooks import WEBHOOKS, CreateWebhook
+from node.social.validation import INVITATIONS_EACH_MAX
+from node.social.webhook_rows import WEBHOOKS
 from storage.rows import Overlay
 from tests.node.social.media_fixture import all_rows
 from tests.node.social.moderation_fixture import MODERATOR, decide, report, within
@@ -240,7 +246,8 @@ def test_an_account_with_everything_at_its_limits_is_deleted(network, ann):
     for _ in range(LINKS_MAX):
         network.run(ann, MakeGuestLink(ann, 0, 0, "", False, True, False), int)
     invitations = [
-        network.run(ann, InviteAsMember(ann, later, "", EACH_MAX), Made).invitation for _ in range(EACH_MAX)
+        network.run(ann, InviteAsMember(ann, later, "", INVITATIONS_EACH_MAX), Made).invitation
+        for _ in range(INVITATIONS_EACH_MAX)
     ]
     for _ in range(100):
         network.run(ann, CreateWebhook(ann, "https://a.example/", "network", 0, (1,), (), (), "", 100), int)

@@ -6,26 +6,23 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, precondition, rule
 
 from cluster.partition.commands import FEATURE_LEVEL, Refused
-from node.social import (
-    account_deletion,
-    accounts,
-    audiences,
-    blocks,
-    comments,
-    decisions,
-    follows,
-    jobs,
-    likes,
-    mentions,
-    posts,
-    reports,
-    uploads,
-)
+from node.features.accounts import commands as accounts
+from node.features.blocks import commands as blocks
+from node.features.deletion import commands as account_deletion
+from node.features.follows import commands as follows
+from node.features.media import upload_commands as uploads
+from node.features.media.focal_point_commands import SetFocus
+from node.features.moderation import decision_commands as decisions
+from node.features.moderation import report_commands as reports
+from node.features.posts import commands as posts
+from node.features.posts import comment_commands as comments
+from node.features.posts import like_commands as likes
+from node.features.posts.choices import Choices
+from node.features.posts.draft_commands import PublishScheduled
+from node.social import media_jobs as jobs
 from node.social import records as tables
 from node.social.audiences import AUDIENCES
-from node.social.drafts import PublishScheduled
-from node.social.focal_points import SetFocus
-from node.social.post_choices import Choices
+from node.social.feature_levels import Level
 from tests.node.social.media_fixture import MediaNetwork, all_rows, parts
 from tests.node.social.moderation_fixture import MODERATOR, decide
 from tests.storage.examples import examples
@@ -158,7 +155,7 @@ class Lives(RuleBasedStateMachine):
     def later(self, choices):
         people = tuple(self.users[place] for place in choices.mentions or ())
         choices = msgspec.structs.replace(choices, mentions=people if choices.mentions is not None else None)
-        if self.network.level < audiences.LEVEL:
+        if self.network.level < Level.CONVERSATIONS:
             choices = msgspec.structs.replace(choices, audience=None, mentions=None)
         if not choices.publish_at_ms:
             return choices
@@ -242,7 +239,7 @@ class Lives(RuleBasedStateMachine):
         post_id = self.pick(self.posts, which)
         if post_id:
             answers, people = 0, ()
-            if self.network.level >= mentions.LEVEL:
+            if self.network.level >= Level.CONVERSATIONS:
                 answers = self.pick([0, *self.comments], who >> 3) or 0
                 people = tuple(self.users[: who % 3])
             command = comments.AddComment(self.user(who), post_id, "well seen", None, answers, people)

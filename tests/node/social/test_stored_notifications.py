@@ -1,13 +1,14 @@
 """Stored notifications: who gets them, how many are kept, and when they disappear."""
 
 from cluster.partition.commands import Deliver, Delivery
-from node.social import notifications, stored_notifications
-from node.social.account_deletion import DeleteAccount
-from node.social.accounts import UpdateProfile
-from node.social.blocks import BlockUser
+from node.features.accounts.commands import UpdateProfile
+from node.features.blocks.commands import BlockUser
+from node.features.deletion.commands import DeleteAccount
+from node.features.follows.commands import Accept, Follow, Unfollow
+from node.features.notifications import reads as notifications
+from node.features.posts.comment_commands import AddComment, Added, DeleteComment
+from node.social import stored_notifications
 from node.social.changes import Notified, decode
-from node.social.comments import AddComment, Added, DeleteComment
-from node.social.follows import Accept, Follow, Unfollow
 from node.social.state_machine import encode
 from node.social.stored_notifications import (
     LIFE_MS,

@@ -1,0 +1,228 @@
+"""Measures live events: the memory of idle streams while others read, and the time until an event reaches a
+stream on another node.
+
+The memory of idle streams is the difference of the node's memory after two loads of feed pages, with them
+and without. Events are likes, sent to one node at a fixed rate while all nodes answer feed pages. The author
+of the post listens on another node, and one process measures both ends.
+"""
+
+import resource
+import shutil
+import socket
+import subprocess
+import sys
+import time
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Final
+
+import msgspec
+import trio
+
+from bench.cases import bench_data
+from bench.cases.bench_data import Manifest, Scale
+from bench.clients import load
+from bench.clients.load import Load, request
+from bench.machine import CLIENT_CORE
+from bench.measure import cpu_seconds, percentile, resident_bytes
+from bench.registry import Run
+from bench.results import Row, at_most
+from bench.servers import single_node
+from bench.servers.cluster import running_cluster
+
+READING: Final = Scale(600, follows=20, posts_each=5, likes_each=0, comments_each=0, eager=0)
+# Few users, because every node fetches nine blobs per user.
+LIKING: Final = Scale(200, follows=10, posts_each=5, likes_each=0, comments_each=0, eager=0)
+STREAMS: Final = 10_000
+READERS: Final = 1000  # connections that read feeds without a pause
+DESCRIPTORS: Final = STREAMS + 500
+NODES: Final = 3
+LISTENERS: Final = 100  # authors with a stream
+LIKES_PER_S: Final = 50
+LIKERS: Final = 8  # connections that send likes; the node starts so many requests at once
+READERS_PER_NODE: Final = 2  # enough to keep two cores busy
+EVENT_TIMEOUT_S: Final = 30.0
+OPEN_TIMEOUT_S: Final = 60.0
+EVENT: Final = b"event: like\ndata: "
+
+
+class Like(msgspec.Struct):
+    post: str
+    token: str
+    user: int
+
+
+class LikeEvent(msgspec.Struct):
+    post_id: str
+    user: dict[str, str | None]
+
+
+def measure(run: Run) -> list[Row]:
+    folder = run.folder / "live-events"
+    folder.mkdir(parents=True)
+    try:
+        manifest = trio.run(bench_data.generate, folder / "alone", READING)
+        return [*_idle_rows(run, folder / "alone", manifest), *_latency_rows(run, folder)]
+    finally:
+        shutil.rmtree(folder)
+
+
+# --- idle streams --------------------------------------------------------------------------------------
+def _idle_rows(run: Run, data: Path, manifest: Manifest) -> list[Row]:
+    seconds = run.size(10.0, quick=3.0)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (DESCRIPTORS, resource.getrlimit(resource.RLIMIT_NOFILE)[1]))
+    with single_node.running(data, flags=("http.processes=1",)) as node:
+        tokens = single_node.tokens(data, manifest.members)
+        reads = Load(node.port, _feed_requests(tokens), READERS, seconds, warm_s=1.0, core=CLIENT_CORE)
+        load.run(reads).require()
+        alone, memory = _cost_of_a_page(node.pid, reads), resident_bytes(node.pid, data)
+        with _open_streams(node.port, tokens, STREAMS) as streams:
+            together, more = _cost_of_a_page(node.pid, reads), resident_bytes(node.pid, data)
+            ended = sum(_has_ended(stream) for stream in streams)
+    if ended:
+        raise RuntimeError(f"{ended} of {STREAMS} streams ended")
+    what = f"{STREAMS:,} idle event streams while {READERS:,} clients read"
+    return [
+        Row(run.benchmark, f"{what}: memory of each", "KB", (more - memory) / STREAMS / 1000, at_most(20),
+            f"the node: {more / 1e6:.0f} MB, without them {memory / 1e6:.0f} MB"),
+        Row(run.benchmark, "… processor time per feed page, compared with that without streams", "×",
+            together / alone, at_most(1.2), f"{together * 1e6:.0f} and {alone * 1e6:.0f} µs"),
+    ]  # fmt: skip
+
+
+def _cost_of_a_page(pid: int, reads: Load) -> float:
+    """The node's processor time for each response, in seconds."""
+    before = cpu_seconds([pid])
+    answers = load.run(reads).require().answers
+    return (cpu_seconds([pid]) - before) / answers
+
+
+def _feed_requests(tokens: Sequence[str]) -> list[bytes]:
+    return [request("GET", "/v1/feed", [("authorization", f"Bearer {token}")]) for token in tokens]
+
+
+def _stream_request(token: str) -> bytes:
+    return request("GET", "/v1/events", [("authorization", f"Bearer {token}")])
+
+
+@contextmanager
+def _open_streams(port: int, tokens: Sequence[str], count: int) -> Iterator[list[socket.socket]]:
+    streams: list[socket.socket] = []
+    try:
+        for number in range(count):
+            stream = socket.create_connection(("127.0.0.1", port), OPEN_TIMEOUT_S)
+            stream.sendall(_stream_request(tokens[number % len(tokens)]))
+            streams.append(stream)
+            if not stream.recv(4096).startswith(b"HTTP/1.1 200"):
+                raise RuntimeError(f"stream {number} was rejected")
+        yield streams
+    finally:
+        for stream in streams:
+            stream.close()
+
+
+def _has_ended(stream: socket.socket) -> bool:
+    stream.setblocking(False)
+    try:
+        while stream.recv(4096):
+            pass
+    except BlockingIOError:
+        return False
+    return True
+
+
+# --- from one node to another --------------------------------------------------------------------------
+def _latency_rows(run: Run, folder: Path) -> list[Row]:
+    manifest = trio.run(bench_data.generate, folder / "data", LIKING)
+    (folder / "manifest").write_bytes(msgspec.msgpack.encode(manifest))
+    seconds = run.size(30.0, quick=10.0)
+    authors = manifest.members[:LISTENERS]
+    with running_cluster(folder, folder / "data", folder / "manifest", NODES) as cluster:
+        tokens = single_node.tokens(folder / "data", manifest.members)
+        token_of = {member.user: token for member, token in zip(manifest.members, tokens, strict=True)}
+        users = [member.user for member in manifest.members[LISTENERS:]]
+        listening = {member.user for member in authors}
+        posts = [str(post.post) for post in manifest.posts if post.author in listening]
+        likes = [
+            Like(posts[number % len(posts)], token_of[user], user)
+            for number in range(int(seconds * LIKES_PER_S))
+            if (user := users[number // len(posts)])
+        ]
+        reading = [_start_reading(node.port, tokens, seconds + 4) for node in cluster.nodes]
+        time.sleep(2)
+        listeners = [token_of[author.user] for author in authors]
+        found = trio.run(_measure_likes, cluster.nodes[0].port, cluster.nodes[-1].port, listeners, likes)
+        pages = sum(msgspec.msgpack.decode(_result(one), type=load.LoadResult).rate for one in reading)
+    return [
+        Row(run.benchmark, "a like on one node → event in a stream on another, p99", "ms",
+            percentile(found, 99) * 1000, at_most(500),
+            f"p50 {percentile(found, 50) * 1000:.0f} ms; {LIKES_PER_S} likes/s and {pages:,.0f} feed pages/s "
+            f"on {NODES} nodes; includes the request"),
+    ]  # fmt: skip
+
+
+def _start_reading(port: int, tokens: Sequence[str], seconds: float) -> subprocess.Popen[bytes]:
+    reads = Load(port, _feed_requests(tokens), READERS_PER_NODE, seconds, warm_s=0.5, core=CLIENT_CORE)
+    process = subprocess.Popen(
+        [sys.executable, "-m", "bench.clients.load"], stdin=subprocess.PIPE, stdout=subprocess.PIPE
+    )
+    assert process.stdin is not None
+    process.stdin.write(msgspec.msgpack.encode(reads))
+    process.stdin.close()
+    return process
+
+
+def _result(process: subprocess.Popen[bytes]) -> bytes:
+    assert process.stdout is not None
+    data = process.stdout.read()
+    process.wait()
+    return data
+
+
+async def _measure_likes(
+    writing: int, listening: int, listeners: Sequence[str], likes: Sequence[Like]
+) -> list[float]:
+    """Return the seconds from each like until its event. Raises trio.TooSlowError if one does not arrive."""
+    sent: dict[tuple[str, str], float] = {}
+    took: list[float] = []
+
+    async def listen(token: str, task_status: trio.TaskStatus[None]) -> None:
+        stream = await trio.open_tcp_stream("127.0.0.1", listening)
+        await stream.send_all(_stream_request(token))
+        waiting = b""
+        async for data in stream:
+            if not waiting and data.startswith(b"HTTP/1.1 200"):
+                task_status.started()
+            waiting += data
+            *blocks, waiting = waiting.split(b"\n\n")
+            for block in blocks:
+                _, found, content = block.partition(EVENT)
+                if found:
+                    event = msgspec.json.decode(content, type=LikeEvent)
+                    took.append(time.perf_counter() - sent[event.post_id, str(event.user["id"])])
+        raise RuntimeError("a stream ended")
+
+    async def write(numbers: Sequence[int], began: float) -> None:
+        stream = await trio.open_tcp_stream("127.0.0.1", writing)
+        for number in numbers:
+            await trio.sleep_until(began + number / LIKES_PER_S)
+            like = likes[number]
+            sent[like.post, str(like.user)] = time.perf_counter()
+            authorization = [("authorization", f"Bearer {like.token}")]
+            await stream.send_all(request("POST", f"/v1/posts/{like.post}/like", authorization))
+            answer = await stream.receive_some(4096)
+            if not answer.startswith(b"HTTP/1.1 200"):
+                raise RuntimeError(f"a like failed: {bytes(answer)!r}")
+
+    async with trio.open_nursery() as streams:
+        for token in listeners:
+            await streams.start(listen, token)
+        async with trio.open_nursery() as writers:
+            for first in range(LIKERS):
+                writers.start_soon(write, range(first, len(likes), LIKERS), trio.current_time())
+        with trio.fail_after(EVENT_TIMEOUT_S):
+            while len(took) < len(likes):
+                await trio.sleep(0.05)
+        streams.cancel_scope.cancel()
+    return took

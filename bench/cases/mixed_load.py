@@ -1,0 +1,97 @@
+"""Measures a mixed load over HTTP: 90 feed pages and 10 variants to 5 likes and one photo of 8 MB.
+
+32 clients without pauses find the maximum rate. Half of it then runs as an open loop, in which latencies
+count from the intended start of each request. Node and client share all cores. At the end, the memory of the
+node is measured.
+"""
+
+from typing import Final
+
+from bench.cases import bench_data
+from bench.clients import open_load
+from bench.clients.open_load import Author, Mix, Mixed
+from bench.content.pictures import photograph_of
+from bench.measure import resident_bytes
+from bench.registry import Run
+from bench.results import Goal, Row, at_most
+from bench.servers import single_node
+from bench.servers.in_process import copied_data
+
+READERS: Final = 2000
+LIKED_POSTS: Final = 20_000
+AUTHORS: Final = 100
+WARM_S: Final = 4.0  # starts workers, fills caches, and creates variants that can be requested
+PHOTO_BYTES: Final = (8 << 20) - 4096  # just below the limit of 8 MB
+GOALS: Final[dict[str, tuple[str, Goal]]] = {
+    "feed": ("feed page p99", at_most(100)),
+    "photo": ("upload of a photo of 8 MB p99", at_most(2000)),
+    "visible": ("time until a follower sees a post p99", at_most(2000)),
+    "variant": ("variant p99", at_most(200)),
+    "like": ("like p99", at_most(100)),
+}
+WITHOUT_GOAL: Final = ("like",)
+
+
+def measure(run: Run) -> list[Row]:
+    manifest = bench_data.ensure(run)
+    members = manifest.members
+    photo = photograph_of(PHOTO_BYTES)
+    with copied_data(run) as data, single_node.running(data) as node:
+        tokens = single_node.tokens(data, members)
+        token_of = {member.user: token for member, token in zip(members, tokens, strict=True)}
+        authors = [
+            Author(token_of[author], token_of[viewer])
+            for viewer, followed in list(manifest.following.items())[:AUTHORS]
+            if viewer in token_of
+            for author in followed[:1]
+        ]
+        posts = [str(post.post) for post in manifest.posts[-LIKED_POSTS:]]
+        highest_s, open_s = run.size((20.0, 90.0), quick=(8.0, 20.0))
+        readers = tokens[:READERS]
+        warm = open_load.run(Mix(node.port, readers, posts, authors, [], photo, WARM_S, rate=0))
+        highest = open_load.run(
+            Mix(node.port, readers, posts, authors, warm.variants, photo, highest_s, rate=0)
+        )
+        _check_all_succeeded(highest)
+        half = open_load.run(
+            Mix(node.port, readers, posts, authors, highest.variants, photo, open_s, highest.rate / 2)
+        )
+        after = resident_bytes(node.pid, data)
+    return [*_rows(run, highest, half), _memory(run, after)]
+
+
+def _check_all_succeeded(mixed: Mixed) -> None:
+    if mixed.failed:
+        raise RuntimeError(f"the mixed load failed: {mixed.failed}")
+
+
+def _rows(run: Run, highest: Mixed, half: Mixed) -> list[Row]:
+    at = f"at {highest.rate / 2:,.0f}/s, half of the maximum rate"
+    failed = f"; failed: {half.failed}" if half.failed else ""
+    rows = [
+        Row(
+            run.benchmark,
+            "mixed load, maximum rate (100 reads : 5 likes : 1 photo of 8 MB)",
+            "/s",
+            highest.rate,
+            details="32 clients on all cores; in the open loop, p99 delay of the client "
+            f"{half.late_start_p99_ms:.1f} ms",
+        )
+    ]
+    for kind, (name, goal) in GOALS.items():
+        timing = half.timings.get(kind)
+        if timing is None:
+            raise RuntimeError(f"no request of kind {kind!r} succeeded: {half.failed}")
+        details = (
+            f"p50 {timing.p50_ms:.0f} ms, maximum {timing.worst_ms:.0f} ms, {timing.count:,} requests{failed}"
+        )
+        wanted = None if kind in WITHOUT_GOAL else goal
+        rows.append(Row(run.benchmark, f"mixed load {at}: {name}", "ms", timing.p99_ms, wanted, details))
+    return rows
+
+
+def _memory(run: Run, after: int) -> Row:
+    what = "resident memory after the mixed load"
+    return Row(
+        run.benchmark, what, "MB", after / 1e6, at_most(400), "without mapped data files and worker processes"
+    )

@@ -1,0 +1,163 @@
+"""The load client: sends raw HTTP/1.1 over persistent connections, from its own process on another core.
+
+It is a closed loop: each connection sends its next request when the previous response has arrived. This finds
+the maximum rate. One epoll loop without an HTTP library takes about 20 µs per request, so the client is not
+the bottleneck; `bench.cases.feed_http` measures its maximum rate against nginx. `bench.clients.open_load` has
+the open loop.
+"""
+
+import re
+import select
+import socket
+import subprocess
+import sys
+import time
+from collections import Counter
+from collections.abc import Sequence
+from typing import Final
+
+import msgspec
+
+from bench.machine import CLIENT_CORE, pin
+from bench.measure import percentile
+
+BUFFER_BYTES: Final = 256 << 10
+RESPONSE_TIMEOUT_S: Final = 30.0  # without any response, the benchmark fails
+
+_LENGTH: Final = re.compile(rb"\r\ncontent-length: *(\d+)", re.IGNORECASE)
+
+
+class Load(msgspec.Struct, frozen=True):
+    """The requests. Connection k starts with request k, and continues in steps of `connections`."""
+
+    port: int
+    requests: list[bytes]
+    connections: int
+    seconds: float
+    warm_s: float = 0.5
+    core: int = CLIENT_CORE
+
+
+class LoadResult(msgspec.Struct, frozen=True):
+    rate: float  # responses per second
+    body_rate: float  # bytes of response bodies per second
+    latencies_ms: list[float]  # 50th, 90th, 99th percentile
+    statuses: dict[int, int]
+    body_bytes: float  # average size of a body
+    answers: int  # total number of responses, including those of the warm-up
+
+    def require(self, status: int = 200) -> "LoadResult":
+        """Return this result. Raises RuntimeError if any response had another status, because then the rate
+        is meaningless."""
+        if set(self.statuses) != {status}:
+            raise RuntimeError(f"statuses {self.statuses}, expected only {status}")
+        return self
+
+
+def run(load: Load) -> LoadResult:
+    """Run the load client in a new process."""
+    done = subprocess.run(
+        [sys.executable, "-m", "bench.clients.load"],
+        input=msgspec.msgpack.encode(load),
+        stdout=subprocess.PIPE,
+        check=True,
+    )
+    return msgspec.msgpack.decode(done.stdout, type=LoadResult)
+
+
+def request(method: str, path: str, headers: Sequence[tuple[str, str]] = (), body: bytes = b"") -> bytes:
+    lines = [f"{method} {path} HTTP/1.1", "host: 127.0.0.1", *(f"{name}: {value}" for name, value in headers)]
+    if body or method in ("POST", "PUT"):
+        lines.append(f"content-length: {len(body)}")
+    return "\r\n".join([*lines, "", ""]).encode() + body
+
+
+class _Connection:
+    __slots__ = ("began", "body_left", "head", "next", "socket", "status")
+
+    def __init__(self, port: int, first: int) -> None:
+        self.socket = socket.create_connection(("127.0.0.1", port))
+        self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        self.next = first
+        self.head = b""
+        self.body_left = -1  # -1: the headers are incomplete
+        self.began = 0.0
+        self.status = 0
+
+
+class _Client:
+    def __init__(self, load: Load) -> None:
+        self.load = load
+        self.buffer = memoryview(bytearray(BUFFER_BYTES))
+        self.latencies: list[float] = []
+        self.statuses: Counter[int] = Counter()
+        self.bytes = 0
+        self.answers_before = 0
+
+    def closed_loop(self) -> LoadResult:
+        poll = select.epoll()
+        connections = [_Connection(self.load.port, number) for number in range(self.load.connections)]
+        by_number = {one.socket.fileno(): one for one in connections}
+        for one in connections:
+            poll.register(one.socket.fileno(), select.EPOLLIN)
+            self._send(one)
+        began = time.perf_counter() + self.load.warm_s
+        end = began + self.load.seconds
+        measuring = False
+        while (now := time.perf_counter()) < end:
+            if not measuring and now >= began:
+                measuring, began = True, now
+                self.answers_before = len(self.latencies)
+                self.latencies.clear()
+                self.statuses.clear()
+                self.bytes = 0
+            ready = poll.poll(RESPONSE_TIMEOUT_S)
+            if not ready:
+                raise RuntimeError(f"no response within {RESPONSE_TIMEOUT_S:.0f} s")
+            for number, _ in ready:
+                self._receive(by_number[number])
+        seconds = time.perf_counter() - began
+        answers = sum(self.statuses.values())
+        return LoadResult(
+            answers / seconds,
+            self.bytes / seconds,
+            [percentile(self.latencies, percent) * 1000 for percent in (50, 90, 99)],
+            dict(self.statuses),
+            self.bytes / max(1, answers),
+            self.answers_before + answers,
+        )
+
+    def _send(self, one: _Connection) -> None:
+        requests = self.load.requests
+        data = requests[one.next % len(requests)]
+        one.next += self.load.connections
+        one.began = time.perf_counter()
+        one.socket.sendall(data)
+
+    def _receive(self, one: _Connection) -> None:
+        size = one.socket.recv_into(self.buffer)
+        if not size:
+            raise RuntimeError("the server closed a persistent connection")
+        if one.body_left < 0:
+            one.head += self.buffer[:size].tobytes()
+            end = one.head.find(b"\r\n\r\n")
+            if end < 0:
+                return
+            found = _LENGTH.search(one.head, 0, end + 2)
+            length = int(found[1]) if found else 0
+            one.status = int(one.head[9:12])
+            self.bytes += length
+            one.body_left = length - (len(one.head) - end - 4)
+        else:
+            one.body_left -= size
+        if one.body_left <= 0:
+            self.latencies.append(time.perf_counter() - one.began)
+            self.statuses[one.status] += 1
+            one.head, one.body_left = b"", -1
+            self._send(one)
+
+
+if __name__ == "__main__":
+    _load = msgspec.msgpack.decode(sys.stdin.buffer.read(), type=Load)
+    pin(_load.core)
+    sys.stdout.buffer.write(msgspec.msgpack.encode(_Client(_load).closed_loop()))

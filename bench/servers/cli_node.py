@@ -1,0 +1,121 @@
+"""Runs nodes with the command `heliograph node run` of any source tree, to compare versions and settings.
+
+Nothing is imported from the tree, whose modules may have other names. Benchmarks use its HTTP API and its
+commands, which stay compatible.
+"""
+
+import contextlib
+import os
+import signal
+import subprocess
+import sys
+import time
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+from typing import Any, Final
+
+import msgspec
+
+ROOT: Final = Path(__file__).parents[2]
+PROGRAM: Final = "from cli.main import main; main(prog_name='heliograph')"
+START_TIMEOUT_S: Final = 60.0
+STOP_TIMEOUT_S: Final = 60.0  # a node finishes requests and commits before it exits
+HEALTHY_TIMEOUT_S: Final = 120.0  # until all replicas of a new cluster are up to date
+POLL_INTERVAL_S: Final = 0.05
+OUTPUT_SHOWN: Final = 2000  # characters of a failed node's output
+FLAGS: Final = (
+    *(f"limits.{name}_count=1000000000" for name in ("reads", "writes", "uploads", "sign_in", "sign_up")),
+    *(f"accounts.argon2_{name}" for name in ("memory_kib=64", "passes=1", "lanes=1")),
+    "accounts.access_token_s=86400",
+    "storage.reserve_bytes=0",
+)
+
+
+class CliNode(msgspec.Struct, frozen=True):
+    tree: Path
+    data: Path
+    pid: int
+    port: int
+
+    def command(self, *words: str) -> Any:
+        """Run a command of the node's own version on its data directory. Returns the result of `--json`."""
+        command = [*_program(self.tree), *words, "--data", str(self.data), "--json"]
+        done = subprocess.run(command, cwd=self.tree, env=_environment(self.tree), stdout=subprocess.PIPE)
+        return msgspec.json.decode(done.stdout)
+
+
+@contextlib.contextmanager
+def running(
+    tree: Path, data: Path, core: int | None = None, flags: Sequence[str] = (), words: Sequence[str] = ()
+) -> Iterator[CliNode]:
+    """Run a node of the version in `tree`. `core`: pin it to this core. `words`: further arguments."""
+    has_floods = (tree / "node" / "social" / "groups.py").exists()  # older versions do not know the setting
+    own = ("moderation.flood_accounts=0",) if has_floods else ()
+    settings = [word for flag in (*FLAGS, *own, *flags) for word in ("--set", flag)]
+    addresses = [word for name in ("http", "admin", "cluster") for word in (f"--{name}", "127.0.0.1:0")]
+    command = [*_program(tree), "node", "run", "--data", str(data), *addresses, *settings, *words]
+    log = data.with_name(data.name + ".log")
+    with log.open("wb") as output:
+        process = subprocess.Popen(
+            command,
+            stdin=subprocess.DEVNULL,
+            stdout=output,
+            stderr=output,
+            cwd=tree,
+            env=_environment(tree),
+            preexec_fn=None if core is None else lambda: os.sched_setaffinity(0, {core}),
+        )
+    try:
+        yield CliNode(tree, data, process.pid, _wait_until_serving(process, log))
+    finally:
+        process.send_signal(signal.SIGTERM)
+        try:
+            process.wait(STOP_TIMEOUT_S)
+        except subprocess.TimeoutExpired:
+            process.kill()
+            process.wait()
+
+
+@contextlib.contextmanager
+def cluster(
+    tree: Path, data: Path, joining: Sequence[Path], last_core: int | None, last_flags: Sequence[str]
+) -> Iterator[list[CliNode]]:
+    """Run a cluster of the node with the directory `data` and new nodes with the directories `joining`, of
+    which the last is pinned to a core and has additional settings. Yields when all replicas are up to
+    date."""
+    with contextlib.ExitStack() as stack:
+        nodes = [stack.enter_context(running(tree, data))]
+        nodes[0].command("cluster", "init")
+        for folder in joining:
+            token = nodes[0].command("cluster", "invite")["token"]
+            core, flags = (last_core, last_flags) if folder == joining[-1] else (None, ())
+            nodes.append(stack.enter_context(running(tree, folder, core, flags, ("--join", token))))
+        deadline = time.monotonic() + HEALTHY_TIMEOUT_S
+        while not (status := nodes[0].command("cluster", "status"))["healthy"]:
+            if time.monotonic() > deadline:
+                raise RuntimeError(f"the cluster is not healthy after {HEALTHY_TIMEOUT_S:.0f} s: {status}")
+            time.sleep(POLL_INTERVAL_S)
+        yield nodes
+
+
+def _program(tree: Path) -> list[str]:
+    """The interpreter of the tree's own environment, or this one if it has none."""
+    own = tree / ".venv" / "bin" / "python"
+    return [str(own) if own.exists() else sys.executable, "-c", PROGRAM]
+
+
+def _environment(tree: Path) -> dict[str, str]:
+    """This environment without settings. The path comes before that of an editable installation."""
+    kept = {name: value for name, value in os.environ.items() if not name.startswith("HELIOGRAPH_")}
+    return {**kept, "PYTHONPATH": str(tree)}
+
+
+def _wait_until_serving(process: subprocess.Popen[bytes], log: Path) -> int:
+    """Return the node's port when it has logged that it serves requests."""
+    deadline = time.monotonic() + START_TIMEOUT_S
+    while time.monotonic() < deadline and process.poll() is None:
+        for line in log.read_bytes().splitlines():
+            if b'"serving"' in line:
+                return int(msgspec.json.decode(line)["http"].rpartition(":")[2])
+        time.sleep(POLL_INTERVAL_S)
+    raise RuntimeError(f"{process.args!r} does not serve: {log.read_text(errors='replace')[-OUTPUT_SHOWN:]}")

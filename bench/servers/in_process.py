@@ -1,0 +1,51 @@
+"""Runs a node without its listeners in this process, for benchmarks that do not use HTTP."""
+
+import gc
+import shutil
+import sys
+import time
+from collections.abc import AsyncIterator, Iterator, Sequence
+from contextlib import asynccontextmanager, contextmanager
+from pathlib import Path
+
+import trio
+
+from bench.cases.bench_data import node_folder
+from bench.registry import Run
+from node.app import GC_THRESHOLDS, SWITCH_INTERVAL_S, open_node
+from node.runtime.logs import set_up
+from node.runtime.node import Node
+from node.runtime.settings import load
+from storage.directory import DataDirectory
+
+
+@asynccontextmanager
+async def services_of(data: Path, flags: Sequence[str] = ()) -> AsyncIterator[Node]:
+    """Run all services of a node with the data directory `data`."""
+    settings = load(flags=flags, environment={})
+    set_up(form=settings.logs.format, level="warning")
+    sys.setswitchinterval(SWITCH_INTERVAL_S)
+    gc.set_threshold(*GC_THRESHOLDS)
+    with DataDirectory.open(data, now=time.time(), shard_count=settings.storage.shards) as directory:
+        async with open_node(directory, settings, trio.Event()) as services:
+            yield services
+
+
+@contextmanager
+def copied_data(run: Run) -> Iterator[Path]:
+    """Copy the data directory for a benchmark that adds posts or likes, and delete the copy afterwards. So a
+    later run with the same folder has the same data."""
+    copy = copy_data(run, node_folder(run))
+    try:
+        yield copy
+    finally:
+        shutil.rmtree(copy)
+
+
+def copy_data(run: Run, data: Path) -> Path:
+    """Copy a data directory, for a benchmark that adds to it. The caller deletes the copy."""
+    copy = run.folder / f"copy-{run.benchmark}"
+    if copy.exists():
+        shutil.rmtree(copy)
+    shutil.copytree(data, copy)
+    return copy

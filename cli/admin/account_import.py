@@ -1,0 +1,212 @@
+"""`heliograph account import`, `applications` and `origin`: how accounts come about."""
+
+from pathlib import Path
+from typing import Any, Final
+
+import click
+
+from cli.admin.account_export import account
+from cli.admin.accounts import find, named
+from cli.client.admin_client import AdminClient, Target, admin, target_options
+from cli.client.output import Failure, json_option, note, print_fields, print_json, print_table
+
+IMPORT: Final = "/v1/admin/accounts/import"
+APPLICATIONS: Final = "/v1/admin/applications"
+PAGE_MAX: Final = 100  # applications per page of the API
+TREE_MAX: Final = 1000  # people in a tree of invitations
+
+
+# --- lists of people -----------------------------------------------------------------------------------
+@account.command("import")
+@click.argument("file", type=click.Path(path_type=Path), metavar="FILE")
+@click.option("--create", is_flag=True, help="Create the accounts. Without it, only show what was found.")
+@click.option(
+    "--days", type=click.IntRange(1, 365), default=90, show_default=True, help="Days until the links expire."
+)
+@click.option("--table", type=click.Path(path_type=Path), help="Also write the links to this CSV file.")
+@target_options
+@json_option
+def import_list(
+    target: Target, file: Path, create: bool, days: int, table: Path | None, as_json: bool
+) -> None:
+    """Create accounts for the people of a CSV file, with a link and a one-time password for each.
+
+    The file needs headings such as "first name" and "last name", or "Vorname" and "Nachname". People of an
+    earlier import are recognised, so the same list can be imported again.
+    """
+    if table is not None and not create:
+        raise click.UsageError("--table requires --create")
+    try:
+        data = file.read_bytes()
+    except OSError as error:
+        raise Failure(f"{file} cannot be read: {error.strerror}") from None
+    with admin(target) as client:
+        query = f"?create={'true' if create else 'false'}&days={days}"
+        found: dict[str, Any] = client.send("POST", IMPORT + query, dict, data, "text/csv")
+    if table is not None:
+        _write(table, found["people"])
+    if as_json:
+        print_json(found)
+        return
+    for problem in found["problems"]:
+        note(f"line {problem['line']}: {problem['detail']}")
+    rows = [
+        (
+            *(one["username"], one["display_name"], one["group"], one["state"]),
+            *((one["password"], one["url"]) if create else ()),
+        )
+        for one in found["people"]
+    ]
+    columns = ("username", "name", "group", "account", *(("one-time password", "link") if create else ()))
+    print_table(columns, rows, empty="nobody was found")
+    new = sum(one["state"] == "new" for one in found["people"])
+    if create:
+        note(f"{new} accounts were created, {len(rows) - new} exist already")
+    else:
+        note(f"read as {found['encoding']}; {new} accounts are new: --create creates them")
+
+
+def _write(table: Path, people: list[dict[str, Any]]) -> None:
+    from node.features.sign_up.lists.writing import write_table
+
+    names = ("display_name", "group", "username", "password", "url")
+    rows = [("name", "group", "username", "one-time password", "link")]
+    rows += [tuple(one[name] for name in names) for one in people if one["url"]]
+    try:
+        table.touch(0o600)  # whoever has a link can use the account
+        table.write_bytes(write_table(rows))
+    except OSError as error:
+        raise Failure(f"{table} cannot be written: {error.strerror}") from None
+
+
+# --- applications --------------------------------------------------------------------------------------
+@account.group("applications", invoke_without_command=True)
+@target_options
+@json_option
+@click.pass_context
+def applications(context: click.Context, target: Target, as_json: bool) -> None:
+    """List, approve and reject sign-ups that wait for approval."""
+    if context.invoked_subcommand is not None:
+        return
+    with admin(target) as client:
+        found = _applications(client)
+    if as_json:
+        print_json(found)
+        return
+    rows = [
+        (one["username"], one["display_name"], one["created_at"][:10], one["email"], one["answer"])
+        for one in found
+    ]
+    print_table(("username", "name", "since", "email", "answer"), rows, empty="nobody waits for approval")
+
+
+@applications.command("approve")
+@click.argument("usernames", nargs=-1, metavar="USERNAME...")
+@click.option("--all", "everybody", is_flag=True, help="Approve everybody who waits.")
+@target_options
+@json_option
+def approve(target: Target, usernames: tuple[str, ...], everybody: bool, as_json: bool) -> None:
+    """Approve accounts, so that their owners can sign in."""
+    _decide(target, "approve", usernames, everybody, {}, as_json)
+
+
+@applications.command("reject")
+@click.argument("usernames", nargs=-1, metavar="USERNAME...")
+@click.option("--all", "everybody", is_flag=True, help="Reject everybody who waits.")
+@click.option("--reason", default="", help="The reason, which the applicants can read.")
+@target_options
+@json_option
+def reject(target: Target, usernames: tuple[str, ...], everybody: bool, reason: str, as_json: bool) -> None:
+    """Reject sign-ups. The accounts are deleted after a month."""
+    _decide(target, "reject", usernames, everybody, {"reason": reason}, as_json)
+
+
+def _decide(
+    target: Target,
+    what: str,
+    usernames: tuple[str, ...],
+    everybody: bool,
+    more: dict[str, str],
+    as_json: bool,
+) -> None:
+    if bool(usernames) == everybody:
+        raise click.UsageError("give USERNAMEs or --all")
+    with admin(target) as client:
+        waiting = {one["username"].lower(): one["user_id"] for one in _applications(client)}
+        wanted = list(waiting) if everybody else [name.lower().removeprefix("@") for name in usernames]
+        if unknown := [name for name in wanted if name not in waiting]:
+            raise Failure(f"not waiting for approval: {', '.join(unknown)}")
+        decided: list[str] = []
+        for start in range(0, len(wanted), PAGE_MAX):
+            ids = [waiting[name] for name in wanted[start : start + PAGE_MAX]]
+            body = {"user_ids": ids, **more}
+            decided += client.post(f"{APPLICATIONS}/{what}", dict, body)["user_ids"]
+    if as_json:
+        print_json({"user_ids": decided})
+    else:
+        note(
+            f"{len(decided)} accounts: {what}d" if what == "approve" else f"{len(decided)} accounts: rejected"
+        )
+
+
+def _applications(client: AdminClient) -> list[dict[str, Any]]:
+    found: list[dict[str, Any]] = []
+    after: str | None = ""
+    while after is not None:
+        page: dict[str, Any] = client.get(APPLICATIONS, dict, after=after, limit=PAGE_MAX)
+        found += page["applications"]
+        after = page["next"]
+    return found
+
+
+# --- who invited whom ----------------------------------------------------------------------------------
+@account.command("origin")
+@named
+@click.option("--tree", is_flag=True, help="Also show whom the invited people invited.")
+@target_options
+@json_option
+def origin(target: Target, username: str | None, user_id: str | None, tree: bool, as_json: bool) -> None:
+    """Show who invited a user, which texts the user accepted, and whom the user invited."""
+    with admin(target) as client:
+        found = _origin(client, find(client, username, user_id)["id"])
+        if tree:
+            _grow(client, found, {found["id"]})
+    if as_json:
+        print_json(found)
+        return
+    accepted = ", ".join(f"version {one['version']} on {one['at'][:10]}" for one in found["accepted"])
+    print_fields(
+        {
+            "username": found["username"],
+            "since": found["created_at"],
+            "invited by": found["invited_by"] or "(nobody)",
+            "group": found["group"] or "(none)",
+            "accepted": accepted or "(nothing)",
+        }
+    )
+    print_table(("invited", "since", "state"), _lines(found, 0), empty="has invited nobody")
+
+
+def _origin(client: AdminClient, user: str) -> dict[str, Any]:
+    return client.get(f"/v1/admin/accounts/{user}/origin", dict)
+
+
+def _grow(client: AdminClient, found: dict[str, Any], seen: set[str]) -> None:
+    """Replace each number of invited people by these people."""
+    for one in found["invited"]:
+        if one["invited"] and one["id"] not in seen and len(seen) < TREE_MAX:
+            seen.add(one["id"])
+            below = _origin(client, one["id"])
+            _grow(client, below, seen)
+            one["people"] = below["invited"]
+
+
+def _lines(found: dict[str, Any], depth: int) -> list[tuple[str, str, str]]:
+    lines = []
+    for one in found["invited"]:
+        lines.append(("· " * depth + one["username"], one["created_at"][:10], one["state"]))
+        lines += _lines({"invited": one.get("people", ())}, depth + 1)
+    return lines
+
+
+__all__ = ["account"]

@@ -1,0 +1,223 @@
+"""`heliograph account …`: manages accounts through a running node's admin listener.
+
+Passwords come from a prompt or from standard input, never from the command line, which other users of the
+machine can read.
+"""
+
+import sys
+from typing import Any
+
+import click
+
+from cli.client.admin_client import AdminClient, Target, admin, target_options
+from cli.client.output import json_option, note, print_fields, print_json, print_table
+from cli.client.output import size as size_of
+from cli.client.secret_input import ask_password
+
+ROLES = ("user", "moderator", "admin")
+STATES = ("active", "waiting", "suspended", "deleted")
+PATH = "/v1/admin/accounts"
+PAGE_MAX = 100  # accounts per page of the API
+
+
+@click.group()
+def account() -> None:
+    """Create, import, list, show, export, suspend and delete accounts."""
+
+
+def named(command: Any) -> Any:
+    """Adds the USERNAME argument, and `--id ID` as an alternative."""
+    command = click.option("--id", "user_id", metavar="ID", help="The account's id instead of its username.")(
+        command
+    )
+    return click.argument("username", required=False)(command)
+
+
+def password_option(command: Any) -> Any:
+    return click.option(
+        "--password-stdin", is_flag=True, help="Read the password from the first line of standard input."
+    )(command)
+
+
+def find(client: AdminClient, username: str | None, user_id: str | None) -> dict[str, Any]:
+    """Look an account up. Exits with code 3 if there is none."""
+    if (username is None) == (user_id is None):
+        raise click.UsageError("give USERNAME or --id ID")
+    if user_id is not None:
+        if not (user_id.isascii() and user_id.isdecimal()):
+            raise click.UsageError(f"--id {user_id!r}: an id is a decimal number")
+        return client.get(f"/v1/admin/accounts/{user_id}", dict)
+    return client.account_named(username or "")
+
+
+def print_account(found: dict[str, Any], as_json: bool) -> None:
+    if as_json:
+        print_json(found)
+    else:
+        print_fields({name.replace("_", " "): value for name, value in found.items()})
+
+
+@account.command("create")
+@click.argument("username")
+@click.option("--display-name", default="", help="The name that others see.")
+@click.option("--role", type=click.Choice(ROLES), default="user", show_default=True)
+@password_option
+@target_options
+@json_option
+def create(
+    target: Target, username: str, display_name: str, role: str, password_stdin: bool, as_json: bool
+) -> None:
+    """Create an account. The sign-up limit does not apply."""
+    with admin(target) as client:
+        password = ask_password(password_stdin)
+        body = {"username": username, "password": password, "display_name": display_name, "role": role}
+        print_account(client.post("/v1/admin/accounts", dict, body), as_json)
+
+
+@account.command("show")
+@named
+@target_options
+@json_option
+def show(target: Target, username: str | None, user_id: str | None, as_json: bool) -> None:
+    """Show an account."""
+    with admin(target) as client:
+        print_account(find(client, username, user_id), as_json)
+
+
+@account.command("list")
+@click.option("--name", default="", help="Only accounts whose names contain this.")
+@click.option("--role", type=click.Choice(ROLES), help="Only accounts with this role.")
+@click.option("--state", type=click.Choice(STATES), help="Only accounts in this state.")
+@click.option("--limit", type=click.IntRange(min=1), default=100, show_default=True, help="Maximum number.")
+@click.option(
+    "--after",
+    default="",
+    metavar="USERNAME",
+    help="Continue after this username, the `next` of the last page.",
+)
+@click.option("--all", "everybody", is_flag=True, help="List all accounts; --limit does not apply.")
+@target_options
+@json_option
+def list_accounts(
+    target: Target,
+    name: str,
+    role: str | None,
+    state: str | None,
+    limit: int,
+    after: str,
+    everybody: bool,
+    as_json: bool,
+) -> None:
+    """List accounts by username. With --json: {accounts, next}."""
+    found: list[dict[str, Any]] = []
+    following: str | None = after
+    with admin(target) as client:
+        while following is not None and (everybody or len(found) < limit):
+            size = PAGE_MAX if everybody else min(PAGE_MAX, limit - len(found))
+            query = {"name": name, "role": role, "state": state, "after": following, "limit": size}
+            page: dict[str, Any] = client.get(PATH, dict, **query)
+            found += page["accounts"]
+            following = page["next"]
+    if as_json:
+        print_json({"accounts": found, "next": following})
+        return
+    rows = [
+        (
+            *(one["username"], one["display_name"], one["role"], one["state"]),
+            *("yes" if one["private"] else "no", one["posts"], size_of(one["original_bytes"])),
+            *(one["created_at"][:10], one["id"]),
+        )
+        for one in found
+    ]
+    columns = ("username", "name", "role", "state", "private", "posts", "originals", "since", "id")
+    print_table(columns, rows, empty="no account matches")
+    if following is not None:
+        note(f"there are more; continue with --after {following}, or use --all")
+
+
+@account.command("suspend")
+@named
+@target_options
+@json_option
+def suspend(target: Target, username: str | None, user_id: str | None, as_json: bool) -> None:
+    """Hide an account and end its sessions. Its content is kept."""
+    with admin(target) as client:
+        found = find(client, username, user_id)
+        print_account(client.post(f"/v1/admin/accounts/{found['id']}/suspend", dict), as_json)
+
+
+@account.command("unsuspend")
+@named
+@target_options
+@json_option
+def unsuspend(target: Target, username: str | None, user_id: str | None, as_json: bool) -> None:
+    """Make a suspended account visible again."""
+    with admin(target) as client:
+        found = find(client, username, user_id)
+        print_account(client.post(f"/v1/admin/accounts/{found['id']}/unsuspend", dict), as_json)
+
+
+@account.command("role")
+@named
+@click.option("--role", type=click.Choice(ROLES), required=True)
+@target_options
+@json_option
+def role(target: Target, username: str | None, user_id: str | None, role: str, as_json: bool) -> None:
+    """Change an account's role. It takes effect with the account's next request."""
+    with admin(target) as client:
+        found = find(client, username, user_id)
+        print_account(client.post(f"/v1/admin/accounts/{found['id']}/role", dict, {"role": role}), as_json)
+
+
+@account.command("password")
+@named
+@password_option
+@target_options
+def password(target: Target, username: str | None, user_id: str | None, password_stdin: bool) -> None:
+    """Set a new password for an account, and end all its sessions."""
+    with admin(target) as client:
+        found = find(client, username, user_id)
+        body = {"password": ask_password(password_stdin)}
+        client.post(f"/v1/admin/accounts/{found['id']}/password", type(None), body)
+        note(f"the password of {found['username']} is changed; all sessions have ended")
+
+
+@account.command("delete")
+@named
+@click.option("--yes", is_flag=True, help="Do not ask for confirmation.")
+@target_options
+def delete(target: Target, username: str | None, user_id: str | None, yes: bool) -> None:
+    """Delete an account and all its content. Only a backup can bring it back."""
+    with admin(target) as client:
+        found = find(client, username, user_id)
+        if not yes:
+            if not sys.stdin.isatty():
+                raise click.UsageError("there is no terminal for the confirmation; use --yes")
+            words = f"Delete {found['username']} with {found['posts']} posts?"
+            click.confirm(words, abort=True, err=True)
+        client.post(f"/v1/admin/accounts/{found['id']}/delete", type(None))
+        note(f"{found['username']} is deleted; its content is being deleted")
+
+
+@account.command("recover")
+@named
+@click.option("--keep-second-factor", is_flag=True, help="Only the password is lost, not the phone.")
+@target_options
+@json_option
+def recover(
+    target: Target, username: str | None, user_id: str | None, keep_second_factor: bool, as_json: bool
+) -> None:
+    """Make a link with which somebody who cannot sign in sets a new password.
+
+    The link works once, for a day. It also removes the second factor and passkeys. It works for the last
+    admin, too.
+    """
+    with admin(target) as client:
+        found = find(client, username, user_id)
+        body = {"keep_second_factor": keep_second_factor}
+        made = client.post(f"{PATH}/{found['id']}/recovery", dict, body)
+        if as_json:
+            print_json(made)
+        else:
+            click.echo(made["url"])
+            note(f"only {found['username']} should get this link; it works once, until {made['expires_at']}")

@@ -1,0 +1,286 @@
+"""`heliograph site` and `heliograph log`: the site's name, rules and sign-up mode, and its audit log."""
+
+import sys
+from pathlib import Path
+from typing import Any, Final
+
+import click
+
+from cli.client.admin_client import Target, admin, target_options
+from cli.client.api_client import post_id
+from cli.client.output import (
+    Failure,
+    json_option,
+    note,
+    print_fields,
+    print_json,
+    print_result,
+    print_table,
+    printable,
+)
+from node.features.sign_up.lists.decoding import OTHER_FILES
+from node.runtime.text_input import NotText, decode
+
+PATH: Final = "/v1/admin/site"
+PAGE_MAX: Final = 100  # entries per page of the API
+READERS: Final = ("everyone", "members")
+MODES: Final = ("open", "invitation", "approval", "closed")
+COLOURS: Final = ("sun", "sea", "wood")
+TEXTS: Final = ("rules", "terms", "privacy", "legal-notice", "minimum-age")
+DAYS: Final = click.IntRange(0, 3650)
+KINDS: Final = {"sign-ups": "sign_ups", "failed-sign-ins": "failures", "admin": "admin"}
+
+
+@click.group()
+def site() -> None:
+    """Show and change the site's name, look and texts, and who may sign up."""
+
+
+@site.command("show")
+@target_options
+@json_option
+def show(target: Target, as_json: bool) -> None:
+    """Show the site's settings."""
+    with admin(target) as client:
+        _print_site(client.get(PATH, dict), as_json)
+
+
+@site.command("set")
+@click.option("--name", help="The site's name. An empty text removes it.")
+@click.option("--rules", help="The site's rules. An empty text removes them.")
+@click.option(
+    "--rules-file", type=click.Path(path_type=Path), help="A text file with the rules (- for standard input)."
+)
+@click.option(
+    "--sign-up",
+    type=click.Choice(MODES),
+    help="Who may sign up: everybody, invited people, people whom moderators approve, or nobody.",
+)
+@click.option("--readers", type=click.Choice(READERS), help="Who can see public accounts and posts.")
+@click.option("--question", help="What people are asked if moderators approve new accounts.")
+@click.option(
+    "--invitations-each", type=click.IntRange(0, 100), help="How many people each member may invite; 0: none."
+)
+@click.option("--colours", type=click.Choice(COLOURS), help="The colours of links and buttons.")
+@click.option("--welcome", help="The text on the front page for visitors.")
+@click.option(
+    "--front-posts",
+    metavar="ID,ID",
+    help="The posts on the front page. `newest` shows the newest ones, an empty text none.",
+)
+@click.option(
+    "--addresses-days", type=DAYS, help="Delete client addresses from the log after so many days; usually 7."
+)
+@click.option("--log-days", type=DAYS, help="Delete log entries after so many days; 0: keep the newest.")
+@click.option(
+    "--decisions-days",
+    type=DAYS,
+    help="Delete decisions of moderators after so many days; 0: keep the newest.",
+)
+@target_options
+@json_option
+def change(
+    target: Target,
+    name: str | None,
+    rules: str | None,
+    rules_file: Path | None,
+    sign_up: str | None,
+    readers: str | None,
+    question: str | None,
+    invitations_each: int | None,
+    colours: str | None,
+    welcome: str | None,
+    front_posts: str | None,
+    addresses_days: int | None,
+    log_days: int | None,
+    decisions_days: int | None,
+    as_json: bool,
+) -> None:
+    """Change the site's settings. Options that are left out change nothing."""
+    if rules is not None and rules_file is not None:
+        raise click.UsageError("give --rules or --rules-file, not both")
+    if rules_file is not None:
+        rules = read_text(rules_file)
+    wanted: dict[str, Any] = {
+        "name": name,
+        "rules": rules,
+        "sign_up": sign_up,
+        "readers": readers,
+        "question": question,
+        "invitations_each": invitations_each,
+        "colours": colours,
+        "welcome": welcome,
+        "addresses_days": addresses_days,
+        "log_days": log_days,
+        "decisions_days": decisions_days,
+    }
+    if front_posts == "newest":
+        wanted["front_page"] = front_posts
+    elif front_posts is not None:
+        wanted["front_page"] = "chosen"
+        wanted["posts"] = [post_id(post.strip()) for post in front_posts.split(",") if post.strip()]
+    body = {key: value for key, value in wanted.items() if value is not None}
+    if not body:
+        raise click.UsageError("give --name, --rules, --sign-up or another option: `site set --help`")
+    with admin(target) as client:
+        _print_site(client.post(PATH, dict, body), as_json)
+
+
+def read_text(path: Path) -> str:
+    """The text of a file, or of standard input for `-`, with plain line ends."""
+    try:
+        data = sys.stdin.buffer.read() if str(path) == "-" else path.read_bytes()
+        if any(data.startswith(start) for start, _ in OTHER_FILES):
+            raise Failure(f"{path} is a document; save it as plain text")
+        return "\n".join(decode(data).splitlines())
+    except OSError as error:
+        raise Failure(f"{path} cannot be read: {error.strerror}") from None
+    except NotText as error:
+        raise Failure(f"{path}: {error}") from None
+
+
+def _kept(days: int) -> str:
+    return f"{days} days" if days else "the newest 10,000"
+
+
+def _print_site(found: dict[str, Any], as_json: bool) -> None:
+    if as_json:
+        print_json(found)
+    else:
+        setup = {"first admin": found["setup_url"]} if found.get("setup_url") else {}
+        print_fields(
+            {
+                "name": found["name"] or "(none)",
+                "sign-up": found["sign_up"],
+                "readers": found.get("readers", "everyone"),
+                **({"question": found["question"]} if found.get("question") else {}),
+                "invitations each": found.get("invitations_each", 0),
+                "minimum age": found.get("minimum_age") or "(none)",
+                "rules": found["rules"] or "(none)",
+                "texts": ", ".join(found.get("texts", ())) or "(none)",
+                "colours": found.get("colours", COLOURS[0]),
+                "logo": "yes" if found.get("logo") else "(none)",
+                "welcome": found.get("welcome") or "(none)",
+                "front page": _front_page(found),
+                "addresses kept": f"{found.get('addresses_days', 7)} days",
+                "log kept": _kept(found.get("log_days", 0)),
+                "decisions kept": _kept(found.get("decisions_days", 0)),
+                **setup,
+            }
+        )
+
+
+def _front_page(found: dict[str, Any]) -> str:
+    """The posts that visitors see on the front page."""
+    if found.get("front_page") != "chosen":
+        return (
+            "no posts, because only members see photos"
+            if found.get("readers") == "members"
+            else "newest posts"
+        )
+    hidden = found.get("hidden_posts", ())
+    shown = ", ".join(post for post in found["posts"] if post not in hidden) or "no posts"
+    return f"{shown} (visitors cannot see {', '.join(hidden)})" if hidden else shown
+
+
+@site.command("text")
+@click.argument("name", type=click.Choice(TEXTS))
+@click.option(
+    "--file",
+    type=click.Path(path_type=Path),
+    help="Publish this text file (- for standard input). An empty one removes the text.",
+)
+@click.option("--important", is_flag=True, help="With --file: everybody must accept the texts again.")
+@target_options
+@json_option
+def text(target: Target, name: str, file: Path | None, important: bool, as_json: bool) -> None:
+    """Show one of the site's texts, or publish a new version."""
+    if important and file is None:
+        raise click.UsageError("--important requires --file")
+    with admin(target) as client:
+        if file is None:
+            found: dict[str, Any] = client.get(f"/v1/admin/site/texts/{name}", dict)
+        else:
+            body = {"text": read_text(file), "important": important}
+            found = client.post(f"/v1/admin/site/texts/{name}", dict, body)
+    if as_json:
+        print_json(found)
+    elif file is None:
+        click.echo("\n".join(printable(line) for line in found["text"].split("\n")))
+    else:
+        note(f"version {found['version']} is published")
+
+
+@site.command("logo")
+@click.argument("file", type=click.Path(path_type=Path), required=False)
+@click.option("--remove", is_flag=True, help="Remove the logo.")
+@target_options
+@json_option
+def logo(target: Target, file: Path | None, remove: bool, as_json: bool) -> None:
+    """Change the site's logo, which is also the icon of the app."""
+    if (file is None) != remove:
+        raise click.UsageError("give a FILE or --remove")
+    with admin(target) as client:
+        if file is None:
+            found: dict[str, Any] = client.post(PATH, dict, {"logo": ""})
+        else:
+            try:
+                data = file.read_bytes()
+            except OSError as error:
+                raise Failure(f"{file} cannot be read: {error.strerror}") from None
+            found = client.send("PUT", f"{PATH}/logo", dict, data, "application/octet-stream")
+    print_result({"logo": found["logo"]}, f"the logo is {'removed' if remove else 'changed'}", as_json)
+
+
+@site.command("admin-second-factor")
+@click.argument("state", type=click.Choice(("on", "off")))
+@target_options
+def admin_second_factor(target: Target, state: str) -> None:
+    """Choose whether admins and moderators need a second factor."""
+    with admin(target) as client:
+        client.post("/v1/admin/sign-in", dict, {"admin_second_factor": state == "on"})
+        needed = "now need" if state == "on" else "no longer need"
+        note(f"admins and moderators {needed} a second factor")
+
+
+@click.command("log")
+@click.option("--kind", type=click.Choice(tuple(KINDS)), help="Only these events.")
+@click.option(
+    "--limit", type=click.IntRange(1, 30_000), default=50, show_default=True, help="Maximum number."
+)
+@target_options
+@json_option
+def log(target: Target, kind: str | None, limit: int, as_json: bool) -> None:
+    """Show sign-ups, failed sign-ins and admin actions, newest first."""
+    found: list[dict[str, Any]] = []
+    after: str | None = None
+    with admin(target) as client:
+        while len(found) < limit:
+            page: dict[str, Any] = client.get(
+                "/v1/admin/log",
+                dict,
+                stream=KINDS[kind] if kind else None,
+                after=after,
+                limit=min(PAGE_MAX, limit - len(found)),
+            )
+            found += page["entries"]
+            after = page["next"]
+            if after is None:
+                break
+    if as_json:
+        print_json(found)
+        return
+    rows = [
+        (
+            one["at"],
+            one["event"] + (f" ×{one['count']}" if one["count"] > 1 else ""),
+            one["actor"],
+            one["subject"],
+            one["detail"],
+            one["address"],
+        )
+        for one in found
+    ]
+    print_table(("at", "event", "by", "what", "detail", "address"), rows, empty="there are no entries")
+    if after is not None:
+        note("there are older entries; --limit shows more")

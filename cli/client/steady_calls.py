@@ -1,0 +1,53 @@
+"""Requests that any node of the site can answer: if one does not, the next one is asked."""
+
+import time
+from typing import Any, Final, TypeVar
+from uuid import uuid4
+
+from cli.client.admin_client import failure
+from cli.client.api_client import ApiClient, decoded
+from cli.client.output import UNREACHABLE, Failure, note
+
+BUSY: Final = (408, 429, 500, 502, 503, 504)  # worth a retry
+RETRY_DELAY_S: Final = 0.5  # doubles with each round over all nodes
+RETRY_DELAY_S_MAX: Final = 15.0
+GIVE_UP_S: Final = 600.0  # without a response
+
+T = TypeVar("T")
+
+
+def steady_call(api: ApiClient, method: str, path: str, kind: type[T], **request: Any) -> T:
+    """Like `ApiClient.call`, but continues after interruptions, if a node has responded before. A command
+    whose first request gets no response probably has the wrong URL."""
+    if not api.has_answered:
+        return api.call(method, path, kind, **request)
+    if method == "POST":
+        request["headers"] = {"Idempotency-Key": str(uuid4())} | request.get("headers", {})
+    return decoded(steady(api, method, path, **request), kind)
+
+
+def steady(api: ApiClient, method: str, path: str, **request: Any) -> Any:
+    """Send a request until a node answers it, and return the response, whatever its status. The arguments are
+    those of `ApiClient.answer`; a POST needs an `Idempotency-Key`, so that it takes effect once. Raises
+    Failure after GIVE_UP_S."""
+    since, delay_s = time.monotonic(), RETRY_DELAY_S
+    while True:
+        at = api.at
+        try:
+            answer = api.answer(method, path, **request)
+            if answer.status_code not in BUSY:
+                return answer
+            trouble = failure(answer.status_code, answer.content)
+            wait_s = float(answer.headers.get("Retry-After", "0"))
+        except Failure as error:
+            if error.exit_code != UNREACHABLE:
+                raise
+            trouble, wait_s = error, 0.0
+        if time.monotonic() > since + GIVE_UP_S:
+            raise trouble
+        if trouble.exit_code == UNREACHABLE and api.move_on(at):
+            note(f"{trouble.message} Continuing at {api.at}")
+        elif delay_s == RETRY_DELAY_S:
+            note(f"trying again: {trouble.message}")
+        time.sleep(max(delay_s, wait_s))
+        delay_s = min(RETRY_DELAY_S_MAX, 2 * delay_s)

@@ -1,0 +1,363 @@
+"""`heliograph demo`: a temporary node with twelve users who post, follow, like and comment.
+
+All content is created through the HTTP API, like that of any client, with raised limits. The node's data is
+in a temporary folder, which is removed when the demo ends.
+"""
+
+import random
+import signal
+import sys
+import tempfile
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
+
+import click
+import httpx
+import trio
+from rich.console import Console
+from rich.progress import BarColumn, MofNCompleteColumn, Progress, TaskID, TextColumn, TimeElapsedColumn
+
+from cli.client.admin_client import failure
+from cli.client.api_client import ShortUser
+from cli.client.output import Failure, called, note, print_json, print_table
+from cli.demos import cluster as demo_cluster
+from cli.demos import live as live_demo
+from cli.drawings import landscape
+
+if TYPE_CHECKING:
+    from node.runtime.settings import Settings
+
+PEOPLE: Final = (
+    "ada", "bruno", "chiara", "dmitri", "elif", "farid", "greta", "hana", "imre", "joana", "kofi", "lena",
+)  # fmt: skip
+PASSWORD: Final = "demo-password"
+DRAWN_PER_PERSON: Final = 2
+PHOTOS_MAX: Final = 120  # used from the folder
+FOLLOWS_EACH: Final = 7
+LIKES: Final = (2, 8)  # per post: minimum and maximum
+COMMENTS_MAX: Final = 2  # per post
+CAPTIONS: Final = (
+    "Morning light #sunrise", "On the way home", "Nobody around #quiet", "After the rain",
+    "The long road #hills", "Found this by chance", "Blue hour #dusk", "Worth getting up for",
+    "Again and again #favourite",
+)  # fmt: skip
+WORDS: Final = (
+    "Lovely!",
+    "Where is this?",
+    "What a light.",
+    "I was there last year.",
+    "This one is my favourite.",
+)
+ENDINGS: Final = frozenset({".jpg", ".jpeg", ".png", ".webp", ".avif", ".gif", ".heic", ".heif"})
+FLAGS: Final = (
+    "admin.port=0",
+    # All users have the same public password, so a cheap hash is enough.
+    "accounts.argon2_memory_kib=64", "accounts.argon2_passes=1", "accounts.argon2_lanes=1",
+    "limits.sign_up_count=1000", "limits.sign_in_count=1000", "limits.uploads_count=10000",
+    "limits.writes_count=100000", "limits.reads_count=100000", "moderation.flood_accounts=0",
+)  # fmt: skip
+SEED: Final = 12
+LIVE_NODES: Final = 3  # at least, so that one can be killed
+REQUEST_TIMEOUT_S: Final = 60.0
+PUBLISH_TIMEOUT_S: Final = 300.0  # for the variants of one photo, including its three tries
+POLL_INTERVAL_S: Final = 0.1
+
+
+class DemoPhoto(NamedTuple):
+    """A picture to post. It is read or drawn only when needed, because a folder of photos is large."""
+
+    title: str
+    read: Callable[[], bytes]
+
+
+class DemoUser(NamedTuple):
+    user: ShortUser
+    access_token: str
+
+    @property
+    def headers(self) -> dict[str, str]:
+        return {"Authorization": f"Bearer {self.access_token}"}
+
+
+class Demo(NamedTuple):
+    """The result of filling the demo."""
+
+    url: str
+    people: tuple[DemoUser, ...]
+    posts: int
+    left_out: tuple[str, ...]  # refused pictures, with reasons
+
+
+@click.command("demo")
+@click.option(
+    "--photos",
+    type=click.Path(exists=True, file_okay=False, path_type=Path),
+    help="A folder of photos to post. Default: generated pictures.",
+)
+@click.option(
+    "--http", "address", default="127.0.0.1:8000", show_default=True, help="HOST:PORT of the public listener."
+)
+@click.option(
+    "--nodes",
+    "count",
+    default=1,
+    show_default=True,
+    type=click.IntRange(1, 7),
+    help="Number of nodes. They use this port and the following ones.",
+)
+@click.option("--live", is_flag=True, help="Follow a tournament with 64 matches instead, on three nodes.")
+@click.option(
+    "--once", is_flag=True, help="Exit when everything is posted, or after half a minute with --live."
+)
+@click.option("--json", "as_json", is_flag=True, help="Print addresses and passwords as JSON.")
+def demo(photos: Path | None, address: str, count: int, live: bool, once: bool, as_json: bool) -> None:
+    """Start a temporary node, or a cluster, with twelve sample users and their photos."""
+    from node.runtime.logs import set_up
+    from node.runtime.settings import SettingsError, load
+
+    host, _, port = address.rpartition(":")
+    try:
+        # Ignores the environment: settings for a real node do not belong in a demo.
+        settings = load(flags=[f"http.host={host}", f"http.port={port}", *FLAGS], environment={})
+    except SettingsError as error:
+        raise click.UsageError(f"--http {address}: {error}") from None
+    if live and photos is not None:
+        raise click.UsageError("--live has no photos; leave --photos out")
+    pictures = drawn() if photos is None else found_in(photos)
+    if not pictures:
+        raise click.UsageError(f"there are no photos in {photos}")
+    set_up(form="console", level="error")
+    with tempfile.TemporaryDirectory(prefix="heliograph-demo-") as folder, _short_errors():
+        if count == 1 and not live:
+            trio.run(_run, Path(folder), settings, pictures, once, as_json)
+            return
+        cluster = demo_cluster.DemoCluster(Path(folder), settings.http.host, settings.http.port, FLAGS)
+        if live:
+            trio.run(live_demo.run, cluster, max(count, LIVE_NODES), PASSWORD, once, as_json)
+        else:
+            trio.run(_run_cluster, cluster, count, pictures, once, as_json)
+
+
+async def _run(
+    folder: Path, settings: "Settings", pictures: list[DemoPhoto], once: bool, as_json: bool
+) -> None:
+    from node.app import run_node
+
+    with trio.open_signal_receiver(signal.SIGINT, signal.SIGTERM) as signals:
+        async with trio.open_nursery() as nursery:
+
+            async def end_on_signal() -> None:
+                await anext(signals)
+                nursery.cancel_scope.cancel()
+
+            nursery.start_soon(end_on_signal)
+            addresses = await nursery.start(run_node, folder, settings, trio.Event())
+            made = await fill(addresses.http.url, pictures)
+            _print_result(made, as_json)
+            if once:
+                nursery.cancel_scope.cancel()
+            else:
+                note("Press Ctrl-C to stop the node and delete its data.")
+
+
+async def _run_cluster(
+    cluster: demo_cluster.DemoCluster, count: int, pictures: list[DemoPhoto], once: bool, as_json: bool
+) -> None:
+    with trio.open_signal_receiver(signal.SIGINT, signal.SIGTERM) as signals:
+        try:
+            async with trio.open_nursery() as nursery:
+
+                async def end_on_signal() -> None:
+                    await anext(signals)
+                    nursery.cancel_scope.cancel()
+
+                nursery.start_soon(end_on_signal)
+                await trio.to_thread.run_sync(cluster.grow, count, abandon_on_cancel=True)
+                made = await fill(cluster.nodes[0].url, pictures)
+                operator = made.people[0].user.username
+                await trio.to_thread.run_sync(cluster.make_admin, operator)
+                _print_result(made, as_json, cluster.facts())
+                if not as_json:
+                    cluster.print_commands(operator)
+                if once:
+                    nursery.cancel_scope.cancel()
+                else:
+                    note("Press Ctrl-C to stop the nodes and delete their data.")
+        finally:
+            with trio.CancelScope(shield=True):
+                await trio.to_thread.run_sync(cluster.close)
+
+
+@contextmanager
+def _short_errors() -> Iterator[None]:
+    """Report operational errors in one line; other exceptions keep their traceback."""
+    from node.runtime.listeners import CannotListen
+
+    try:
+        yield
+    except BaseExceptionGroup as group:
+        causes = list(_flat(group))
+        if len(causes) == 1 and isinstance(causes[0], CannotListen):
+            raise Failure(
+                f"{causes[0]}; is another node running there? Choose another port with --http"
+            ) from None
+        if len(causes) == 1 and isinstance(causes[0], OSError):
+            raise Failure(str(causes[0])) from None
+        if len(causes) == 1 and isinstance(causes[0], click.ClickException):
+            raise causes[0] from None
+        raise
+
+
+def _flat(error: BaseException) -> Iterator[BaseException]:
+    if isinstance(error, BaseExceptionGroup):
+        for inner in error.exceptions:
+            yield from _flat(inner)
+    else:
+        yield error
+
+
+# --- pictures ------------------------------------------------------------------------------------------
+def drawn() -> list[DemoPhoto]:
+    """Drawn landscapes, the same ones each time."""
+    seeds = range(len(PEOPLE) * DRAWN_PER_PERSON)
+    return [DemoPhoto(f"hills under a sky, drawing {seed + 1}", partial(landscape, seed)) for seed in seeds]
+
+
+def found_in(folder: Path) -> list[DemoPhoto]:
+    """The photos of a folder in order of their names, PHOTOS_MAX at most."""
+    files = sorted(path for path in folder.iterdir() if path.is_file() and path.suffix.lower() in ENDINGS)
+    return [DemoPhoto(path.stem.replace("_", " "), path.read_bytes) for path in files[:PHOTOS_MAX]]
+
+
+# --- what they do --------------------------------------------------------------------------------------
+async def fill(url: str, pictures: list[DemoPhoto]) -> Demo:
+    """Sign all users up, and let them follow, post, like and comment. Raises Failure."""
+    columns = (TextColumn("{task.description:22}"), BarColumn(), MofNCompleteColumn(), TimeElapsedColumn())
+    with Progress(*columns, console=Console(stderr=True), disable=not sys.stderr.isatty()) as bar:
+        async with httpx.AsyncClient(base_url=url, timeout=REQUEST_TIMEOUT_S, trust_env=False) as client:
+            steps = len(PEOPLE) * 2 + len(pictures) * 2
+            activity = DemoActivity(client, bar, bar.add_task("signing up", total=steps))
+            people = await activity.sign_up()
+            await activity.follow(people)
+            posts, left_out = await activity.post(people, pictures)
+            shown = await activity.complete(posts, left_out)
+            await activity.like_and_comment(people, shown)
+    return Demo(url, people, len(shown), tuple(left_out))
+
+
+class DemoActivity:
+    """The twelve users, who act through the API. SEED determines their actions."""
+
+    def __init__(self, client: httpx.AsyncClient, bar: Progress, task: TaskID) -> None:
+        self._client = client
+        self._bar = bar
+        self._task = task
+        self._rng = random.Random(SEED)
+
+    async def sign_up(self) -> tuple[DemoUser, ...]:
+        people = []
+        for name in PEOPLE:
+            wanted = {"username": name, "password": PASSWORD, "display_name": name.capitalize()}
+            answer = await self._call("POST", "/v1/users", json=wanted)
+            user = answer["user"]
+            person = DemoUser(
+                ShortUser(user["id"], user["username"], user["display_name"]), answer["access_token"]
+            )
+            people.append(person)
+            self._bar.advance(self._task)
+        return tuple(people)
+
+    async def follow(self, people: tuple[DemoUser, ...]) -> None:
+        self._bar.update(self._task, description="following")
+        for person in people:
+            others = [other for other in people if other is not person]
+            for other in self._rng.sample(others, FOLLOWS_EACH):
+                await self._call("POST", "/v1/follows", person, json={"followed_id": other.user.id})
+            self._bar.advance(self._task)
+
+    async def post(
+        self, people: tuple[DemoUser, ...], pictures: list[DemoPhoto]
+    ) -> tuple[list[tuple[DemoUser, str, str]], list[str]]:
+        """Post the pictures; return the posts as (author, id, title), and the reasons for refused ones."""
+        self._bar.update(self._task, description="posting")
+        posts: list[tuple[DemoUser, str, str]] = []
+        left_out: list[str] = []
+        for number, picture in enumerate(pictures):
+            author = people[number % len(people)]
+            form = {"caption": self._rng.choice(CAPTIONS), "alt": picture.title}
+            try:
+                # In a thread, because the node runs in this one.
+                files = {"photo": await trio.to_thread.run_sync(picture.read)}
+                answer = await self._call("POST", "/v1/photos", author, files=files, data=form)
+                posts.append((author, answer["photo_id"], picture.title))
+            except (OSError, Failure) as error:
+                left_out.append(f"{picture.title}: {error}")
+            self._bar.advance(self._task)
+        return posts, left_out
+
+    async def complete(self, posts: list[tuple[DemoUser, str, str]], left_out: list[str]) -> list[str]:
+        """Wait until all posts are processed; return the ids of the visible ones."""
+        shown = []
+        for author, post, title in posts:
+            status, seen = "processing", {}
+            with trio.move_on_after(PUBLISH_TIMEOUT_S):
+                while status not in ("complete", "failed"):
+                    seen = await self._call("GET", f"/v1/posts/{post}", author)
+                    status = seen["upload_status"]
+                    if status == "processing":
+                        await trio.sleep(POLL_INTERVAL_S)
+            if status == "complete":
+                shown.append(post)
+            else:
+                left_out.append(f"{title}: {seen.get('failure') or status}")
+        return shown
+
+    async def like_and_comment(self, people: tuple[DemoUser, ...], posts: list[str]) -> None:
+        self._bar.update(self._task, description="liking, commenting")
+        for post in posts:
+            for person in self._rng.sample(people, self._rng.randint(*LIKES)):
+                await self._call("POST", f"/v1/posts/{post}/like", person)
+            for person in self._rng.sample(people, self._rng.randint(0, COMMENTS_MAX)):
+                words = {"text": self._rng.choice(WORDS)}
+                await self._call("POST", f"/v1/posts/{post}/comments", person, json=words)
+            self._bar.advance(self._task)
+        self._bar.update(self._task, description="done", completed=self._bar.tasks[0].total)
+
+    async def _call(
+        self, method: str, path: str, person: DemoUser | None = None, **request: Any
+    ) -> dict[str, Any]:
+        headers = person.headers if person else None
+        answer = await self._client.request(method, path, headers=headers, **request)
+        if answer.is_error:
+            raise failure(answer.status_code, answer.content)
+        body: dict[str, Any] = answer.json()
+        return body
+
+
+def _print_result(made: Demo, as_json: bool, nodes: Sequence[dict[str, Any]] = ()) -> None:
+    for reason in made.left_out:
+        note(f"not posted: {reason}")
+    if as_json:
+        users = [
+            {"username": one.user.username, "password": PASSWORD, "id": one.user.id} for one in made.people
+        ]
+        result: dict[str, Any] = {"url": made.url, "posts": made.posts, "people": users}
+        print_json({**result, "nodes": nodes} if nodes else result)
+        sys.stdout.flush()
+        return
+    rows = [(one.user.username, PASSWORD, one.user.id) for one in made.people]
+    print_table(("username", "password", "id"), rows)
+    sys.stdout.flush()
+    name = PEOPLE[0]
+    note(
+        f"""
+  {made.posts} post{"" if made.posts == 1 else "s"} at {made.url}    the API: {made.url}/docs
+
+  In another terminal, sign in and read a feed:
+    {called()} login {name} --url {made.url}
+    {called()} feed
+"""
+    )

@@ -1,0 +1,280 @@
+"""`heliograph backup …`: `create` and `restore-photos` call the running node, the others work on files."""
+
+import time
+from pathlib import Path
+from typing import Any
+
+import click
+import msgspec
+
+from cli.client.admin_client import Target, admin, data_option, target_options
+from cli.client.node_names import ID_SHOWN
+from cli.client.output import (
+    called,
+    fail,
+    json_option,
+    note,
+    print_fields,
+    print_json,
+    print_table,
+    progress,
+    size,
+)
+from cli.client.secret_input import ask
+
+
+@click.group()
+def backup() -> None:
+    """Create, verify and restore backups."""
+
+
+def passphrase_option(command: Any) -> Any:
+    return click.option(
+        "--passphrase-file",
+        type=click.File("rb"),
+        help="A file whose first line is the passphrase (- for standard input). Default: you are asked.",
+    )(command)
+
+
+def ask_passphrase(file: Any, *, confirm: bool) -> str:
+    return ask("passphrase", "--passphrase-file", file, confirm=confirm)
+
+
+@backup.command("create")
+@click.argument("destination", type=click.Path(path_type=Path))
+@passphrase_option
+@target_options
+@json_option
+def create(target: Target, destination: Path, passphrase_file: Any, as_json: bool) -> None:
+    """Back up a running node into the folder DESTINATION.
+
+    Everything is encrypted, and each blob is stored once for all backups. The first backup in DESTINATION
+    sets its passphrase, which every restore needs; `heliograph backup passphrase` changes it.
+    """
+    from node.operations.backups.backup import BackupFailed, BackupLine, BackupMade, BackupProgress
+
+    with admin(target) as client:
+        passphrase = ask_passphrase(passphrase_file, confirm=True)
+        body = {"destination": str(destination.absolute()), "passphrase": passphrase}
+        made: BackupMade | None = None
+        with progress() as bar:
+            for line in client.lines("/v1/admin/backups", body, BackupLine):
+                match line:
+                    case BackupProgress(what, done, total):
+                        bar.update(what, done, total)
+                    case BackupMade():
+                        made = line
+                    case BackupFailed(reason):
+                        fail(reason)
+    if made is None:
+        fail("the node stopped before the backup was complete")
+    if as_json:
+        print_json(msgspec.structs.asdict(made))
+    else:
+        streamed = f", {made.blobs_streamed} from other nodes" if made.blobs_streamed else ""
+        shown = {"backup": made.path, "blobs": f"{made.blobs}, {made.blobs_new} of them new{streamed}"}
+        print_fields({**shown, "written": size(made.bytes_new), "took": f"{made.seconds:.1f} s"})
+    if made.unencrypted:
+        note(
+            f"{made.unencrypted} older backups in {destination} are not encrypted. When you no longer "
+            "need them, remove their folders and the folder blobs/"
+        )
+    if made.missing_count:
+        _list_missing(made.missing)
+        fail(f"the backup is complete except for {made.missing_count} blobs. {_reason(made.unreachable)}")
+
+
+def _list_missing(photos: tuple[Any, ...]) -> None:
+    for photo in photos:
+        posts = f"post {', '.join(photo.posts)}" if photo.posts else "a photo without a post"
+        note(f"missing: {posts} by {photo.username} (blob {photo.blob})")
+
+
+def _reason(unreachable: tuple[str, ...]) -> str:
+    if not unreachable:
+        return "No node has an intact copy of them: an older backup may have them"
+    nodes = ", ".join(node[:ID_SHOWN] for node in unreachable)
+    return f"They may be on unreachable nodes ({nodes}): start these, and make another backup"
+
+
+@backup.command("list")
+@click.argument("destination", type=click.Path(path_type=Path, exists=True, file_okay=False))
+@json_option
+def list_backups(destination: Path, as_json: bool) -> None:
+    """List the backups in DESTINATION, oldest first."""
+    from node.operations.backups.backup_format import BackupError, backups_in, read_summary
+
+    try:
+        found = [(folder, read_summary(folder)) for folder in backups_in(destination)]
+    except BackupError as error:
+        fail(str(error))
+    if as_json:
+        print_json([{"path": str(path), **_described(manifest)} for path, manifest in found])
+        return
+    rows = [(path.name, f"{it.began[:19]}Z", it.blobs, size(it.blob_bytes)) for path, it in found]
+    print_table(("backup", "created", "blobs", "size"), rows, empty=f"there are no backups in {destination}")
+
+
+@backup.command("verify")
+@click.argument("path", type=click.Path(path_type=Path))
+@click.option(
+    "--passphrase-file",
+    type=click.File("rb"),
+    help="A file whose first line is the passphrase (- for standard input). With it, files that somebody "
+    "changed are found, too.",
+)
+@json_option
+def verify(path: Path, passphrase_file: Any, as_json: bool) -> None:
+    """Verify a backup by its hashes.
+
+    PATH is a backup, or a destination whose newest backup is meant. Exits with 1 if anything is damaged.
+    """
+    from node.operations.backups.backup_format import BackupError
+    from node.operations.backups.restore import find_backup
+    from node.operations.backups.restore import verify as verify_backup
+
+    passphrase = ask_passphrase(passphrase_file, confirm=False) if passphrase_file else None
+    try:
+        with progress() as bar:
+            found = verify_backup(find_backup(path), bar.update, passphrase)
+    except (BackupError, OSError) as error:
+        fail(str(error))
+    if as_json:
+        print_json(msgspec.structs.asdict(found))
+    else:
+        for finding in found.damage:
+            note(finding)
+        shown = {"backup": found.path, "files": found.files, "blobs": found.blobs, "read": size(found.bytes)}
+        print_fields({**shown, "damaged": found.damage_count})
+    if found.damage_count:
+        fail(f"{found.damage_count} files or blobs are missing or damaged")
+
+
+@backup.command("restore")
+@click.argument("path", type=click.Path(path_type=Path))
+@passphrase_option
+@data_option
+@click.option(
+    "--without-photos",
+    is_flag=True,
+    help="Restore everything else, which takes a fraction of the time and space. Then start the node, let "
+    "other machines join it if one disk is too small, and run `heliograph backup restore-photos`.",
+)
+@json_option
+def restore(path: Path, passphrase_file: Any, data: Path, without_photos: bool, as_json: bool) -> None:
+    """Create a data directory from a backup.
+
+    PATH is a backup, or a destination whose newest backup is meant. The node that starts on the new directory
+    has a new identity and the backup's data. Users have to sign in again.
+    """
+    from node.operations.backups.backup_format import BackupError
+    from node.operations.backups.restore import find_backup
+    from node.operations.backups.restore import restore as restore_backup
+
+    passphrase = ask_passphrase(passphrase_file, confirm=False)
+    try:
+        with progress() as bar:
+            made = restore_backup(
+                find_backup(path),
+                data,
+                passphrase,
+                now=time.time(),
+                on_progress=bar.update,
+                with_photos=not without_photos,
+            )
+    except (BackupError, OSError) as error:
+        fail(str(error))
+    if as_json:
+        print_json(msgspec.structs.asdict(made))
+    else:
+        shown = {"data": made.data, "node": made.node_id, "blobs": f"{made.blobs} ({size(made.bytes)})"}
+        print_fields(shown)
+        note(f"start it with: {called()} node run --data {made.data}")
+        if without_photos:
+            note(f"then restore the photos with: {called()} backup restore-photos {path} --data {made.data}")
+    if made.missing_count:
+        fail(f"restored, but {made.missing_count} blobs are missing or damaged in the backup")
+
+
+@backup.command("restore-photos")
+@click.argument("path", type=click.Path(path_type=Path))
+@passphrase_option
+@target_options
+@json_option
+def restore_photos(target: Target, path: Path, passphrase_file: Any, as_json: bool) -> None:
+    """Restore photos from a backup while the node runs.
+
+    PATH is a backup, or a destination whose newest backup is meant. In a cluster, each photo is sent to the
+    nodes that should store it; one command on one node restores all. Photos that exist are skipped, so an
+    interrupted restore continues where it ended. To restore faster, run it on several nodes at the same time,
+    each with its own copy of the backup.
+    """
+    from node.operations.backups.photo_restore import PhotoLine, PhotoProgress, PhotosFailed, PhotosRestored
+
+    with admin(target) as client:
+        passphrase = ask_passphrase(passphrase_file, confirm=False)
+        body = {"backup": str(path.absolute()), "passphrase": passphrase}
+        made: PhotosRestored | None = None
+        with progress() as bar:
+            for line in client.lines("/v1/admin/backups/restore-photos", body, PhotoLine):
+                match line:
+                    case PhotoProgress():
+                        bar.update(f"photo files, {_time_left(line.seconds_left)}", line.done, line.total)
+                    case PhotosRestored():
+                        made = line
+                    case PhotosFailed(reason):
+                        fail(reason)
+    if made is None:
+        fail("the node stopped before all photos were restored. Start it and repeat the command")
+    if as_json:
+        print_json(msgspec.structs.asdict(made))
+    else:
+        shown = {"restored": f"{made.restored} files ({size(made.bytes)})", "already stored": made.present}
+        print_fields({**shown, "took": f"{made.seconds:.1f} s"})
+    for node, reason in made.errors.items():
+        note(f"node {node[:ID_SHOWN]}: {reason}")
+    _list_missing(made.missing)
+    if made.failed:
+        fail(f"{made.failed} files could not be stored or checked: repeat the command when all nodes run")
+    if made.missing_count:
+        fail(f"{made.missing_count} files are neither in this backup nor on a node: try an older one")
+
+
+def _time_left(seconds: int | None) -> str:
+    if seconds is None:
+        return "estimating the time"
+    return f"{seconds} s left" if seconds < 120 else f"{seconds // 60} min left"
+
+
+@backup.command("passphrase")
+@click.argument("destination", type=click.Path(path_type=Path, exists=True, file_okay=False))
+@passphrase_option
+@click.option(
+    "--new-passphrase-file",
+    type=click.File("rb"),
+    help="A file whose first line is the new passphrase. Default: you are asked.",
+)
+@click.option("--add", is_flag=True, help="Keep the old passphrase, too.")
+def change_passphrase(destination: Path, passphrase_file: Any, new_passphrase_file: Any, add: bool) -> None:
+    """Change the passphrase of the backups in DESTINATION.
+
+    Backups are not rewritten. Earlier copies of DESTINATION still open with the old passphrase.
+    """
+    from node.operations.backups.backup_keys import KeyLost
+    from node.operations.backups.backup_keys import change_passphrase as change
+    from node.operations.backups.seal import WrongPassphrase
+
+    current = ask_passphrase(passphrase_file, confirm=False)
+    new = ask("new passphrase", "--new-passphrase-file", new_passphrase_file, confirm=True)
+    try:
+        count = change(destination, current, new, keep=add)
+    except (WrongPassphrase, KeyLost, ValueError, OSError) as error:
+        fail(str(error))
+    valid = f"; {count} passphrases are valid" if count > 1 else ""
+    note(f"the passphrase of {destination} is changed{valid}")
+
+
+def _described(manifest: Any) -> dict[str, Any]:
+    return {
+        name: getattr(manifest, name) for name in ("began", "node_id", "blobs", "blob_bytes", "missing_count")
+    }

@@ -1,0 +1,592 @@
+"""`heliograph cluster …`: creates a cluster, adds and removes nodes, shows its state, repairs it."""
+
+import json
+import re
+import time
+from collections.abc import Callable, Iterator
+from contextlib import suppress
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Any, Final
+
+import click
+
+from cli.client.admin_client import Target, admin, target_options
+from cli.client.api_client import is_loopback
+from cli.client.node_names import ID_SHOWN, PATH, node_named
+from cli.client.output import (
+    FAILED,
+    Failure,
+    called,
+    fail,
+    json_option,
+    note,
+    print_fields,
+    print_json,
+    print_table,
+    printable,
+    progress,
+    size,
+)
+from cli.operator.layout import COMMANDS
+from cli.operator.rebalance import rebalance
+from cli.operator.stopped_node import stopped_node
+from cluster.status import name_partitions
+
+WATCH_INTERVAL_S: Final = 2.0  # between two requests of --watch
+HOURS: Final = 24.0
+DIFFERENT_SHOWN: Final = 20
+REFUSED_SHOWN: Final = 10
+SENTENCES_SHOWN: Final = 20  # of a status; with many nodes, there can be one for each
+JSON: Final = "application/json"
+TIMED_OUT: Final = re.compile(r"within [\d.]+ s")
+
+
+@click.group()
+def cluster() -> None:
+    """Create and manage a cluster: nodes that replicate all data.
+
+    Start with `heliograph cluster init` on a running node and `heliograph cluster invite`. On another
+    machine, run `heliograph node run --cluster HOST:PORT --join TOKEN`.
+    """
+
+
+for command in (*COMMANDS, rebalance):
+    cluster.add_command(command)
+
+
+def watch_option(command: Any) -> Any:
+    """`--watch`, as the parameter `watch`."""
+    return click.option("--watch", is_flag=True, help="Refresh every two seconds until Ctrl-C.")(command)
+
+
+def _shown(
+    target: Target, path: str, as_json: bool, watch: bool, show: Callable[[Any], None]
+) -> dict[str, Any]:
+    """Show the response once, or with `watch` until Ctrl-C; return the last one."""
+    found: dict[str, Any] = {}
+    while True:
+        try:
+            with admin(target) as client:
+                found = client.get(path, dict)
+        except Failure as failure:
+            if not watch or failure.exit_code == FAILED:
+                raise
+            note(failure.message)  # the node may come back
+        else:
+            if watch and not as_json:
+                click.clear()
+            (print_json if as_json else show)(found)
+        if not watch:
+            return found
+        try:
+            time.sleep(WATCH_INTERVAL_S)
+        except KeyboardInterrupt:
+            return found
+
+
+# --- state -------------------------------------------------------------------------------------
+@cluster.command("status")
+@target_options
+@json_option
+@watch_option
+def status(target: Target, as_json: bool, watch: bool) -> None:
+    """Show the state of the cluster.
+
+    Exits with 1 if something is wrong.
+    """
+    found = _shown(target, f"{PATH}/status", as_json, watch, _show_status)
+    if not found["healthy"]:
+        raise SystemExit(FAILED)
+
+
+def _show_status(found: dict[str, Any]) -> None:
+    if found["alone"]:
+        print_fields({"node": found["node_id"], "cluster": "none"})
+        for sentence in (*found["words"], *found["warnings"]):
+            note(sentence)
+        note(f"`{called()} cluster init` creates a cluster from this node")
+        return
+    print_fields(
+        {
+            "cluster": found["cluster_id"],
+            "nodes": f"{found['heard']} of {found['nodes']} reachable",
+            "writes": found["writes"],
+            "groups": f"{found['groups']}, {found['groups_without_leader']} without a leader",
+            "replicas behind": found["replicas_behind"],
+            "partitions to move": found["changing"],
+        }
+    )
+    is_mixed = len({(one["version"], one["level"]) for one in found["members"] if one["heard"]}) > 1
+    print_table(
+        (
+            *("node", "address", "zone", "reachable", "leads", "votes in", "behind", "lag", "load"),
+            *("photographs", "disk free", "clock", ""),
+        ),
+        [
+            (
+                one["node_id"][:ID_SHOWN],
+                one["address"],
+                one.get("zone", ""),
+                one["heard"],
+                one["leads"],
+                one["votes"],
+                one["behind"],
+                one.get("lag", 0),
+                f"{one.get('load', 0)} %" if one["heard"] else "",
+                size(one.get("blob_bytes", 0)) if one["heard"] else "",
+                size(one["disk_free_bytes"]) if one["heard"] else "",
+                _clock(one) if one["heard"] else "",
+                ", ".join(_remarks(one, found["node_id"], shows_version=is_mixed)),
+            )
+            for one in found["members"]
+        ],
+    )
+    sentences = [*found["words"], *found["warnings"], *found.get("notes", ())]
+    for sentence in sentences[:SENTENCES_SHOWN]:
+        note(sentence)
+    if (more := len(sentences) - SENTENCES_SHOWN) > 0:
+        note(f"and {more} more; --json shows all")
+    if found["healthy"] and not found["warnings"]:
+        note("no problems")
+
+
+def _remarks(member: dict[str, Any], me: str, *, shows_version: bool) -> Iterator[str]:
+    if member["node_id"] == me:
+        yield "this node"
+    if member.get("edge"):
+        yield "edge"
+    if member["full"]:
+        yield "FULL"
+    if member.get("switched_off") and not member.get("edge"):
+        yield "drained"
+    if shows_version and member["heard"]:
+        yield f"version {member['version']}, level {member['level']}"
+
+
+def _clock(member: dict[str, Any]) -> str:
+    off = member["clock_off_ms"]
+    return f"{off:+d} ms"
+
+
+@cluster.command("members")
+@target_options
+@json_option
+@watch_option
+def members(target: Target, as_json: bool, watch: bool) -> None:
+    """List the nodes."""
+
+    def show(found: dict[str, Any]) -> None:
+        print_table(
+            ("node", "address", "zone", "weight", "boots", "level", "joined", "state"),
+            [
+                (
+                    one["node_id"],
+                    one["address"],
+                    one["zone"],
+                    one["weight"],
+                    one["boot"],
+                    one["level"],
+                    one["joined_at"],
+                    ", ".join([one["state"], *["edge"] * one.get("edge", False)]),
+                )
+                for one in found["members"]
+            ],
+            empty="this node is not in a cluster",
+        )
+
+    _shown(target, f"{PATH}/members", as_json, watch, show)
+
+
+@cluster.command("partitions")
+@target_options
+@json_option
+@watch_option
+def partitions(target: Target, as_json: bool, watch: bool) -> None:
+    """List the partitions with their leaders, voters and learners."""
+
+    def show(found: dict[str, Any]) -> None:
+        print_table(
+            ("partition", "leader", "term", "voters", "learners", "applied here", "behind"),
+            [
+                (
+                    "meta" if one["partition"] == found["meta"] else one["partition"],
+                    one["leader"][:ID_SHOWN] or "NONE",
+                    one["term"],
+                    _ids(one["voters"]),
+                    _ids(one["learners"]),
+                    one["applied"],
+                    _ids(one["behind"]),
+                )
+                for one in found["partitions"]
+            ],
+        )
+
+    _shown(target, f"{PATH}/partitions", as_json, watch, show)
+
+
+def _nodes(count: int) -> str:
+    return f"{count} node{'s' * (count != 1)}"
+
+
+def _ids(nodes: list[str]) -> str:
+    return " ".join(node[:ID_SHOWN] for node in nodes)
+
+
+# --- members -----------------------------------------------------------------------------------------
+@cluster.command("init")
+@target_options
+@json_option
+def init(target: Target, as_json: bool) -> None:
+    """Create a cluster from a running node.
+
+    The node keeps its data and continues to serve.
+    """
+    with admin(target) as client:
+        found: dict[str, Any] = client.post(f"{PATH}/init", dict)
+    if as_json:
+        print_json(found)
+        return
+    print_fields(
+        {"cluster": found["cluster_id"], "node": found["node_id"], "address for nodes": found["address"]}
+    )
+    if is_loopback("//" + found["address"]):
+        note(
+            "Only nodes on this machine can reach this address. For others, restart the node with --cluster "
+            "HOST:PORT and an address that they can reach"
+        )
+    note(f"`{called()} cluster invite` prints a token for another node")
+
+
+@cluster.command("invite")
+@click.option(
+    "--hours",
+    default=HOURS,
+    show_default=True,
+    type=click.FloatRange(0.01, 24 * 30),
+    help="How long the token is valid.",
+)
+@target_options
+@json_option
+def invite(hours: float, target: Target, as_json: bool) -> None:
+    """Print a token for a new node.
+
+    It works once. Keep it secret: whoever has it can get all data.
+    """
+    with admin(target) as client:
+        found: dict[str, Any] = client.post(f"{PATH}/invitations", dict, {"hours": hours})
+    if as_json:
+        print_json(found)
+        return
+    click.echo(printable(found["token"]))
+    note(
+        f"valid for one node until {found['expires_at']}. On the other machine:\n"
+        f"  {called()} node run --cluster HOST:PORT --join TOKEN"
+    )
+    note(f"{_nodes(found['free_places'])} can still join")
+
+
+@cluster.command("revoke")
+@click.argument("node")
+@click.option("--accept-data-loss", is_flag=True, help="Also if it has the only reachable copy of a file.")
+@target_options
+@json_option
+def revoke(node: str, accept_data_loss: bool, target: Target, as_json: bool) -> None:
+    """Remove a node permanently.
+
+    NODE is its address or the beginning of its id. Its certificate is rejected from now on, the other nodes
+    take over its replicas, and it stops if it is still running.
+    """
+    with admin(target) as client:
+        body = {"accept_data_loss": True} if accept_data_loss else {}  # older nodes do not know the field
+        found: dict[str, Any] = client.post(f"{PATH}/members/{node_named(client, node)}/revoke", dict, body)
+    if as_json:
+        print_json(found)
+    else:
+        note(
+            f"{found['node_id']} is removed; `{called()} cluster status` shows how its replicas are replaced"
+        )
+
+
+@cluster.command("transfer")
+@click.argument("partition", required=False)
+@click.argument("node", required=False)
+@click.option("--all", "all_of_them", is_flag=True, help="All partitions in which the node votes.")
+@target_options
+@json_option
+def transfer(
+    partition: str | None, node: str | None, all_of_them: bool, target: Target, as_json: bool
+) -> None:
+    """Move the leadership of partitions to a node.
+
+    PARTITION is a number or `meta`. Use `transfer --all NODE` before maintenance of the other machines. After
+    ten minutes, leaders are spread evenly again.
+    """
+    if all_of_them:
+        if partition is None or node is not None:
+            raise click.UsageError("with --all, give only the node")
+        partition, node = None, partition
+    elif partition is None or node is None:
+        raise click.UsageError("give a partition and a node, or --all and a node")
+    if partition is not None and partition != "meta" and not partition.isdecimal():
+        raise click.UsageError(f"{partition!r} is not a partition: give a number or `meta`")
+    with admin(target) as client:
+        wanted = {"node": node_named(client, node or ""), "partition": partition}
+        found: dict[str, Any] = client.post(f"{PATH}/transfer", dict, wanted)
+    if as_json:
+        print_json(found)
+    else:
+        for refused in found["refused"][:REFUSED_SHOWN]:
+            note(f"partition {refused['partition']}: {refused['why']}")
+        if (more := len(found["refused"]) - REFUSED_SHOWN) > 0:
+            note(f"and {more} more partitions; retry when they have a leader")
+        count = found["transferred"]
+        note(f"{count} partition{'' if count == 1 else 's'} transferred")
+    if found["refused"]:
+        raise SystemExit(FAILED)
+
+
+# --- settings ------------------------------------------------------------------------------------------
+@cluster.group("settings")
+def settings() -> None:
+    """Show and change settings of the whole cluster."""
+
+
+@settings.command("get")
+@click.argument("name", required=False)
+@target_options
+@json_option
+def get_settings(name: str | None, target: Target, as_json: bool) -> None:
+    """Show all settings, or one."""
+    with admin(target) as client:
+        found: list[dict[str, Any]] = client.get(f"{PATH}/settings", dict)["settings"]
+    chosen = [one for one in found if name in (None, one["name"])]
+    if not chosen:
+        fail(f"there is no setting {name}; settings: {', '.join(one['name'] for one in found)}")
+    if as_json:
+        print_json(chosen)
+    else:
+        rows = [(one["name"], one["value"], one["default"], one["meaning"]) for one in chosen]
+        print_table(("setting", "value", "default", "meaning"), rows)
+
+
+@settings.command("set")
+@click.argument("name")
+@click.argument("value")
+@target_options
+def set_setting(name: str, value: str, target: Target) -> None:
+    """Change a setting on all nodes. An empty value restores the default."""
+    with admin(target) as client:
+        client.post(f"{PATH}/settings", type(None), {"name": name, "value": value})
+    note(f"{name} is {value}" if value else f"{name} has its default")
+
+
+# --- repair ----------------------------------------------------------------------------------
+@cluster.command("repair")
+@target_options
+@json_option
+def repair(target: Target, as_json: bool) -> None:
+    """Fetch missing blobs on all nodes now."""
+    _started(target, "repair", as_json)
+
+
+@cluster.command("scrub")
+@target_options
+@json_option
+def scrub(target: Target, as_json: bool) -> None:
+    """Verify all blobs on all nodes now. Damaged ones are fetched again."""
+    _started(target, "scrub", as_json)
+
+
+def _started(target: Target, what: str, as_json: bool) -> None:
+    with admin(target) as client:
+        found: dict[str, Any] = client.post(f"{PATH}/{what}", dict)
+    if as_json:
+        print_json(found)
+    else:
+        for one in found["unheard"]:
+            note(f"{one['node_id'][:ID_SHOWN]} ({one['address']}) did not answer: {one['why']}")
+        note(f"{what} started on {_nodes(found['begun'])}")
+    if found["unheard"]:
+        raise SystemExit(FAILED)
+
+
+@cluster.command("digest")
+@target_options
+@json_option
+def digest(target: Target, as_json: bool) -> None:
+    """Compare all replicas byte for byte.
+
+    Writes to a shard wait while one of its partitions is read, about 10 ms per 100,000 rows. Exits with 1 if
+    replicas differ, or if an unreachable node was left out.
+    """
+    with admin(target) as client:
+        found: dict[str, Any] = client.post(f"{PATH}/digest", dict)
+    if as_json:
+        print_json(found)
+    else:
+        for one in found["different"][:DIFFERENT_SHOWN]:
+            note(f"partition {one['partition']} at {one['index']}: {one['digests']}")
+        for sentence in _not_compared(found["unheard"]):
+            note(sentence)
+        for one in found["left_out"]:
+            note(f"node {one['node_id'][:ID_SHOWN]} ({one['address']}) was left out: {one['why']}")
+        note(
+            f"{found['compared']} partitions compared on {_nodes(found['replicas'])} in "
+            f"{found['seconds']:.1f} s: {len(found['different'])} differ"
+        )
+    if found["different"] or found["unheard"] or found["left_out"]:
+        raise SystemExit(FAILED)
+
+
+def _not_compared(errors: list[dict[str, Any]]) -> list[str]:
+    """One sentence per reason, because a single node can be the reason for all partitions."""
+    partitions: dict[str, list[int]] = {}
+    for one in errors:
+        # Reasons may contain the partition's number and the time waited, which differ for each partition.
+        why = TIMED_OUT.sub("in time", one["why"].removeprefix(f"partition {one['partition']}: "))
+        partitions.setdefault(why, []).append(one["partition"])
+    return [
+        f"{len(numbers)} partition{'s were' if len(numbers) > 1 else ' was'} not compared "
+        f"({name_partitions(sorted(numbers))}): {why}"
+        for why, numbers in partitions.items()
+    ]
+
+
+@cluster.command("recover")
+@target_options
+@click.option(
+    "--accept-data-loss", is_flag=True, help="Recover. Without this option, only show what may be lost."
+)
+@json_option
+def recover(target: Target, accept_data_loss: bool, as_json: bool) -> None:
+    """Recover from the permanent loss of a majority.
+
+    Start all nodes that you still have, and run this for one of them. Without --accept-data-loss, it shows
+    what may be lost and changes nothing. With it, the running nodes continue with all their data, and the
+    unreachable ones are revoked and can never return.
+
+    For a stopped node, it makes that node the only member. Photographs that only others store are lost then.
+    """
+    from storage.directory import DirectoryInUse
+    from storage.journal import JournalDamaged, JournalFull
+
+    if target.admin is None:
+        with stopped_node(JournalDamaged, JournalFull), suppress(DirectoryInUse):
+            return _recover_alone(target.data, accept_data_loss, as_json)
+    with admin(target) as client:
+        # Both requests can take minutes, because the plan looks for every file.
+        plan: dict[str, Any] = client.send("GET", f"{PATH}/recovery", dict, b"", JSON)
+        if not as_json:
+            _show_survivors(plan)
+        if not accept_data_loss:
+            if as_json:
+                print_json(plan)
+            elif plan["needed"]:
+                note("nothing was changed; recover with --accept-data-loss")
+            return
+        lost = json.dumps({"lost": [one["node"] for one in plan["lost"]]}).encode()
+        done: dict[str, Any] = client.send("POST", f"{PATH}/recovery", dict, lost, JSON)
+    if as_json:
+        print_json(done)
+    elif plan["needed"]:
+        note(
+            f"the cluster continues with {_nodes(done['survivors'])} and accepts writes; revoked: "
+            f"{_nodes(done['removed'])}. `{called()} cluster status` shows how votes and copies are restored"
+        )
+
+
+def _show_survivors(plan: dict[str, Any]) -> None:
+    if not plan["needed"]:
+        note("every group has a majority: there is nothing to recover from")
+        for one in plan["lost"]:
+            name = one["node"][:ID_SHOWN]
+            note(f"node {name} is unreachable; if it is lost forever, run `{called()} cluster revoke {name}`")
+        return
+    print_table(
+        ("node", "address", "zone", ""),
+        [
+            (one["node"][:ID_SHOWN], one["address"], one["zone"], fate)
+            for kind, fate in (("survivors", "stays"), ("lost", "unreachable: will be revoked"))
+            for one in plan[kind]
+        ],
+    )
+    files = plan["lost_files"]
+    print_fields(
+        {
+            "groups with a majority": f"{plan['groups_kept']}, which lose nothing",
+            "groups without": f"{plan['groups_taken_over']}, which continue from their newest copy",
+            "possibly uncommitted": f"{plan['uncommitted']} commands, which are kept",
+            "photographs lost": f"{files['count']} of {files['of']} files ({size(files['bytes'])})",
+        }
+    )
+    for photo in files["photos"]:
+        posts = f"post {', '.join(photo['posts'])}" if photo["posts"] else "a photo without a post"
+        note(f"lost: {posts} by {photo['username']}")
+    if files["count"]:
+        note(f"`{called()} backup restore-photos` brings back the files that a backup has")
+    note(
+        "Writes that only the unreachable nodes received are lost. If one of these nodes still has its disk, "
+        "start it first. Make sure that the others are stopped: if they are only cut off, the site "
+        "splits in two"
+    )
+
+
+def _recover_alone(data: Path, accept_data_loss: bool, as_json: bool) -> None:
+    """Make a stopped node the only member. Raises DirectoryInUse if it runs."""
+    import msgspec
+
+    from node.operations.maintenance import recovery
+
+    plan = recovery.plan(data)
+    if not as_json:
+        _show_plan(plan)
+    if not accept_data_loss or not plan.needed:
+        if as_json:
+            print_json(msgspec.structs.asdict(plan))
+        elif plan.needed:
+            note("nothing was changed; recover with --accept-data-loss")
+        return
+    if plan.files_lacking and (running := recovery.running_members(plan)):
+        fail(
+            f"{plan.files_lacking} files would be lost, although other nodes still run "
+            f"({_ids(running)}). Start this node, and run the command again: then they all stay members"
+        )
+    with progress() as bar:
+        done = recovery.recover(data, now=time.time(), report=bar.update)
+    if as_json:
+        print_json(msgspec.structs.asdict(done))
+    else:
+        note(f"node {done.node} is the only member now; {done.removed} members are revoked. Start it")
+
+
+def _show_plan(plan: Any) -> None:
+    if not plan.needed:
+        note(f"node {plan.node} is the only member of its cluster: there is nothing to recover from")
+        return
+    open_entries = sum(one.last - one.committed for one in plan.partitions if one.last > one.committed)
+    when = (
+        "never"
+        if plan.last_at_ms is None
+        else datetime.fromtimestamp(plan.last_at_ms / 1000, UTC).isoformat()
+    )
+    print_fields(
+        {
+            "data": plan.data,
+            "node": plan.node,
+            "newest write": when,
+            "partitions": len(plan.partitions),
+            "possibly uncommitted": f"{open_entries} commands, which are kept",
+            "incomplete partitions": sum(one.installing for one in plan.partitions),
+            "photographs lost": f"{plan.files_lacking} of {plan.files} files, which this node does not have",
+        }
+    )
+    print_table(("lost node", "address", "zone"), [(one.node, one.address, one.zone) for one in plan.others])
+    note(
+        "Writes that the lost nodes acknowledged and this one did not receive are lost. Messages between "
+        "partitions may be lost, too"
+    )
+    note(
+        "This node is stopped, so all others count as lost. If you still have any of them, start them and "
+        "this one, and run the command again: then they stay members, and their photographs are kept"
+    )

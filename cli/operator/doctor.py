@@ -1,0 +1,164 @@
+"""`heliograph doctor`: checks an installation from inside, through the node's admin listener, and from
+outside, through the address that people use."""
+
+import ssl
+import time
+from http.client import HTTPConnection, HTTPException, HTTPSConnection
+from pathlib import Path
+from shutil import disk_usage
+from typing import Final
+from urllib.parse import urlsplit
+
+import click
+import msgspec
+
+from cli.client.admin_client import Target, admin, target_options
+from cli.client.output import FAILED, UNREACHABLE, Failure, json_option, note, print_json, printable
+from node.operations.maintenance.diagnosis import (
+    DAY_MS,
+    Connection,
+    Diagnosis,
+    Finding,
+    certificate_age,
+    check_file_system,
+    check_free_space,
+    fine,
+    problem,
+)
+from storage.file_system_type import file_system_type
+
+TIMEOUT_S: Final = 5.0  # for each request to the public URL
+# A proxy that limits uploads rejects them at once. One that buffers them waits for the body instead.
+UPLOAD_TIMEOUT_S: Final = 2.0
+ANSWER_BYTES_MAX: Final = 64 << 10
+
+
+@click.command()
+@target_options
+@json_option
+def doctor(target: Target, as_json: bool) -> None:
+    """Check what commonly goes wrong in a small installation.
+
+    Prints one line of advice for each problem. Exits with 1 if there are problems.
+    """
+    findings = examine(target)
+    if as_json:
+        print_json([msgspec.structs.asdict(one) for one in findings])
+    problems = [one for one in findings if not one.ok]
+    if not as_json:
+        for one in problems:
+            click.echo(printable(f"{one.check}: {one.found}. Advice: {one.advice}"))
+        good = ", ".join(one.check for one in findings if one.ok)
+        count = f"{len(problems) or 'no'} problem{'' if len(problems) == 1 else 's'}"
+        note(f"{count}; these are fine: {good or 'none'}")
+    if problems:
+        raise SystemExit(FAILED)
+
+
+def examine(target: Target) -> list[Finding]:
+    try:
+        with admin(target) as client:
+            found = client.get("/v1/admin/diagnosis", Diagnosis)
+            if not found.public_url:
+                return list(found.findings)
+            outside = from_outside(found.public_url, found.photo_bytes_max)
+            # Now the node has also seen how the proxy passes requests on.
+            return [*client.get("/v1/admin/diagnosis", Diagnosis).findings, *outside]
+    except Failure as failure:
+        if failure.exit_code != UNREACHABLE:
+            raise
+        return _stopped(target.data, failure.message)
+
+
+def _stopped(data: Path, reason: str) -> list[Finding]:
+    """What can be said about a node that does not answer."""
+    if not (data / "node.json").exists():
+        return [problem("node", f"{data} has no data of a node", "name its directory with --data")]
+    found = problem("node", reason.rstrip(".?"), "start it, and look at the last lines of its log")
+    space = check_free_space(disk_usage(data).free)
+    return [found, space, check_file_system(file_system_type(data))]
+
+
+# --- from outside --------------------------------------------------------------------------------------
+def from_outside(url: str, photo_bytes_max: int) -> list[Finding]:
+    """Use the public URL as people do. Redirects are not followed: they would hide a wrong address."""
+    parts = urlsplit(url)
+    path = parts.path.rstrip("/")
+    try:
+        link = _connect(url, TIMEOUT_S)
+        try:
+            link.request("GET", f"{path}/v1/connection")
+            found = [_certificate(link)] if isinstance(link, HTTPSConnection) else []
+            answer = link.getresponse()
+            body = answer.read(ANSWER_BYTES_MAX)
+        finally:
+            link.close()
+    except ssl.SSLCertVerificationError as error:
+        advice = "get a certificate that browsers accept, for example with Caddy"
+        return [problem("certificate", f"{url}: {error.verify_message}", advice)]
+    except (OSError, HTTPException) as error:
+        advice = "check the DNS name, the proxy and the firewall; some routers only reach it from outside"
+        return [problem("address", f"{url} does not answer from this machine ({error})", advice)]
+    try:
+        seen = msgspec.json.decode(body, type=Connection)
+    except msgspec.DecodeError:
+        if where := answer.getheader("Location"):
+            other = where.removesuffix("/v1/connection")
+            advice = f"set http.public_url to {other} if that is this site, or change the redirect"
+            return [*found, problem("address", f"{url} redirects people to {other}", advice)]
+        found.append(
+            problem(
+                "address",
+                f"{url} leads to something else (status {answer.status})",
+                "check the proxy's target",
+            )
+        )
+        return found
+    return [*found, _as_seen(url, seen), _uploads(url, path, photo_bytes_max)]
+
+
+def _connect(url: str, timeout_s: float) -> HTTPConnection:
+    parts = urlsplit(url)
+    link = HTTPSConnection if parts.scheme == "https" else HTTPConnection
+    return link(parts.hostname or "", parts.port, timeout=timeout_s)
+
+
+def _certificate(link: HTTPSConnection) -> Finding:
+    """The age of the certificate of an open connection, which Python has verified."""
+    assert isinstance(link.sock, ssl.SSLSocket)
+    certificate = link.sock.getpeercert() or {}
+    ends_s = ssl.cert_time_to_seconds(str(certificate["notAfter"]))
+    return certificate_age(int((ends_s - time.time()) * 1000 // DAY_MS))
+
+
+def _as_seen(url: str, seen: Connection) -> Finding:
+    if url.startswith("https:") and not seen.https and seen.forwarded != "ignored":
+        return problem(
+            "address",
+            "the node does not learn that people use https",
+            "let the proxy send X-Forwarded-Proto and X-Forwarded-For (docs/proxy.md)",
+        )
+    return fine("address", f"{url} leads to this site")
+
+
+def _uploads(url: str, path: str, photo_bytes_max: int) -> Finding:
+    """Announce the largest photo, without sending it."""
+    link = _connect(url, UPLOAD_TIMEOUT_S)
+    try:
+        link.putrequest("POST", f"{path}/v1/photos")
+        link.putheader("Content-Type", "image/jpeg")
+        link.putheader("Content-Length", str(photo_bytes_max))
+        link.endheaders()
+        status = link.getresponse().status
+    except (OSError, HTTPException):
+        status = 0
+    finally:
+        link.close()
+    if status == 413:
+        size = f"{photo_bytes_max >> 20} MiB"
+        return problem(
+            "uploads",
+            f"the proxy rejects photos of {size}",
+            "raise its limit (nginx: client_max_body_size 0)",
+        )
+    return fine("uploads", "large photos pass the proxy")

@@ -1,0 +1,229 @@
+"""`heliograph node run|status|reindex|check|compact|reset-boots|drop-journal`."""
+
+import gc
+from pathlib import Path
+from typing import Any
+
+import click
+
+from cli.client.admin_client import Target, admin, data_option, target_options
+from cli.client.output import fail, json_option, note, print_fields, print_json, progress, size
+from cli.operator.stopped_node import stopped_node
+
+
+@click.group()
+def node() -> None:
+    """Run, check and repair a node."""
+
+
+def _address(
+    _context: click.Context, parameter: click.Parameter, value: str | None
+) -> tuple[str, str] | None:
+    if value is None:
+        return None
+    host, colon, port = value.rpartition(":")
+    bare = host.removeprefix("[").removesuffix("]")
+    if not colon or not bare or not port.isdecimal() or (":" in bare and bare == host):
+        raise click.BadParameter(f"{value!r}: write HOST:PORT, for example 127.0.0.1:8000 or [::1]:8000")
+    return bare, port
+
+
+@node.command("run")
+@data_option
+@click.option("--http", "http", metavar="HOST:PORT", callback=_address, help="The public listener.")
+@click.option("--admin", "admin_at", metavar="HOST:PORT", callback=_address, help="The admin listener.")
+@click.option(
+    "--cluster", "peers", metavar="HOST:PORT", callback=_address, help="The listener for other nodes."
+)
+@click.option(
+    "--zone",
+    metavar="NAME",
+    help="Nodes that fail together, for example a building. Leaders and copies are spread over zones.",
+)
+@click.option(
+    "--edge",
+    is_flag=True,
+    help="Join as an edge node, which serves readers. It only caches photographs, and never votes.",
+)
+@click.option(
+    "--join",
+    "token",
+    metavar="TOKEN",
+    help="Join a cluster with the token that `heliograph cluster invite` printed.",
+)
+@click.option("--config", type=click.Path(path_type=Path), help="A TOML file of settings.")
+@click.option("--set", "flags", metavar="KEY=VALUE", multiple=True, help="One setting. Repeat for more.")
+def run(
+    data: Path,
+    http: tuple[str, str] | None,
+    admin_at: tuple[str, str] | None,
+    peers: tuple[str, str] | None,
+    zone: str | None,
+    edge: bool,
+    token: str | None,
+    config: Path | None,
+    flags: tuple[str, ...],
+) -> None:
+    """Run a node on a data directory until SIGINT or SIGTERM.
+
+    With --join, the node joins a cluster. The token is needed only once. Nodes of a cluster connect to each
+    other on the --cluster address.
+
+    Settings come from --set, then HELIOGRAPH_SECTION_KEY in the environment, then --config, then defaults;
+    `heliograph config show` lists them.
+    """
+    gc.disable()  # importing creates no garbage, and searching for it takes a fifth of the time
+    from cli.operator.serve import run_until_signal
+
+    gc.enable()
+
+    named = [("http", http), ("admin", admin_at), ("cluster", peers)]
+    addresses = [
+        flag for section, at in named if at for flag in (f"{section}.host={at[0]}", f"{section}.port={at[1]}")
+    ]
+    if zone is not None:
+        addresses.append(f"cluster.zone={zone}")
+    if edge:
+        addresses.append("cluster.edge=true")
+    code = run_until_signal(data, [*flags, *addresses], config, token)
+    raise SystemExit(code)
+
+
+@node.command("status")
+@target_options
+@json_option
+def status(target: Target, as_json: bool) -> None:
+    """Show the state of a running node."""
+    with admin(target) as client:
+        found: dict[str, Any] = client.get("/v1/admin/status", dict)
+        members: list[dict[str, Any]] = client.get("/v1/admin/cluster/status", dict)["members"]
+    (own,) = (member for member in members if member["node_id"] == found["node_id"])
+    # A node that still runs an earlier version does not report them.
+    found |= {name: own[name] for name in ("journal_damage", "replicas_differing") if name in own}
+    if as_json:
+        print_json(found)
+        return
+    for name in [name for name in found if name.endswith("_bytes")]:
+        found[name.removesuffix("_bytes")] = size(found.pop(name))
+    found["full"] = found["full"] or "no"
+    for name in ("disk_warning", "shard_damage"):
+        found[name] = found[name] or "none"
+    print_fields({name.replace("_", " "): value for name, value in found.items()})
+
+
+@node.command("reindex")
+@target_options
+@json_option
+def reindex(target: Target, as_json: bool) -> None:
+    """Build the search index of a running node again.
+
+    Searches use the present index until the new one is complete; `heliograph node status` shows the progress.
+    """
+    with admin(target) as client:
+        client.post("/v1/admin/search/reindex", type(None))
+    if as_json:
+        print_json({"reindexing": True})
+    else:
+        note("the search index is built again; until then, searches use the present one")
+
+
+@node.command("check")
+@data_option
+@json_option
+def check(data: Path, as_json: bool) -> None:
+    """Check all data of a stopped node.
+
+    Changes nothing. Exits with 1 if data is damaged.
+    """
+    import msgspec
+
+    from node.operations.maintenance.check import check as check_node
+
+    with stopped_node(), progress() as bar:
+        found = check_node(data, bar.update)
+    if as_json:
+        print_json(msgspec.structs.asdict(found))
+    else:
+        for finding in found.damage:
+            note(finding)
+        print_fields(
+            {
+                "data": found.path,
+                "node": found.node_id,
+                "rows": sum(found.rows.values()),
+                "journal": f"{found.journal_entries} commands, {found.journal_ahead} of them not applied yet",
+                "blobs": f"{found.blobs} ({size(found.blob_bytes)})",
+                "partitions compared": "yes"
+                if found.at_rest
+                else "no: messages were pending, or data is unreadable",
+                "damage": found.damage_count,
+            }
+        )
+    if found.damage_count:
+        count = found.damage_count
+        fail(f"{count} damaged item{'s' * (count != 1)}; restore a backup")
+
+
+@node.command("compact")
+@data_option
+@json_option
+def compact(data: Path, as_json: bool) -> None:
+    """Free disk space that a stopped node no longer uses."""
+    import msgspec
+
+    from node.operations.maintenance.compaction import NoRoom
+    from node.operations.maintenance.compaction import compact as compact_node
+    from storage.journal import JournalDamaged, JournalFull
+
+    with stopped_node(JournalDamaged, JournalFull, NoRoom), progress() as bar:
+        done = compact_node(data, bar.update)
+    if as_json:
+        print_json(msgspec.structs.asdict(done))
+        return
+    shards = f"{size(done.shards_before)} → {size(done.shards_after)}"
+    print_fields({"shards": shards, "journal": f"{size(done.journal_before)} → {size(done.journal_after)}"})
+
+
+@node.command("reset-boots")
+@data_option
+@json_option
+def reset_boots(data: Path, as_json: bool) -> None:
+    """Allow a copied data directory to start.
+
+    A node refuses to start (`stale_boot`) if its directory was restored from a copy. Use this only for a node
+    without a cluster, and only if no other copy will run. A missing or damaged `boots` file needs no command:
+    the next start creates it.
+    """
+    from node.operations.maintenance.boot_count import NotAlone, reset
+
+    with stopped_node(NotAlone):
+        boots = reset(data)
+    if as_json:
+        print_json({"boots": boots})
+    else:
+        print_fields({"starts counted": boots})
+
+
+@node.command("drop-journal")
+@data_option
+@click.option("--accept-data-loss", is_flag=True, help="Confirm that the last writes may be lost.")
+@json_option
+def drop_journal(data: Path, accept_data_loss: bool, as_json: bool) -> None:
+    """Discard a damaged journal.
+
+    For a stopped node without a cluster. Writes that were acknowledged in the last moments before it stopped
+    may be lost; everything else is in the shards. The journal's files are moved to another folder.
+    """
+    import msgspec
+
+    from node.operations.maintenance.drop_journal import NotAlone
+    from node.operations.maintenance.drop_journal import drop_journal as drop
+
+    if not accept_data_loss:
+        raise click.UsageError("the last writes before the node stopped may be lost: add --accept-data-loss")
+    with stopped_node(NotAlone):
+        done = drop(data)
+    if as_json:
+        print_json(msgspec.structs.asdict(done))
+    else:
+        print_fields({"commands in the shards": done.applied, "journal moved to": done.put_aside})

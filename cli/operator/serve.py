@@ -1,0 +1,209 @@
+"""Runs a node from the command line: signals, the greeting, restarts after damage, and error messages.
+
+Operational errors (a port in use, a locked data directory, a damaged journal) end with one line. A traceback
+means a bug. Both exit with 1.
+"""
+
+import errno
+import signal
+import ssl
+import sys
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+from typing import Final
+
+import click
+import msgspec
+import trio
+
+from cli.client.admin_client import DATA
+from cli.client.output import DENIED, FAILED, USAGE, called, message, printable
+from cli.operator.crash_restart import Restarts
+from cluster.partition.commands import Refused
+from cluster.peers.certificates import BadCertificate
+from cluster.peers.hello import STALE_BOOT
+from node.app import Addresses, run_node
+from node.membership.join_state import CannotJoin, Expelled
+from node.operations.maintenance.boot_count import COMMAND as RESET_BOOTS
+from node.operations.maintenance.crash_log import report_damage
+from node.operations.maintenance.drop_journal import COMMAND as DROP_JOURNAL
+from node.operations.maintenance.shard_watch import ShardsDamaged
+from node.operations.maintenance.startup import StoppedEarly
+from node.runtime.cluster_secret import SecretLost
+from node.runtime.listeners import CannotListen
+from node.runtime.logs import get_logger, set_up
+from node.runtime.settings import Settings, SettingsError, load
+from storage.blobs import BlobsFailed
+from storage.directory import DirectoryDamaged, DirectoryForeign, DirectoryInUse, DirectoryTooNew
+from storage.journal import JournalDamaged, JournalFailed, JournalFull
+from storage.records import RecordDamaged, RecordTooNew
+from storage.shard import UNREADABLE, ShardFull
+
+log = get_logger("node")
+
+# Operational errors: their messages tell an operator more than a traceback.
+OPERATIONAL_ERRORS: Final = (
+    *(DirectoryInUse, DirectoryForeign, DirectoryTooNew, DirectoryDamaged),
+    *(JournalDamaged, JournalFailed, JournalFull, RecordDamaged, RecordTooNew, BlobsFailed),
+    *(ShardFull, ShardsDamaged, *UNREADABLE),
+    *(Refused, SettingsError, ssl.SSLError, BadCertificate, SecretLost, CannotListen, CannotJoin, Expelled),
+)
+
+
+def run_until_signal(data: Path, flags: Sequence[str], config: Path | None, token: str | None = None) -> int:
+    """Run the node; return the exit code."""
+    try:
+        settings = load(flags=flags, config=config)
+    except SettingsError as error:
+        click.echo(f"Error: {message(str(error))}", err=True)
+        return USAGE
+    terminal = sys.stderr.isatty()
+    if terminal and "logs.format" not in settings.sources:
+        settings = msgspec.structs.replace(
+            settings, logs=msgspec.structs.replace(settings.logs, format="console")
+        )
+    set_up(form=settings.logs.format, level=settings.logs.level)
+    return trio.run(_run, data, settings, token, Restarts())
+
+
+async def _run(data: Path, settings: Settings, token: str | None, restarts: Restarts) -> int:
+    """Run the node. If it finds damaged data, restart it at once, because the start repairs them."""
+    while True:
+        serving = trio.Event()
+        try:
+            await _run_node(data, settings, token, serving, restarts)
+        except Exception as error:  # noqa: BLE001  # the outermost frame reports every error
+            if any(isinstance(leaf, StoppedEarly) for leaf in leaves(error)):
+                return 0
+            if not (_is_damage(error) and restarts.take()):
+                return _report(error, data, settings, serving.is_set())
+            reason = "; ".join(str(leaf) for leaf in leaves(error))
+            log.error("restarting_to_repair", reason=reason)
+            report_damage(data, reason)
+        else:
+            return 0
+
+
+def _is_damage(error: BaseException) -> bool:
+    causes = [leaf for leaf in leaves(error) if not isinstance(leaf, trio.Cancelled)]
+    return any(isinstance(leaf, (ShardsDamaged, RecordDamaged, *UNREADABLE)) for leaf in causes)
+
+
+async def _run_node(
+    data: Path, settings: Settings, token: str | None, serving: trio.Event, restarts: Restarts
+) -> None:
+    stop = trio.Event()
+    with trio.open_signal_receiver(signal.SIGINT, signal.SIGTERM) as signals:
+        async with trio.open_nursery() as nursery:
+
+            async def listen() -> None:
+                async for number in signals:
+                    if stop.is_set():
+                        log.warning("stopping_at_once", signal=signal.Signals(number).name)
+                        nursery.cancel_scope.cancel()
+                    stop.set()
+
+            async def ended() -> None:
+                await run_node(data, settings, stop, token, task_status=started)
+                nursery.cancel_scope.cancel()
+
+            started = _Started(data, settings, serving, restarts)
+            nursery.start_soon(listen)
+            nursery.start_soon(ended)
+
+
+class _Started:
+    """Prints the greeting when `run_node` reports that the node serves."""
+
+    def __init__(self, data: Path, settings: Settings, serving: trio.Event, restarts: Restarts) -> None:
+        self._data = data
+        self._settings = settings
+        self._serving = serving
+        self._restarts = restarts
+
+    def started(self, value: Addresses | None = None) -> None:
+        self._serving.set()
+        self._restarts.serves()
+        if value is not None and self._settings.logs.format == "console":
+            click.echo(greeting(value, self._data), err=True)
+
+
+def greeting(at: Addresses, data: Path) -> str:
+    """The node's addresses, and commands to try."""
+    setup = (
+        f"""
+  This site has no admin yet. Open this link to create your account and name the site:
+    {at.setup}
+"""
+        if at.setup
+        else ""
+    )
+    return f"""
+  Heliograph is running.
+
+    web app and API    {at.http.url}    (API docs: {at.http.url}/docs)
+    admin listener     {at.admin.url}    ({called()} node status{_data_flag(data)})
+    data directory     {printable(str(data.resolve()))}
+{setup}
+  In another terminal, sign up and post a photo:
+    {called()} login YOUR-NAME --sign-up --url {at.http.url}
+    {called()} post PHOTO.jpg
+  README.md shows the same with curl. Press Ctrl-C to stop the node.
+"""
+
+
+def _data_flag(data: Path) -> str:
+    """The option with which commands find this node, if they need one."""
+    return "" if data == Path(DATA) else f" --data {data}"
+
+
+def leaves(error: BaseException) -> Iterator[BaseException]:
+    """The exceptions in nested groups."""
+    if isinstance(error, BaseExceptionGroup):
+        for inner in error.exceptions:
+            yield from leaves(inner)
+    else:
+        yield error
+
+
+def _report(error: BaseException, data: Path, settings: Settings, serving: bool) -> int:
+    causes = [leaf for leaf in leaves(error) if not isinstance(leaf, trio.Cancelled)]
+    messages = [text for cause in causes if (text := _operational(cause, data, serving))]
+    if causes and len(messages) == len(causes):
+        for text in dict.fromkeys(messages):
+            log.error("node_cannot_run", reason=text, data=str(data))
+            if settings.logs.format == "json":
+                click.echo(f"Error: {message(text)}", err=True)
+        return DENIED if any(isinstance(cause, Expelled) for cause in causes) else FAILED
+    log.critical("node_failed", exc_info=error)
+    return FAILED
+
+
+def _operational(error: BaseException, data: Path, serving: bool) -> str:
+    """The message for an operational error; empty for a bug."""
+    if isinstance(error, JournalDamaged):
+        return (
+            f"the journal is damaged: {error}. On a node without a cluster, run "
+            f"`{DROP_JOURNAL} --data {data}`; the last writes may be lost. Revoke a member of a cluster, and "
+            "let a new node join"
+        )
+    if isinstance(error, UNREADABLE):
+        return (
+            f"a shard is damaged: {error}. Restore a backup into another directory, and keep this one for "
+            "analysis"
+        )
+    if isinstance(error, ShardFull):
+        return f"{error}. Nothing is lost. Free disk space and start the node again"
+    if isinstance(error, CannotListen):
+        return f"{error}; choose other addresses with --http, --admin and --cluster"
+    if isinstance(error, Refused) and error.code == STALE_BOOT:
+        return f"{error}. If no other copy will run, use `{RESET_BOOTS} --data {data}`"
+    if isinstance(error, OPERATIONAL_ERRORS):
+        return str(error)
+    if isinstance(error, OSError) and not serving:
+        if error.filename:
+            return f"{error.filename}: {error.strerror}"
+        if error.errno in (errno.ENOSPC, errno.EDQUOT):
+            return f"there is no disk space: {error.strerror}. Free a few MiB and start the node again"
+        return str(error)
+    return ""

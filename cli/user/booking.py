@@ -1,0 +1,304 @@
+"""`heliograph booking`: events with seats, for their organisers."""
+
+from contextlib import suppress
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Any, Final
+
+import click
+import msgspec
+
+from cli.client.admin_client import failure
+from cli.client.api_client import ApiClient, api_command
+from cli.client.confirmation import confirm
+from cli.client.confirmation import number as checked_number
+from cli.client.output import FAILED, Failure, fail, json_option, note, print_json, print_result, print_table
+from cli.client.text_files import read_file
+
+EVENTS: Final = "/v1/booking/events"
+PAGE: Final = 100
+TIME: Final = "%Y-%m-%d %H:%M"
+
+
+class EventData(msgspec.Struct, frozen=True):
+    """The fields of the API's event that the commands need."""
+
+    id: str
+    title: str
+    starts_at: str
+    phase: str
+    seats: int
+    free: int
+    waiting: int
+    per_account: int
+    opens_at: str
+    sale: str
+
+
+@click.group("booking")
+def booking() -> None:
+    """Let others book seats at your exhibitions, workshops, photo walks and concerts.
+
+    EVENT is the id that `create` and `list` show.
+    """
+
+
+@booking.command("create")
+@click.argument("title")
+@click.option("--starts", required=True, help="When the event begins, such as 2027-03-01T19:30+01:00.")
+@click.option("--seats", type=click.IntRange(1), help="How many people can come.")
+@click.option(
+    "--plan",
+    type=click.Path(exists=True, dir_okay=False, path_type=Path),
+    help="A JSON file with rows of seats, instead of --seats: docs/booking.md.",
+)
+@click.option("--place", default="", help="Where it is.")
+@click.option("--text", default="", help="What people should know.")
+@click.option("--opens", help="When booking begins.  [default: now]")
+@click.option("--per-account", type=click.IntRange(1, 20), default=4, show_default=True, help="Seats.")
+@click.option("--draw", is_flag=True, help="Draw lots among everybody who asks before the opening.")
+@click.option("--followers", is_flag=True, help="Only your followers see the event.")
+@api_command
+@json_option
+def create(
+    api: ApiClient,
+    title: str,
+    starts: str,
+    seats: int | None,
+    plan: Path | None,
+    place: str,
+    text: str,
+    opens: str | None,
+    per_account: int,
+    draw: bool,
+    followers: bool,
+    as_json: bool,
+) -> None:
+    """Create an event with TITLE."""
+    if (seats is None) == (plan is None):
+        raise click.UsageError("use either --seats or --plan")
+    body: dict[str, Any] = {
+        "title": title,
+        "starts_at": _moment("--starts", starts),
+        "place": place,
+        "text": text,
+        "per_account": per_account,
+        "sale": "draw" if draw else "first_come",
+        "audience": "followers" if followers else "everyone",
+    }
+    if opens is not None:
+        body["opens_at"] = _moment("--opens", opens)
+    if plan is not None:
+        try:
+            body["plan"] = msgspec.json.decode(read_file(plan))
+        except msgspec.DecodeError as error:
+            fail(f"{plan} is not valid JSON: {error}")
+    else:
+        body["seats"] = seats
+    made = api.call("POST", EVENTS, dict[str, Any], json=body)
+    print_result(made, f"created the event {made['id']} with {made['seats']} seats", as_json)
+
+
+@booking.command("list")
+@api_command
+@json_option
+def list_events(api: ApiClient, as_json: bool) -> None:
+    """List your events."""
+    found = _pages(api, EVENTS, "events", list="organised")
+    if as_json:
+        print_json(found)
+        return
+    events = msgspec.convert(found, list[EventData])
+    rows = [
+        (one.id, one.title, _local(one.starts_at), one.phase, f"{one.free} of {one.seats}", one.waiting)
+        for one in events
+    ]
+    print_table(("event", "title", "starts", "booking", "free", "waiting"), rows, empty="you have no events")
+
+
+@booking.command("open")
+@click.argument("event")
+@api_command
+@json_option
+def open_event(api: ApiClient, event: str, as_json: bool) -> None:
+    """Let people book now. With a draw, it is held."""
+    body = {"opens_at": datetime.now(UTC).isoformat()}
+    changed = api.call("PATCH", _path(event), dict[str, Any], json=body)
+    print_result(changed, f"booking is open: {changed['title']}", as_json)
+
+
+@booking.command("bookings")
+@click.argument("event")
+@click.option(
+    "--csv",
+    "file",
+    type=click.Path(dir_okay=False, path_type=Path),
+    metavar="FILE",
+    help="Save a table for spreadsheets, with the codes of the tickets.",
+)
+@api_command
+@json_option
+def bookings(api: ApiClient, event: str, file: Path | None, as_json: bool) -> None:
+    """List who has seats."""
+    if file is not None:
+        api.call(
+            "GET", f"{_path(event)}/bookings", dict, params={"limit": "1"}
+        )  # whose errors are for people
+        answer = api.answer("GET", f"/events/{event}/bookings.csv", params={"form": "comma"})
+        if not answer.is_success:
+            raise failure(answer.status_code, answer.content)
+        file.write_bytes(answer.content)
+        note(f"saved as {file}")
+        return
+    found = _pages(api, f"{_path(event)}/bookings", "bookings")
+    if as_json:
+        print_json(found)
+        return
+    rows = [
+        (
+            one["id"],
+            one["user"]["username"] if one["user"] else "",
+            one["count"],
+            ", ".join(one["seats"]),
+            one["state"],
+            _local(one["checked_in_at"]) if one["checked_in_at"] else "",
+        )
+        for one in found
+    ]
+    print_table(("booking", "user", "count", "seats", "state", "checked in"), rows, empty="nobody yet")
+
+
+@booking.command("take-back")
+@click.argument("event")
+@click.argument("number", metavar="BOOKING")
+@api_command
+def take_back(api: ApiClient, event: str, number: str) -> None:
+    """Free the seats of a BOOKING, as `bookings` lists them. The waiting list gets them."""
+    api.call("DELETE", f"{_path(event)}/reservations/{checked_number(number)}", type(None))
+    note("the seats are free")
+
+
+@booking.command("cancel")
+@click.argument("event")
+@click.option("--message", default="", help="What everybody with seats and everybody who waits is told.")
+@click.option("--yes", is_flag=True, help="Do not ask for confirmation.")
+@api_command
+def cancel(api: ApiClient, event: str, message: str, yes: bool) -> None:
+    """Cancel an event, and delete it with its bookings.
+
+    Everybody with seats and everybody who waits is notified.
+    """
+    path = _path(event)
+    confirm(f"Cancel the event {event}, and delete all its bookings?", yes)
+    api.call("DELETE", path, type(None), params={"message": message})
+    note("the event is cancelled")
+
+
+@booking.command("draw")
+@click.argument("event")
+@api_command
+@json_option
+def draw_result(api: ApiClient, event: str, as_json: bool) -> None:
+    """Show the order in which people were drawn, after checking it."""
+    from hashlib import sha256
+
+    found = api.call("GET", f"{_path(event)}/draw", dict[str, Any])
+    if found["secret"] is None:
+        fail("the draw was not held yet; it is held when booking opens")
+    secret = bytes.fromhex(found["secret"])
+    if sha256(secret).hexdigest() != found["secret_hash"]:
+        fail("the secret does not have the hash that was published before")
+    order = sorted(found["entries"], key=lambda entry: sha256(secret + bytes.fromhex(entry)).digest())
+    if as_json:
+        print_json({**found, "order": order})
+        return
+    for number, entry in enumerate(order, 1):
+        click.echo(f"{number}\t{entry}")
+
+
+@booking.command("verify")
+@click.argument("event")
+@api_command
+@json_option
+def verify(api: ApiClient, event: str, as_json: bool) -> None:
+    """Check from the log whether it was everybody's turn.
+
+    Everybody who sees an event can do this. Exits with 1 if something was wrong.
+    """
+    from node.features.booking.verification import Replay, outcomes_of
+
+    data = api.call("GET", _path(event), dict[str, Any])
+    draw = data["draw"] or {}
+    secret = bytes.fromhex(draw.get("secret") or "")
+    replay = Replay(secret)
+    for one in _pages(api, f"{_path(event)}/log", "rounds"):
+        replay.add(one["number"], one["arrived"], outcomes_of(one["entries"]))
+    result = {
+        "seats": replay.capacity,
+        "given": len(replay.taken),
+        "requests": replay.requests,
+        "late": replay.late,
+        "problems": replay.problems,
+    }
+    if as_json:
+        print_json(result)
+    elif not replay.problems:
+        late = f"; {replay.late} arrived after their turn" if replay.late else ""
+        note(
+            f"{len(replay.taken)} of {replay.capacity} seats are taken, none twice, and {replay.requests} "
+            f"requests were served in order{late}"
+        )
+    if replay.problems:
+        raise Failure("\n".join(["the log has problems:", *replay.problems]), FAILED)
+
+
+@booking.command("check-in")
+@click.argument("event")
+@click.argument("code")
+@api_command
+@json_option
+def check_in(api: ApiClient, event: str, code: str, as_json: bool) -> None:
+    """Check in the holder of the ticket with this CODE. Exits with 1 if it was used before."""
+    found = api.call("POST", f"{_path(event)}/check-in", dict[str, Any], json={"code": code})
+    name = found["user"]["username"] if found["user"] else "somebody"
+    seats = f" ({', '.join(found['seats'])})" if found["seats"] else ""
+    if as_json:
+        print_json(found)
+    elif found["is_first"]:
+        note(f"welcome, {name}: {found['count']} seats{seats}")
+    if not found["is_first"]:
+        raise Failure(f"this ticket of {name} was used before, at {_local(found['checked_in_at'])}", FAILED)
+
+
+def _path(event: str) -> str:
+    """Raises click.UsageError."""
+    if not event.isascii() or not event.isdigit():
+        raise click.UsageError(f"{event!r} is not the id of an event")
+    return f"{EVENTS}/{event}"
+
+
+def _moment(option: str, text: str) -> str:
+    """A time with its zone; without one, that of this computer is meant. Raises click.UsageError."""
+    try:
+        return datetime.fromisoformat(text).astimezone().isoformat()
+    except (ValueError, OverflowError):
+        raise click.UsageError(f"{option}: {text!r} is not a time such as 2027-03-01T19:30") from None
+
+
+def _local(time: str) -> str:
+    at = datetime.fromisoformat(time)
+    with suppress(OverflowError):  # at the end of the year 9999
+        at = at.astimezone()
+    return at.strftime(TIME)
+
+
+def _pages(api: ApiClient, path: str, name: str, **query: str) -> list[Any]:
+    """All items of a list."""
+    found: list[Any] = []
+    query["limit"] = str(PAGE)
+    while True:
+        page = api.call("GET", path, dict[str, Any], params=query)
+        found += page[name]
+        if page["next_cursor"] is None:
+            return found
+        query["cursor"] = page["next_cursor"]

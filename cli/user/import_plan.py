@@ -1,0 +1,317 @@
+"""What `heliograph import` finds in the documents of archives.
+
+The node reads the items of a document and returns posts (`node/features/imports/api.py`). Here is only what
+every format needs: finding documents, and sending their items in batches.
+"""
+
+import re
+from collections.abc import Iterator
+from functools import cache
+from typing import Final
+
+import msgspec
+
+from cli.client.admin_client import failure
+from cli.client.api_client import ApiClient, ShortUser
+from cli.client.patient_calls import patient
+from cli.user.archive_files import DAMAGED, Archive, Member
+from node.runtime.text_input import NotText, decode, marked_encoding
+
+DOCUMENT_BYTES_MAX: Final = 256 << 20  # 100,000 posts of a large archive have 100 MB
+ITEMS_MAX: Final = 200  # in one request
+BATCH_BYTES: Final = 500_000
+ITEM_BYTES_MAX: Final = 500_000  # with the fields that are only wanted
+PATH_MAX: Final = 1000
+BAD_ITEMS: Final = (400, 413, 422)  # the response to items that cannot be decoded
+NUL: Final = re.compile(rb"(?<!\\)((?:\\\\)*)\\u0000")  # nodes refuse this character everywhere
+WINDOWS: Final = "cp1252"  # the encoding of texts that are not in UTF-8 and have no mark
+TOP: Final = ""  # the document is the list
+WHOLE: Final = "."  # the document is the only item
+
+
+class Document(msgspec.Struct, frozen=True):
+    """A document that the node can read."""
+
+    pattern: str
+    list: str
+    is_text: bool = False
+    unused: tuple[str, ...] = ()  # fields of items that need not be sent
+    wanted: tuple[str, ...] = ()  # those of them that are sent if the item is small enough
+    single: str = ""  # a document with this field, or one of the next, is itself the only item
+    singles: tuple[str, ...] = ()
+    within: str = ""  # items with this field stand for the items of that list
+    separator: str = ""  # what each item of a text begins with; otherwise its lines are the items
+
+
+class Documents(msgspec.Struct, frozen=True):
+    documents: tuple[Document, ...]
+    fetches: bool = False  # whether the node fetches photos that an archive only links to
+    other_services: dict[str, str] = {}  # whose archives cannot be imported, with patterns for their paths
+
+
+class WantedFile(msgspec.Struct):
+    """A file that a post needs."""
+
+    path: str
+    uploaded: dict[str, str] | None = None  # how the node names the file
+
+
+class Captions(WantedFile):
+    """Subtitles of a video."""
+
+    language: str = ""
+    label: str = ""
+
+
+class GuestPhoto(WantedFile):
+    name: str = ""  # of the guest
+
+
+class FileOfPost(WantedFile):
+    alt: str = ""
+    url: str = ""
+    focus: tuple[int, int] | None = None
+    captions: list[Captions] = []
+
+
+class Comment(msgspec.Struct, frozen=True):
+    text: str
+    created_at: str
+
+
+class FoundPost(msgspec.Struct):
+    """A post of an archive: what is sent back, and what its upload still needs."""
+
+    key: str
+    name: str
+    created_at: str
+    files: list[FileOfPost]
+    caption: str = ""
+    location: str = ""
+    date: str | None = None
+    license: str | None = None
+    show_facts: list[str] | None = None
+    original_download: bool | None = None
+    draft: bool = False
+    sensitive: bool = False
+    post_id: str | None = None
+    audience: str | None = None
+    publish_at: str | None = None
+    draft_without_audience: bool = False
+    unpublished: bool = False
+    comments: list[Comment] = []
+    guest_photos: list[GuestPhoto] = []
+    notes: list[str] = []  # what will be different
+    has_own_files: bool = False  # another post with one of its files is the same one
+    left_out: list[str] = []  # files that cannot be used, and why
+    done: int = 0  # files that are uploaded or left out
+
+    def wanted(self) -> list[WantedFile]:
+        """All files that it needs."""
+        return [*self.files, *(text for file in self.files for text in file.captions), *self.guest_photos]
+
+
+class Item(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The result of one item."""
+
+    name: str
+    state: str  # "imported" | "exists" | "skipped" | "missing" | "failed"
+    post_id: str | None = None
+    reason: str = ""
+    notes: tuple[str, ...] = ()  # what is different: words that `import_archive.py` explains
+
+
+class Skipped(msgspec.Struct, frozen=True):
+    name: str
+    reason: str
+
+
+class Followed(msgspec.Struct, frozen=True):
+    name: str
+    user: ShortUser | None = None
+
+
+class FoundProfile(msgspec.Struct):
+    display_name: str = ""
+    bio: str = ""
+    picture: FileOfPost | None = None
+
+
+class Answer(msgspec.Struct, frozen=True):
+    """The plan for some items."""
+
+    posts: tuple[FoundPost, ...] = ()
+    skipped: tuple[Skipped, ...] = ()
+    people: tuple[Followed, ...] = ()
+    profile: FoundProfile | None = None
+
+
+class Plan:
+    """What all documents have."""
+
+    def __init__(self) -> None:
+        self.posts: dict[str, FoundPost] = {}  # by their keys
+        self.skipped: list[Skipped] = []
+        self.damaged: list[tuple[str, str]] = []  # documents, and what is wrong with them
+        self.people: list[Followed] = []
+        self.profile = FoundProfile()
+        self.fetches = False
+        self.other_service = ""  # whose archive this seems to be, if it cannot be imported
+        self._by_file: dict[str, FoundPost] = {}
+
+    def add(self, answer: Answer) -> None:
+        for post in answer.posts:
+            self._add_post(post)
+        self.skipped += answer.skipped
+        self.people += answer.people
+        found, mine = answer.profile, self.profile
+        if found is not None:
+            mine.display_name = mine.display_name or found.display_name
+            mine.bio = mine.bio or found.bio
+            mine.picture = mine.picture or found.picture
+
+    def _add_post(self, post: FoundPost) -> None:
+        """An archive may describe a post in several documents, not all of them with its texts. If one of them
+        hides it, it stays hidden."""
+        post.draft = post.draft and not post.draft_without_audience
+        known = self.posts.get(post.key)
+        if post.has_own_files:
+            known = known or next(filter(None, (self._by_file.get(file.path) for file in post.files)), None)
+            for file in post.files:
+                self._by_file.setdefault(file.path, known or post)
+        if known is None:
+            self.posts[post.key] = post
+            return
+        if post.caption and not known.caption:
+            known.caption, known.name = post.caption, post.name
+        known.location = known.location or post.location
+        if post.draft and not known.draft:
+            known.draft = True
+            known.notes.append("draft")
+
+
+def read_plan(api: ApiClient, archives: list[Archive], visibility: str) -> Plan:
+    """Find the posts of all archives. Raises Failure."""
+    known = api.call("GET", "/v1/imports/documents", Documents)
+    documents = known.documents
+    plan = Plan()
+    plan.fetches = known.fetches
+    for archive in archives:
+        for member in archive.members():
+            fitting = [one for one in documents if _pattern(one.pattern).search(member.name)]
+            if not fitting:
+                others = (name for name, one in known.other_services.items() if re.search(one, member.name))
+                plan.other_service = plan.other_service or next(others, "")
+                continue
+            try:
+                content = _read(member)
+                found = [(one, _items(content, one)) for one in fitting]
+            except (*DAMAGED, msgspec.DecodeError, UnicodeDecodeError, NotText) as error:
+                plan.damaged.append((member.name, f"unreadable: {error}"))
+                continue
+            del content
+            for document, items in found:
+                for batch in _batches(items):
+                    for answer in _planned(api, member.name, document, batch, visibility):
+                        plan.add(answer)
+    return plan
+
+
+@cache
+def _pattern(pattern: str) -> re.Pattern[str]:
+    return re.compile(pattern)
+
+
+def _read(member: Member) -> bytes:
+    with member.open() as file:
+        content = file.read(DOCUMENT_BYTES_MAX + 1)
+    if len(content) > DOCUMENT_BYTES_MAX:
+        raise EOFError("the document is too large")
+    # Editors and spreadsheets save texts in other encodings, and mark them.
+    return decode(content).encode() if marked_encoding(content) else content
+
+
+def _items(content: bytes, document: Document) -> list[bytes]:
+    """The items of the document's list in JSON; none if it has no such list. Raises msgspec.DecodeError,
+    NotText."""
+    if document.is_text:
+        text = decode(content, WINDOWS)
+        pieces = text.split(document.separator)[1:] if document.separator else text.splitlines()
+        return [msgspec.json.encode(piece) for piece in pieces]
+    if document.list == WHOLE:
+        msgspec.json.decode(content)
+        return [content]
+    try:
+        if document.list != TOP:
+            found = _list_in(content, document.list) or []
+        elif content.lstrip()[:1] == b"{":
+            fields = msgspec.json.decode(content, type=dict[str, msgspec.Raw])
+            found = [content] if not fields.keys().isdisjoint((document.single, *document.singles)) else []
+        else:
+            found = [bytes(item) for item in msgspec.json.decode(content, type=list[msgspec.Raw])]
+        if document.within:
+            found = [one for item in found for one in _list_in(item, document.within) or [item]]
+    except msgspec.ValidationError:  # another structure
+        return []
+    return [_shortened(item, document) for item in found]
+
+
+def _list_in(content: bytes, name: str) -> list[bytes] | None:
+    """The items of a list in an object; None if it has no such list. Raises msgspec.ValidationError."""
+    fields = msgspec.json.decode(content, type=dict[str, msgspec.Raw])
+    if name not in fields:
+        return None
+    return [bytes(item) for item in msgspec.json.decode(fields[name], type=list[msgspec.Raw])]
+
+
+def _shortened(item: bytes, document: Document) -> bytes:
+    kept = _without(item, tuple(name for name in document.unused if name not in document.wanted))
+    return kept if len(kept) <= ITEM_BYTES_MAX else _without(item, document.unused)
+
+
+def _without(item: bytes, unused: tuple[str, ...]) -> bytes:
+    if not unused:
+        return item
+    try:
+        fields = msgspec.json.decode(item, type=dict[str, msgspec.Raw])
+    except msgspec.ValidationError:
+        return item
+    return msgspec.json.encode({name: value for name, value in fields.items() if name not in unused})
+
+
+def _batches(items: list[bytes]) -> Iterator[list[bytes]]:
+    batch: list[bytes] = []
+    size = 0
+    for item in items:
+        if batch and (len(batch) >= ITEMS_MAX or size + len(item) > BATCH_BYTES):
+            yield batch
+            batch, size = [], 0
+        batch.append(NUL.sub(rb"\1", item))
+        size += len(item)
+    if batch:
+        yield batch
+
+
+def _planned(
+    api: ApiClient, path: str, document: Document, items: list[bytes], visibility: str
+) -> Iterator[Answer]:
+    """The plan for these items. If the node refuses them, each is sent alone."""
+    body = {
+        "path": path[-PATH_MAX:].replace("\0", ""),
+        "list": document.list,
+        "items": [msgspec.Raw(item) for item in items],
+        "visibility": visibility,
+    }
+    answer = patient(
+        api, "POST", "/v1/imports/plan", content=msgspec.json.encode(body),
+        headers={"Content-Type": "application/json"},
+    )  # fmt: skip
+    if answer.is_success:
+        yield msgspec.json.decode(answer.content, type=Answer)
+    elif answer.status_code not in BAD_ITEMS:
+        raise failure(answer.status_code, answer.content)
+    elif len(items) == 1:
+        yield Answer(skipped=(Skipped(path, "unreadable"),))
+    else:
+        for item in items:
+            yield from _planned(api, path, document, [item], visibility)

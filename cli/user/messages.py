@@ -1,0 +1,127 @@
+"""`heliograph message`: conversations with other people, as text or as JSON."""
+
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Any, Final
+
+import click
+import msgspec
+
+from cli.client.api_client import ApiClient, ShortUser, api_command
+from cli.client.output import called, json_option, note, print_json, print_result, printable
+from cli.user.feed import ago
+from cli.user.posts import check_photos, upload_all
+
+SHOWN: Final = 20  # messages, and conversations
+SEARCHED: Final = 100  # conversations
+
+
+class Photo(msgspec.Struct, frozen=True):
+    large_url: str | None
+
+
+class MessageView(msgspec.Struct, frozen=True):
+    """The fields of the API's message that the command needs."""
+
+    id: str
+    conversation_id: str
+    user: ShortUser | None
+    text: str
+    photos: tuple[Photo, ...]
+    deleted: bool
+    event: str | None
+    created_at: str
+
+
+class Member(msgspec.Struct, frozen=True):
+    user: ShortUser
+
+
+class Conversation(msgspec.Struct, frozen=True):
+    id: str
+    name: str
+    members: tuple[Member, ...]
+    unread: int
+    last_message: MessageView | None
+
+
+@click.command("message")
+@click.argument("username", required=False)
+@click.argument("text", required=False)
+@click.option(
+    "--photo",
+    "photos",
+    multiple=True,
+    type=click.Path(path_type=Path),
+    help="Send this photo, too. Repeat for more.",
+)
+@api_command
+@json_option
+def message(
+    api: ApiClient, username: str | None, text: str | None, photos: tuple[Path, ...], as_json: bool
+) -> None:
+    """Send a message to a user, or read yours.
+
+    Without a text, it shows the latest messages with this user, and marks them as read. Without a username,
+    it lists your conversations. The people who run the site can read messages.
+    """
+    if username is None:
+        _list(api, as_json)
+        return
+    user = api.user_named(username)
+    if text is None and not photos:
+        _show(api, user, as_json)
+        return
+    body: dict[str, Any] = {"text": text or ""}
+    if photos:
+        body["media_ids"] = upload_all(api, check_photos(photos, None))
+    sent: dict[str, Any] = api.call("POST", f"/v1/users/{user.id}/messages", dict, json=body)
+    print_result(sent, f"sent to {user.username}", as_json)
+
+
+def _list(api: ApiClient, as_json: bool) -> None:
+    found = api.call("GET", f"/v1/conversations?limit={SHOWN}", dict[str, Any])
+    if as_json:
+        print_json(found)
+        return
+    for one in msgspec.convert(found["conversations"], list[Conversation]):
+        names = one.name or ", ".join(member.user.username for member in one.members)
+        unread = f" ({one.unread} unread)" if one.unread else ""
+        last = one.last_message.text.replace("\n", " ") if one.last_message else ""
+        click.echo(f"{printable(names)}{unread}: {printable(last)}")
+    if found["requests"]:
+        note(f"{found['requests']} more wait as requests; read them with {called()} message USERNAME")
+    elif not found["conversations"]:
+        note(f"there are no messages yet; write one with {called()} message USERNAME TEXT")
+
+
+def _show(api: ApiClient, user: ShortUser, as_json: bool) -> None:
+    """Show the conversation with a user, the oldest message first."""
+    found: dict[str, Any] = {"messages": [], "next_cursor": None}
+    if path := _find(api, user):
+        found = api.call("GET", f"{path}/messages?limit={SHOWN}", dict[str, Any])
+        api.call("POST", f"{path}/read", type(None), json={})
+    if as_json:
+        print_json(found)
+        return
+    now = datetime.now(UTC)
+    for one in reversed(msgspec.convert(found["messages"], list[MessageView])):
+        by = printable(one.user.username) if one.user else "somebody"
+        said = "(deleted)" if one.deleted else printable(one.text)
+        click.echo(f"{by}, {ago(one.created_at, now)}: {said}")
+        for photo in one.photos:
+            if photo.large_url:
+                click.echo(f"  photo {printable(api.absolute(photo.large_url))}")
+    if not found["messages"]:
+        note(f"there are no messages; write one with {called()} message {user.username} TEXT")
+
+
+def _find(api: ApiClient, user: ShortUser) -> str:
+    """The path of the conversation with a user; empty if there is none among the latest ones."""
+    for requests in ("false", "true"):
+        query = f"limit={SEARCHED}&requests={requests}"
+        page = api.call("GET", f"/v1/conversations?{query}", dict[str, Any])
+        for one in page["conversations"]:
+            if not one["is_group"] and [member["user"]["id"] for member in one["members"]] == [user.id]:
+                return f"/v1/conversations/{one['id']}"
+    return ""

@@ -1,0 +1,127 @@
+"""The options with which users decide about a post besides its texts and photos, and the commands `heliograph
+drafts` and `heliograph preferences`."""
+
+from collections.abc import Callable
+from datetime import datetime
+from functools import wraps
+from typing import Any, Final, TypeVar, cast
+
+import click
+
+from cli.client.api_client import ApiClient, api_command
+from cli.client.output import json_option, print_fields, print_json, print_table, printable
+from node.features.posts.choices import FACTS, LICENSES
+from node.social.audiences import BY_NAME
+
+OPTIONS: Final = ("date", "license", "show_facts", "original_download", "draft", "publish_at", "audience")
+NOTHING: Final = "none"
+DRAFTS_LIMIT: Final = 100
+CAPTION_SHOWN: Final = 40  # characters
+
+F = TypeVar("F", bound=Callable[..., Any])
+Options = dict[str, Any]  # fields of the API
+
+
+def _usual(command: F) -> F:
+    """Add the options that are also preferences."""
+    for option in (
+        click.option(
+            "--original/--no-original",
+            "original_download",
+            default=None,
+            help="Whether others may download the original photo, without private data.",
+        ),
+        click.option(
+            "--show",
+            "show_facts",
+            multiple=True,
+            type=click.Choice([*FACTS, NOTHING]),
+            help="A photo detail to show. Repeat it for each.",
+        ),
+        click.option("--audience", type=click.Choice([*BY_NAME]), help="Who sees the post."),
+        click.option("--license", type=click.Choice([*LICENSES], case_sensitive=False), help="The license."),
+    ):
+        command = option(command)
+    return command
+
+
+def post_options(command: F) -> F:
+    """Add the options; the command receives them as `options`, with the names and types of the API."""
+
+    @wraps(command)
+    def run(*arguments: Any, **given: Any) -> Any:
+        return command(*arguments, options=chosen({name: given.pop(name) for name in OPTIONS}), **given)
+
+    at = click.option("--at", "publish_at", type=LocalTime(), help="Publish at this time: 2027-01-31T18:00.")
+    draft = click.option(
+        "--draft/--publish", "draft", default=None, help="Keep it as a draft, or publish it."
+    )
+    date = click.option("--date", help="The post's own date: 1954, 1954-07 or 1954-07-12.")
+    return cast(F, date(_usual(draft(at(run)))))
+
+
+class LocalTime(click.ParamType[str]):
+    """A time in this machine's time zone, unless it names another."""
+
+    name = "time"
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> str:
+        try:
+            return datetime.fromisoformat(value).astimezone().isoformat()
+        except ValueError:
+            self.fail(f"{value!r} is not a time such as 2027-01-31T18:00", param, ctx)
+
+
+def chosen(given: Options) -> Options:
+    """Return the options that were given, as the API takes them."""
+    wanted = {name: value for name, value in given.items() if value not in (None, ())}
+    if "show_facts" in wanted:
+        wanted["show_facts"] = [name for name in wanted["show_facts"] if name != NOTHING]
+    return wanted
+
+
+def as_form(options: Options) -> dict[str, str]:
+    """Return the options as fields of a form."""
+    return {
+        name: ",".join(value)
+        if isinstance(value, list)
+        else str(value).lower()
+        if value in (True, False)
+        else value
+        for name, value in options.items()
+    }
+
+
+@click.command("drafts")
+@api_command
+@json_option
+def drafts(api: ApiClient, as_json: bool) -> None:
+    """List your drafts and scheduled posts.
+
+    Publish one with `heliograph edit ID --publish`.
+    """
+    found: dict[str, Any] = api.call("GET", f"/v1/drafts?limit={DRAFTS_LIMIT}", dict)
+    if as_json:
+        print_json(found)
+        return
+    rows = [
+        (post["id"], printable(post["caption"])[:CAPTION_SHOWN], len(post["media"]), post["publish_at"] or "")
+        for post in found["posts"]
+    ]
+    print_table(("id", "caption", "photos", "published at"), rows, empty="no drafts")
+
+
+@click.command("preferences")
+@_usual
+@api_command
+@json_option
+def preferences(api: ApiClient, as_json: bool, **given: Any) -> None:
+    """Show or change what applies to your new posts."""
+    wanted = chosen(given)
+    method = "PATCH" if wanted else "GET"
+    more = {"json": wanted} if wanted else {}
+    found: dict[str, Any] = api.call(method, "/v1/users/me/preferences", dict, **more)
+    if as_json:
+        print_json(found)
+    else:
+        print_fields({**found, "show_facts": ", ".join(found["show_facts"]) or NOTHING})

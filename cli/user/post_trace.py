@@ -1,0 +1,85 @@
+"""`heliograph post trace`: shows admins which nodes have a post, and where its photographs are stored."""
+
+from typing import Any, Final
+
+import click
+
+from cli.client.admin_client import Target, admin, target_options
+from cli.client.api_client import post_id
+from cli.client.node_names import ID_SHOWN
+from cli.client.output import json_option, note, print_json, print_table
+
+ORIGINAL: Final = "original"
+UNSURE_MS: Final = 1  # a smaller error is not worth mentioning
+LONG_MS: Final = 10_000  # longer delays are shown in seconds
+
+
+@click.command("trace")
+@click.argument("post")
+@target_options
+@json_option
+def trace(post: str, target: Target, as_json: bool) -> None:
+    """Show which nodes have a post, given by its id or link, and how long it took to get there.
+
+    Also shows which nodes store its photographs. For admins.
+    """
+    with admin(target) as client:
+        found: dict[str, Any] = client.get(f"/v1/admin/posts/{post_id(post)}/trace", dict)
+    if as_json:
+        print_json(found)
+        return
+    print_table(
+        ("node", "address", "has the post", "after"),
+        [(one["node_id"][:ID_SHOWN], one["address"], _state(one), _delay(one)) for one in found["nodes"]],
+    )
+    files = found["files"]
+    print_table(
+        ("photograph", "file", "stored on", "missing on", "unknown"),
+        [
+            (
+                one["photo"],
+                one["file"],
+                *(_ids(one[name]) for name in ("stored_on", "missing_on", "unknown_on")),
+            )
+            for one in files
+            if one["file"] == ORIGINAL or one["missing_on"] or not one["stored_on"]
+        ],
+    )
+    for sentence in _summary(found):
+        note(sentence)
+
+
+def _state(node: dict[str, Any]) -> str:
+    state: str = node["state"]
+    return {"visible": "yes", "absent": "no"}.get(state, state)
+
+
+def _delay(node: dict[str, Any]) -> str:
+    if node["delay_ms"] is None:
+        return ""
+    if node["delay_ms"] >= LONG_MS:  # it joined, or was offline
+        return f"{node['delay_ms'] // 1000} s"
+    unsure = f" ± {node['error_ms']}" if node["error_ms"] > UNSURE_MS else ""
+    return f"{node['delay_ms']}{unsure} ms"
+
+
+def _ids(nodes: list[str]) -> str:
+    return " ".join(node[:ID_SHOWN] for node in nodes)
+
+
+def _summary(found: dict[str, Any]) -> list[str]:
+    files = found["files"]
+    sentences = [
+        f"published at {found['published_at']}" if found["published_at"] else "the post is not published yet"
+    ]
+    if lost := [one for one in files if not one["stored_on"]]:
+        sentences.append(f"{len(lost)} of {len(files)} files have no copy on a reachable node")
+    if missing := sum(bool(one["missing_on"]) for one in files):
+        sentences.append(f"{missing} of {len(files)} files lack a copy, which is being made")
+    if unknown := sum(bool(one["unknown_on"]) for one in files):
+        sentences.append(f"{unknown} of {len(files)} files should also be on nodes that do not respond")
+    if files and not (lost or missing or unknown):
+        sentences.append(f"all {len(files)} files of its photographs are where they should be")
+    if any(one["state"] == "visible" and one["delay_ms"] is None for one in found["nodes"]):
+        sentences.append("nodes remember only for recent posts how long it took, until they are restarted")
+    return sentences

@@ -1,0 +1,67 @@
+"""Applies the setting `media.account_bytes_max` to uploads. `quotas/commands.py` has the rules."""
+
+from collections.abc import Mapping
+from itertools import islice
+from typing import Final
+
+import msgspec
+
+from cluster.clock import now_ms
+from node.runtime.database import Database
+from node.social.blob_references import blob_partition
+from node.social.feature_levels import Level
+from node.social.records import BLOB_REFERENCES
+from node.social.space_claims import ClaimSpace, WithinQuota, check_quota, claimed_bytes
+from storage.ids import partition_of
+from storage.rows import Reader
+
+REFERENCES_READ_MAX: Final = 100  # of a blob, to find one of the account
+
+
+class AccountQuota:
+    def __init__(self, database: Database, bytes_max: int) -> None:
+        """`bytes_max`: 0 for no limit."""
+        self._database = database
+        self._bytes_max = bytes_max
+
+    @property
+    def _has_claims(self) -> bool:
+        return bool(self._bytes_max) and self._database.level >= Level.STRICT
+
+    async def claim(self, owner: int, sizes: Mapping[bytes, int]) -> None:
+        """Claim space for blobs before they are stored. Raises Refused `quota_reached`, and the router's
+        errors."""
+        if not self._bytes_max:
+            return
+        with self._database.read() as rows:
+            # A blob that the account has already needs no more disk space, and a retry would never use it.
+            new = {
+                blob: size for blob, size in sizes.items() if self._has_claims and not _has(rows, owner, blob)
+            }
+            if unclaimed := sum(sizes.values()) - sum(new.values()):
+                check_quota(rows, owner, unclaimed, self._bytes_max, now_ms())
+        if new:
+            await self._database.do(
+                partition_of(owner), ClaimSpace(owner, tuple(new.items()), self._bytes_max)
+            )
+
+    async def check_room(self, owner: int, size: int) -> None:
+        """Refuse a long upload before it is received. Raises Refused `quota_reached`, and the router's
+        errors."""
+        if not self._bytes_max:
+            return
+        await self._database.require_current(partition_of(owner))
+        with self._database.read() as rows:
+            if (
+                claimed_bytes(rows, owner, now_ms()) < size
+            ):  # otherwise it may be a retry, which has its space
+                check_quota(rows, owner, size, self._bytes_max, now_ms())
+
+    def limited(self, owner: int, command: msgspec.Struct) -> msgspec.Struct:
+        """The command in a form that is refused if it exceeds the quota."""
+        return WithinQuota(owner, command, self._bytes_max) if self._has_claims else command
+
+
+def _has(rows: Reader, owner: int, blob: bytes) -> bool:
+    references = islice(BLOB_REFERENCES.scan(rows, blob_partition(blob), blob), REFERENCES_READ_MAX)
+    return any(reference.owner == owner and reference.confirmed for _, reference in references)

@@ -1,0 +1,94 @@
+"""Answers questions about blobs from this node's rows, for the parts of the cluster that store and fetch
+blobs but do not know the application's rows (`cluster.blob_replication.fetching.ReferenceIndex`). Also
+fetches missing blobs on use.
+
+Every answer comes with a log index that was read before the rows, up to which this replica had applied the
+log. A blob with a row was held at that index. If a blob has no row, every file of it with an index up to that
+one was collected: the `Reserve` of that index made a row, and only `Collect` removes one. So each node may
+delete a file according to its own rows, no matter which node collected the blob and when; a file whose
+`Reserve` has not reached this replica yet carries a higher index, and stays.
+
+While a snapshot replaces a partition's rows, from before the first deletion until after the last write, the
+partition reports that it has applied nothing, so nothing is concluded about its blobs.
+"""
+
+from collections.abc import Awaitable, Callable, Iterable
+from typing import NamedTuple, TypeVar
+
+from cluster.blob_replication.copies import BlobReference
+from cluster.blob_replication.fetching import Fetching
+from cluster.replication.engine import Engine
+from node.social import blob_references as rows_of
+from node.social.blob_references import HASH_BYTES
+from node.social.keys import BlobKey
+from storage.blobs import BlobDamaged, BlobMissing
+
+T = TypeVar("T")
+
+
+def blobs_of(keys: Iterable[bytes]) -> list[bytes]:
+    """The hashes of the blobs whose own rows are among these row keys."""
+    return [key[-HASH_BYTES:] for key in keys if key[2] == BlobKey.KIND]
+
+
+class Collected(NamedTuple):
+    """Files of this blob whose index is lower than `below` can be deleted."""
+
+    digest: bytes
+    below: int
+
+
+class BlobIndex:
+    """The blob index of a node. Used in the trio thread."""
+
+    def __init__(self, engine: Engine) -> None:
+        self._engine = engine
+        self.partitions = rows_of.BLOB_PARTITIONS
+
+    def home(self, digest: bytes) -> int:
+        return rows_of.blob_partition(digest)
+
+    def reference(self, digest: bytes) -> BlobReference | None:
+        index = self._engine.committed_index(self.home(digest))
+        with self._engine.snapshot() as rows:
+            held = rows_of.served(rows, digest)
+            if held is None or not rows_of.is_file(rows, digest, held):  # only the parts of a list are files
+                return None
+        return BlobReference(digest, held.size, index) if index else None
+
+    def referenced(self, partition: int, beyond: bytes, most: int) -> list[BlobReference]:
+        index = self._engine.committed_index(partition)
+        if not index:
+            return []
+        with self._engine.snapshot() as rows:
+            found = rows_of.referenced(rows, partition, beyond, most)
+        return [BlobReference(digest, size, index) for digest, size in found]
+
+    def collected(self, digests: Iterable[bytes]) -> tuple[list[Collected], list[bytes]]:
+        """The blobs without a row, and the blobs for which this cannot be determined now."""
+        applied = self._engine.committed_index
+        asked = [(digest, applied(self.home(digest))) for digest in digests]
+        with self._engine.snapshot() as rows:
+            unknown = [one for one in asked if not rows_of.is_known(rows, one[0])]
+        gone: list[Collected] = []
+        open_: list[bytes] = []
+        for digest, index in unknown:
+            # A changed index may be that of a snapshot whose rows were being written during this read.
+            if index and applied(self.home(digest)) == index:
+                gone.append(Collected(digest, index + 1))
+            else:
+                open_.append(digest)
+        return gone, open_
+
+
+async def had(fetching: Fetching, digest: bytes, use: Callable[[], Awaitable[T]]) -> T:
+    """Return the result of `use` on the blob; if the blob is missing here or damaged, fetch it and try once
+    more.
+
+    Raises BlobMissing, BlobDamaged, cluster.blob_replication.fetching.BlobUnavailable, and what `use` raises.
+    """
+    try:
+        return await use()
+    except (BlobMissing, BlobDamaged):
+        await fetching.fetch(digest)
+    return await use()

@@ -1,0 +1,135 @@
+"""Gives worker processes the originals of photos, as files in the folder of a job.
+
+An original that is stored as parts becomes one file once a worker is free, so that only jobs with a worker
+take space on the disk.
+"""
+
+import errno
+import shutil
+from functools import partial
+from pathlib import Path
+from typing import Final
+
+import trio
+
+from cluster.blob_replication.fetching import BlobUnavailable, Fetching
+from cluster.blob_replication.placement import NotEnoughCopies
+from cluster.replication.waiters import Postponed
+from cluster.routing.router import StorageFull
+from node.blobs.receiver import UploadReceiver, first_error
+from node.images.variant_specs import MIME, RECIPES, Processed
+from node.images.worker_pool import PoolFull, WorkerHindered
+from node.runtime.database import Database
+from node.social import blob_references as blob_rows
+from node.social.records import VariantPair
+from storage.blobs import BlobDamaged, BlobMissing, Blobs
+from storage.part_list import PartList
+
+ORIGINAL: Final = "original"  # the file in the folder of a job
+PARTS: Final = "parts"  # the folder with the parts of a job's original, in order of their names
+COPY_BYTES: Final = 1 << 20  # at a time, when parts are joined
+# Errors that delay a job and are no fault of its image. Blobs: this replica may not know an existing one yet,
+# and it may be unavailable on all nodes for now. OSError: a file, or a worker that does not start, because
+# memory or descriptors are short.
+CLUSTER_ERRORS: Final = (Postponed, PoolFull, NotEnoughCopies)
+FETCHES_MAX: Final = 4  # originals at once
+
+
+class PhotoFiles:
+    """`fetches_max`: originals that are fetched from other nodes at the same time; others wait."""
+
+    def __init__(self, database: Database, blobs: Blobs, fetching: Fetching, fetches_max: int) -> None:
+        self._database = database
+        self._blobs = blobs
+        self._fetching = fetching
+        self._fetches = trio.CapacityLimiter(fetches_max)
+
+    async def bring(self, original: bytes, folder: Path) -> None:
+        """Put an original into a folder, as a file or as numbered parts. Call `join_parts` before it is read.
+
+        Raises StorageFull, BlobMissing, BlobDamaged, cluster.blob_replication.fetching.BlobUnavailable.
+        """
+        parts = await self._parts_of(original)
+        if parts is None:
+            await self._lend(original, folder / ORIGINAL)
+            return
+        for number, part in enumerate(parts.parts):
+            await self._lend(part.hash, folder / PARTS / f"{number:04}")
+
+    async def _parts_of(self, original: bytes) -> PartList | None:
+        """The parts of an original; None if it is a file. This node may have applied the photo's post before
+        the rows of its original, which are in another partition."""
+        for _ in range(2):
+            with self._database.read() as rows:
+                blob = blob_rows.served(rows, original)
+                if blob is not None:
+                    return blob_rows.part_list(rows, original, blob)
+            if not await self._database.catch_up(None, (blob_rows.blob_partition(original),)):
+                raise BlobUnavailable(f"blob {original.hex()}: this node may not know it yet")
+        return None
+
+    async def _lend(self, digest: bytes, target: Path) -> None:
+        """Give a blob a second name for a worker; fetch it from another node if it is missing here."""
+        lend = partial(trio.to_thread.run_sync, _lend, self._blobs, digest, target)
+        try:
+            await lend()
+        except (BlobMissing, BlobDamaged):
+            async with self._fetches:
+                await self._fetching.fetch(digest)
+            await lend()
+
+
+def _lend(blobs: Blobs, digest: bytes, target: Path) -> None:
+    """Copy a blob to a path. Raises StorageFull, BlobMissing, BlobDamaged."""
+    try:
+        target.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+        target.unlink(missing_ok=True)
+        blobs.link(digest, target)
+    except OSError as error:
+        if error.errno in (errno.ENOSPC, errno.EDQUOT):
+            raise StorageFull(str(error)) from error
+        raise
+
+
+def join_parts(folder: Path) -> None:
+    """Copy the parts of an original, if it has any, into the file that a worker reads. Raises StorageFull."""
+    parts = folder / PARTS
+    if not parts.exists():
+        return
+    try:
+        with open(folder / ORIGINAL, "wb") as whole:
+            for part in sorted(parts.iterdir()):
+                with open(part, "rb") as file:
+                    shutil.copyfileobj(file, whole, COPY_BYTES)
+    except OSError as error:
+        if error.errno in (errno.ENOSPC, errno.EDQUOT):
+            raise StorageFull(str(error)) from error
+        raise
+
+
+def remove_folder(folder: Path) -> None:
+    """Remove the folder of a job."""
+    if folder.exists():
+        shutil.rmtree(folder)
+
+
+HINDERED: Final = (*CLUSTER_ERRORS, BlobUnavailable, BlobMissing, BlobDamaged, WorkerHindered, OSError)
+
+
+async def store_variants(
+    receiver: UploadReceiver, media: int, owner: int, processed: Processed
+) -> tuple[VariantPair, ...]:
+    """Store the files of a worker as blobs, and refer to them."""
+    try:
+        async with trio.open_nursery() as nursery:
+            for file in processed.variants:
+                mime = MIME[file.format]
+                nursery.start_soon(receiver.place, file.path, file.digest, file.size, mime, owner, media)
+    except BaseExceptionGroup as group:
+        raise first_error(group) from group
+    by_name = {(file.name, file.format): file for file in processed.variants}
+    pairs = []
+    for recipe in RECIPES:
+        webp, jpeg = by_name[recipe.name, "webp"], by_name[recipe.name, "jpeg"]
+        pairs.append(VariantPair(webp.digest, jpeg.digest, webp.width, webp.height))
+    return tuple(pairs)

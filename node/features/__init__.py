@@ -1,0 +1,37 @@
+"""The features, one package each. A feature imports only those before it."""
+
+from typing import Final
+
+FEATURES: Final = (
+    "mail",
+    "checks",
+    "follows",
+    "accounts",
+    "video",
+    "media",
+    "sign_in",
+    "sign_up",
+    "posts",
+    "feeds",
+    "stories",
+    "saved",
+    "live_events",
+    "messages",
+    "blocks",
+    "discovery",
+    "topics",
+    "kafka",
+    "scores",
+    "booking",
+    "archives",
+    "imports",
+    "guests",
+    "quotas",
+    "moderation",
+    "network_topics",
+    "webhooks",
+    "notifications",
+    "deletion",
+    "site",
+    "home",
+)

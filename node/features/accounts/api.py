@@ -1,0 +1,82 @@
+"""The signed-in user's own account: profile, privacy, avatar, and its deletion."""
+
+from typing import Annotated, Final
+
+import msgspec
+
+from node.features.accounts import commands as accounts
+from node.features.accounts.held_text_rows import HELD_PROFILES, HeldProfileKey
+from node.features.checks.publishing import count_use, screen_text
+from node.http.consistency import add_token
+from node.http.problems import Body
+from node.http.request import Request, Response, render
+from node.http.routes import Routes
+from node.runtime.database import ALL_DESTINATIONS
+from node.runtime.node import Node, ReadNode
+from node.runtime.problems import Problem
+from node.social import people, validation
+from node.social.people import UserView
+from storage.ids import IdError, parse_id, partition_of
+from storage.rows import Reader
+
+UNKNOWN_MEDIA: Final = 1  # instead of an id of 0, which means "no avatar" in the command
+
+routes = Routes("accounts")
+
+
+class Profile(Body, frozen=True):
+    # The lengths are checked here too, because the journal also stores commands that are rejected.
+    display_name: Annotated[str, msgspec.Meta(max_length=validation.DISPLAY_NAME_MAX)] | None = None
+    bio: Annotated[str, msgspec.Meta(max_length=validation.BIO_MAX)] | None = None
+    avatar_media_id: str | msgspec.UnsetType | None = msgspec.UNSET  # null removes the avatar
+    private: bool | None = None
+
+
+class ChangedUser(UserView, frozen=True):
+    # Only there, and true, if a moderator must read the new name or description first.
+    texts_in_review: bool | msgspec.UnsetType = msgspec.UNSET
+
+
+@routes.add("GET", "/v1/users/me", "The signed-in user's account", answers={200: UserView})
+def me(node: ReadNode, rows: Reader, viewer: int) -> Response:
+    return render(people.user_view(rows, viewer, viewer, node.avatar_url))
+
+
+@routes.add(
+    "PATCH", "/v1/users/me", "Change the profile", body=Profile, answers={200: ChangedUser},
+    problems=(
+        *("invalid_field", "conflict", "invalid_media", "in_review", "text_not_allowed"), "new_account_limit",
+    ),
+)  # fmt: skip
+async def change_profile(node: Node, request: Request, viewer: int, body: Profile) -> Response:
+    bio = None if body.bio is None else validation.plain_lines(body.bio)
+    review = screen_text(node, body.display_name, bio)
+    command = accounts.UpdateProfile(viewer, body.display_name, bio, avatar_of(body), body.private, review)
+    await count_use(node, viewer, None, "", (bio,))
+    home = partition_of(viewer)
+    # When the response arrives, photos of an account that was made private are hidden, and a new avatar is
+    # visible.
+    waits = body.private is not None or body.avatar_media_id is not msgspec.UNSET
+    add_token(
+        request, await node.database.do(home, command, delivered_to=ALL_DESTINATIONS if waits else None)
+    )
+    await node.database.require_visible(home)
+    with node.database.read() as rows:
+        view = people.user_view(rows, viewer, viewer, node.avatar_url)
+        is_held = HELD_PROFILES.has(rows, HeldProfileKey(viewer))
+    return render(ChangedUser(**msgspec.structs.asdict(view), texts_in_review=is_held or msgspec.UNSET))
+
+
+def avatar_of(wanted: Profile) -> int:
+    """The medium in the command. Raises Problem invalid_field."""
+    match wanted.avatar_media_id:
+        case msgspec.UNSET:
+            return accounts.AVATAR_KEPT
+        case None:
+            return accounts.AVATAR_NONE
+        case str() as text:
+            try:
+                return parse_id(text) or UNKNOWN_MEDIA
+            except IdError as error:
+                raise Problem("invalid_field", f"avatar_media_id: {error}") from None
+    raise AssertionError("unreachable")

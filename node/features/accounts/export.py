@@ -1,0 +1,48 @@
+"""What archives contain of the rows of this feature."""
+
+from collections.abc import Iterator
+from typing import Any
+
+from node.features.accounts import held_text_rows as held_texts
+from node.features.accounts.push_subscription_commands import PUSH_KEYS
+from node.social import records
+from node.social.keys import CountsKey, CredentialKey, UserKey
+from node.social.people import rfc3339
+from node.social.records import DIRECTORY, NAMES, RESTING_NAMES, WAITING_UNTIL
+from node.social.sections import exclude, section, username_of
+from storage.rows import Reader
+
+
+@section("held_profile", held_texts.HELD_PROFILES)
+def held_profile(rows: Reader, user: int) -> Iterator[Any]:
+    """Texts of the profile that a moderator has not read yet."""
+    held = held_texts.HELD_PROFILES.get(rows, held_texts.HeldProfileKey(user))
+    if held is not None:
+        yield {"display_name": held.display_name, "bio": held.bio}
+
+
+@section("account", records.USERS, records.COUNTS, records.CREDENTIALS)
+def account(rows: Reader, user: int) -> Iterator[Any]:
+    found = records.USERS.get(rows, UserKey(user))
+    counts = records.COUNTS.get(rows, CountsKey(user))
+    credential = records.CREDENTIALS.get(rows, CredentialKey(user))
+    if found is None:
+        return
+    more = found.more or records.UserMore()
+    yield {
+        "id": str(user),
+        "username": found.username,
+        "role": found.role,
+        "state": found.state,
+        "limited": more.limited,
+        "invited_by": username_of(rows, more.invited_by) if more.invited_by else "",
+        "accepted_terms": more.accepted_terms,
+        "created_at": rfc3339(found.created_ms),
+        "password_changed_at": rfc3339(credential.changed_ms) if credential else None,
+        "original_bytes": counts.uploads if counts else 0,
+    }
+
+
+exclude("an index of usernames", NAMES, RESTING_NAMES, DIRECTORY)
+exclude("belongs to the site or a partition, not to a person", PUSH_KEYS)
+exclude("an index of accounts", WAITING_UNTIL)

@@ -1,0 +1,13 @@
+"""Installs the feature."""
+
+from node.features.accounts import api, directory_api
+from node.features.accounts.commands import SweepNames, has_rested_names
+from node.features.installation import App, ReadApp
+
+
+def install_reads(app: ReadApp) -> None:
+    app.serve(api.routes, directory_api.routes)
+
+
+def install(app: App) -> None:
+    app.expire(has_rested_names, SweepNames())

@@ -1,0 +1,100 @@
+"""A ZIP file of blobs that is made while it is sent; pure.
+
+Sizes are known from the start, so every byte has its place, and a download can continue from any. The
+checksum of a file is needed only for its header, and the directory at the end needs all of them.
+"""
+
+from bisect import bisect_left, bisect_right
+from collections.abc import Iterable, Iterator, Sequence
+from datetime import datetime
+from typing import Final, NamedTuple
+
+from blake3 import blake3
+
+from node.features.archives.zip_format import ZipWriter
+from storage.part_list import Part, Span
+
+ETAG_BYTES: Final = 16
+
+
+class BundledFile(NamedTuple):
+    name: str  # in the ZIP file
+    at: datetime
+    blob: bytes
+    size: int
+    parts: tuple[Part, ...]  # the files that have its bytes
+
+
+class Made(NamedTuple):
+    """`length` bytes from `start` of what is made of checksums: the header of a file, or the directory, whose
+    number follows that of the last file."""
+
+    number: int
+    start: int
+    length: int
+
+
+class Bundle:
+    """Takes some 300 bytes per file."""
+
+    def __init__(self, files: Iterable[BundledFile]) -> None:
+        self.files = tuple(files)
+        self._starts: list[int] = []  # of the headers, and of the directory
+        writer, names = ZipWriter(), blake3()
+        for file in self.files:
+            self._starts.append(writer.offset)
+            writer.header(file.name, file.at, 0, file.size)
+            names.update(f"{file.name}\0{file.at.isoformat()}\0".encode() + file.blob)
+        self._starts.append(writer.offset)
+        writer.end()
+        self.size = writer.offset  # bytes of the ZIP file
+        self.etag = names.hexdigest(length=ETAG_BYTES)
+
+    def pieces(self, start: int, length: int) -> Iterator[Made | Span]:
+        """Yield what these bytes of the ZIP file consist of, in order."""
+        end = min(start + length, self.size)
+        number = bisect_right(self._starts, start) - 1
+        while start < end:
+            begin, is_last = self._starts[number], number == len(self.files)
+            contents = self.size if is_last else self._starts[number + 1] - self.files[number].size
+            if start < contents:
+                taken = min(contents, end) - start
+                yield Made(number, start - begin, taken)
+                start += taken
+            if not is_last:
+                for span in _spans(self.files[number].parts, start - contents, end - start):
+                    yield span
+                    start += span.length
+            number += 1
+
+    def checksummed(self, start: int, length: int) -> tuple[BundledFile, ...]:
+        """The files whose checksums are in these bytes of the ZIP file: those of all are at its end."""
+        end = start + length
+        if end > self._starts[-1]:
+            return self.files
+        number = bisect_right(self._starts, start) - 1
+        if start >= self._starts[number + 1] - self.files[number].size:  # within the contents
+            number += 1
+        return self.files[number : bisect_left(self._starts, end)]
+
+    def header(self, number: int, crc: int) -> bytes:
+        """The bytes before the contents of a file."""
+        file = self.files[number]
+        return ZipWriter().header(file.name, file.at, crc, file.size)
+
+    def directory(self, crcs: Sequence[int]) -> bytes:
+        """The end of the ZIP file. `crcs`: the checksums of all files."""
+        writer = ZipWriter()
+        for file, crc in zip(self.files, crcs, strict=True):
+            writer.header(file.name, file.at, crc, file.size)
+        return writer.end()
+
+
+def _spans(parts: Iterable[Part], start: int, length: int) -> Iterator[Span]:
+    """Yield up to `length` bytes of the parts from `start` on."""
+    for digest, size in parts:
+        taken = min(size - start, length)
+        if taken > 0:
+            yield Span(digest, start, taken)
+            length -= taken
+        start = max(0, start - size)

@@ -1,0 +1,303 @@
+"""The JSON documents of an archive, which docs/archives.md describes; pure.
+
+Later versions may add fields. A change that older readers would misunderstand raises VERSION.
+"""
+
+from collections.abc import Iterator
+from itertools import islice
+from typing import Final, NamedTuple
+
+import msgspec
+from blake3 import blake3
+
+from node.features.messages.reads import kept_messages
+from node.features.posts.choices import ALL_RIGHTS_RESERVED
+from node.features.posts.draft_commands import drafts
+from node.features.posts.reads import visible_users
+from node.social import grids, guest_photos
+from node.social.audiences import NAMES, AudienceName, audience_of
+from node.social.grids import Place
+from node.social.keys import CommentKey, MediaKey, PostKey
+from node.social.media import focus_of, message_of
+from node.social.media import get as get_medium
+from node.social.people import rfc3339, usernames
+from node.social.publication import is_imported
+from node.social.records import COMMENTS, MEDIA, POSTS, Media, Post, User
+from node.social.story_rows import every_story
+from node.social.validation import IMPORT_MARK_BYTES
+from node.social.visibility import is_gone
+from storage.ids import ID_MAX, time_of
+from storage.rows import Reader
+
+SOURCE: Final = "heliograph"  # of posts, for `mark_of`
+FORMAT: Final = "heliograph-archive"
+VERSION: Final = 1
+INDEX: Final = "heliograph.json"
+POSTS_PER_DOCUMENT: Final = 500
+# Of a post, the newest. A longer list is in a document of its own, so that memory use has a limit.
+COMMENTS_MAX: Final = 1000
+NAMES_AT_ONCE: Final = 200  # authors of comments that are read together
+EXTENSIONS: Final = {
+    "image/jpeg": "jpg",
+    "image/png": "png",
+    "image/webp": "webp",
+    "image/avif": "avif",
+    "image/gif": "gif",
+    "image/heic": "heic",
+    "video/mp4": "mp4",
+    "video/quicktime": "mov",
+    "video/x-matroska": "mkv",
+    "video/webm": "webm",
+    "video/x-msvideo": "avi",
+    "video/3gpp": "3gp",
+    "video/mp2t": "mts",
+    "video/mpeg": "mpg",
+    "video/x-ms-wmv": "wmv",
+    "video/x-flv": "flv",
+}
+
+
+class CaptionFile(msgspec.Struct, frozen=True):
+    language: str  # BCP 47
+    label: str
+    file: str  # WebVTT
+
+
+class ArchivedMedium(msgspec.Struct, frozen=True):
+    file: str | None  # its path in the archive; null if it was never uploaded
+    type: str = ""
+    width: int = 0
+    height: int = 0
+    alt: str = ""
+    focus: tuple[int, int] | None = None  # what crops must show: percent from the left and from the top
+    captions: tuple[CaptionFile, ...] = ()
+    preview: str | None = None  # a JPEG file, of photos that browsers do not show
+    added_by: str = ""  # the name of the guest who added it
+
+
+class ArchivedComment(msgspec.Struct, frozen=True, omit_defaults=True):
+    username: str
+    text: str
+    created_at: str
+    own: bool = False  # by the author of the post
+
+
+class ArchivedPost(msgspec.Struct, frozen=True):
+    key: str  # 32 hexadecimal digits that identify the post in all archives, whoever imported it
+    id: str  # where the archive was made
+    published_at: str | None  # null for a draft, and while it is processed
+    created_at: str
+    media: tuple[ArchivedMedium, ...]
+    caption: str = ""
+    location: str = ""
+    date: str | None = None  # its own date: "1954", "1954-07", "1954-07-12T18:30"
+    license: str = ALL_RIGHTS_RESERVED
+    show_facts: tuple[str, ...] = ()
+    original_download: bool = False
+    draft: bool = False
+    story: bool = False  # it is a draft, too, so that an import does not publish it
+    publish_at: str | None = None
+    sensitive: bool = False
+    audience: AudienceName = "everyone"
+    like_count: int = 0
+    comments: tuple[ArchivedComment, ...] = ()  # the newest COMMENTS_MAX of them, the oldest first
+    comment_count: int = 0
+    all_comments: str | None = None  # the path of a document with all of them, if there are more
+    guest_photos: tuple[ArchivedMedium, ...] = ()
+
+
+class PostsDocument(msgspec.Struct, frozen=True):
+    posts: tuple[ArchivedPost, ...]
+
+
+class Profile(msgspec.Struct, frozen=True):
+    username: str
+    display_name: str = ""
+    bio: str = ""
+    private: bool = False
+    created_at: str = ""
+    picture: str | None = None  # a path in the archive
+
+
+class Index(msgspec.Struct, frozen=True):
+    format: str
+    version: int
+    made_at: str
+    site: str  # its name
+    profile: Profile
+    documents: tuple[str, ...]  # paths of the documents with posts
+    missing: tuple[str, ...] = ()  # paths of files that could not be read
+
+
+class PostPlace(NamedTuple):
+    """A place in the list of all posts: published and unfinished ones first, then drafts, then stories."""
+
+    grid: Place | None
+    draft: int | None
+    story: int | None = None  # the last one
+
+
+START: Final = PostPlace(grids.TOP, None)
+
+
+class OriginalFile(NamedTuple):
+    """A blob of an account, and its path in the archive."""
+
+    path: str
+    blob: bytes
+
+
+def mark_of(source: str, identity: str) -> bytes:
+    """The mark of a post, by the network that it comes from and its id there (`imports/commands.py`)."""
+    return blake3(f"{source}\0{identity}".encode()).digest(length=IMPORT_MARK_BYTES)
+
+
+def key_of(post_id: int, post: Post) -> str:
+    mark = post.more.imported if post.more else b""
+    return (mark or mark_of(SOURCE, str(post_id))).hex()
+
+
+# --- reading rows --------------------------------------------------------------------------------------
+def next_posts(rows: Reader, owner: int, place: PostPlace, most: int) -> tuple[list[int], PostPlace | None]:
+    """Ids of up to `most` posts, in the order of the profile, then drafts and stories; and where the next
+    ones begin."""
+    if place.grid is not None:
+        found = list(islice(grids.places(rows, owner, place.grid, own=True), most))
+        ids = [post for _, post in found]
+        if len(found) == most:
+            return ids, PostPlace(found[-1][0], None)
+        return ids, PostPlace(None, None)
+    if place.story is None:
+        ids = drafts(rows, owner, place.draft, most)
+        return ids, PostPlace(None, ids[-1]) if len(ids) == most else PostPlace(None, None, 0)
+    ids = [story for story in every_story(rows, owner) if story > place.story][:most]
+    return ids, PostPlace(None, None, ids[-1]) if len(ids) == most else None
+
+
+def skip_to_post(rows: Reader, owner: int, place: PostPlace | None) -> PostPlace | None:
+    """The place if posts follow, or that of the drafts; None if there is nothing more."""
+    while place is not None:
+        ids, following = next_posts(rows, owner, place, 1)
+        if ids:
+            return place
+        place = following
+    return None
+
+
+def read_posts(rows: Reader, ids: list[int]) -> Iterator[tuple[ArchivedPost, list[OriginalFile]]]:
+    """The posts that still exist, with the files that they need."""
+    found = POSTS.get_many(rows, [PostKey(post) for post in ids])
+    for post_id in ids:
+        post = found.get(PostKey(post_id))
+        if post is not None and not is_gone(post):
+            yield _archived(rows, post_id, post)
+
+
+def _archived(rows: Reader, post_id: int, post: Post) -> tuple[ArchivedPost, list[OriginalFile]]:
+    files: list[OriginalFile] = []
+    more = post.more
+    published = post.published or (more.place if more else 0)  # a hidden post has a place
+    published_ms = time_of(published) if published else 0
+    if published and is_imported(post):
+        published_ms = post.created_ms
+    media = []
+    for entry in post.media:
+        medium = get_medium(rows, post.author, entry.media)
+        if medium is not None:
+            media.append(archived_medium(entry.media, medium, entry.alt, files))
+    archived = ArchivedPost(
+        key=key_of(post_id, post),
+        id=str(post_id),
+        published_at=rfc3339(published_ms) if published_ms else None,
+        created_at=rfc3339(post.created_ms),
+        media=tuple(media),
+        caption=post.caption,
+        location=post.location,
+        date=(more.date or None) if more else None,
+        license=(more.license if more else "") or ALL_RIGHTS_RESERVED,
+        show_facts=more.shows if more else (),
+        original_download=bool(more and more.offers_original),
+        draft=bool(more and (more.draft or more.story)),
+        story=bool(more and more.story),
+        publish_at=rfc3339(more.publish_at_ms) if more and more.publish_at_ms else None,
+        sensitive=bool(more and more.sensitive),
+        audience=NAMES[audience_of(post)],
+        like_count=post.likes,
+        comments=tuple(reversed(list(islice(comments_of(rows, post_id, post.author), COMMENTS_MAX)))),
+        comment_count=post.comments,
+        all_comments=f"comments/{post_id}.json" if post.comments > COMMENTS_MAX else None,
+        guest_photos=_guest_photos(rows, post_id, post.author, files),
+    )
+    return archived, files
+
+
+def archived_medium(media_id: int, medium: Media, alt: str, files: list[OriginalFile]) -> ArchivedMedium:
+    """A photo or video; its files are added to `files`."""
+    if not medium.original:
+        return ArchivedMedium(None, medium.type, alt=alt)
+    day = rfc3339(medium.created_ms)[:10]
+    path = f"media/{day[:4]}/{day}-{media_id}"
+    file = f"{path}.{EXTENSIONS.get(medium.type, 'bin')}"
+    files.append(OriginalFile(file, medium.original))
+    captions = []
+    video = medium.more.video if medium.more else None
+    for one in video.captions if video else ():
+        captions.append(CaptionFile(one.language, one.label, f"{path}.{one.language}.vtt"))
+        files.append(OriginalFile(captions[-1].file, one.blob))
+    preview = None
+    if medium.type == "image/heic" and medium.variants:
+        preview = f"{path}-preview.jpg"
+        files.append(OriginalFile(preview, medium.variants[-1].jpeg))
+    focus = focus_of(medium) if medium.more and medium.more.focus else None
+    return ArchivedMedium(
+        file, medium.type, medium.width, medium.height, alt, focus, tuple(captions), preview
+    )
+
+
+def sent_photos(rows: Reader, owner: int, beyond: int, most: int) -> tuple[list[OriginalFile], int | None]:
+    """Photos that the owner sent in messages, of the next `most` media after `beyond`; and the last medium
+    that was read, None at the end."""
+    files: list[OriginalFile] = []
+    found = list(islice(MEDIA.scan(rows, owner, beyond=MediaKey(owner, beyond) if beyond else None), most))
+    kept = kept_messages(rows, owner, {message_of(medium) for _, medium in found} - {0})
+    for key, medium in found:
+        if message_of(medium) in kept:
+            archived_medium(key.media, medium, medium.alt, files)
+    return files, found[-1][0].media if len(found) == most else None
+
+
+def _guest_photos(
+    rows: Reader, post_id: int, author: int, files: list[OriginalFile]
+) -> tuple[ArchivedMedium, ...]:
+    """The photos that guests added, without forbidden ones."""
+    found = []
+    for media_id, photo in guest_photos.photos_of(rows, post_id):
+        medium = get_medium(rows, author, media_id)
+        if medium is not None and photo.state != guest_photos.HELD:
+            archived = archived_medium(media_id, medium, "", files)
+            found.append(msgspec.structs.replace(archived, added_by=photo.name))
+    return tuple(found)
+
+
+def comments_of(rows: Reader, post_id: int, author: int) -> Iterator[ArchivedComment]:
+    """The comments of a post that its author sees, the newest first."""
+    scan = COMMENTS.scan(rows, post_id, beyond=CommentKey(post_id, ID_MAX))
+    while found := [comment for _, comment in islice(scan, NAMES_AT_ONCE)]:
+        names = usernames(rows, {author, *visible_users(rows, author, {one.author for one in found}, author)})
+        for one in found:
+            if one.author in names:
+                at = rfc3339(one.created_ms)
+                yield ArchivedComment(names[one.author], one.text, at, one.author == author)
+
+
+def read_profile(rows: Reader, owner: int, user: User) -> tuple[Profile, list[OriginalFile]]:
+    files: list[OriginalFile] = []
+    if user.avatar:
+        medium = get_medium(rows, owner, user.avatar.media)
+        if medium is not None:
+            archived_medium(user.avatar.media, medium, "", files)
+    profile = Profile(
+        user.username, user.display_name, user.bio, user.private, rfc3339(user.created_ms),
+        files[0].path if files else None,
+    )  # fmt: skip
+    return profile, files[:1]

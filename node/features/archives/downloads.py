@@ -1,0 +1,97 @@
+"""Which files a reader gets who downloads a post or a profile; pure.
+
+Authors get their originals. Others get the originals without private data, if the post offers them, and
+otherwise the large JPEG.
+"""
+
+from collections.abc import Iterable, Iterator
+from datetime import datetime
+from typing import Final, NamedTuple
+
+from node.features.archives.bundle import BundledFile
+from node.features.archives.documents import EXTENSIONS
+from node.features.media.derived_queue import Photo
+from node.social import blob_references as blobs
+from node.social import media as media_rows
+from node.social.guest_photos import HELD, SHOWN, photos_of
+from node.social.keys import MediaKey, PostKey, UserKey
+from node.social.media import ORIGINAL, is_photo
+from node.social.people import rfc3339
+from node.social.records import MEDIA, POSTS, USERS, Media, Post
+from node.social.visibility import is_addressed, is_gone, offers_originals
+from storage.part_list import Part
+from storage.rows import Reader
+
+LARGE: Final = -1  # the place of the largest variant
+
+
+class Wanted(NamedTuple):
+    """A photo or video that belongs into the download."""
+
+    name: str  # without extension
+    photo: Photo
+    medium: Media
+    offers_original: bool
+
+
+def wanted_media(rows: Reader, posts: Iterable[int], viewer: int, *, guests: bool) -> Iterator[Wanted]:
+    """The media of these posts, which the viewer may see; with `guests`, also the photos that guests
+    added."""
+    for post_id in posts:
+        post = POSTS.get(rows, PostKey(post_id))
+        user = USERS.get(rows, UserKey(post.author)) if post else None
+        if post is None or user is None or is_gone(post):
+            continue
+        if is_addressed(rows, post, viewer):
+            yield from _of_post(rows, f"{user.username}-{post_id}", post_id, post, viewer, guests)
+
+
+def _of_post(
+    rows: Reader, name: str, post_id: int, post: Post, viewer: int, guests: bool
+) -> Iterator[Wanted]:
+    names = {entry.media: f"{name}-{number}" for number, entry in enumerate(post.media, 1)}
+    if guests:
+        seen = [
+            media_id
+            for media_id, photo in photos_of(rows, post_id)
+            if photo.state == SHOWN or (post.author == viewer and photo.state != HELD)
+        ]
+        names |= {media_id: f"{name}-guest-{number}" for number, media_id in enumerate(seen, 1)}
+    media = MEDIA.get_many(rows, [MediaKey(post.author, media_id) for media_id in names])
+    for media_id, file in names.items():
+        medium = media.get(MediaKey(post.author, media_id))
+        if medium is not None and medium.variants:
+            yield Wanted(file, Photo(post.author, media_id), medium, offers_originals(post))
+
+
+def lacks_original(one: Wanted, viewer: int) -> bool:
+    """Return whether the original without private data has to be made first."""
+    is_needed = one.offers_original and one.photo.owner != viewer and is_photo(one.medium)
+    return is_needed and ORIGINAL not in media_rows.derived_blobs(one.medium)
+
+
+def bundled(rows: Reader, found: Iterable[Wanted], viewer: int) -> Iterator[BundledFile]:
+    """The files as they are sent. One whose rows are missing here is left out."""
+    for one in found:
+        digest, extension = _chosen(one, viewer)
+        blob = blobs.served(rows, digest)
+        if blob is not None:
+            listed = blobs.part_list(rows, digest, blob)
+            parts = listed.parts if listed else (Part(digest, blob.size),)
+            at = datetime.fromisoformat(rfc3339(one.medium.created_ms))
+            yield BundledFile(f"{one.name}.{extension}", at, digest, blob.size, parts)
+
+
+def _chosen(one: Wanted, viewer: int) -> tuple[bytes, str]:
+    """The blob that the viewer gets, and the extension of its name."""
+    medium = one.medium
+    extension = EXTENSIONS.get(medium.type, "bin")
+    if one.photo.owner == viewer:
+        return medium.original, extension
+    original = media_rows.derived_blobs(medium).get(ORIGINAL)
+    if one.offers_original and original is not None:
+        return original, extension
+    video = medium.more.video if medium.more else None
+    if video is not None and video.plain:
+        return video.plain, "mp4"
+    return medium.variants[LARGE].jpeg, "jpg"

@@ -1,0 +1,68 @@
+"""What archives contain of the rows of this feature."""
+
+from collections.abc import Iterator
+from typing import Any
+
+from cluster.partition.commands import Refused
+from node.features.archives import commands as archives
+from node.features.archives.commands import ARCHIVE_NEWS, ARCHIVES_DUE, CHECKSUMS
+from node.features.archives.documents import archived_medium
+from node.features.messages.reads import find_conversation, has_kept, is_hidden, name_of
+from node.social import conversation_rows as conversations
+from node.social import records
+from node.social.keys import MediaKey
+from node.social.people import rfc3339
+from node.social.sections import exclude, link, section, username_of
+from storage.ids import time_of
+from storage.rows import Reader
+
+
+@section("archives", archives.ARCHIVES)
+def archives_made(rows: Reader, user: int) -> Iterator[Any]:
+    for _, one in archives.ARCHIVES.scan(rows, user):
+        yield {"state": one.state, "requested_at": rfc3339(one.created_ms), "size": one.size}
+
+
+exclude("work on photos and videos that is under way", CHECKSUMS, ARCHIVE_NEWS, ARCHIVES_DUE)
+
+
+@section(
+    "messages",
+    conversations.CONVERSATIONS,
+    conversations.MESSAGES_SENT,
+    conversations.MEMBERSHIPS,
+    own=True,
+)
+def messages(rows: Reader, user: int) -> Iterator[Any]:
+    """The messages that the person sees, the newest first in each conversation. Of conversations that they
+    have left, or that a block hides, only their own messages."""
+    for key, _ in conversations.MEMBERSHIPS.scan(rows, user):
+        try:
+            shown = find_conversation(rows, key.conversation, user)
+        except Refused:
+            shown = None
+        title = name_of(rows, shown) if shown else ""
+        others = [one.user for one in shown.conversation.members if one.user != user] if shown else []
+        with_names = sorted(username_of(rows, other) for other in others if not is_hidden(rows, user, other))
+        for message_key, one in conversations.MESSAGES_SENT.scan(rows, key.conversation):
+            is_own = one.sender == user
+            if not is_own and (shown is None or not shown.shows(one) or is_hidden(rows, user, one.sender)):
+                continue
+            if not has_kept(rows, user, message_key, one):
+                continue
+            yield {
+                "conversation": title,
+                "with": with_names,
+                "by": username_of(rows, one.sender),
+                "text": one.text,
+                "photos": _files_of(rows, user, one.photos) if is_own else [],
+                "post": link(one.attachment.id) if one.attachment and one.attachment.kind == "post" else None,
+                "at": rfc3339(time_of(message_key.message)),
+            }
+
+
+def _files_of(rows: Reader, user: int, photos: tuple[int, ...]) -> list[str]:
+    """The paths of the person's own photos in the archive."""
+    found = records.MEDIA.get_many(rows, [MediaKey(user, photo) for photo in photos])
+    files = (archived_medium(key.media, medium, "", []).file for key, medium in found.items())
+    return [file for file in files if file]

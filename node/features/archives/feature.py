@@ -1,0 +1,23 @@
+"""Installs the feature."""
+
+from functools import partial
+
+from node.blobs.opening import open_for_task
+from node.blobs.receiver import UploadReceiver
+from node.features.archives import api, downloads_api
+from node.features.archives.api import Plans
+from node.features.archives.builder import ArchiveBuilder, FileMissing
+from node.features.archives.bundle_checksums import Checksums
+from node.features.finding import modules_named
+from node.features.installation import App
+
+
+def install(app: App) -> None:
+    node = app.node
+    modules_named("export")  # they register their sections
+    open_file = partial(open_for_task, node, FileMissing)
+    app.add(Plans(), Checksums())
+    app.lead(
+        ArchiveBuilder(node.database, node.get(UploadReceiver), open_file, lambda: node.site.view().name)
+    )
+    app.serve(api.routes, api.admin_routes, downloads_api.routes)

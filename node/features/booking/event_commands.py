@@ -1,0 +1,352 @@
+"""Creating, changing and ending events.
+
+An event belongs to the partition of its organiser. Whoever ends it deletes all its rows; those who have
+seats, or wait for some, are notified, unless the event has begun already.
+"""
+
+from collections.abc import Callable, Iterator
+from itertools import islice
+from typing import Any, Final
+
+import msgspec
+
+from cluster.partition.apply import Apply
+from cluster.partition.commands import Refused
+from node.features.booking.box_office import PER_ACCOUNT_MAX, BoxOffice, open_office
+from node.features.booking.rows import (
+    ATTENDEES,
+    BOOKED_EVENTS,
+    BOOKING_EVENTS,
+    BOOKINGS,
+    BOOKINGS_DUE,
+    DRAW,
+    DRAWN_ENTRIES,
+    DRAWS_DUE,
+    ENTERING,
+    FIRST_COME,
+    OWN_EVENTS,
+    REQUEST_BATCHES,
+    ROUNDS,
+    SALES,
+    SEAT_PLANS,
+    UPCOMING_EVENTS,
+    WAITING_LIST,
+    BookedEventKey,
+    BookingDueKey,
+    DrawDueKey,
+    Event,
+    EventKey,
+    OwnEventKey,
+    PlanRow,
+    Sale,
+    SaleKey,
+    SeatPlan,
+    SeatPlanKey,
+    Terms,
+    UpcomingEventKey,
+    event_not_found,
+)
+from node.features.booking.seating import PLACES_MAX, check_plan, place_count, unusable
+from node.social import stored_notifications
+from node.social.audiences import AUDIENCES, ME
+from node.social.keys import CountsKey
+from node.social.people import TIME_MS_MAX
+from node.social.records import COUNTS
+from node.social.state_machine import encode
+from node.social.validation import has_control
+from node.social.visibility import hidden_between
+from storage.ids import partition_of
+from storage.rows import PRESENT, Table
+
+EVENTS_MAX: Final = 200  # of an organiser, with those that are over
+TITLE_MAX: Final = 120  # characters
+TEXT_MAX: Final = 5000
+PLACE_MAX: Final = 200
+MESSAGE_MAX: Final = 140  # about the end of an event; its notification has 200 characters
+MINUTE_MS: Final = 60_000
+HOLD_MS_MIN: Final = MINUTE_MS  # unless seats are booked at once
+HOLD_MS_MAX: Final = 7 * 24 * 60 * MINUTE_MS
+# Later than the opening: requests from before it may still be under way.
+DRAW_DELAY_MS: Final = 1000
+DELETED_AT_ONCE: Final = 400  # rows of a table that one piece of work reads
+DELETED_ROWS: Final = 6  # changes for one of them, with a message and a notification
+
+replace = msgspec.structs.replace
+
+
+class Seats(msgspec.Struct, array_like=True, frozen=True):
+    """A plan, or a number."""
+
+    count: int = 0
+    plan: tuple[PlanRow, ...] = ()
+
+
+class CreateEvent(msgspec.Struct, array_like=True, frozen=True, tag=963):
+    """Returns the event's id. Refused `invalid_field`, `conflict` for an organiser with EVENTS_MAX events."""
+
+    organiser: int
+    terms: Terms
+    seats: Seats
+    nonce: bytes
+    secret_hash: bytes
+
+
+class ChangeEvent(msgspec.Struct, array_like=True, frozen=True, tag=964):
+    """Without `seats`, they stay as they are. Refused `not_found`, `invalid_field`, `conflict`."""
+
+    organiser: int
+    event: int
+    terms: Terms
+    seats: Seats | None
+
+
+class EndEvent(msgspec.Struct, array_like=True, frozen=True, tag=965):
+    """Cancels the event, and deletes it. Refused `not_found`."""
+
+    organiser: int
+    event: int
+    message: str = ""  # to everybody with seats, and everybody who waits; up to MESSAGE_MAX characters
+
+
+class AttendingNoMore(msgspec.Struct, array_like=True, frozen=True, tag=964):
+    """Sent to the partition of an attendee when the event ends."""
+
+    user: int
+    event: int
+
+
+class AttendeeGone(msgspec.Struct, array_like=True, frozen=True, tag=965):
+    """Sent to the partition of the event when an attendee was deleted."""
+
+    event: int
+    user: int
+
+
+class DeleteEvent(msgspec.Struct, array_like=True, frozen=True, tag=963):
+    """Work: delete what is left of an event, and tell the attendees if there is a title."""
+
+    event: int
+    title: str
+    organiser: int
+
+
+# --- the organiser -------------------------------------------------------------------------------------
+def create_event(apply: Apply, command: CreateEvent) -> int:
+    organiser, terms, seats = command.organiser, command.terms, command.seats
+    if not COUNTS.has(apply, CountsKey(organiser)):
+        raise Refused("unauthenticated", "the account was deleted")
+    _check(terms)
+    if sum(1 for _ in islice(OWN_EVENTS.scan(apply, organiser), EVENTS_MAX)) == EVENTS_MAX:
+        raise Refused("conflict", f"you have {EVENTS_MAX} events; delete old ones first")
+    event_id = apply.mint()
+    event = Event(organiser, terms, apply.now, command.nonce, command.secret_hash)
+    BOOKING_EVENTS.put(apply, EventKey(event_id), event)
+    OWN_EVENTS.put(apply, OwnEventKey(organiser, event_id), PRESENT)
+    office = BoxOffice(apply, event_id, event, Sale(0))
+    _replace_seats(apply, event_id, office, seats)
+    office.note_limit(terms.per_account)
+    office.close()
+    _list(apply, event_id, None, event)
+    return event_id
+
+
+def change_event(apply: Apply, command: ChangeEvent) -> None:
+    office = open_own(apply, command.organiser, command.event)
+    event, terms = office.event, command.terms
+    _check(terms)
+    if terms.sale != event.terms.sale and (office.sale.entered or office.sale.next_booking > 1):
+        raise Refused("conflict", "sale: people have booked already")
+    if command.seats is not None:
+        _replace_seats(apply, command.event, office, command.seats)
+    if terms.per_account != event.terms.per_account:
+        office.note_limit(terms.per_account)
+    after = replace(event, terms=terms)
+    BOOKING_EVENTS.put(apply, EventKey(command.event), after)
+    _list(apply, command.event, event, after, is_drawn=office.sale.draw != ENTERING)
+    office.event = after
+    office.offer()
+    office.close()
+
+
+def _replace_seats(apply: Apply, event_id: int, office: BoxOffice, seats: Seats) -> None:
+    """Seats that somebody has stay as they are, so a plan can then only block or open others."""
+    _check_seats(seats)
+    sale, key = office.sale, SeatPlanKey(event_id)
+    before = SEAT_PLANS.get(apply, key)
+    if not seats.plan and before is None:
+        office.resize(seats.count, (), office.taken, sale.plan)
+        return
+    old = before.rows if before else ()
+    is_same = [(row.label, row.seats) for row in old] == [(row.label, row.seats) for row in seats.plan]
+    if sale.used and not is_same:
+        raise Refused("conflict", "plan: seats are booked already, so only `blocked` can change")
+    if not seats.plan:
+        SEAT_PLANS.delete(apply, key)
+        office.resize(seats.count, (), 0, sale.plan + 1)
+        return
+    closed, held = unusable(seats.plan), office.taken & ~unusable(old)
+    if closed & held:
+        raise Refused("conflict", "plan: a seat that somebody has cannot be blocked")
+    SEAT_PLANS.put(apply, key, SeatPlan(seats.plan))
+    lengths = tuple(len(row.seats) for row in seats.plan)
+    capacity = place_count(seats.plan) - closed.bit_count()
+    office.resize(capacity, lengths, closed | held, sale.plan if is_same else sale.plan + 1)
+
+
+def end_event(apply: Apply, command: EndEvent) -> None:
+    event = BOOKING_EVENTS.get(apply, EventKey(command.event))
+    if event is None or event.organiser != command.organiser:
+        raise event_not_found(command.event)
+    end(apply, command.event, event, command.message[:MESSAGE_MAX])
+
+
+def end(apply: Apply, event_id: int, event: Event, message: str = "") -> None:
+    sale = SALES.get(apply, SaleKey(event_id))
+    is_drawn = sale is not None and sale.draw != ENTERING
+    BOOKING_EVENTS.delete(apply, EventKey(event_id))
+    OWN_EVENTS.delete(apply, OwnEventKey(event.organiser, event_id))
+    _list(apply, event_id, event, None, is_drawn=is_drawn)
+    is_over = apply.now >= event.terms.starts_ms
+    title = f"{event.terms.title}: {message}" if message else event.terms.title
+    apply.add_work(encode(DeleteEvent(event_id, "" if is_over else title, event.organiser)))
+
+
+def open_own(apply: Apply, organiser: int, event_id: int) -> BoxOffice:
+    """The sale of an event that the user organises. Raises Refused `not_found`."""
+    office = open_office(apply, event_id)
+    if office is None or office.event.organiser != organiser:
+        raise event_not_found(event_id)
+    return office
+
+
+def _list(
+    apply: Apply, event_id: int, before: Event | None, after: Event | None, *, is_drawn: bool = False
+) -> None:
+    """Change the places of the event in the lists that are ordered by time."""
+    old, new = _upcoming(apply, event_id, before), _upcoming(apply, event_id, after)
+    if old != new:
+        if old is not None:
+            UPCOMING_EVENTS.delete(apply, old)
+        if new is not None:
+            UPCOMING_EVENTS.put(apply, new, PRESENT)
+    old_draw, new_draw = _draw_due(apply, event_id, before), _draw_due(apply, event_id, after)
+    if old_draw != new_draw and not is_drawn:
+        if old_draw is not None:
+            DRAWS_DUE.delete(apply, old_draw)
+        if new_draw is not None:
+            DRAWS_DUE.put(apply, new_draw, PRESENT)
+
+
+def _upcoming(apply: Apply, event_id: int, event: Event | None) -> UpcomingEventKey | None:
+    return UpcomingEventKey(apply.partition, event.terms.starts_ms, event_id) if event else None
+
+
+def _draw_due(apply: Apply, event_id: int, event: Event | None) -> DrawDueKey | None:
+    if event is None or event.terms.sale != DRAW:
+        return None
+    return DrawDueKey(apply.partition, event.terms.opens_ms + DRAW_DELAY_MS, event_id)
+
+
+# --- checks --------------------------------------------------------------------------------------------
+def _check(terms: Terms) -> None:
+    """Raises Refused `invalid_field`."""
+    texts = (
+        ("title", terms.title, TITLE_MAX),
+        ("place", terms.place, PLACE_MAX),
+        ("text", terms.text, TEXT_MAX),
+    )
+    for name, text, most in texts:
+        if len(text) > most or has_control(text, lines=name == "text"):
+            raise Refused("invalid_field", f"{name}: want at most {most} characters, no control characters")
+    times = (("starts_at", terms.starts_ms), ("opens_at", terms.opens_ms), ("closes_at", terms.closes_ms))
+    for name, at_ms in times:
+        if not 0 <= at_ms <= TIME_MS_MAX:  # nobody could format it, so it would break the lists of events
+            raise Refused("invalid_field", f"{name}: want a time before the year 10000")
+    wrong = {
+        "title: want a title": not terms.title.strip(),
+        "opens_at: want a time before closes_at": terms.opens_ms >= terms.closes_ms,
+        f"per_account: want 1 to {PER_ACCOUNT_MAX} seats": not 1 <= terms.per_account <= PER_ACCOUNT_MAX,
+        "hold_s: want 0, or a minute to a week": terms.hold_ms
+        and not HOLD_MS_MIN <= terms.hold_ms <= HOLD_MS_MAX,
+        "offer_s: want a minute to a week": not HOLD_MS_MIN <= terms.offer_ms <= HOLD_MS_MAX,
+        f"sale: want {FIRST_COME} or {DRAW}": terms.sale not in (FIRST_COME, DRAW),
+        "audience: want everyone, followers or close_friends": terms.audience not in AUDIENCES
+        or terms.audience == ME,
+    }
+    for detail, is_wrong in wrong.items():
+        if is_wrong:
+            raise Refused("invalid_field", detail)
+
+
+def _check_seats(seats: Seats) -> None:
+    if seats.plan:
+        check_plan(seats.plan)
+    elif not 1 <= seats.count <= PLACES_MAX:
+        raise Refused("invalid_field", f"seats: want 1 to {PLACES_MAX}")
+
+
+# --- attendees -----------------------------------------------------------------------------------------
+def attending_no_more(apply: Apply, _: int, message: AttendingNoMore) -> None:
+    key = BookedEventKey(message.user, message.event)
+    if BOOKED_EVENTS.has(apply, key):
+        BOOKED_EVENTS.delete(apply, key)
+
+
+def delete_event(apply: Apply, work: DeleteEvent) -> DeleteEvent | None:
+    home, event_id = apply.partition, work.event
+    for booked, booking in _left(apply, BOOKINGS, event_id):
+        if booking.until_ms:
+            BOOKINGS_DUE.delete(apply, BookingDueKey(home, booking.until_ms, event_id, booked.number))
+        BOOKINGS.delete(apply, booked)
+    for key, attendee in _left(apply, ATTENDEES, event_id):
+        ATTENDEES.delete(apply, key)
+        apply.send(partition_of(key.user), encode(AttendingNoMore(key.user, event_id)))
+        is_there = bool(attendee.seats or attendee.line or attendee.entered)
+        if work.title and is_there and not hidden_between(apply, work.organiser, key.user):
+            stored_notifications.notify(apply, key.user, "event_cancelled", by=0, text=work.title)
+    for table in _OTHER_ROWS:
+        for row, _value in _left(apply, table, event_id):
+            table.delete(apply, row)
+    if not apply.has_room(DELETED_ROWS) or any(_has_rows(apply, one, event_id) for one in _TABLES):
+        return work
+    return None
+
+
+_OTHER_ROWS: Final[tuple[Table[Any, Any], ...]] = (
+    *(REQUEST_BATCHES, ROUNDS, WAITING_LIST, DRAWN_ENTRIES, SEAT_PLANS, SALES),
+)
+_TABLES: Final[tuple[Table[Any, Any], ...]] = (BOOKINGS, ATTENDEES, *_OTHER_ROWS)
+
+
+def _left(apply: Apply, table: Table[Any, Any], event_id: int) -> Iterator[tuple[Any, Any]]:
+    """The rows of an event, while this piece of work has room to delete them."""
+    for row in list(islice(table.scan(apply, event_id), DELETED_AT_ONCE)):
+        if not apply.has_room(DELETED_ROWS):
+            return
+        yield row
+
+
+def _has_rows(apply: Apply, table: Table[Any, Any], event_id: int) -> bool:
+    return next(table.scan(apply, event_id), None) is not None
+
+
+# --- deleted accounts ----------------------------------------------------------------------------------
+def leave_events_piece(apply: Apply, user: int, most: int) -> bool:
+    """End the events of an account that is being deleted, and free its seats at others. Returns whether there
+    were none, so that this apply has room for something else."""
+    own = [key.event for key, _ in islice(OWN_EVENTS.scan(apply, user), most)]
+    for event_id in own:
+        event = BOOKING_EVENTS.get(apply, EventKey(event_id))
+        assert event is not None
+        end(apply, event_id, event)
+    booked = [key for key, _ in islice(BOOKED_EVENTS.scan(apply, user), most - len(own))]
+    for key in booked:
+        BOOKED_EVENTS.delete(apply, key)
+        apply.send(partition_of(key.event), encode(AttendeeGone(key.event, user)))
+    return not (own or booked)
+
+
+_Functions = dict[type, Callable[..., Any]]
+COMMANDS: Final[_Functions] = {CreateEvent: create_event, ChangeEvent: change_event, EndEvent: end_event}
+MESSAGES: Final[_Functions] = {AttendingNoMore: attending_no_more}
+WORK: Final[_Functions] = {DeleteEvent: delete_event}

@@ -1,0 +1,340 @@
+"""The pages of organisers: creating and changing events, who has seats, and check-in at the door.
+
+They are plain forms that work without scripts. The API makes and checks the changes.
+"""
+
+from datetime import UTC, datetime
+from typing import Any, Final
+
+import msgspec
+
+from cluster.partition.commands import Refused
+from node.features.booking import api as booking
+from node.features.booking.api import CheckInView, EndQuery, EventChange, NewEvent, NewSeatRow, TicketCode
+from node.features.booking.event_commands import MESSAGE_MAX, PLACE_MAX, TEXT_MAX, TITLE_MAX
+from node.features.booking.guest_list import FORMS, usual_form, write_guest_list
+from node.features.booking.pages import EVENT, EVENTS, SEAT_FIELD
+from node.features.booking.rows import BOOKINGS, Booking, BookingKey
+from node.features.booking.seat_plans import plan_piece
+from node.features.booking.seating import PLACES_MAX, ROW_PLACES_MAX, ROWS_MAX
+from node.features.booking.simple_plans import make_rows
+from node.features.booking.tickets import TicketCodes
+from node.features.booking.views import EventView, names_of, view_bookings
+from node.features.booking.waiting import first_waiting
+from node.features.feeds.post_lists import posts_of
+from node.features.posts.reads import grid_page
+from node.http.idempotency import IdempotencyKeys
+from node.http.pagination import PAGE_LIMIT
+from node.http.request import Request, Response
+from node.http.request_checks import WEB
+from node.http.routes import Routes
+from node.runtime.node import Node
+from node.runtime.problems import Problem
+from node.social.people import short_users
+from node.web.lists import list_of
+from node.web.shell import Web
+from storage.rows import Reader
+
+NEW: Final = f"{EVENTS}/new"
+PHOTOS: Final = 12  # of the organiser's latest posts, to choose a picture from
+HOLDS_S: Final = (0, 300, 900, 3600, 86400)  # choices of the form; an event can have others
+OFFERS_S: Final = (3600, 6 * 3600, 12 * 3600, 86400, 3 * 86400)
+EXPORTED_AT_ONCE: Final = 500  # bookings; then other requests have their turn
+TIMES: Final = ("starts_at", "opens_at", "closes_at")
+CODE_MAX: Final = 40
+PLAN_FORM_BYTES_MAX: Final = 1 << 20  # for PLACES_MAX seats with long labels
+CAMERA: Final = "camera=(self), geolocation=(), microphone=(), payment=(), usb=(), browsing-topics=()"
+
+routes = Routes(WEB)
+
+
+# --- creating and changing -----------------------------------------------------------------------------
+@routes.add("GET", NEW, "A new event: the form")
+def new_event_form(node: Node, web: Web, request: Request, rows: Reader) -> Response:
+    return form_page(node, web, request, rows, {"sale": "first_come", "kind": "count"})
+
+
+def form_page(
+    node: Node,
+    web: Web,
+    request: Request,
+    rows: Reader,
+    fields: dict[str, Any],
+    error: str = "",
+    event: EventView | None = None,
+) -> Response:
+    """The form, with `fields` that could not be saved."""
+    viewer = request.viewer
+    grid = grid_page(rows, viewer, viewer, None, PHOTOS)
+    posts = posts_of(node, web, rows, viewer, [seen.id for seen in grid.posts])
+    return web.page(
+        request, "booking_form.html", 422 if error else 200, rows=rows, event=event, fields=fields,
+        error=error, holds=HOLDS_S, offers=OFFERS_S, title_max=TITLE_MAX, text_max=TEXT_MAX,
+        place_max=PLACE_MAX, rows_max=ROWS_MAX, row_max=ROW_PLACES_MAX, seats_max=booking.SEATS_MAX,
+        posts=[post for post in posts if post.published_at and post.media and post.media[0].urls],
+    )  # fmt: skip
+
+
+@routes.add("POST", NEW, "Create an event", publishes=True)
+async def create_event(
+    node: Node, web: Web, request: Request, viewer: int, idempotency: IdempotencyKeys
+) -> Response:
+    fields = await web.session_form(request, NEW, "booking_new")
+    try:
+        body = msgspec.convert(read_form(fields), NewEvent)
+        answer = await booking.create_booking_event(node, request, viewer, idempotency, body)
+    except (msgspec.ValidationError, Problem, Refused) as wrong:
+        error = explain(web, request, wrong)
+        with node.database.read() as rows:
+            return form_page(node, web, request, rows, fields, error)
+    assert isinstance(answer.body, bytes)
+    made = msgspec.json.decode(answer.body, type=EventView)
+    return web.redirect(f"{EVENTS}/{made.id}/manage")
+
+
+@routes.add("GET", f"{EVENT}/edit", "Change an event: the form")
+def edit_event_form(
+    node: Node, web: Web, request: Request, rows: Reader, viewer: int, event_id: int
+) -> Response:
+    booking.find_own(rows, event_id, viewer)
+    event = booking.view_event(node, rows, viewer, event_id)
+    fields = {
+        **{name: str(value) for name, value in msgspec.to_builtins(event).items() if value is not None},
+        "kind": "plan" if event.has_plan else "count",
+    }
+    return form_page(node, web, request, rows, fields, event=event)
+
+
+@routes.add("POST", f"{EVENT}/edit", "Change an event", publishes=True)
+async def change_event(node: Node, web: Web, request: Request, viewer: int, event_id: int) -> Response:
+    fields = await web.session_form(request, f"{EVENTS}/{event_id}/edit", "booking_edit")
+    try:
+        body = msgspec.convert(read_form(fields), EventChange)
+        await booking.change_booking_event(node, request, viewer, body, event_id)
+    except (msgspec.ValidationError, Problem, Refused) as wrong:
+        error = explain(web, request, wrong)
+        with node.database.read() as rows:
+            event = booking.view_event(node, rows, viewer, event_id)
+            return form_page(node, web, request, rows, fields, error, event)
+    return web.redirect(f"{EVENTS}/{event_id}/manage")
+
+
+def read_form(fields: dict[str, str]) -> dict[str, Any]:
+    """The event as the API takes it, without empty fields except texts. Raises Problem invalid_field."""
+    wanted: dict[str, Any] = {name: fields.get(name, "").strip() for name in ("title", "place")}
+    wanted["text"] = fields.get("text", "").replace("\r\n", "\n").strip()
+    wanted["post_id"] = fields.get("post_id") or None
+    wanted |= {name: fields[name] for name in ("sale", "audience") if fields.get(name)}
+    wanted |= {
+        name: number(fields, name) for name in ("per_account", "hold_s", "offer_s") if fields.get(name)
+    }
+    wanted |= {name: read_time(fields, name) for name in TIMES if fields.get(name)}
+    if fields.get("kind") == "plan":
+        if fields.get("rows"):
+            aisles = fields.get("aisles", "").replace(",", " ").split()
+            after = {number({"aisles": one}, "aisles") for one in aisles}
+            made = make_rows(min(number(fields, "rows"), ROWS_MAX + 1), number(fields, "row_seats"), after)
+            wanted["plan"] = [NewSeatRow(label=row.label, seats=row.seats) for row in made]
+    elif fields.get("seats"):
+        wanted["seats"] = number(fields, "seats")
+    return wanted
+
+
+def number(fields: dict[str, str], name: str) -> int:
+    text = fields.get(name, "").strip()
+    if not (text.isascii() and text.isdecimal() and len(text) < 7):
+        raise Problem("invalid_field", f"{name}: expected a number")
+    return int(text)
+
+
+def read_time(fields: dict[str, str], name: str) -> datetime:
+    """The chosen time. A script adds it in UTC (`event_form.js`); without scripts, people choose it so."""
+    text = fields.get(f"{name}_utc") or fields[name]
+    try:
+        found = datetime.fromisoformat(text)
+    except ValueError:
+        raise Problem("invalid_field", f"{name}: expected a time") from None
+    return found if found.tzinfo else found.replace(tzinfo=UTC)
+
+
+def explain(web: Web, request: Request, wrong: Exception) -> str:
+    """What is wrong with a form, in the reader's language. Raises what forms cannot cause."""
+    t = web.words(request)
+    if isinstance(wrong, Problem | Refused) and wrong.code not in ("invalid_field", "conflict"):
+        if wrong.code != "text_not_allowed":
+            raise wrong
+        return t("booking_not_allowed")
+    if isinstance(wrong, Problem | Refused) and wrong.code == "conflict":
+        return t("booking_conflict")
+    detail = wrong.detail if isinstance(wrong, Problem | Refused) else str(wrong)
+    if "before closes_at" in detail:
+        return t("booking_opens_late")
+    field = next((one for one in FIELDS if one in detail), "title")
+    return t("booking_past" if "in the future" in detail else "booking_wrong", field=t(FIELDS[field]))
+
+
+# By the names in the details of the API, the longest first; `$.title` of msgspec contains them, too.
+FIELDS: Final = {
+    "starts_at": "booking_starts",
+    "opens_at": "booking_opens",
+    "closes_at": "booking_closes",
+    "per_account": "booking_per_account",
+    "row_seats": "booking_row_seats",
+    "aisles": "booking_aisles",
+    "offer_s": "booking_offer",
+    "hold_s": "booking_hold",
+    "seats": "booking_seats",
+    "plan": "booking_plan",
+    "rows": "booking_rows",
+    "place": "booking_place",
+    "title": "booking_title",
+    "text": "booking_text",
+}
+
+
+# --- who comes -----------------------------------------------------------------------------------------
+@routes.add("GET", f"{EVENT}/manage", "Who has seats at your event, and who waits")
+def manage_page(node: Node, web: Web, request: Request, rows: Reader, viewer: int, event_id: int) -> Response:
+    _, sale = booking.find_own(rows, event_id, viewer)
+    event = booking.view_event(node, rows, viewer, event_id)
+    cursors, after = list_of(node, request, f"events/{event_id}/bookings", int)
+    found = read_bookings(rows, event_id, after or 0, PAGE_LIMIT + 1)
+    page, t = found[:PAGE_LIMIT], web.words(request)
+    waiting = first_waiting(rows, event_id, sale, booking.WAITING_SHOWN)
+    people = short_users(rows, [one.user for _, one in waiting], node.avatar_url)
+    return web.page(
+        request, "booking_manage.html", rows=rows, event=event, sale=sale, forms=FORMS,
+        pieces={"plan": [plan_piece(event.plan, t, blocks=True)] if event.plan else []},
+        bookings=view_bookings(node, rows, page, names_of(rows, event_id, sale)),
+        cursor=cursors.next(page[-1][0] if len(found) > len(page) else None),
+        waiting=[(people[one.user], key.size) for key, one in waiting if one.user in people],
+        usual=usual_form(t.language), message_max=MESSAGE_MAX,
+    )  # fmt: skip
+
+
+def read_bookings(rows: Reader, event_id: int, after: int, most: int) -> list[tuple[int, Booking]]:
+    found = []
+    for key, one in BOOKINGS.scan(rows, event_id, beyond=BookingKey(event_id, after)):
+        found.append((key.number, one))
+        if len(found) == most:
+            break
+    return found
+
+
+@routes.add("GET", f"{EVENT}/bookings.csv", "The bookings for a spreadsheet")
+async def export_bookings(node: Node, web: Web, request: Request, viewer: int, event_id: int) -> Response:
+    t, after, codes = web.words(request), 0, TicketCodes(node.signer, event_id)
+    form = next((one for one in FORMS if one == request.query.get("form")), usual_form(t.language))
+    heads = ("name", "username", "seats", "count", "state", "made_at", "came_at", "code")
+    table = [[t(f"booking_csv_{name}") for name in heads]]
+    while True:
+        with node.database.read() as rows:
+            _, sale = booking.find_own(rows, event_id, viewer)
+            found = read_bookings(rows, event_id, after, EXPORTED_AT_ONCE)
+            views = view_bookings(node, rows, found, names_of(rows, event_id, sale))
+        if not found:
+            break
+        after = found[-1][0]
+        table += [
+            [
+                (one.user.display_name or one.user.username) if one.user else "",
+                one.user.username if one.user else "",
+                ", ".join(one.seats).replace("/", " "),
+                str(one.count),
+                t(f"booking_state_{one.state}"),
+                plain_time(one.made_at),
+                plain_time(one.checked_in_at),
+                codes.code(int(one.id)) if one.state == "booked" else "",
+            ]
+            for one in views
+        ]
+    response = Response(200, write_guest_list(table, form), [("Content-Type", "text/csv")])
+    response.add("Content-Disposition", f'attachment; filename="event-{event_id}.csv"')
+    return response.add("Cache-Control", "no-store")
+
+
+def plain_time(at: str | None) -> str:
+    """A time as spreadsheets read it."""
+    return at[:16].replace("T", " ") if at else ""
+
+
+@routes.add("POST", f"{EVENT}/plan", "Choose the seats that nobody can book")
+async def block_seats(node: Node, web: Web, request: Request, viewer: int, event_id: int) -> Response:
+    manage = f"{EVENTS}/{event_id}/manage"
+    fields = await web.session_form(
+        request, manage, "booking_manage", bytes_max=PLAN_FORM_BYTES_MAX, fields_max=PLACES_MAX + 1
+    )
+    with node.database.read() as rows:
+        booking.find_own(rows, event_id, viewer)
+        event = booking.view_event(node, rows, viewer, event_id)
+    plan = [
+        NewSeatRow(
+            label=row.label,
+            seats=row.seats,
+            blocked=tuple(one for one in row.seats if one and f"{SEAT_FIELD}{row.label}/{one}" in fields),
+        )
+        for row in event.plan or ()
+    ]
+    await booking.change_booking_event(node, request, viewer, EventChange(plan=tuple(plan)), event_id)
+    return web.redirect(f"{manage}#plan")
+
+
+@routes.add("POST", f"{EVENT}/cancel", "Cancel an event, and tell everybody")
+async def cancel_event(node: Node, web: Web, request: Request, viewer: int, event_id: int) -> Response:
+    fields = await web.session_form(request, f"{EVENTS}/{event_id}/manage", "booking_manage")
+    query = EndQuery(message=fields.get("message", "").strip()[:MESSAGE_MAX])
+    await booking.end_booking_event(node, request, viewer, query, event_id)
+    return web.redirect(f"{EVENTS}?list=organised")
+
+
+# --- the door ------------------------------------------------------------------------------------------
+@routes.add("GET", f"{EVENT}/check-in", "Check in the holders of tickets")
+def check_in_form(
+    node: Node, web: Web, request: Request, rows: Reader, viewer: int, event_id: int
+) -> Response:
+    return check_in_page(node, web, request, rows, event_id)
+
+
+def check_in_page(
+    node: Node,
+    web: Web,
+    request: Request,
+    rows: Reader,
+    event_id: int,
+    result: CheckInView | None = None,
+    error: str = "",
+) -> Response:
+    booking.find_own(rows, event_id, request.viewer)
+    event = booking.view_event(node, rows, request.viewer, event_id)
+    came = sum(len(one.seats) for _, one in BOOKINGS.scan(rows, event_id) if one.checked_in_ms)
+    _, sale = booking.find_own(rows, event_id, request.viewer)
+    response = web.page(
+        request, "booking_check_in.html", rows=rows, event=event, came=came, booked=sale.booked,
+        code=request.query.get("code", ""), result=result, error=error,
+    )  # fmt: skip
+    # Only this page may use the camera.
+    response.headers = [
+        (name, CAMERA if name == "Permissions-Policy" else value) for name, value in response.headers
+    ]
+    return response
+
+
+@routes.add("POST", f"{EVENT}/check-in", "Check in the holder of a ticket")
+async def check_in(
+    node: Node, web: Web, request: Request, viewer: int, idempotency: IdempotencyKeys, event_id: int
+) -> Response:
+    fields = await web.session_form(request, f"{EVENTS}/{event_id}/check-in", "booking_check_in")
+    result, error = None, ""
+    try:
+        body = TicketCode(code=fields.get("code", "")[:CODE_MAX])
+        answer = await booking.check_in(node, request, viewer, idempotency, body, event_id)
+        assert isinstance(answer.body, bytes)
+        result = msgspec.json.decode(answer.body, type=CheckInView)
+    except (Problem, Refused) as wrong:
+        if wrong.code not in ("not_found", "conflict"):
+            raise
+        error = web.words(request)(
+            "booking_no_ticket" if wrong.code == "not_found" else "booking_unconfirmed"
+        )
+    with node.database.read() as rows:
+        return check_in_page(node, web, request, rows, event_id, result, error)

@@ -1,0 +1,124 @@
+"""Lists of events. Pure reads."""
+
+import heapq
+from collections.abc import Iterable, Iterator
+from itertools import islice
+from typing import Final
+
+from node.features.booking.rows import (
+    ATTENDEES,
+    BOOKED_EVENTS,
+    BOOKING_EVENTS,
+    OWN_EVENTS,
+    SALES,
+    UPCOMING_EVENTS,
+    AttendeeKey,
+    BookedEventKey,
+    Event,
+    EventKey,
+    OwnEventKey,
+    Sale,
+    SaleKey,
+    UpcomingEventKey,
+    may_book,
+)
+from node.social.keys import UserKey
+from node.social.records import USERS
+from node.social.visibility import hidden_between, listed, muted
+from storage.rows import Reader
+
+RUNNING_MS: Final = 6 * 3600 * 1000  # how long an event is listed after its beginning
+READ_MAX: Final = 1000  # events read for one page; then it ends short, with a cursor
+
+Found = tuple[int, Event, Sale]
+Place = tuple[int, int]  # the beginning of an event, and its id
+
+
+def find_event(rows: Reader, event_id: int) -> tuple[Event, Sale] | None:
+    event = BOOKING_EVENTS.get(rows, EventKey(event_id))
+    sale = SALES.get(rows, SaleKey(event_id)) if event else None
+    return (event, sale) if event and sale else None
+
+
+def upcoming(
+    rows: Reader, partitions: Iterable[int], viewer: int, after: Place | None, limit: int, now_ms: int
+) -> tuple[list[Found], Place | None]:
+    """The next events that the viewer may book, of everybody whom lists show, and where the next page
+    begins."""
+    found: list[Found] = []
+    places = _places(rows, partitions, after or (now_ms - RUNNING_MS, 0))
+    last: Place | None = None
+    for place in islice(places, READ_MAX):
+        if len(found) == limit:
+            return found, last
+        last = place
+        one = find_event(rows, place[1])
+        if one is not None and _is_listed(rows, one[0], viewer):
+            found.append((place[1], *one))
+    return found, last if next(places, None) else None
+
+
+def _places(rows: Reader, partitions: Iterable[int], after: Place) -> Iterator[Place]:
+    """The events of all partitions, the next one first. Each partition is a short scan, so no cursor stays
+    open."""
+
+    def following(partition: int, after: Place) -> tuple[Place, int] | None:
+        beyond = UpcomingEventKey(partition, *after)
+        for key, _ in UPCOMING_EVENTS.scan(rows, partition, beyond=beyond):
+            return (key.starts_ms, key.event), partition
+        return None
+
+    heads = [head for partition in partitions if (head := following(partition, after))]
+    heapq.heapify(heads)
+    while heads:
+        place, partition = heads[0]
+        yield place
+        if head := following(partition, place):
+            heapq.heapreplace(heads, head)
+        else:
+            heapq.heappop(heads)
+
+
+def _is_listed(rows: Reader, event: Event, viewer: int) -> bool:
+    organiser = event.organiser
+    if organiser == viewer:
+        return True
+    user = USERS.get(rows, UserKey(organiser))
+    is_shown = user is not None and organiser in listed(rows, {organiser: user}, viewer)
+    return is_shown and not muted(rows, viewer, [organiser]) and may_book(rows, event, viewer)
+
+
+def organised(rows: Reader, organiser: int, after: int | None, limit: int) -> tuple[list[Found], int | None]:
+    """The events of an organiser, newest first, and where the next page begins."""
+    beyond = None if after is None else OwnEventKey(organiser, after)
+    return _page(rows, (key.event for key, _ in OWN_EVENTS.scan(rows, organiser, beyond=beyond)), limit)
+
+
+def booked(rows: Reader, user: int, after: int | None, limit: int) -> tuple[list[Found], int | None]:
+    """The events at which the user has seats, or waits for some, newest first."""
+    beyond = None if after is None else BookedEventKey(user, after)
+    return _page(
+        rows, (key.event for key, _ in BOOKED_EVENTS.scan(rows, user, beyond=beyond)), limit, attendee=user
+    )
+
+
+def _page(
+    rows: Reader, events: Iterator[int], limit: int, *, attendee: int = 0
+) -> tuple[list[Found], int | None]:
+    found: list[Found] = []
+    for event_id in events:
+        one = find_event(rows, event_id)
+        if one is None or (attendee and not has_ticket(rows, event_id, one[0], attendee)):
+            continue
+        if len(found) == limit:
+            return found, found[-1][0]
+        found.append((event_id, *one))
+    return found, None
+
+
+def has_ticket(rows: Reader, event_id: int, event: Event, user: int) -> bool:
+    """Return whether the user has seats, or waits for some, and therefore sees the event, whatever its
+    audience is now. Between people who block each other, nothing is visible."""
+    attendee = ATTENDEES.get(rows, AttendeeKey(event_id, user)) if user else None
+    is_there = attendee is not None and bool(attendee.seats or attendee.line or attendee.entered)
+    return is_there and not hidden_between(rows, event.organiser, user)

@@ -1,0 +1,279 @@
+"""The rows of booking: events and their seats, who has booked, who waits.
+
+All rows of an event are in the partition of its organiser, which is therefore the single writer: it gives
+each seat once, and knows who follows the organiser. Only `BookedEventKey` is in the partition of the person
+who books, so that the deletion of an account frees its seats.
+
+Seats are numbers from 0 on. In a plan, they follow from its rows; of an event with a count, people do not see
+them. A bitmap says which ones are taken.
+"""
+
+from typing import Final
+
+import msgspec
+
+from cluster.partition.commands import Refused
+from node.social.keys import USER_ROWS
+from node.social.visibility import account_access, audiences
+from storage.keys import U16, U64, Descending, Id, Key
+from storage.records import Codec
+from storage.rows import Present, Reader, Table
+
+BOOKING_ROWS: Final = 0xE5  # rows of an event: partition | 0xE5 | event | kind | …
+
+FIRST_COME: Final = "first_come"
+DRAW: Final = "draw"
+
+# The states of a draw. Before its opening, people enter; then all of them get a place on the waiting list.
+ENTERING: Final = ""
+DRAWING: Final = "drawing"
+DRAWN: Final = "drawn"
+
+RESERVED: Final = "reserved"  # until a fixed time
+BOOKED: Final = "booked"
+
+
+# --- keys ----------------------------------------------------------------------------------------------
+class EventKey(Key, kind=0x01, family=BOOKING_ROWS):
+    event: Id
+
+
+class SaleKey(Key, kind=0x02, family=BOOKING_ROWS):
+    event: Id
+
+
+class SeatPlanKey(Key, kind=0x03, family=BOOKING_ROWS):
+    event: Id
+
+
+class BookingKey(Key, kind=0x04, family=BOOKING_ROWS):
+    event: Id
+    number: U64
+
+
+class AttendeeKey(Key, kind=0x05, family=BOOKING_ROWS):
+    """What a person has at the event."""
+
+    event: Id
+    user: U64
+
+
+class RequestBatchKey(Key, kind=0x06, family=BOOKING_ROWS):
+    """Requests that wait until they can be ordered."""
+
+    event: Id
+    number: U64
+
+
+class RoundKey(Key, kind=0x07, family=BOOKING_ROWS):
+    """The log of the sale: everything that changed seats, and who was refused meanwhile."""
+
+    event: Id
+    number: U64
+
+
+class WaitingListKey(Key, kind=0x08, family=BOOKING_ROWS):
+    """The waiting list, by the number of seats that people want and by their places. So the first one who
+    fits is found without passing over others."""
+
+    event: Id
+    size: U16  # seats that the person wants
+    place_us: U64
+    order: U64  # among those with the same place
+
+
+class DrawnKey(Key, kind=0x09, family=BOOKING_ROWS):
+    """Everybody who was in the draw, several in a row."""
+
+    event: Id
+    number: U64
+
+
+class BookingDueKey(Key, kind=0xF2):
+    """Reservations by the time at which they expire."""
+
+    partition: U16
+    at_ms: U64
+    event: U64
+    number: U64
+
+
+class UpcomingEventKey(Key, kind=0xF3):
+    partition: U16
+    starts_ms: U64
+    event: U64
+
+
+class DrawDueKey(Key, kind=0xF4):
+    partition: U16
+    at_ms: U64
+    event: U64
+
+
+class OwnEventKey(Key, kind=0x07, family=USER_ROWS):
+    """The events that somebody organises, newest first."""
+
+    organiser: Id
+    event: Descending
+
+
+class BookedEventKey(Key, kind=0x08, family=USER_ROWS):
+    """The events at which somebody asked for seats, newest first."""
+
+    user: Id
+    event: Descending
+
+
+# --- records -------------------------------------------------------------------------------------------
+class Terms(msgspec.Struct, array_like=True, frozen=True):
+    """What the organiser decides, besides the seats."""
+
+    title: str
+    text: str
+    place: str
+    starts_ms: int
+    opens_ms: int  # when booking begins
+    closes_ms: int
+    per_account: int  # seats
+    hold_ms: int  # how long a reservation lasts; 0: seats are booked at once
+    offer_ms: int  # how long people from the waiting list have
+    sale: str  # FIRST_COME | DRAW
+    audience: str  # one of `audiences.AUDIENCES`: who sees the event and may book
+    post: int  # with photos of it; 0: none
+
+
+class Event(msgspec.Struct, array_like=True, frozen=True):
+    organiser: int
+    terms: Terms
+    made_ms: int
+    nonce: bytes  # the secret of the draw follows from it and from the cluster's secret
+    secret_hash: bytes  # SHA-256
+
+
+class Sale(msgspec.Struct, array_like=True, frozen=True):
+    """What changes while people book."""
+
+    capacity: int  # seats that can be given away
+    rows: tuple[int, ...] = ()  # places in each row of the plan; empty for a count
+    plan: int = 0  # counts its versions
+    taken: bytes = b""  # a bitmap, the lowest bit first; places without a usable seat count as taken
+    used: int = 0  # seats that are reserved or booked
+    booked: int = 0
+    waiting: tuple[int, ...] = ()  # how many people wait for one seat, for two, …
+    next_booking: int = 1
+    next_batch: int = 1
+    next_round: int = 1
+    entered: int = 0  # people in the draw
+    draw: str = ENTERING
+    secret: bytes = b""  # of the draw, once it was held
+
+    @property
+    def free(self) -> int:
+        return max(0, self.capacity - self.used)
+
+
+class PlanRow(msgspec.Struct, array_like=True, frozen=True):
+    label: str
+    seats: tuple[str, ...]  # labels; an empty one is a gap, such as an aisle
+    blocked: tuple[int, ...] = ()  # positions of seats that cannot be booked
+
+
+class SeatPlan(msgspec.Struct, array_like=True, frozen=True):
+    rows: tuple[PlanRow, ...]
+
+
+class Booking(msgspec.Struct, array_like=True, frozen=True):
+    user: int
+    seats: tuple[int, ...]
+    state: str  # RESERVED | BOOKED
+    until_ms: int  # when the reservation expires; 0 once it is booked
+    mark: int  # of the request, to recognise it if it is sent again
+    made_ms: int
+    checked_in_ms: int = 0
+
+
+class Attendee(msgspec.Struct, array_like=True, frozen=True):
+    entry: int  # stands for the person in the log, which everybody may read
+    seats: int = 0  # reserved or booked
+    bookings: tuple[int, ...] = ()
+    line: tuple[int, int, int] | None = None  # the last fields of the key in the waiting list
+    entered: int = 0  # seats wanted in the draw
+    given: int = 0  # how often the person got a reservation
+
+
+class Request(msgspec.Struct, array_like=True, frozen=True):
+    """Somebody wants seats: a number of them, or certain ones."""
+
+    user: int
+    entry: int  # as in `Attendee`; also decides between two requests of the same microsecond
+    asked_us: int  # the time in the token: Unix µs
+    mark: int
+    count: int
+    seats: tuple[int, ...] = ()
+    plan: int = 0  # the version of the plan from which these seats were chosen
+    waits: bool = False  # go on the waiting list if there are not enough seats
+    is_limited: bool = False  # moderators limited the account
+
+
+class RequestBatch(msgspec.Struct, array_like=True, frozen=True):
+    requests: tuple[Request, ...]
+
+
+class Outcome(msgspec.Struct, array_like=True, frozen=True):
+    """An entry of the log."""
+
+    what: str  # a constant of `box_office.py`
+    entry: int
+    place_us: int = 0  # by which requests are ordered
+    mark: int = 0
+    batch: int = 0  # with which the request arrived; 0: none
+    count: int = 0
+    booking: int = 0
+    seats: tuple[int, ...] = ()
+
+
+class Round(msgspec.Struct, array_like=True, frozen=True):
+    at_ms: int
+    arrived: int  # the newest batch of requests at that time; 0 if none was served
+    outcomes: tuple[Outcome, ...]
+
+
+class Waiting(msgspec.Struct, array_like=True, frozen=True):
+    user: int
+    since_ms: int
+
+
+class Drawn(msgspec.Struct, array_like=True, frozen=True):
+    entries: bytes  # 8 bytes each
+
+
+BOOKING_EVENTS: Final = Table(EventKey, Codec(Event))
+SALES: Final = Table(SaleKey, Codec(Sale))
+SEAT_PLANS: Final = Table(SeatPlanKey, Codec(SeatPlan))
+BOOKINGS: Final = Table(BookingKey, Codec(Booking))
+ATTENDEES: Final = Table(AttendeeKey, Codec(Attendee))
+REQUEST_BATCHES: Final = Table(RequestBatchKey, Codec(RequestBatch))
+ROUNDS: Final = Table(RoundKey, Codec(Round))
+WAITING_LIST: Final = Table(WaitingListKey, Codec(Waiting))
+DRAWN_ENTRIES: Final = Table(DrawnKey, Codec(Drawn))
+BOOKINGS_DUE: Final = Table(BookingDueKey, Codec(Present))
+UPCOMING_EVENTS: Final = Table(UpcomingEventKey, Codec(Present))
+DRAWS_DUE: Final = Table(DrawDueKey, Codec(Present))
+OWN_EVENTS: Final = Table(OwnEventKey, Codec(Present))
+BOOKED_EVENTS: Final = Table(BookedEventKey, Codec(Present))
+
+
+# --- what follows from them ----------------------------------------------------------------------------
+def may_book(rows: Reader, event: Event, user: int) -> bool:
+    """Return whether the user may see the event and book seats. Reads the organiser's rows only."""
+    if user == event.organiser:
+        return True
+    if not account_access(rows, event.organiser, user).posts:
+        return False
+    audience = event.terms.audience
+    return not audience or audience in audiences(rows, event.organiser, user)
+
+
+def event_not_found(event: int) -> Refused:
+    """The error for an event that does not exist, or that the user may not see."""
+    return Refused("not_found", f"there is no event {event}")

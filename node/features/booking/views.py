@@ -1,0 +1,253 @@
+"""Events, reservations and bookings as the API shows them."""
+
+from collections.abc import Iterable, Sequence
+from typing import Any, Final, Literal
+
+import msgspec
+
+from node.features.booking.rows import (
+    BOOKED,
+    BOOKINGS,
+    DRAW,
+    SEAT_PLANS,
+    Attendee,
+    Booking,
+    BookingKey,
+    Event,
+    PlanRow,
+    Sale,
+    SeatPlanKey,
+)
+from node.features.booking.seating import seat_names
+from node.features.booking.tickets import TicketCodes
+from node.features.posts.views import Renderer
+from node.http.request import Response, render
+from node.runtime.node import Node, ReadNode
+from node.social.audiences import NAMES, AudienceName
+from node.social.people import ShortUser, rfc3339, short_users
+from node.social.visibility import find_post
+from storage.rows import Reader
+
+Phase = Literal["planned", "open", "sold_out", "closed"]
+SaleName = Literal["first_come", "draw"]
+FREE: Final = "f"
+TAKEN: Final = "t"
+BLOCKED: Final = "b"
+GAP: Final = "-"
+
+
+class SeatRow(msgspec.Struct, frozen=True):
+    """A row of a plan. `states` has a letter for each place: `f` free, `t` taken, `b` blocked, `-` no
+    seat."""
+
+    label: str
+    seats: tuple[str, ...]  # labels; empty where there is no seat
+    states: str
+
+
+class DrawView(msgspec.Struct, frozen=True):
+    secret_hash: str  # SHA-256, hexadecimal; known from the beginning
+    secret: str | None  # once the draw was held
+    entered: int  # people
+
+
+class EventView(msgspec.Struct, frozen=True):
+    """An event that people can book."""
+
+    id: str
+    organiser: ShortUser
+    title: str
+    text: str
+    place: str
+    starts_at: str
+    opens_at: str  # when booking begins
+    closes_at: str
+    phase: Phase
+    seats: int
+    free: int
+    waiting: int  # people on the waiting list
+    per_account: int
+    hold_s: int  # how long a reservation lasts; 0: seats are booked at once
+    offer_s: int  # how long people from the waiting list have to confirm
+    sale: SaleName
+    draw: DrawView | None
+    audience: AudienceName
+    post_id: str | None
+    photo_url: str | None  # of the post
+    has_plan: bool
+    plan: tuple[SeatRow, ...] | None = None  # not in lists
+
+
+class ReservationView(msgspec.Struct, frozen=True):
+    id: str  # within the event
+    state: Literal["reserved", "booked"]
+    count: int
+    seats: tuple[str, ...]  # names such as `A/12`; empty if the event has no plan
+    expires_at: str | None  # null once it is booked
+    ticket: str | None  # the code to show at the door; null until it is booked
+    checked_in_at: str | None
+
+
+class SalePlaceView(msgspec.Struct, frozen=True):
+    """The request waits: for free seats, or for the draw."""
+
+    state: Literal["waiting", "entered"]
+    count: int
+    ahead: int | None = None  # people before you on the waiting list; 200 stands for more, too
+
+
+class BookingView(msgspec.Struct, frozen=True):
+    """A booking as the organiser sees it."""
+
+    id: str
+    user: ShortUser | None  # null for a suspended account
+    state: Literal["reserved", "booked"]
+    count: int
+    seats: tuple[str, ...]
+    made_at: str
+    expires_at: str | None
+    checked_in_at: str | None
+
+
+def phase_of(event: Event, sale: Sale, now_ms: int) -> Phase:
+    if now_ms < event.terms.opens_ms:
+        return "planned"
+    if now_ms >= event.terms.closes_ms:
+        return "closed"
+    return "open" if sale.free else "sold_out"
+
+
+def view_events(
+    node: ReadNode,
+    rows: Reader,
+    found: Iterable[tuple[int, Event, Sale]],
+    viewer: int,
+    now_ms: int,
+    *,
+    with_plan: bool = False,
+) -> tuple[EventView, ...]:
+    found = list(found)
+    users = short_users(rows, [event.organiser for _, event, _ in found], node.avatar_url)
+    return tuple(
+        _view(node, rows, one, users[one[1].organiser], viewer, now_ms, with_plan=with_plan)
+        for one in found
+        if one[1].organiser in users
+    )
+
+
+def _view(
+    node: ReadNode,
+    rows: Reader,
+    found: tuple[int, Event, Sale],
+    organiser: ShortUser,
+    viewer: int,
+    now_ms: int,
+    *,
+    with_plan: bool,
+) -> EventView:
+    id, event, sale = found
+    terms = event.terms
+    post = find_post(rows, terms.post, viewer) if terms.post else None
+    photo_url = node.get(Renderer).thumbnail_url(post, viewer, True, now_ms) if post else None
+    draw = DrawView(event.secret_hash.hex(), sale.secret.hex() or None, sale.entered)
+    return EventView(
+        id=str(id),
+        organiser=organiser,
+        title=terms.title,
+        text=terms.text,
+        place=terms.place,
+        starts_at=rfc3339(terms.starts_ms),
+        opens_at=rfc3339(terms.opens_ms),
+        closes_at=rfc3339(terms.closes_ms),
+        phase=phase_of(event, sale, now_ms),
+        seats=sale.capacity,
+        free=sale.free,
+        waiting=sum(sale.waiting),
+        per_account=terms.per_account,
+        hold_s=terms.hold_ms // 1000,
+        offer_s=terms.offer_ms // 1000,
+        sale="draw" if terms.sale == DRAW else "first_come",
+        draw=draw if terms.sale == DRAW else None,
+        audience=NAMES[terms.audience],
+        post_id=str(terms.post) if post else None,
+        photo_url=photo_url,
+        has_plan=bool(sale.rows),
+        plan=_plan(rows, id, sale) if with_plan and sale.rows else None,
+    )
+
+
+def _plan(rows: Reader, event: int, sale: Sale) -> tuple[SeatRow, ...]:
+    taken, first = int.from_bytes(sale.taken, "little"), 0
+    views = []
+    for row in plan_rows(rows, event):
+        states = "".join(
+            GAP if not label else BLOCKED if at in row.blocked else TAKEN if taken >> first + at & 1 else FREE
+            for at, label in enumerate(row.seats)
+        )
+        views.append(SeatRow(row.label, row.seats, states))
+        first += len(row.seats)
+    return tuple(views)
+
+
+def plan_rows(rows: Reader, event: int) -> tuple[PlanRow, ...]:
+    """Empty for an event without a plan."""
+    plan = SEAT_PLANS.get(rows, SeatPlanKey(event))
+    return plan.rows if plan else ()
+
+
+def names_of(rows: Reader, event: int, sale: Sale) -> list[str]:
+    """The names of all seats; empty for an event without a plan."""
+    return seat_names(plan_rows(rows, event)) if sale.rows else []
+
+
+# --- reservations --------------------------------------------------------------------------------------
+def view_reservation(
+    node: Node, event: int, number: int, booking: Booking, names: Sequence[str]
+) -> ReservationView:
+    is_booked = booking.state == BOOKED
+    return ReservationView(
+        id=str(number),
+        state="booked" if is_booked else "reserved",
+        count=len(booking.seats),
+        seats=tuple(names[seat] for seat in booking.seats) if names else (),
+        expires_at=rfc3339(booking.until_ms) if booking.until_ms else None,
+        ticket=TicketCodes(node.signer, event).code(number) if is_booked else None,
+        checked_in_at=rfc3339(booking.checked_in_ms) if booking.checked_in_ms else None,
+    )
+
+
+def render_reservation(node: Node, event: int, sale: Sale, number: int, status: int) -> Response:
+    """A reservation that the viewer has just made or confirmed."""
+    with node.database.read() as rows:
+        booking = BOOKINGS.get(rows, BookingKey(event, number))
+        names = names_of(rows, event, sale)
+    if booking is None:  # it has ended meanwhile
+        return render(None, status)
+    return render(view_reservation(node, event, number, booking, names), status)
+
+
+def own_reservations(
+    node: Node, rows: Reader, event: int, sale: Sale, attendee: Attendee
+) -> tuple[ReservationView, ...]:
+    names = names_of(rows, event, sale)
+    found = BOOKINGS.get_many(rows, [BookingKey(event, number) for number in attendee.bookings])
+    return tuple(view_reservation(node, event, key.number, one, names) for key, one in found.items())
+
+
+def view_bookings(
+    node: ReadNode, rows: Reader, found: Sequence[tuple[int, Booking]], names: Sequence[str]
+) -> tuple[BookingView, ...]:
+    users: dict[int, Any] = short_users(rows, [booking.user for _, booking in found], node.avatar_url)
+    return tuple(
+        BookingView(
+            id=str(number),
+            user=users.get(booking.user),
+            state="booked" if booking.state == BOOKED else "reserved",
+            count=len(booking.seats),
+            seats=tuple(names[seat] for seat in booking.seats) if names else (),
+            made_at=rfc3339(booking.made_ms),
+            expires_at=rfc3339(booking.until_ms) if booking.until_ms else None,
+            checked_in_at=rfc3339(booking.checked_in_ms) if booking.checked_in_ms else None,
+        )
+        for number, booking in found
+    )

@@ -1,0 +1,25 @@
+"""Installs the feature."""
+
+from node.blobs.worker_files import PhotoFiles
+from node.features.checks import admin_api
+from node.features.checks.classifier import Classifier
+from node.features.checks.picture_lists import CHECK_POOL, PictureLists
+from node.features.checks.site_checks import SiteChecks
+from node.features.checks.texts import TextChecks
+from node.features.installation import App
+
+
+def install(app: App) -> None:
+    node, settings = app.node, app.node.settings.moderation
+    pool, folder = app.open_pool(CHECK_POOL), node.directory.cache / "hash-lists"
+    lists = PictureLists(node.database, pool, folder, classifies=settings.has_classifier)
+    texts = TextChecks(node.database)
+    classifier = Classifier(settings, node.database, node.get(PhotoFiles), pool, node.directory.work)
+    app.add(SiteChecks(texts, lists, classifier))
+    node.engine.on_rows(lists.rows_changed)
+    node.engine.on_rows(texts.rows_changed)
+    node.engine.on_installed(lambda _: lists.wake())
+    node.engine.on_installed(lambda _: texts.wake())
+    app.run(lists.run)
+    app.lead(classifier)
+    app.serve(admin_api.routes)

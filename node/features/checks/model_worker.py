@@ -1,0 +1,41 @@
+"""Has a local model classify a picture. Runs in worker processes, with the extra `classifier`."""
+
+import math
+from functools import lru_cache
+from pathlib import Path
+from typing import Any
+
+import numpy
+import onnxruntime
+from PIL import Image
+
+from node.features.checks.jobs import Classify, Scores
+
+
+def classify(job: Classify) -> Scores:
+    """Raises the errors of onnxruntime for a file that is no usable model."""
+    session = _session(job.model)
+    wanted = session.get_inputs()[0]
+    with Image.open(job.source) as picture:
+        small = picture.convert("RGB").resize((job.edge, job.edge), Image.Resampling.BICUBIC)
+    pixels = numpy.asarray(small, numpy.float32) * ((job.highest - job.lowest) / 255) + job.lowest
+    if len(wanted.shape) == 4 and wanted.shape[-1] != 3:  # colours come before rows and columns
+        pixels = pixels.transpose(2, 0, 1)
+    found = session.run(None, {wanted.name: pixels[None]})[0]
+    return Scores(_as_shares([float(value) for value in numpy.ravel(found)]))
+
+
+@lru_cache(1)
+def _session(model: Path) -> Any:
+    options = onnxruntime.SessionOptions()
+    options.intra_op_num_threads = options.inter_op_num_threads = 1
+    return onnxruntime.InferenceSession(str(model), options, providers=["CPUExecutionProvider"])
+
+
+def _as_shares(values: list[float]) -> tuple[float, ...]:
+    """Many models end before the function that makes shares of their results."""
+    if all(0 <= value <= 1 for value in values):
+        return tuple(values)
+    top = max(values)
+    powers = [math.exp(value - top) for value in values]
+    return tuple(power / sum(powers) for power in powers)

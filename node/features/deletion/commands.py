@@ -1,0 +1,275 @@
+"""Deletes accounts with everything they own.
+
+The command itself deletes the rows with which the account can act or be seen: name, credential, sessions,
+counts and following packs. A work row then deletes the rest through STAGES, in order and in bounded steps;
+the account's own row is deleted last. A message to a deleted account finds no counts, and is answered so that
+its sender undoes its part.
+"""
+
+from collections.abc import Callable
+from itertools import islice
+from typing import Final
+
+import msgspec
+
+from cluster.partition import dedup
+from cluster.partition.apply import Apply
+from node.features.accounts import commands as accounts
+from node.features.accounts import held_text_rows as held_texts
+from node.features.accounts import second_factor_commands as second_factors
+from node.features.accounts import session_commands as sessions
+from node.features.accounts import waiting_account_commands as waiting_accounts
+from node.features.archives import commands as archives
+from node.features.blocks.commands import BlockGone
+from node.features.booking.event_commands import leave_events_piece
+from node.features.discovery import followed_tag_commands as followed_tags
+from node.features.discovery import reader_commands as reading
+from node.features.follows import following_index
+from node.features.follows import mute_commands as mutes
+from node.features.follows.edges import Left, Revoked
+from node.features.imports import linked_post_commands as linked_posts
+from node.features.mail import address_commands as mail_addresses
+from node.features.mail import queue_commands as mail_queue
+from node.features.media import resumable_upload_commands as resumable_uploads
+from node.features.messages import commands as conversations
+from node.features.moderation import case_commands as cases
+from node.features.moderation import decision_commands as decisions
+from node.features.moderation import removal_commands as removals
+from node.features.moderation import report_commands as reports
+from node.features.notifications import setting_commands as notification_settings
+from node.features.posts import commands as posts
+from node.features.posts import comment_commands as comments
+from node.features.posts import like_commands as likes
+from node.features.posts import preference_commands as preferences
+from node.features.saved import commands as saved_posts
+from node.features.sign_in import recovery_commands as recovery
+from node.features.sign_up import imported_account_commands as imported_accounts
+from node.features.sign_up import invitation_commands as invitations
+from node.features.topics.state import offsets, topics
+from node.features.webhooks import commands as webhooks
+from node.social import (
+    changes,
+    guest_links,
+    media,
+    newcomers,
+    site_texts,
+    space_claims,
+    stored_notifications,
+    validation,
+)
+from node.social.keys import (
+    BlockKey,
+    BlockListKey,
+    CloseFriendKey,
+    CountsKey,
+    CredentialKey,
+    FollowerKey,
+    FollowerListKey,
+    FollowingKey,
+    FollowingListKey,
+    FollowRequestKey,
+    FollowRequestListKey,
+    KnownAddressesKey,
+    NameKey,
+    RestingNameKey,
+    UserKey,
+)
+from node.social.records import (
+    BLOCK_LIST,
+    BLOCKS,
+    CLOSE_FRIENDS,
+    COUNTS,
+    CREDENTIALS,
+    FOLLOW_REQUEST_LIST,
+    FOLLOW_REQUESTS,
+    FOLLOWER_LIST,
+    FOLLOWERS,
+    FOLLOWING,
+    FOLLOWING_LIST,
+    KNOWN_ADDRESSES,
+    NAMES,
+    RESTING_NAMES,
+    USERS,
+    WAITING_UNTIL,
+    Name,
+    User,
+)
+from node.social.state_machine import encode
+from storage.ids import partition_of
+from storage.rows import PRESENT
+
+# How long nobody can use the name again, so that nobody is mistaken for its previous owner.
+NAME_RESTS_MS: Final = 30 * 24 * 3600 * 1000
+SWEPT_MAX: Final = 20  # waiting accounts per command; some 20 rows each
+OBJECTS_PER_PIECE: Final = 200  # up to five rows each with its message, below ROWS_PER_APPLY_MAX
+
+
+class DeleteAccount(msgspec.Struct, array_like=True, frozen=True, tag=50):
+    """Sent after the password was checked, or by an admin. Returns None, also if the account no longer
+    exists."""
+
+    user: int
+
+
+class SweepWaiting(msgspec.Struct, array_like=True, frozen=True, tag=372):
+    """Deletes accounts that have waited long enough (`accounts/waiting_account_commands.py`), up to
+    SWEPT_MAX."""
+
+
+class Deleting(msgspec.Struct, array_like=True, frozen=True, tag=50):
+    """Work: the stages from `stage` on remain to be done."""
+
+    user: int
+    stage: str
+
+
+def delete_account(apply: Apply, command: DeleteAccount) -> None:
+    user = command.user
+    account = USERS.get(apply, UserKey(user))
+    if account is None or account.state == "deleted":
+        return
+    name = validation.folded(account.username)
+    if waiting_accounts.find(apply, user) is not None:  # nobody has seen the account, so its name is free
+        NAMES.delete(apply, NameKey(apply.partition, name))
+    else:
+        until_ms = apply.now + NAME_RESTS_MS
+        NAMES.put(apply, NameKey(apply.partition, name), Name(0, until_ms))
+        RESTING_NAMES.put(apply, RestingNameKey(apply.partition, until_ms, name), PRESENT)
+        changes.announce(apply, changes.AccountDeleted(user))
+    accounts.put(apply, user, account, User("", "", "", None, True, "user", "deleted", account.created_ms))
+    CREDENTIALS.delete(apply, CredentialKey(user))
+    KNOWN_ADDRESSES.delete(apply, KnownAddressesKey(user))
+    sessions.end_all(apply, user)
+    second_factors.clear(apply, user)
+    recovery.clear(apply, user)
+    mail_addresses.clear(apply, user)
+    mail_queue.clear(apply, user)
+    COUNTS.delete(apply, CountsKey(user))
+    following_index.clear(apply, user)
+    followed_tags.clear(apply, user)
+    removals.clear(apply, user)
+    preferences.clear(apply, user)
+    reading.clear(apply, user)
+    decisions.clear(apply, user)
+    reports.clear(apply, user)
+    newcomers.clear(apply, user)
+    held_texts.take_profile(apply, user)
+    cases.account_deleted(apply, user)
+    waiting_accounts.end(apply, user)
+    imported_accounts.forget(apply, user)
+    site_texts.forget_acceptances(apply, user)
+    invitations.clear(apply, user)
+    guest_links.clear(apply, user)
+    conversations.clear(apply, user)
+    stored_notifications.clear(apply, user)
+    notification_settings.clear(apply, user)
+    offsets.forget_groups_of(apply, user)
+    apply.add_work(encode(Deleting(user, _FIRST)))
+
+
+def sweep_waiting(apply: Apply, _: SweepWaiting) -> None:
+    due = islice(WAITING_UNTIL.scan(apply, apply.partition), SWEPT_MAX)
+    for user in [key.user for key, _present in due if key.until_ms <= apply.now]:
+        delete_account(apply, DeleteAccount(user))
+
+
+def continue_deletion(apply: Apply, work: Deleting) -> Deleting | None:
+    if not STAGES[work.stage](apply, work.user, OBJECTS_PER_PIECE):
+        return work
+    following = _NEXT[work.stage]
+    return Deleting(work.user, following) if following else None
+
+
+# --- the stages: each deletes up to `most` objects, and returns whether none is left -------------------
+def _followers(apply: Apply, user: int, most: int) -> bool:
+    """Topics and webhooks have no stage of their own, because older nodes would not know it. They come first,
+    because webhooks still send records."""
+    if not topics.delete_topics_piece(apply, user, most):
+        return False
+    if not webhooks.delete_webhooks_piece(apply, user, most):
+        return False
+    found = list(islice(FOLLOWERS.scan(apply, user), most))
+    for key, edge in found:
+        FOLLOWERS.delete(apply, FollowerKey(user, key.viewer))
+        FOLLOWER_LIST.delete(apply, FollowerListKey(user, edge.version))
+        if CLOSE_FRIENDS.has(apply, CloseFriendKey(user, key.viewer)):
+            CLOSE_FRIENDS.delete(apply, CloseFriendKey(user, key.viewer))
+        apply.send(partition_of(key.viewer), encode(Revoked(key.viewer, user, apply.mint())))
+        changes.announce(apply, changes.Unfollowed(user, key.viewer))
+    return len(found) < most
+
+
+def _requests(apply: Apply, user: int, most: int) -> bool:
+    found = list(islice(FOLLOW_REQUESTS.scan(apply, user), most))
+    for key, edge in found:
+        FOLLOW_REQUESTS.delete(apply, FollowRequestKey(user, key.viewer))
+        FOLLOW_REQUEST_LIST.delete(apply, FollowRequestListKey(user, edge.version))
+        apply.send(partition_of(key.viewer), encode(Revoked(key.viewer, user, apply.mint())))
+        changes.announce(apply, changes.Unfollowed(user, key.viewer))
+    return len(found) < most
+
+
+def _following(apply: Apply, user: int, most: int) -> bool:
+    found = list(islice(FOLLOWING.scan(apply, user), most))
+    for key, edge in found:
+        FOLLOWING.delete(apply, FollowingKey(user, key.author))
+        if edge.granted:
+            FOLLOWING_LIST.delete(apply, FollowingListKey(user, edge.version))
+        apply.send(partition_of(key.author), encode(Left(key.author, user, edge.version)))
+    return len(found) < most
+
+
+def _blocks(apply: Apply, user: int, most: int) -> bool:
+    """Mutes have no stage of their own, because older nodes would not know it."""
+    if not mutes.delete_mutes_piece(apply, user, most):
+        return False
+    found = list(islice(BLOCKS.scan(apply, user), most))
+    for key, block in found:
+        BLOCKS.delete(apply, BlockKey(user, key.other))
+        if block.by_user:
+            BLOCK_LIST.delete(apply, BlockListKey(user, block.version))
+        apply.send(partition_of(key.other), encode(BlockGone(key.other, user)))
+    return len(found) < most
+
+
+def _media(apply: Apply, user: int, most: int) -> bool:
+    """Conversations, events, archives, posts to be imported and unfinished uploads have no stage of their
+    own, because older nodes would not know it."""
+    return (
+        archives.delete_archives_piece(apply, user)  # first, because one may use up the room
+        and space_claims.delete_claims_piece(apply, user, most)
+        and leave_events_piece(apply, user, most)
+        and conversations.leave_conversations_piece(apply, user, most)
+        and saved_posts.delete_saved_piece(apply, user, most)
+        and linked_posts.delete_linked_piece(apply, user, most)
+        and resumable_uploads.delete_uploads_piece(apply, user)
+        and media.delete_media_piece(apply, user, most)
+    )
+
+
+def _retry_results(apply: Apply, user: int, most: int) -> bool:
+    return dedup.delete_scope(apply, user, most)
+
+
+def _account(apply: Apply, user: int, most: int) -> bool:
+    USERS.delete(apply, UserKey(user))
+    return True
+
+
+STAGES: Final[dict[str, Callable[[Apply, int, int], bool]]] = {
+    "followers": _followers,
+    "requests": _requests,
+    "following": _following,
+    "blocks": _blocks,
+    "likes": likes.delete_likes_piece,
+    "comments": comments.delete_comments_piece,
+    "posts": posts.delete_posts_piece,
+    "media": _media,
+    "remembered": _retry_results,
+    "account": _account,
+}
+_FIRST: Final = next(iter(STAGES))
+_NEXT: Final = dict(zip(STAGES, [*list(STAGES)[1:], ""], strict=True))
+
+COMMANDS = {DeleteAccount: delete_account, SweepWaiting: sweep_waiting}
+WORK = {Deleting: continue_deletion}

@@ -1,0 +1,11 @@
+"""Installs the feature."""
+
+from node.features.accounts.waiting_account_commands import is_due
+from node.features.deletion import api
+from node.features.deletion.commands import SweepWaiting
+from node.features.installation import App
+
+
+def install(app: App) -> None:
+    app.expire(is_due, SweepWaiting())
+    app.serve(api.routes)

@@ -1,0 +1,85 @@
+"""Pages around Explore: its suggestions, trends, the order of the feed, and why a post is at its place."""
+
+from typing import Any, Final
+
+from cluster.clock import now_ms
+from node.features.discovery.explore_api import (
+    EXPLORE_LIMIT,
+    FoundPerson,
+    explain,
+    find_posts,
+    save_order,
+    view_hashtags,
+    view_people,
+    view_posts,
+)
+from node.features.discovery.explorer import Explorer
+from node.features.discovery.feed_orders import RANKED
+from node.features.discovery.popularity import PERIODS
+from node.features.feeds.reader import Feeds
+from node.features.posts.views import decode_post
+from node.http.pagination import PAGE_LIMIT
+from node.http.request import Request, Response
+from node.http.request_checks import WEB
+from node.http.routes import Routes
+from node.runtime.node import Node
+from node.runtime.problems import Problem
+from node.web.shell import Web
+from storage.rows import Reader
+
+HOUR_S: Final = 3600
+TRENDS: Final = 3 * PAGE_LIMIT  # photos on the page
+
+routes = Routes(WEB)
+
+
+async def suggestions(node: Node, request: Request) -> dict[str, Any]:
+    """The values of `explore_part.html`: people on the first page, and photos."""
+    viewer, cursor = request.viewer, request.query.get("cursor")
+    try:
+        found, following = await find_posts(node, viewer, cursor, EXPLORE_LIMIT)
+    except Problem:  # the link is old or another user's
+        cursor = None
+        found, following = await find_posts(node, viewer, cursor, EXPLORE_LIMIT)
+    people: list[FoundPerson] = []
+    if cursor is None:
+        suggested = await node.get(Explorer).people(viewer)
+        node.get(Explorer).note_shown(viewer, [one.user for one in suggested])
+        with node.database.read() as rows:
+            people = view_people(node, rows, viewer, suggested)
+    return {"found_photos": found, "found_cursor": following, "found_people": people}
+
+
+@routes.add("GET", "/explore/trends", "Photos and hashtags that many people like", sign_in="optional")
+async def trends_page(node: Node, web: Web, request: Request, viewer: int) -> Response:
+    period = request.query.get("period", "")
+    period = period if period in PERIODS else "week"
+    trending = await node.get(Explorer).trends.current()
+    with node.database.read() as rows:
+        found = [trend.post for trend in trending.posts[period][:TRENDS]]
+        tiles = view_posts(node, rows, viewer, found)
+        hashtags = view_hashtags(rows, trending.hashtags[period])
+        return web.page(
+            request, "trends.html", rows=rows, tiles=tiles, hashtags=hashtags, period=period,
+            periods=tuple(PERIODS),
+        )  # fmt: skip
+
+
+@routes.add("GET", "/p/<id:post_id>/why", "Why a post is at its place in the ranked feed")
+def why_page(node: Node, web: Web, request: Request, rows: Reader, viewer: int, post_id: int) -> Response:
+    why = explain(node, rows, viewer, post_id)
+    post = decode_post(node.get(Feeds).render(rows, viewer, [post_id], now_ms())[0])
+    hours = {
+        "closeness": round(why.closeness_s / HOUR_S),
+        "popularity": round(why.popularity_s / HOUR_S),
+        "series": round(why.series_s / HOUR_S),
+    }
+    name = post.user.display_name or post.user.username
+    return web.page(request, "why.html", rows=rows, why=why, hours=hours, post=post, name=name)
+
+
+@routes.add("POST", "/preferences/feed-order", "Choose the order of the feed")
+async def choose_order(node: Node, web: Web, request: Request, viewer: int) -> Response:
+    fields = await web.session_form(request, "/", "home")
+    await save_order(node, request, viewer, fields.get("order") == RANKED)
+    return web.redirect("/")

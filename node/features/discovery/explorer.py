@@ -1,0 +1,129 @@
+"""Chooses what Explore shows on this node, and notes what it has shown.
+
+Choosing reads some thousand rows, so it happens in a thread. What was shown is collected for a few seconds
+and then stored with the user's rows, where every node finds it. If that fails, something appears once more.
+"""
+
+import sqlite3
+from collections.abc import Callable, Iterable, Sequence
+from functools import partial
+from typing import Final, TypeVar
+
+import trio
+
+from cluster.clock import now_ms
+from cluster.partition.commands import Refused
+from cluster.replication.waiters import Postponed
+from node.features.discovery import followed_tag_commands as followed_tags
+from node.features.discovery import reader_commands as reading
+from node.features.discovery.explore import Circle, Suggestion, choose_posts, circle_of, suggest_people
+from node.features.discovery.index import DiscoveryIndex, NotReady
+from node.features.discovery.reader_commands import NoteShown
+from node.features.discovery.trend_watch import TrendWatch
+from node.runtime.database import Database
+from node.runtime.logs import get_logger
+from node.social.feature_levels import Level
+from node.social.people import NOBODY
+from storage.ids import partition_of
+from storage.rows import Reader
+
+STORE_INTERVAL_S: Final = 5.0
+READERS_MAX: Final = 10_000  # whose marks wait to be stored; those of others are lost
+TAGGED_MAX: Final = 200  # newest posts with followed hashtags
+
+T = TypeVar("T")
+log = get_logger("discovery")
+
+
+class Explorer:
+    def __init__(
+        self, index: DiscoveryIndex, database: Database, trends: TrendWatch, level: Callable[[], int]
+    ) -> None:
+        """`level`: the cluster's feature level."""
+        self.trends = trends
+        self._index = index
+        self._database = database
+        self._level = level
+        self._shown: dict[int, dict[int, None]] = {}  # by reader: posts and people
+        self._has_shown = trio.Event()
+
+    async def posts(self, viewer: int) -> list[int]:
+        """Posts for the viewer, the best first."""
+        trending = await self.trends.current()
+        with self._database.read() as rows:
+            hashtags = followed_tags.read(rows, viewer)
+        tagged = await self._tagged(hashtags)
+        return await self._in_thread(
+            viewer, lambda rows, circle: choose_posts(rows, circle, trending, tagged, now_ms())
+        )
+
+    async def people(self, viewer: int) -> list[Suggestion]:
+        """People for the viewer, the best first."""
+        trending = await self.trends.current()
+        newest = list(dict.fromkeys(author for _, author in trending.newest))
+        return await self._in_thread(
+            viewer, lambda rows, circle: suggest_people(rows, circle, trending, newest, now_ms())
+        )
+
+    def suggest(self, rows: Reader, viewer: int, newest: Sequence[int]) -> list[Suggestion]:
+        """People for somebody who follows nobody, which needs few rows. `newest`: authors of the newest
+        posts, as the index may lack them."""
+        trending = self.trends.trending
+        authors = list(dict.fromkeys((*newest, *(author for _, author in trending.newest))))
+        return suggest_people(rows, self.circle(rows, viewer), trending, authors, now_ms())
+
+    def circle(self, rows: Reader, viewer: int) -> Circle:
+        return circle_of(rows, viewer, now_ms())
+
+    async def _in_thread(self, viewer: int, choose: Callable[[Reader, Circle], T]) -> T:
+        def run() -> T:
+            with self._database.read() as rows:
+                return choose(rows, self.circle(rows, viewer))
+
+        return await trio.to_thread.run_sync(run)
+
+    async def _tagged(self, hashtags: Sequence[str]) -> list[int]:
+        """The newest posts with these hashtags."""
+        if not hashtags:
+            return []
+        try:
+            return await self._index.read(partial(_find_tagged, names=hashtags))
+        except NotReady:
+            return []
+
+    # --- what was shown --------------------------------------------------------------------------------
+    def note_shown(self, viewer: int, shown: Iterable[int]) -> None:
+        """Remember posts and people that a viewer has just got."""
+        new = dict.fromkeys(shown)
+        if new and viewer != NOBODY and (viewer in self._shown or len(self._shown) < READERS_MAX):
+            self._shown.setdefault(viewer, {}).update(new)
+            self._has_shown.set()
+
+    async def run(self) -> None:
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(self.trends.run)
+            nursery.start_soon(self._store_shown)
+
+    async def _store_shown(self) -> None:
+        while True:
+            await self._has_shown.wait()
+            self._has_shown = trio.Event()
+            await trio.sleep(STORE_INTERVAL_S)
+            waiting, self._shown = self._shown, {}
+            if self._level() < Level.CONVERSATIONS:
+                continue
+            for viewer, shown in waiting.items():
+                marks = reading.marks(shown)[: reading.NOTED_MAX * reading.MARK_BYTES]
+                try:
+                    await self._database.do(partition_of(viewer), NoteShown(viewer, marks))
+                except (Refused, Postponed) as error:
+                    log.info("shown_posts_not_stored", reason=str(error))
+                    break
+
+
+def _find_tagged(tables: sqlite3.Connection, names: Sequence[str]) -> list[int]:
+    find = f"""
+        SELECT DISTINCT post FROM search_tagged JOIN search_tags ON id = tag
+        WHERE name IN ({", ".join("?" * len(names))}) ORDER BY post DESC LIMIT {TAGGED_MAX}
+    """
+    return [post for (post,) in tables.execute(find, names)]

@@ -1,0 +1,26 @@
+"""Finds the newest posts with the hashtags that a viewer follows, for feeds."""
+
+from functools import partial
+from typing import Final
+
+from node.features.discovery import followed_tag_commands as followed_tags
+from node.features.discovery.index import DiscoveryIndex, NotReady
+from node.features.discovery.tag_posts import newest_tagged
+from node.features.feeds import tag_rule_commands as tag_rules
+from node.features.feeds.merge import place, published_of
+from node.features.feeds.tag_places import TagPlace
+from storage.rows import Reader
+
+_NEWEST: Final = (1 << 63) - 1  # above every minted id
+
+
+def tag_places(index: DiscoveryIndex, rows: Reader, viewer: int, start: bytes, most: int) -> list[TagPlace]:
+    """The next places from `start` on; none if the index cannot be read; then the feed has only followed
+    people. Called in the event loop, because it takes less time than asking a thread."""
+    tags = tag_rules.not_banned(rows, followed_tags.read(rows, viewer))
+    before = published_of(start) + 1 if start else _NEWEST
+    try:
+        found = index.read_now(partial(newest_tagged, tags=tags, before=before, most=most))
+    except NotReady:
+        return []
+    return [TagPlace(place(one.published, one.post, one.author), one.tag) for one in found]

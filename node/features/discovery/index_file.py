@@ -1,0 +1,294 @@
+"""One database of the discovery index, with the place in each change stream up to which it is complete.
+
+Its caller decides when to work: `follow` processes new changes, `build` the next objects of a new database.
+Each call is one transaction of limited size, which also stores how far it has come. So the work continues
+after a crash.
+
+A partition is followed from the moment its building begins. Objects that change meanwhile are processed
+twice, which has no effect, and new posts can be found before everything older is.
+"""
+
+import sqlite3
+import struct
+from collections.abc import Callable, Iterable, Sequence
+from itertools import islice
+from pathlib import Path
+from typing import Any, Final, NamedTuple
+
+import msgspec
+
+from cluster.partition.change_stream import read_from
+from cluster.partition.keys import Head
+from node.features.discovery.index_part import Batch, Feature
+from node.social import changes
+from node.social.changes import Change
+from node.social.feature_levels import Level
+from node.social.records import COMMENT_POSTS, NAMES, POSTS
+from node.social.visibility import story_of
+from storage.keys import after
+from storage.rows import Reader, Table
+
+FORMAT: Final = 1  # of the tables below
+RECORDS_MAX: Final = 200  # in one transaction: about 10 ms of work
+OBJECTS_MAX: Final = 50  # built in one transaction
+CACHE_KIB: Final = 16 << 10  # for the connection that writes
+CHECKPOINT_PAGES: Final = 2000  # 8 MB of changes are copied into the file at once
+BUSY_TIMEOUT_S: Final = 5.0  # of a checkpoint that waits for readers
+MERGED_PAGES: Final = 200  # in one step of `scrub`: about 10 ms
+# Each merge of all segments adds levels to an FTS5 table, and SQLite 3.40 reports one with 2,000 as damaged.
+SCRUBS_MAX: Final = 300
+
+_SCHEMA: Final = """
+CREATE TABLE about(name TEXT PRIMARY KEY, value TEXT NOT NULL) WITHOUT ROWID;
+CREATE TABLE followed(
+    partition INTEGER PRIMARY KEY,
+    next INTEGER NOT NULL,   -- offset in the change stream
+    stage INTEGER NOT NULL,  -- of STAGES; their number once everything is built
+    beyond BLOB NOT NULL     -- the last key that was built in this stage
+);
+"""
+
+
+class Unusable(Exception):
+    """The database cannot follow the streams any more, or has another format: build a new one."""
+
+
+class IndexStatistics(msgspec.Struct, frozen=True):
+    records: int  # processed since the start
+    built: int  # partitions that are complete
+    partitions: int
+
+
+class Stage(NamedTuple):
+    """A part of the building: all objects of one kind, found in a table that names each once."""
+
+    kind: str  # the field of `Batch`
+    table: Table[Any, Any]
+    number: Callable[[Any, Any], int]  # of the object, from a key and its record; 0: none
+
+
+STAGES: Final = (
+    Stage("users", NAMES, lambda _, name: name.user),
+    # Nothing of a story may be left when it ends, so the index does not contain any.
+    Stage("posts", POSTS, lambda key, post: 0 if story_of(post) else key.post),
+    Stage("comments", COMMENT_POSTS, lambda key, _: key.comment),
+)
+
+
+class IndexFile:
+    """Opens or creates the database. One thread uses it. Raises Unusable, sqlite3.Error."""
+
+    def __init__(self, path: Path, number: int, features: Sequence[Feature], *, level: int) -> None:
+        """`level`: the cluster's feature level. Below `Level.CONVERSATIONS`, streams lack most changes."""
+        self.path = path
+        self.number = number
+        self._has_all_changes = level >= Level.CONVERSATIONS
+        self._features = features
+        self._records = 0
+        self._merging: list[tuple[str, int]] = []  # the steps that are left of a scrub: table and pages
+        self.tables = sqlite3.connect(
+            path, isolation_level=None, check_same_thread=False, timeout=BUSY_TIMEOUT_S
+        )
+        try:
+            self._prepare(_description(features, self._has_all_changes))
+        except BaseException:
+            self.tables.close()
+            raise
+        found = self.tables.execute("SELECT partition, next, stage FROM followed")
+        self._next: dict[int, int] = {}
+        self._unbuilt: set[int] = set()
+        for partition, following, stage in found:
+            self._next[partition] = following
+            if stage < len(STAGES):
+                self._unbuilt.add(partition)
+
+    def _prepare(self, description: str) -> None:
+        run = self.tables.execute
+        run("PRAGMA journal_mode = WAL")
+        run(
+            "PRAGMA synchronous = NORMAL"
+        )  # a power failure may undo the last changes, which are then repeated
+        run(f"PRAGMA cache_size = -{CACHE_KIB}")
+        run(f"PRAGMA wal_autocheckpoint = {CHECKPOINT_PAGES}")
+        run("PRAGMA secure_delete = ON")
+        if not run("SELECT 1 FROM sqlite_master LIMIT 1").fetchone():
+            schema = "".join((_SCHEMA, *(feature.schema for feature in self._features)))
+            self.tables.executescript(f"BEGIN;{schema}")
+            run("INSERT INTO about VALUES ('features', ?), ('scrubs', '0')", (description,))
+            run("COMMIT")
+            return
+        try:
+            found = run("SELECT value FROM about WHERE name = 'features'").fetchone()
+        except sqlite3.OperationalError as error:
+            raise Unusable(f"it is incomplete: {error}") from error
+        if found != (description,):
+            raise Unusable("it has another format")
+
+    def check(self, heads: Iterable[tuple[int, Head]]) -> None:
+        """Check that the streams still have what comes next. Raises Unusable.
+
+        A partition that was empty until now is built again: a node that joins a cluster gets its rows in a
+        snapshot."""
+        for partition, head in heads:
+            following = self._next.get(partition)
+            if following == 1:
+                self._begin(partition, head)
+            elif following is not None and not head.stream_first <= following <= head.stream_next:
+                raise Unusable(f"the stream of partition {partition} does not continue at {following}")
+
+    def _begin(self, partition: int, head: Head) -> None:
+        change = "UPDATE followed SET next = ?, stage = 0, beyond = x'' WHERE partition = ?"
+        self.tables.execute(change, (head.stream_next, partition))
+        self._next[partition] = head.stream_next
+        self._unbuilt.add(partition)
+
+    @property
+    def is_built(self) -> bool:
+        return not self._unbuilt
+
+    def lacks_changes(self, level: int) -> bool:
+        """Return whether the database was begun before the streams had all changes, and they have them
+        now."""
+        return level >= Level.CONVERSATIONS and not self._has_all_changes
+
+    def is_worn(self) -> bool:
+        """Return whether the database must be replaced instead of being scrubbed again. So must one that was
+        written without scrubs."""
+        scrubs = self.tables.execute("SELECT value FROM about WHERE name = 'scrubs'").fetchone()
+        return scrubs is None or int(scrubs[0]) >= SCRUBS_MAX
+
+    def needs_scrub(self) -> bool:
+        return self.tables.execute("SELECT 1 FROM about WHERE name = 'deleted'").fetchone() is not None
+
+    def scrub(self) -> bool:
+        """Do a step of removing deleted words from the disk. Returns whether more steps follow.
+
+        FTS5 only marks words as deleted until it merges their segments, and the write-ahead log keeps old
+        pages until it is truncated."""
+        run = self.tables.execute
+        if not self._merging:
+            with _Transaction(self.tables):
+                run("UPDATE about SET value = 'begun' WHERE name = 'deleted'")
+                run("UPDATE about SET value = value + 1 WHERE name = 'scrubs'")
+            names = run("SELECT name FROM sqlite_master WHERE sql LIKE '%USING fts5%'").fetchall()
+            self._merging = [(name, -MERGED_PAGES) for (name,) in names]  # negative: begin with all segments
+        if self._merging:
+            (name, pages), before = self._merging[-1], self.tables.total_changes
+            run(f"INSERT INTO {name}({name}, rank) VALUES ('merge', ?)", (pages,))
+            has_merged = self.tables.total_changes - before > 1
+            self._merging[-1:] = [(name, MERGED_PAGES)] if has_merged else []
+        if self._merging:
+            return True
+        is_busy, *_ = run("PRAGMA wal_checkpoint(TRUNCATE)").fetchone()
+        if not is_busy:
+            run("DELETE FROM about WHERE name = 'deleted' AND value = 'begun'")
+        return False
+
+    def size(self) -> int:
+        """The bytes of the file."""
+        return self.path.stat().st_size
+
+    def add_partitions(self, heads: Iterable[tuple[int, Head]]) -> None:
+        """Begin with the partitions that the database does not have yet. `heads` must be older than the rows
+        that are read next."""
+        new = [(partition, head.stream_next) for partition, head in heads if partition not in self._next]
+        with _Transaction(self.tables):
+            self.tables.executemany("INSERT INTO followed VALUES (?, ?, 0, x'')", new)
+        self._next.update(new)
+        self._unbuilt.update(partition for partition, _ in new)
+
+    def follow(self, rows: Reader, partition: int) -> int:
+        """Process new changes of a partition, and return their number; RECORDS_MAX if there may be more.
+        Raises Unusable if the stream lacks some."""
+        following = self._next[partition]
+        records = list(islice(read_from(rows, partition, following), RECORDS_MAX))
+        if not records:
+            return 0
+        if records[0].offset != following:
+            raise Unusable(f"partition {partition} has no change {following} any more")
+        batch = changed_objects(partition, [changes.decode(record.body) for record in records])
+        following = records[-1].offset + 1
+        with _Transaction(self.tables):
+            self._update(rows, batch)
+            self.tables.execute("UPDATE followed SET next = ? WHERE partition = ?", (following, partition))
+        self._next[partition] = following
+        self._records += len(records)
+        return len(records)
+
+    def build(self, rows: Reader) -> None:
+        """Process the next objects of a partition that is not complete."""
+        partition = min(self._unbuilt)
+        find = "SELECT stage, beyond FROM followed WHERE partition = ?"
+        stage, beyond = self.tables.execute(find, (partition,)).fetchone()
+        kind, table, number = STAGES[stage]
+        prefix = struct.pack(">HB", partition, table.key.KIND)
+        found = list(islice(rows.scan(beyond + b"\0" if beyond else prefix, after(prefix)), OBJECTS_MAX))
+        ids = [number(table.key.decode(key), table.codec.decode(key, value)) for key, value in found]
+        with _Transaction(self.tables):
+            if objects := [one for one in ids if one]:  # names of deleted accounts have no user
+                found_objects: dict[str, Any] = {kind: objects}
+                self._update(rows, Batch(partition, is_build=True, **found_objects))
+            stage, beyond = (stage, found[-1][0]) if len(found) == OBJECTS_MAX else (stage + 1, b"")
+            change = "UPDATE followed SET stage = ?, beyond = ? WHERE partition = ?"
+            self.tables.execute(change, (stage, beyond, partition))
+        if stage == len(STAGES):
+            self._unbuilt.discard(partition)
+
+    def _update(self, rows: Reader, batch: Batch) -> None:
+        for feature in self._features:
+            feature.update(self.tables, rows, batch)
+
+    def statistics(self) -> IndexStatistics:
+        partitions = len(self._next)
+        return IndexStatistics(self._records, partitions - len(self._unbuilt), partitions)
+
+    def close(self) -> None:
+        self.tables.close()
+
+
+class _Transaction:
+    """Commits at the end of the block, or undoes everything after an error."""
+
+    def __init__(self, tables: sqlite3.Connection) -> None:
+        self._tables = tables
+
+    def __enter__(self) -> None:
+        self._tables.execute("BEGIN")
+
+    def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        if kind is None:
+            self._tables.execute("COMMIT")
+        elif self._tables.in_transaction:  # SQLite ends it itself after some errors
+            self._tables.execute("ROLLBACK")
+
+
+def _description(features: Sequence[Feature], has_all_changes: bool) -> str:
+    formats = {"index": FORMAT, "all_changes": int(has_all_changes)}
+    formats |= {feature.name: feature.format for feature in features}
+    return msgspec.json.encode(formats).decode()
+
+
+def changed_objects(partition: int, found: Sequence[Change | changes.Unknown]) -> Batch:
+    """The objects that these changes are about, each once."""
+    users: dict[int, None] = {}
+    posts: dict[int, None] = {}
+    comments: dict[int, None] = {}
+    known: list[Change] = []
+    for change in found:
+        match change:
+            case changes.Unknown():
+                continue
+            case changes.Restricted() | changes.Followed() | changes.Unfollowed():
+                users[change.author] = None
+            case changes.ProfileChanged() | changes.AccountDeleted():
+                users[change.user] = None
+            case changes.Commented() | changes.CommentWithdrawn():
+                comments[change.comment] = None
+            case changes.Published():
+                posts[change.post] = None
+                users[change.author] = None  # older nodes announce no new accounts
+            case _:
+                if post := getattr(change, "post", 0):
+                    posts[post] = None
+        known.append(change)
+    return Batch(partition, tuple(users), tuple(posts), tuple(comments), tuple(known))

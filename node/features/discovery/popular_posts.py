@@ -1,0 +1,122 @@
+"""The table of popular and new posts in the discovery index.
+
+It has the posts of the last weeks, and older ones that people still like. So it stays small, however many
+posts there are. Each row is computed from the likes of its post (`popularity.py`), whenever one of them
+changes.
+"""
+
+import sqlite3
+from collections.abc import Callable, Sequence
+from functools import partial
+from typing import Final
+
+from cluster.clock import now_ms
+from node.features.discovery.index_part import Batch
+from node.features.discovery.popularity import PERIODS, measure, rank_of
+from node.features.discovery.reputation import DAY_MS, NO_STANDING, Standing, standing
+from node.social.keys import CountsKey, PostKey, TimelineHeadKey, UserKey
+from node.social.people import post_count
+from node.social.records import COUNTS, POSTS, TIMELINE_HEADS, USERS, Post
+from storage.ids import EPOCH_MS, compose, time_of
+from storage.rows import Reader
+
+NEW_MS: Final = 30 * DAY_MS  # so long posts are kept without likes
+POPULARITY_MIN: Final = 0.05  # this year's; older posts below it are deleted
+ROWS_MAX: Final = 200_000  # about 15 MB; the least popular posts are deleted first
+LIKES_SHARE: Final = 50  # a post is measured again after a fiftieth of its likes is new
+CLEANED_EVERY: Final = 2000  # measured posts
+STANDINGS_MAX: Final = 50_000  # about 8 MB
+STANDING_MS: Final = 3600 * 1000  # how long a standing is used; it changes slowly
+
+
+_UNKNOWN: Final = (0, NO_STANDING)
+
+
+class Standings:
+    """The standing of accounts, remembered for a while."""
+
+    def __init__(self) -> None:
+        self._known: dict[int, tuple[int, Standing]] = {}  # when it was computed, and the standing
+
+    def forget(self, users: Sequence[int]) -> None:
+        for user in users:
+            self._known.pop(user, None)
+
+    def read(self, rows: Reader, users: Sequence[int], at_ms: int) -> dict[int, Standing]:
+        """Those that count at all."""
+        known = self._known
+        new = [user for user in users if known.get(user, _UNKNOWN)[0] < at_ms - STANDING_MS]
+        if new:
+            if len(known) + len(new) > STANDINGS_MAX:
+                known.clear()
+                new = list(users)
+            accounts = USERS.get_many(rows, [UserKey(user) for user in new])
+            counts = COUNTS.get_many(rows, [CountsKey(user) for user in new])
+            heads = TIMELINE_HEADS.get_many(rows, [TimelineHeadKey(user) for user in new])
+            for key, account in accounts.items():
+                numbers = counts.get(CountsKey(key.user))
+                posts = post_count(heads.get(TimelineHeadKey(key.user)), numbers) if numbers else 0
+                known[key.user] = at_ms, standing(key.user, account, numbers, posts)
+        found = ((user, known.get(user, _UNKNOWN)[1]) for user in users)
+        return {user: one for user, one in found if one.activity}
+
+
+class PopularPosts:
+    """Implements `feature.Feature`."""
+
+    name: Final = "popular"
+    format: Final = 1
+    schema: Final = """
+CREATE TABLE popular(
+    post INTEGER PRIMARY KEY, author INTEGER NOT NULL, published INTEGER NOT NULL,
+    likes INTEGER NOT NULL,  -- when it was measured
+    day REAL, week REAL, month REAL, year REAL  -- ranks, as popularity.py explains
+);
+"""
+
+    def __init__(self, now: Callable[[], int] = now_ms) -> None:
+        self._now = now
+        self._standings = Standings()
+        self._measured = 0
+
+    def update(self, tables: sqlite3.Connection, rows: Reader, batch: Batch) -> None:
+        at_ms = self._now()
+        self._standings.forget(batch.users)
+        posts = POSTS.get_many(rows, [PostKey(post) for post in batch.posts])
+        shown = {key.post: post for key, post in posts.items() if post.published and not post.deleting}
+        kept = [
+            self._row(rows, post_id, post, at_ms)
+            for post_id, post in shown.items()
+            if (post.likes or time_of(post.published) > at_ms - NEW_MS)
+            and (batch.is_build or has_changed(tables, post_id, post.likes))
+        ]
+        if not batch.is_build:
+            gone = [(post,) for post in batch.posts if post not in shown]
+            tables.executemany("DELETE FROM popular WHERE post = ?", gone)
+        tables.executemany("INSERT OR REPLACE INTO popular VALUES (?, ?, ?, ?, ?, ?, ?, ?)", kept)
+        self._measured += len(kept)
+        if self._measured >= CLEANED_EVERY:
+            self._measured = 0
+            clean(tables, at_ms)
+
+    def _row(self, rows: Reader, post_id: int, post: Post, at_ms: int) -> tuple[float | None, ...]:
+        found = measure(rows, post_id, post, at_ms, partial(self._standings.read, at_ms=at_ms))
+        return (*found[:3], post.likes, *found[3:])
+
+
+def has_changed(tables: sqlite3.Connection, post: int, likes: int) -> bool:
+    """Return whether a post must be measured. One more of many likes changes little, and all would be read
+    again."""
+    known = tables.execute("SELECT likes FROM popular WHERE post = ?", (post,)).fetchone()
+    return known is None or LIKES_SHARE * abs(known[0] - likes) >= likes
+
+
+def clean(tables: sqlite3.Connection, at_ms: int) -> None:
+    """Delete what has become old or is too much."""
+    oldest = compose(at_ms - NEW_MS - EPOCH_MS, 0, 0)
+    year = rank_of(POPULARITY_MIN, PERIODS["year"], at_ms)
+    tables.execute("DELETE FROM popular WHERE published < ? AND (year IS NULL OR year < ?)", (oldest, year))
+    (count,) = tables.execute("SELECT count(*) FROM popular").fetchone()
+    if count > ROWS_MAX:
+        least = "SELECT post FROM popular ORDER BY year, published LIMIT ?"
+        tables.execute(f"DELETE FROM popular WHERE post IN ({least})", (count - ROWS_MAX * 9 // 10,))

@@ -1,0 +1,188 @@
+"""Searches the tables of `search_tables.py` and orders what it finds; the caller checks who may see it.
+
+What people whom the reader follows made comes first, then what is popular. Names that begin with a whole word
+of the search come before longer words. If little is found, words with one typing error are searched, too, and
+come last.
+
+A search looks at the newest CANDIDATES_MAX matches, and among the most popular objects. So its time is
+limited, however common a word is.
+"""
+
+import sqlite3
+from collections.abc import Collection, Sequence
+from typing import Any, Final, Literal, NamedTuple
+
+import msgspec
+
+from node.features.discovery.text import (
+    Term,
+    correctable,
+    has_all,
+    match,
+    neighbours,
+    patterns,
+    terms,
+    together,
+    whole,
+)
+
+CANDIDATES_MAX: Final = 1000  # a few milliseconds
+POPULAR_MAX: Final = 500  # whose words are compared one by one if there are more candidates
+ENOUGH: Final = 5  # posts or comments; with fewer, and without any name, typing errors are considered
+CORRECTIONS_MAX: Final = 6  # of a word
+PLACES_MAX: Final = 200
+EXAMPLES_MAX: Final = 5  # posts of a place: the reader may not see the newest one
+_COUNTED_MAX: Final = 20  # words with the same beginning, to estimate how common it is
+
+Kind = Literal["people", "posts", "tags", "places", "comments"]
+
+
+class Rank(NamedTuple):
+    """The place of a result: lower ones come first. It is also the cursor after it."""
+
+    is_corrected: int
+    is_strange: int  # 0: by a person whom the reader follows
+    is_longer: int  # 0: a name with exactly the words
+    popularity: int  # negative
+    id: int  # negative: newer ones come first
+
+
+class Match(NamedTuple):
+    rank: Rank
+    name: str = ""  # of a hashtag
+    posts: int = 0  # with this hashtag or place, which everybody may see
+    examples: tuple[int, ...] = ()  # the newest posts with this place
+
+    @property
+    def id(self) -> int:
+        return -self.rank.id
+
+
+class _Table(NamedTuple):
+    """How to search one kind of object. `o` is its row, and `w` that with its words."""
+
+    popularity: str
+    owner: str  # whose it is; 0: nobody's
+    shown: str  # a condition for what the reader will probably see
+    more: str = "''"  # the name of a match
+    is_name: bool = False  # its words are a name, so whole words come first
+    join: str = ""
+
+
+_FOLLOWED: Final = "IN (SELECT value FROM json_each(:follows))"
+_TABLES: Final[dict[Kind, _Table]] = {
+    "people": _Table("o.followers", "o.id", f"(NOT o.closed OR o.id {_FOLLOWED})", is_name=True),
+    "posts": _Table("o.likes", "o.author", f"(o.public OR o.author {_FOLLOWED})"),
+    "tags": _Table("o.posts", "0", "o.posts > 0", "o.name", is_name=True),
+    "places": _Table("o.posts", "0", "o.posts > 0", "o.name", is_name=True),
+    "comments": _Table(
+        "0", "o.author", f"(p.public OR p.author {_FOLLOWED})", join="JOIN search_posts AS p ON p.id = o.post"
+    ),
+}  # fmt: skip
+
+
+def search(
+    tables: sqlite3.Connection, kinds: Sequence[Kind], text: str, follows: Collection[int]
+) -> dict[Kind, list[Match]]:
+    """The matches of each kind, the best first. `follows`: whose posts the reader may see, even if others may
+    not; with the reader."""
+    wanted = terms(text)
+    if not wanted:
+        return {kind: [] for kind in kinds}
+    run = _Search(tables, follows)
+    joined = together(wanted)
+    searches = [wanted, (joined,)] if joined else [wanted]
+    found = {kind: run.find(kind, searches, 0) for kind in kinds}
+    few = [kind for kind in kinds if len(found[kind]) < (1 if _TABLES[kind].is_name else ENOUGH)]
+    if few and (corrected := [*map(run.corrected, searches)]) != searches:
+        for kind in few:
+            known = {one.id for one in found[kind]}
+            found[kind] += [one for one in run.find(kind, corrected, 1) if one.id not in known]
+    return found
+
+
+class _Search:
+    def __init__(self, tables: sqlite3.Connection, follows: Collection[int]) -> None:
+        self._run = tables.execute
+        self._follows = follows
+        self._values = {"follows": msgspec.json.encode(sorted(follows)).decode()}
+
+    def find(self, kind: Kind, searches: Sequence[Sequence[Term]], is_corrected: int) -> list[Match]:
+        """The matches of one of the searches. The second one has all words as one, as names are often
+        written: `golden hour` finds #goldenhour."""
+        table = _TABLES[kind]
+        alternatives = searches if table.is_name else searches[:1]
+        words = "w.words" if table.is_name else "''"
+        what = f"o.id, {table.popularity}, {table.owner}, {table.more}, {words}"
+        newest = f"""
+            SELECT {what} FROM search_{kind}_words AS w CROSS JOIN search_{kind} AS o ON o.id = w.rowid
+            {table.join} WHERE w.words MATCH :match AND {table.shown} ORDER BY w.rowid DESC LIMIT
+            {CANDIDATES_MAX}
+        """
+        found = self._run(newest, {**self._values, "match": " OR ".join(map(match, alternatives))}).fetchall()
+        if len(found) == CANDIDATES_MAX and table.popularity != "0":
+            found += self._popular(kind, table, what, alternatives)
+        complete = [tuple(map(whole, one)) for one in alternatives]
+        matches = {}
+        for number, popularity, owner, name, own_words in found:
+            is_longer = table.is_name and not any(has_all(own_words, one) for one in complete)
+            rank = Rank(is_corrected, int(owner not in self._follows), int(is_longer), -popularity, -number)
+            matches[number] = Match(rank, name, popularity if name else 0)
+        ordered = sorted(matches.values())
+        return self._with_examples(ordered[:PLACES_MAX]) if kind == "places" else ordered
+
+    def _with_examples(self, places: Sequence[Match]) -> list[Match]:
+        find = f"SELECT id FROM search_posts WHERE place = ? AND public ORDER BY id DESC LIMIT {EXAMPLES_MAX}"
+        return [one._replace(examples=tuple([id for (id,) in self._run(find, (one.id,))])) for one in places]
+
+    def _popular(
+        self, kind: Kind, table: _Table, what: str, alternatives: Sequence[Sequence[Term]]
+    ) -> list[Any]:
+        """Matches among the most popular objects, and among people whom the reader follows."""
+        values = dict(self._values)
+
+        def occurs(pattern: str) -> str:
+            values[name := f"p{len(values)}"] = pattern
+            return f"instr(' ' || w.words || ' ', :{name})"
+
+        conditions = [
+            " AND ".join(f"({' OR '.join(map(occurs, patterns(term)))})" for term in wanted)
+            for wanted in alternatives
+        ]
+        popular = table.popularity.removeprefix("o.")
+        sources = [f"(SELECT * FROM search_{kind} ORDER BY {popular} DESC LIMIT {POPULAR_MAX})"]
+        if kind == "people":
+            sources.append(f"(SELECT * FROM search_people WHERE id {_FOLLOWED})")
+        found = []
+        for source in sources:
+            query = f"""
+                SELECT {what} FROM {source} AS o CROSS JOIN search_{kind}_words AS w ON w.rowid = o.id
+                WHERE {table.shown} AND ({" OR ".join(conditions)})
+            """
+            found += self._run(query, values).fetchall()
+        return found
+
+    # --- typing errors ---------------------------------------------------------------------------------
+    def corrected(self, wanted: Sequence[Term]) -> tuple[Term, ...]:
+        """The search with similar words that occur in the index, in addition to its own."""
+        return tuple(map(self._with_neighbours, wanted))
+
+    def _with_neighbours(self, term: Term) -> Term:
+        """Add up to CORRECTIONS_MAX words with one difference, the most frequent ones."""
+        own = correctable(term)
+        if not own:
+            return term
+        similar = list(dict.fromkeys(word for form in own for word in neighbours(form.rstrip("*"))))
+        count, end = "(SELECT count FROM search_vocabulary WHERE word = value)", ""
+        if own[0].endswith("*"):
+            beginning, end = "word >= value AND word < value || char(1114111)", "*"
+            count = f"""
+                (SELECT sum(count) FROM (SELECT count FROM search_vocabulary WHERE {beginning} LIMIT
+                {_COUNTED_MAX}))
+            """
+        query = f"""
+            SELECT value FROM (SELECT value, {count} AS number FROM json_each(?)) WHERE number > 0
+            ORDER BY number DESC, value LIMIT {CORRECTIONS_MAX}
+        """
+        found = self._run(query, (msgspec.json.encode(similar).decode(),))
+        return Term(tuple(dict.fromkeys((*term.forms, *(word + end for (word,) in found)))))

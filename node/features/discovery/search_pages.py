@@ -1,0 +1,112 @@
+"""The pages on which people find others: explore with its search, hashtags, and the moderators' rules for
+them."""
+
+from functools import partial
+from typing import Final, get_args
+from urllib.parse import quote
+
+from cluster.partition.commands import Refused
+from node.features.discovery import followed_tag_commands as followed_tags
+from node.features.discovery import search_api as search
+from node.features.discovery import tag_posts
+from node.features.discovery import tags_api as tags
+from node.features.discovery.explore_pages import suggestions
+from node.features.discovery.search import Kind, Rank
+from node.features.discovery.search_api import MIXED
+from node.features.discovery.tag_posts import Order, Place
+from node.features.discovery.text import QUERY_MAX
+from node.features.feeds import tag_rule_commands as tag_rules
+from node.features.posts.views import decode_post
+from node.http.admin_routes import log_action
+from node.http.request import Request, Response
+from node.http.request_checks import WEB
+from node.http.routes import Routes
+from node.runtime.caller import is_moderator
+from node.runtime.node import Node
+from node.web.admin_shell import DONE, admin_page, error_text
+from node.web.lists import list_of
+from node.web.shell import Web
+
+RULES: Final = "/admin/tags"
+POPULAR_TAGS: Final = 20
+
+routes = Routes(WEB)
+
+
+@routes.add("GET", "/explore", "Search, and what is popular", sign_in="optional")
+async def explore(node: Node, web: Web, request: Request, viewer: int) -> Response:
+    text = request.query.get("q", "").strip()[:QUERY_MAX]
+    if not text:
+        return await start_page(node, web, request)
+    kind = next((one for one in get_args(Kind) if one == request.query.get("kind")), None)
+    cursors, after = list_of(node, request, search.list_name(kind, text), Rank)
+    limits = {kind: search.PAGE} if kind else MIXED
+    found = await search.find(node, viewer, text, limits, after if kind else None)
+    return web.page(
+        request, "explore.html", text=text, kind=kind, found=found, popular=(), followed=(),
+        posts=list(map(decode_post, found.posts)), cursor=cursors.next(found.after), text_max=QUERY_MAX,
+    )  # fmt: skip
+
+
+async def start_page(node: Node, web: Web, request: Request) -> Response:
+    """Explore without a search."""
+    popular = await tags.read_index(node, partial(tag_posts.popular_tags, most=2 * POPULAR_TAGS))
+    with node.database.read() as rows:
+        followed = followed_tags.read(rows, request.viewer) if request.signed else []
+        followed = tag_rules.not_banned(rows, followed)
+        others = [one for one in popular if one[0] not in followed]
+        shown = tags.shown_tags(others, tag_rules.all_rules(rows))[:POPULAR_TAGS]
+    return web.page(
+        request, "explore.html", text="", kind=None, found=search.Found(), posts=[], cursor=None,
+        popular=shown, text_max=QUERY_MAX, followed=followed, **await suggestions(node, request),
+    )  # fmt: skip
+
+
+# --- hashtags ------------------------------------------------------------------------------------------
+@routes.add("GET", "/tags/<name>", "The posts with a hashtag", sign_in="optional")
+async def tag_page(node: Node, web: Web, request: Request, viewer: int, name: str) -> Response:
+    tag = tags.require_tag(node, name)
+    order: Order = "most_liked" if request.query.get("sort") == "most_liked" else "newest"
+    cursors, after = list_of(node, request, f"tags/{order}/{tag}", Place)
+    details = await tags.tag_details(node, viewer, tag)
+    posts, last = await tags.posts_page(node, viewer, tag, order, after, tags.PAGE)
+    return web.page(
+        request, "tag.html", tag=details, tiles=list(map(decode_post, posts)), order=order,
+        cursor=cursors.next(last), moderates=request.signed is not None and is_moderator(request.signed),
+    )  # fmt: skip
+
+
+@routes.add("POST", "/tags/<name>/follow", "Follow a hashtag, or stop following it")
+async def follow_tag(node: Node, web: Web, request: Request, viewer: int, name: str) -> Response:
+    tag = tags.require_tag(node, name)
+    page = f"/tags/{quote(tag, safe='')}"
+    fields = await web.session_form(request, page, "explore")
+    command = followed_tags.UnfollowTag if fields.get("do") == "unfollow" else followed_tags.FollowTag
+    await tags.change_follow(node, request, command(viewer, tag))
+    return web.redirect(page)
+
+
+# --- moderation ----------------------------------------------------------------------------------------
+@routes.add("GET", RULES, "Rules for hashtags", moderators_only=True)
+def show_rules(node: Node, web: Web, request: Request) -> Response:
+    return rules_page(node, web, request, request.query.get("tag", ""))
+
+
+def rules_page(node: Node, web: Web, request: Request, tag: str, error: str = "") -> Response:
+    with node.database.read() as rows:
+        found = tags.read_rules(rows)
+    return admin_page(
+        web, request, "admin_tags.html", error, rules=found.rules, choices=tag_rules.RULES, tag=tag
+    )
+
+
+@routes.add("POST", RULES, "Set the rule of a hashtag", moderators_only=True)
+async def set_rule(node: Node, web: Web, request: Request) -> Response:
+    fields = await web.session_form(request, RULES, "tag_rules")
+    tag = fields.get("tag", "")
+    try:
+        await tags.change_rule(node, request, tag, fields.get("rule", ""))
+    except Refused as refusal:
+        return rules_page(node, web, request, tag, error_text(web, request, refusal))
+    await log_action(node, request, "set_tag_rule", request.note)
+    return web.redirect(f"{RULES}?{DONE}")

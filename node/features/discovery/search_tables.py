@@ -1,0 +1,302 @@
+"""The tables of the search: the words of people, posts and comments, and the hashtags and places of posts.
+
+Each row is derived from the present rows of its object. `public` means that everybody may see a post; it only
+saves looking at posts that a reader will probably not see, and is never what decides about access. Hashtags
+and places count public posts, so that numbers reveal nothing about others.
+
+Words have tables of their own, so that the others stay small: a search compares thousands of their rows.
+"""
+
+import sqlite3
+from collections import Counter
+from typing import Final, NamedTuple
+
+from node.features.discovery.index_part import Batch, note_deleted_words
+from node.features.discovery.text import TYPO_LETTERS_MIN, WORD_MAX, folded, words
+from node.social.audiences import audience_of
+from node.social.keys import CommentKey, CommentPostKey, CountsKey, PostKey, UserKey
+from node.social.records import COMMENT_POSTS, COMMENTS, COUNTS, POSTS, USERS, Post, User
+from node.social.visibility import is_closed, is_gone
+from storage.ids import EPOCH_MS, SEQUENCE_MAX, compose, partition_of
+from storage.rows import Reader
+
+_ALTS_MAX: Final = 10
+
+_SCHEMA: Final = """
+CREATE TABLE search_people(
+    id INTEGER PRIMARY KEY, followers INTEGER NOT NULL, closed INTEGER NOT NULL
+);
+CREATE INDEX search_people_followers ON search_people(followers);
+CREATE TABLE search_posts(
+    id INTEGER PRIMARY KEY,
+    author INTEGER NOT NULL,
+    likes INTEGER NOT NULL,
+    closed INTEGER NOT NULL,  -- not for everybody, whatever its author's account is
+    public INTEGER NOT NULL,
+    place INTEGER
+);
+CREATE INDEX search_posts_author ON search_posts(author);
+CREATE INDEX search_posts_likes ON search_posts(likes);
+CREATE INDEX search_posts_place ON search_posts(place, id) WHERE place IS NOT NULL;
+CREATE TABLE search_comments(
+    id INTEGER PRIMARY KEY, post INTEGER NOT NULL, author INTEGER NOT NULL
+);
+CREATE INDEX search_comments_post ON search_comments(post);
+CREATE TABLE search_tags(
+    id INTEGER PRIMARY KEY, name TEXT NOT NULL UNIQUE, posts INTEGER NOT NULL
+);
+CREATE INDEX search_tags_posts ON search_tags(posts);
+CREATE TABLE search_tagged(
+    tag INTEGER, published INTEGER, post INTEGER, PRIMARY KEY(tag, published, post)
+) WITHOUT ROWID;
+CREATE INDEX search_tagged_post ON search_tagged(post);
+CREATE TABLE search_places(
+    id INTEGER PRIMARY KEY, name TEXT NOT NULL UNIQUE, posts INTEGER NOT NULL
+);
+CREATE INDEX search_places_posts ON search_places(posts);
+CREATE TABLE search_vocabulary(word TEXT PRIMARY KEY, count INTEGER NOT NULL) WITHOUT ROWID;
+"""
+KINDS: Final = ("people", "posts", "comments", "tags", "places")
+# The words need no tokenizer: they are separated by spaces and have no other ASCII characters than letters
+# and digits. Prefixes of up to three letters have indexes of their own, as so many words begin with them.
+_WORDS: Final = """
+CREATE VIRTUAL TABLE search_{0}_words USING fts5(words, tokenize='ascii', prefix='1 2 3');
+"""
+
+
+class _Indexed(NamedTuple):
+    """The fields of a post in the index."""
+
+    public: int
+    place: int | None
+    words: str
+    closed: int
+    place_name: str
+
+
+class SearchTables:
+    name: Final = "search"
+    format: Final = 5
+    schema: Final = _SCHEMA + "".join(map(_WORDS.format, KINDS))
+
+    def update(self, tables: sqlite3.Connection, rows: Reader, batch: Batch) -> None:
+        update = _Update(tables, rows)
+        for user in batch.users:
+            update.person(user)
+        for post in batch.posts:
+            update.post(post)
+        for comment in batch.comments:
+            update.comment(comment)
+        update.vocabulary()
+
+
+class _Update:
+    """One batch of changes."""
+
+    def __init__(self, tables: sqlite3.Connection, rows: Reader) -> None:
+        self._tables = tables
+        self._run = tables.execute
+        self._run_many = tables.executemany
+        self._rows = rows
+        self._counts: Counter[str] = Counter()  # by how much the vocabulary changes
+
+    # --- words -----------------------------------------------------------------------------------------
+    def _replace_words(self, kind: str, number: int, old: str | None, new: str | None) -> None:
+        """Replace the words of an object; None: it has none yet, or none any more."""
+        if old == new:
+            return
+        if old is not None:
+            self._run(f"DELETE FROM search_{kind}_words WHERE rowid = ?", (number,))
+            note_deleted_words(self._tables)
+            self._counts.subtract(set(old.split(" ")))
+        if new is not None:
+            self._run(f"INSERT INTO search_{kind}_words(rowid, words) VALUES (?, ?)", (number, new))
+            self._counts.update(set(new.split(" ")))
+
+    def _words_of(self, kind: str, number: int) -> str | None:
+        found = self._run(f"SELECT words FROM search_{kind}_words WHERE rowid = ?", (number,)).fetchone()
+        return None if found is None else str(found[0])
+
+    def vocabulary(self) -> None:
+        """Count the words that corrections may suggest."""
+        changed = [
+            (word, by)
+            for word, by in self._counts.items()
+            if by and TYPO_LETTERS_MIN - 1 <= len(word) <= WORD_MAX and not word.isdecimal()
+        ]
+        add = """
+            INSERT INTO search_vocabulary VALUES (?, ?)
+            ON CONFLICT DO UPDATE SET count = count + excluded.count
+        """
+        self._run_many(add, changed)
+        gone = [(word,) for word, by in changed if by < 0]
+        self._run_many("DELETE FROM search_vocabulary WHERE word = ? AND count <= 0", gone)
+
+    # --- people ----------------------------------------------------------------------------------------
+    def person(self, user: int) -> None:
+        account = USERS.get(self._rows, UserKey(user))
+        is_active = account is not None and account.state == "active"
+        find = """
+            SELECT closed, words FROM search_people JOIN search_people_words AS found ON found.rowid = id
+            WHERE id = ?
+        """
+        old = self._run(find, (user,)).fetchone()
+        closed = not is_active or account is None or is_closed(account)
+        if account is not None and is_active:
+            counts = COUNTS.get(self._rows, CountsKey(user))
+            followers = counts.followers if counts else 0
+            new = names_of(account)
+            self._replace_words("people", user, old[1] if old else None, new)
+            change = "INSERT OR REPLACE INTO search_people VALUES (?, ?, ?)"
+            self._run(change, (user, followers, int(closed)))
+        elif old is not None:
+            self._replace_words("people", user, old[1], None)
+            self._run("DELETE FROM search_people WHERE id = ?", (user,))
+        if closed != (old is None or bool(old[0])):
+            self._publish_posts(user, is_public=not closed)
+        if account is None or account.state == "deleted":  # the change streams do not name its posts
+            for (post,) in self._run("SELECT id FROM search_posts WHERE author = ?", (user,)).fetchall():
+                self.post(post)
+
+    def _find_post(self, number: int) -> Post | None:
+        """None also if the post or its author is being deleted."""
+        post = POSTS.get(self._rows, PostKey(number))
+        author = USERS.get(self._rows, UserKey(post.author)) if post else None
+        return None if post is None or is_gone(post) or author is None or author.state == "deleted" else post
+
+    def _publish_posts(self, author: int, *, is_public: bool) -> None:
+        """Change what everybody may see of an author's posts."""
+        differs = "author = ? AND public != (? AND NOT closed)"
+        by = 1 if is_public else -1
+        where = (author, is_public)
+        for what in ("tag", "place"):
+            join = "JOIN search_tagged ON post = id" if what == "tag" else ""
+            change = f"""
+                UPDATE search_{what}s SET posts = posts + ? * found.count FROM (
+                    SELECT {what} AS number, count(*) AS count FROM search_posts {join}
+                    WHERE {differs} AND {what} IS NOT NULL GROUP BY {what}
+                ) AS found WHERE id = found.number
+            """
+            self._run(change, (by, *where))
+        self._run(f"UPDATE search_posts SET public = NOT public WHERE {differs}", where)
+
+    # --- posts -----------------------------------------------------------------------------------------
+    def post(self, number: int) -> None:
+        post = self._find_post(number)
+        find = """
+            SELECT post.public, post.place, found.words, post.closed, coalesce(place.name, '')
+            FROM search_posts AS post JOIN search_posts_words AS found ON found.rowid = post.id
+            LEFT JOIN search_places AS place ON place.id = post.place WHERE post.id = ?
+        """
+        found = self._run(find, (number,)).fetchone()
+        old = _Indexed(*found) if found else None
+        if post is None:
+            self._remove_comments(number)
+        if post is None or not post.published:
+            if old is not None:
+                self._untag(number, old)
+                self._replace_words("posts", number, old.words, None)
+                self._run("DELETE FROM search_posts WHERE id = ?", (number,))
+            return
+        closed = is_for_some(post)
+        # The author as the index knows it, so that both always agree.
+        author = self._run("SELECT closed FROM search_people WHERE id = ?", (post.author,)).fetchone()
+        public = not closed and author == (0,)
+        new, place = " ".join(words(text_of(post))), " ".join(folded(post.location).split())
+        present = (int(public), new, int(closed), place)
+        if old is not None:
+            if (old.public, old.words, old.closed, old.place_name) == present and self._has_tags(
+                number, post
+            ):
+                self._run("UPDATE search_posts SET likes = ? WHERE id = ?", (post.likes, number))
+                return
+            self._untag(number, old)
+        self._replace_words("posts", number, old.words if old else None, new)
+        for tag in post.hashtags:
+            tagged = (self._count("tags", tag, public), place_in_time(number, post), number)
+            self._run("INSERT INTO search_tagged VALUES (?, ?, ?)", tagged)
+        of_place = self._count("places", place, public) if place else None
+        change = "INSERT OR REPLACE INTO search_posts VALUES (?, ?, ?, ?, ?, ?)"
+        self._run(change, (number, post.author, post.likes, int(closed), int(public), of_place))
+
+    def _has_tags(self, number: int, post: Post) -> bool:
+        """Return whether the index has the same hashtags of the post."""
+        find = "SELECT name FROM search_tagged JOIN search_tags ON id = tag WHERE post = ?"
+        return {name for (name,) in self._run(find, (number,))} == set(post.hashtags)
+
+    def _count(self, kind: str, name: str, public: bool) -> int:
+        """Add a post to a hashtag or place, and return its number."""
+        change = f"UPDATE search_{kind} SET posts = posts + ? WHERE name = ? RETURNING id"
+        known = self._run(change, (int(public), name)).fetchall()
+        if known:
+            return int(known[0][0])
+        new = " ".join(words(name))
+        add = f"INSERT INTO search_{kind}(name, posts) VALUES (?, ?) RETURNING id"
+        ((number,),) = self._run(add, (name, int(public))).fetchall()
+        self._replace_words(kind, number, None, new)
+        return int(number)
+
+    def _untag(self, number: int, old: _Indexed) -> None:
+        """Remove the post from its hashtags and its place. Those without posts are removed, too."""
+        tags = self._run("SELECT tag FROM search_tagged WHERE post = ?", (number,)).fetchall()
+        self._run("DELETE FROM search_tagged WHERE post = ?", (number,))
+        self._run("UPDATE search_posts SET place = NULL WHERE id = ?", (number,))
+        for tag in tags:
+            self._discount("tags", tag[0], old.public, "SELECT 1 FROM search_tagged WHERE tag = ? LIMIT 1")
+        if old.place is not None:
+            self._discount(
+                "places", old.place, old.public, "SELECT 1 FROM search_posts WHERE place = ? LIMIT 1"
+            )
+
+    def _discount(self, kind: str, number: int, public: int, is_used: str) -> None:
+        self._run(f"UPDATE search_{kind} SET posts = posts - ? WHERE id = ?", (public, number))
+        if self._run(is_used, (number,)).fetchone() is None:
+            self._replace_words(kind, number, self._words_of(kind, number), None)
+            self._run(f"DELETE FROM search_{kind} WHERE id = ?", (number,))
+
+    # --- comments --------------------------------------------------------------------------------------
+    def comment(self, number: int) -> None:
+        of = COMMENT_POSTS.get(self._rows, CommentPostKey(number))
+        comment = COMMENTS.get(self._rows, CommentKey(of.post, number)) if of else None
+        post = self._find_post(of.post) if of and comment else None
+        old = self._words_of("comments", number)
+        if of is None or comment is None or post is None:
+            if old is not None:
+                self._remove_comment(number, old)
+        elif old is None:
+            new = " ".join(words(comment.text))
+            self._run("INSERT INTO search_comments VALUES (?, ?, ?)", (number, of.post, comment.author))
+            self._replace_words("comments", number, None, new)
+
+    def _remove_comment(self, number: int, old: str | None) -> None:
+        self._replace_words("comments", number, old, None)
+        self._run("DELETE FROM search_comments WHERE id = ?", (number,))
+
+    def _remove_comments(self, post: int) -> None:
+        for (number,) in self._run("SELECT id FROM search_comments WHERE post = ?", (post,)).fetchall():
+            self._remove_comment(number, self._words_of("comments", number))
+
+
+def place_in_time(number: int, post: Post) -> int:
+    """When the post was published, as a minted id; of an imported post, when it was first, elsewhere."""
+    if post.more is None or not post.more.imported:
+        return post.published
+    at_ms = max(0, post.created_ms - EPOCH_MS)
+    return compose(at_ms, partition_of(number), number & SEQUENCE_MAX)
+
+
+def is_for_some(post: Post) -> bool:
+    """Return whether the author chose who sees the post."""
+    return bool(audience_of(post))
+
+
+def names_of(account: User) -> str:
+    """The words with which an account is found. `ada.lovelace` is also found as `adalovelace`."""
+    found = words(f"{account.username} {account.display_name}")
+    joined = "".join(folded(account.username).split())
+    return " ".join(dict.fromkeys((*found, joined)))
+
+
+def text_of(post: Post) -> str:
+    """All texts with which a post is found."""
+    return "\n".join((post.caption, post.location, *(medium.alt for medium in post.media[:_ALTS_MAX])))

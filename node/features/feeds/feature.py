@@ -1,0 +1,16 @@
+"""Installs the feature."""
+
+from cluster.clock import now_ms
+from node.features.feeds import reels_api, reels_pages
+from node.features.feeds.reader import Feeds
+from node.features.installation import App
+from node.features.posts.views import Renderer
+
+
+def install(app: App) -> None:
+    node = app.node
+    feeds = Feeds(node.settings.feed, node.get(Renderer), shards=len(app.shards), hot=node.hot)
+    app.add(feeds)
+    node.engine.on_changes(lambda changes: feeds.changed(changes, now_ms()))
+    node.engine.on_installed(lambda _: feeds.clear_cache())
+    app.serve(reels_api.routes, reels_pages.routes)

@@ -1,0 +1,192 @@
+"""Builds a page of a feed: turns places into posts, as JSON, if the viewer may see them; pure.
+
+A *place* is the position of a post in a feed: 24 bytes with the time of its publication, the post and the
+author (`merge.py`). Places come from merged timelines or from the cache.
+
+Every page checks access, whatever the source of its places. In the authors' partitions it checks the
+follower's edge (which ends with an unfollow, a block and a rejection by a private account), the author's
+account, the post and its audience; in the viewer's partition, the viewer's own blocks and mutes. Older posts
+fill the gaps that these checks leave.
+
+These are the rules of `node/social/visibility.py`, except that a feed also requires the follow for public
+accounts, and contains nothing of muted people. They are repeated here because a page reads the rows of all
+its posts and authors at once, which is faster than a few reads per post. A change of one must change the
+other.
+"""
+
+from typing import Final
+
+import msgspec
+
+from node.features.feeds.merge import Places, published_of
+from node.features.posts.views import LIKED, Author, Rendered, Renderer
+from node.social.audiences import CLOSE, FOLLOWERS
+from node.social.keys import BlockKey, CloseFriendKey, LikeGivenKey, MuteKey
+from node.social.records import CLOSE_FRIENDS, Counts
+from storage.rows import Reader
+
+LIMIT_MAX: Final = 100  # posts in a page
+PLACES_READ_MAX: Final = 1000  # places read for one page; then it ends short, with a cursor
+LIKES_SCANNED_MAX: Final = 48  # between a page's oldest and newest post; if there are more, look each post up
+
+
+class Page(msgspec.Struct, frozen=True):
+    posts: bytes  # a JSON array
+    count: int
+    next: int | None  # `published` of the last place that the page passed; None at the end
+
+
+class Viewer:
+    """The reader of a page, with the key prefixes that are needed for each post."""
+
+    __slots__ = ("follows_tags", "hides", "id", "id_bytes", "like_prefix")
+
+    def __init__(self, viewer: int, counts: Counts | None = None) -> None:
+        self.id = viewer
+        self.id_bytes = viewer.to_bytes(8, "big")
+        # The kinds of rows that hide an author from this viewer, of those that exist at all.
+        self.hides: list[type[BlockKey | MuteKey]] = []
+        if counts is not None and counts.blocks:
+            self.hides.append(BlockKey)
+        if counts is not None and counts.more is not None and counts.more.mutes:
+            self.hides.append(MuteKey)
+        self.follows_tags = counts is not None and counts.more is not None and counts.more.tags > 0
+        self.like_prefix = LikeGivenKey.prefix(viewer)
+
+
+def fill(
+    rows: Reader,
+    places: Places,
+    viewer: Viewer,
+    limit: int,
+    renderer: Renderer,
+    now_ms: int,
+    page: "PageBuilder | None" = None,
+) -> Page:
+    """Build a page, with `page` if it is given. Raises RecordDamaged."""
+    page = page or PageBuilder(rows, viewer, renderer, now_ms)
+    count = places_read = 0
+    batch = places.take(limit + 1)  # one extra place shows whether there are more
+    while True:
+        wanted = batch[: limit - count]
+        count += page.append(wanted)
+        places_read += len(wanted)
+        rest = batch[len(wanted) :]
+        if not rest or count == limit or places_read >= PLACES_READ_MAX:
+            following = published_of(wanted[-1]) if rest else None
+            return Page(page.body(), count, following)
+        batch = rest + places.take(limit + 1 - count - len(rest))
+
+
+class PageBuilder:
+    """A page under construction. Each `append` costs one bulk read for all rows that a batch of places needs,
+    and one read of likes."""
+
+    def __init__(self, rows: Reader, viewer: Viewer, renderer: Renderer, now_ms: int) -> None:
+        self.parts: list[bytes] = []  # each post begins with a comma
+        self._rows = rows
+        self._viewer = viewer
+        self._renderer = renderer
+        self._now_ms = now_ms
+        self._denied: set[Author] = set()
+
+    def body(self) -> bytes:
+        """The posts as one JSON array. The bytes of a page are copied once."""
+        parts = self.parts
+        if not parts:
+            return b"[]"
+        parts[0] = b"["
+        parts.append(b"]")
+        return b"".join(parts)
+
+    def append(self, batch: list[bytes]) -> int:
+        """Append the posts of the batch that the viewer may see; return their number."""
+        viewer, authors, denied = self._viewer, self._renderer.authors, self._denied
+        viewer_id = viewer.id_bytes
+        keys: list[bytes] = []
+        edges: dict[Author, bytes] = {}
+        posts: list[tuple[bytes, bytes, Author]] = []
+        for place in batch:
+            author = authors[place[16:]]
+            if author not in edges:
+                edges[author] = edge = author.follower_prefix + viewer_id
+                keys += (author.user_key, edge)
+            post = place[8:16]
+            key = author.post_prefix + post
+            keys.append(key)
+            posts.append((post, key, author))
+        for kind in viewer.hides:
+            keys += [kind(viewer.id, author.id).encode() for author in edges]
+        found = self._rows.get_many(keys)
+        for author, edge in edges.items():
+            user = found.get(author.user_key)
+            if user != author.value:
+                author.update(user, self._renderer)
+            if not (author.active and edge in found) or viewer.hides:
+                self._check_access(author, edge in found, found)
+        if denied:
+            posts = [one for one in posts if one[2] not in denied]
+        return self._join(posts, found)
+
+    def _check_access(self, author: Author, follows: bool, found: dict[bytes, bytes]) -> None:
+        viewer = self._viewer
+        hidden = any(kind(viewer.id, author.id).encode() in found for kind in viewer.hides)
+        if not author.active or hidden or not (follows or author.id == viewer.id):
+            self._denied.add(author)
+
+    def _join(self, posts: list[tuple[bytes, bytes, Author]], found: dict[bytes, bytes]) -> int:
+        viewer, renderer, parts, count = self._viewer, self._renderer, self.parts, 0
+        known = renderer.posts
+        liked = likes(self._rows, viewer, [post for post, _, _ in posts])
+        for post, key, author in posts:
+            value = found.get(key)
+            if value is None:
+                continue
+            rendered = known.get(post)
+            if (
+                rendered is None
+                or author.private
+                or author.id == viewer.id
+                or rendered[0] != value
+                or rendered[5]
+            ):
+                rendered = self._personal(post, key, value, author, rendered)
+            _, shown, before, after, _, _ = rendered
+            if shown:
+                count += 1
+                parts += (b",", before, author.user_json, LIKED[post in liked], after)
+        return count
+
+    def _personal(
+        self, post: bytes, key: bytes, value: bytes, author: Author, known: Rendered | None
+    ) -> Rendered:
+        """A post that is not cached for everyone. It is not `shown` if its audience lacks the viewer."""
+        is_noted = known is not None and known.value == value and bool(known.audience)
+        if known is not None and is_noted and not self._is_addressed(author, known.audience):
+            return known
+        rendered = self._renderer.pieces(post, key, value, self._viewer.id, author, self._now_ms)
+        if rendered.audience and not self._is_addressed(author, rendered.audience):
+            return self._renderer.note_audience(post, rendered)
+        return rendered
+
+    def _is_addressed(self, author: Author, audience: str) -> bool:
+        """Return whether the audience contains the viewer, who is the author or a follower."""
+        viewer = self._viewer.id
+        if author.id == viewer or audience == FOLLOWERS:
+            return True
+        return audience == CLOSE and CLOSE_FRIENDS.has(self._rows, CloseFriendKey(author.id, viewer))
+
+
+def likes(rows: Reader, viewer: Viewer, posts: list[bytes]) -> set[bytes]:
+    """The posts that the viewer likes. Posts of a page are close in time and ids are ordered by time, so one
+    short scan of the likes between them usually covers all."""
+    if not posts:
+        return set()
+    prefix = viewer.like_prefix
+    liked: set[bytes] = set()
+    for key, _ in rows.scan(prefix + min(posts), prefix + max(posts) + b"\x00"):
+        liked.add(key[-8:])
+        if len(liked) > LIKES_SCANNED_MAX:
+            found = rows.get_many([prefix + post for post in posts])
+            return {key[-8:] for key in found}
+    return liked

@@ -1,0 +1,235 @@
+"""Feeds for the routes: a page from the cache if possible, merged otherwise, and posts as JSON.
+
+    feeds = Feeds(settings.feed, Renderer(sign), shards=2, rows_bytes=settings.feed.rows_bytes)
+    engine.on_rows(feeds.hot.changed)
+    engine.on_changes(lambda records: feeds.changed(records, now_ms()))   # before the first page
+    with service.read() as rows:
+        page = feeds.page(rows, viewer, None, 20, now_ms)
+
+Pure: rows and time come in, bytes go out. One task owns it; `rows` is a snapshot opened in the same
+synchronous block as the call.
+"""
+
+from collections.abc import Iterable, Sequence
+from typing import NamedTuple, Protocol
+
+import msgspec
+
+from cluster.partition.change_stream import StreamRecord
+from node.features.feeds.cache import PLACES_KEPT, CachedPlaces, CacheStatistics, Entry, FeedCache
+from node.features.feeds.merge import Merge, Places, Timelines, authors_in, pack_keys, place_after
+from node.features.feeds.page_builder import LIMIT_MAX, Page, Viewer, fill, likes
+from node.features.feeds.reels import Reels
+from node.features.feeds.tag_places import TaggedPage, TagPlaces, WithTags
+from node.features.follows.following_index import PACK_AUTHORS_MAX
+from node.features.posts.views import Renderer, joined
+from node.runtime.hot_rows import HotRows, HotStatistics
+from node.social.keys import CountsKey, PostKey
+from node.social.records import COUNTS, POSTS
+from node.social.visibility import find_post, is_gone, muted
+from storage.rows import Reader
+
+_EMPTY = Page(b"[]", 0, None)
+
+
+class FeedSettings(Protocol):
+    @property
+    def cache_bytes(self) -> int: ...
+
+
+class FollowedAuthors(NamedTuple):
+    """Whose posts a feed shows, with the rows that say so."""
+
+    viewer: Viewer
+    counts: bytes
+    keys: list[bytes]  # of the counts and all packs
+    packs: dict[bytes, bytes]
+    authors: bytes  # 8 bytes each, the reader among them
+
+
+class FeedStatistics(msgspec.Struct, frozen=True):
+    pages: int
+    cached_pages: int
+    cache: CacheStatistics
+    hot: HotStatistics
+
+
+class Feeds:
+    """Pages of feeds, and single posts in the same rendering."""
+
+    def __init__(
+        self,
+        settings: FeedSettings,
+        renderer: Renderer,
+        *,
+        shards: int,
+        kept: int = PLACES_KEPT,
+        hot: HotRows | None = None,
+    ) -> None:
+        """`shards` of the node is a power of two; `kept` places are cached per feed. `hot` caches rows
+        between pages; its owner reports every commit to it."""
+        self.renderer = renderer
+        self.hot = HotRows(0) if hot is None else hot
+        self._kept = kept
+        self._timelines = Timelines()
+        self._cache = FeedCache(settings.cache_bytes, shards)
+        self._tag_places: TagPlaces | None = None
+        self._pages = 0
+        self._cached = 0
+
+    def with_tags(self, places: TagPlaces) -> None:
+        """Add posts with followed hashtags, which `places` finds."""
+        self._tag_places = places
+
+    def changed(self, records: Iterable[StreamRecord], now_ms: int) -> None:
+        """Apply records of the change streams, after their commit, each partition's in order."""
+        self._cache.changed(records, now_ms)
+
+    def clear_cache(self) -> None:
+        """Drop all cached feeds and rows, because a snapshot replaced rows without reporting them."""
+        self._cache.reset()
+        self.hot.clear()
+
+    def page(self, rows: Reader, viewer: int, published: int | None, limit: int, now_ms: int) -> Page:
+        """Up to `limit` posts that come after the cursor `published`. Raises RecordDamaged."""
+        self._pages += 1
+        limit = max(1, min(limit, LIMIT_MAX))
+        rows = self.hot.over(rows)
+        start = place_after(published)
+        entry = self._cache.get(viewer)
+        if entry is not None:
+            found = rows.get_many(entry.keys)
+            counts = found.pop(entry.keys[0], None)
+            if counts is not None and found == entry.packs and self._cache.hit(entry):
+                self._cached += 1
+                if counts != entry.counts:
+                    decoded = COUNTS.codec.decode(entry.keys[0], counts)
+                    entry.counts, entry.viewer = counts, Viewer(viewer, decoded)
+                places = CachedPlaces(rows, self._timelines, entry, start)
+                return self._fill(rows, places, entry.viewer, start, limit, now_ms)
+            self._cache.stale(entry)
+        return self._merged(rows, viewer, start, limit, now_ms)
+
+    def reels(self, rows: Reader, viewer: int, published: int | None, limit: int, now_ms: int) -> Page:
+        """Like `page`, with only those posts that show an upright video."""
+        hot = self.hot.over(rows)
+        found = self.followed(hot, viewer)
+        if found is None:
+            return _EMPTY
+        # Rows that are only searched do not replace others in the cache.
+        reels = Reels(rows, Merge(rows, self._timelines, found.authors, place_after(published)))
+        page = fill(hot, reels, found.viewer, max(1, min(limit, LIMIT_MAX)), self.renderer, now_ms)
+        return page if page.next is not None else msgspec.structs.replace(page, next=reels.next)
+
+    def _merged(self, rows: Reader, viewer: int, start: bytes, limit: int, now_ms: int) -> Page:
+        found = self.followed(rows, viewer)
+        if found is None:
+            return _EMPTY
+        places: Places = Merge(rows, self._timelines, found.authors, start)
+        if not start and self._cache.miss(viewer):
+            held = places.take(self._kept)
+            entry = Entry(*found, held, self._kept)
+            self._cache.fill(rows, entry, now_ms)
+            places = CachedPlaces(rows, self._timelines, entry, start)
+        return self._fill(rows, places, found.viewer, start, limit, now_ms)
+
+    def _fill(
+        self, rows: Reader, places: Places, viewer: Viewer, start: bytes, limit: int, now_ms: int
+    ) -> Page:
+        places, tags = self._with_tags(rows, places, viewer, start)
+        return self.fill(rows, places, tags, viewer, limit, now_ms)
+
+    def _with_tags(
+        self, rows: Reader, places: Places, viewer: Viewer, start: bytes
+    ) -> tuple[Places, dict[bytes, str]]:
+        if not viewer.follows_tags or self._tag_places is None:
+            return places, {}
+        merged = WithTags(rows, viewer, places, self._tag_places, start)
+        return merged, merged.tags
+
+    def fill(
+        self,
+        rows: Reader,
+        places: Places,
+        tags: dict[bytes, str],
+        viewer: Viewer,
+        limit: int,
+        now_ms: int,
+    ) -> Page:
+        """A page of a feed with these places, after the same checks as for any other. `tags` has the hashtags
+        for which the viewer sees posts of people who are not followed; places may add them when taken."""
+        if not viewer.follows_tags:
+            return fill(rows, places, viewer, limit, self.renderer, now_ms)
+
+        def render(post: int) -> list[bytes]:
+            return self.render(rows, viewer.id, [post], now_ms)
+
+        page = TaggedPage(rows, viewer, self.renderer, now_ms, tags, render)
+        return fill(rows, places, viewer, limit, self.renderer, now_ms, page)
+
+    def newest(
+        self, rows: Reader, followed: FollowedAuthors, published: int | None = None
+    ) -> tuple[Places, dict[bytes, str]]:
+        """The places of a feed after the cursor `published`, newest first, for `fill`."""
+        start = place_after(published)
+        places = Merge(rows, self._timelines, followed.authors, start)
+        return self._with_tags(rows, places, followed.viewer, start)
+
+    def merge(self, rows: Reader, authors: bytes, published: int) -> Places:
+        """The places of these authors after the cursor `published`."""
+        return Merge(rows, self._timelines, authors, place_after(published))
+
+    def followed(self, rows: Reader, viewer: int) -> FollowedAuthors | None:
+        """None if the account was deleted."""
+        counts_key = CountsKey(viewer).encode()
+        keys = pack_keys(viewer, 0)
+        packs = rows.get_many([counts_key, *keys])
+        value = packs.pop(counts_key, None)
+        if value is None:
+            return None
+        counts = COUNTS.codec.decode(counts_key, value)
+        if counts.following >= PACK_AUTHORS_MAX:
+            keys = pack_keys(viewer, counts.following)
+            packs = rows.get_many(keys)
+        authors = authors_in(packs) + viewer.to_bytes(8, "big")
+        return FollowedAuthors(Viewer(viewer, counts), value, [counts_key, *keys], packs, authors)
+
+    def render(self, rows: Reader, viewer: int, posts: Sequence[int], now_ms: int) -> list[bytes]:
+        """The posts that exist, as JSON, in the given order, whatever their status: for grids and post pages,
+        whose callers have checked the viewer's access. `viewer` is 0 without a session."""
+        found = POSTS.get_many(rows, [PostKey(post) for post in posts])
+        raw = rows.get_many([key.encode() for key in found])
+        who = {post.author.to_bytes(8, "big") for post in found.values()}
+        authors = {author: self.renderer.authors[author] for author in who}
+        users = rows.get_many([author.user_key for author in authors.values()])
+        for author in authors.values():
+            if users.get(author.user_key) != author.value:
+                author.update(users.get(author.user_key), self.renderer)
+        seen = Viewer(viewer)
+        liked = likes(rows, seen, [key.post.to_bytes(8, "big") for key in found]) if viewer else set()
+        bodies = []
+        for post in posts:
+            key = PostKey(post)
+            record = found.get(key)
+            if record is None or is_gone(record):
+                continue
+            author = authors[record.author.to_bytes(8, "big")]
+            if author.value is None:
+                continue
+            post_bytes, raw_key = post.to_bytes(8, "big"), key.encode()
+            rendered = self.renderer.pieces(post_bytes, raw_key, raw[raw_key], viewer, author, now_ms)
+            bodies.append(joined(rendered, author.user_json, post_bytes in liked))
+        return bodies
+
+    def visible(
+        self, rows: Reader, viewer: int, posts: Sequence[int], now_ms: int, *, suggested: bool = False
+    ) -> list[bytes]:
+        """Like `render`, but without posts that are unpublished or hidden from the viewer: for ids from an
+        index or a list of somebody's choice. `suggested`: without posts of muted people, too."""
+        found = {post: one for post in posts if (one := find_post(rows, post, viewer)) and one.published}
+        hidden = muted(rows, viewer, {one.author for one in found.values()}) if suggested else set()
+        shown = [post for post in posts if post in found and found[post].author not in hidden]
+        return self.render(rows, viewer, shown, now_ms)
+
+    def statistics(self) -> FeedStatistics:
+        return FeedStatistics(self._pages, self._cached, self._cache.statistics(), self.hot.statistics())

@@ -1,0 +1,32 @@
+"""Reels: the upright videos of a feed."""
+
+from typing import Final
+
+import msgspec
+
+from cluster.clock import now_ms
+from node.features.feeds.reader import Feeds
+from node.features.posts.views import PostList
+from node.http.pagination import ListCursors, PageQuery
+from node.http.request import JSON, Response
+from node.http.routes import Routes
+from node.runtime.node import ReadNode
+from storage.rows import Reader
+
+REELS_LIMIT: Final = 5  # posts of a page, if the request does not say otherwise: each is a screen
+LIST: Final = "reels"
+
+routes = Routes("posts")
+
+
+@routes.add(
+    "GET", "/v1/reels", "The posts of the signed-in user's feed that show an upright video, newest first",
+    query=PageQuery, answers={200: PostList}, problems=("invalid_cursor",),
+)  # fmt: skip
+def reels(node: ReadNode, rows: Reader, viewer: int, query: PageQuery) -> Response:
+    cursors = ListCursors(node.cursors, LIST, viewer)
+    before = cursors.position(query.cursor, int)
+    page = node.get(Feeds).reels(rows, viewer, before, query.limit or REELS_LIMIT, now_ms())
+    cursor = msgspec.json.encode(cursors.next(page.next))
+    body = b"".join((b'{"posts":', page.posts, b',"next_cursor":', cursor, b"}"))
+    return Response(200, body, [("Content-Type", JSON)])

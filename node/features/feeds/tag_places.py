@@ -1,0 +1,120 @@
+"""Adds posts with followed hashtags to a feed, each with its reason; pure.
+
+Their places come from the search index, which only the main process asks. They are merged with those of
+followed people in the usual order. `node/social/visibility.py` decides about each post, because the rules of
+`page_builder.py` require that the viewer follows its author. A post by somebody whom the viewer follows is in
+the feed anyway, at the same place.
+"""
+
+from collections.abc import Callable
+from typing import Final, NamedTuple
+
+import msgspec
+
+from node.features.feeds import tag_rule_commands as tag_rules
+from node.features.feeds.merge import Places
+from node.features.feeds.page_builder import PageBuilder, Viewer
+from node.features.posts.views import FeedReason, Renderer, covered
+from node.social.visibility import find_post, muted
+from storage.rows import Reader
+
+READ_AHEAD: Final = 10  # places read at once, besides those that were asked for
+
+
+class TagPlace(NamedTuple):
+    place: bytes  # as in `merge.py`
+    tag: str
+
+
+# Maps (rows, viewer, start, count) to the next places from `start` on, in order.
+TagPlaces = Callable[[Reader, int, bytes, int], list[TagPlace]]
+
+
+class WithTags:
+    """The places of a feed with those of its hashtags. `tags` has the hashtag of each place that the feed
+    would not have without it."""
+
+    def __init__(self, rows: Reader, viewer: Viewer, places: Places, tagged: TagPlaces, start: bytes) -> None:
+        self.tags: dict[bytes, str] = {}
+        self._rows = rows
+        self._viewer = viewer
+        self._places = places
+        self._tagged = tagged
+        self._start = start
+        self._own: list[bytes] = []  # read, but not taken
+        self._others: list[TagPlace] = []
+        self._has_more = True  # places with hashtags
+
+    def take(self, most: int) -> list[bytes]:
+        own = self._own + self._places.take(most - len(self._own)) if len(self._own) < most else self._own
+        taken: list[bytes] = []
+        at = 0
+        while len(taken) < most:
+            if not self._others and self._has_more:
+                self._read(most)
+            other = self._others[0] if self._others else None
+            if at < len(own) and (other is None or own[at] <= other.place):
+                if other is not None and own[at] == other.place:
+                    self._others.pop(0)
+                taken.append(own[at])
+                at += 1
+            elif other is not None:
+                self._others.pop(0)
+                self.tags[other.place] = other.tag
+                taken.append(other.place)
+            else:
+                break
+        self._own = own[at:]
+        return taken
+
+    def _read(self, most: int) -> None:
+        wanted = most + READ_AHEAD
+        self._others = self._tagged(self._rows, self._viewer.id, self._start, wanted)
+        self._has_more = len(self._others) == wanted
+        if self._others:
+            self._start = (int.from_bytes(self._others[-1].place[:8], "big") + 1).to_bytes(8, "big")
+
+
+class TaggedPage(PageBuilder):
+    """A page of such a feed."""
+
+    def __init__(
+        self,
+        rows: Reader,
+        viewer: Viewer,
+        renderer: Renderer,
+        now_ms: int,
+        tags: dict[bytes, str],
+        render: Callable[[int], list[bytes]],
+    ) -> None:
+        """`render` returns the post as JSON, if it exists."""
+        super().__init__(rows, viewer, renderer, now_ms)
+        self._tags = tags
+        self._render = render
+
+    def append(self, batch: list[bytes]) -> int:
+        count = begin = 0
+        for at, place in enumerate(batch):
+            if place in self._tags:
+                count += self._append_followed(batch[begin:at]) + self._append_tagged(place)
+                begin = at + 1
+        return count + self._append_followed(batch[begin:])
+
+    def _append_followed(self, batch: list[bytes]) -> int:
+        return super().append(batch) if batch else 0
+
+    def _append_tagged(self, place: bytes) -> int:
+        number = int.from_bytes(place[8:16], "big")
+        post = find_post(self._rows, number, self._viewer.id)
+        is_imported = post is not None and post.more is not None and post.more.imported
+        if post is None or not post.published or is_imported:
+            return 0
+        if muted(self._rows, self._viewer.id, [post.author]):
+            return 0
+        reason = msgspec.json.encode(FeedReason("hashtag", self._tags[place]))
+        is_sensitive = any(tag_rules.rule_of(self._rows, tag) == tag_rules.SENSITIVE for tag in post.hashtags)
+        for raw in self._render(number):
+            shown = covered(raw) if is_sensitive else raw
+            self.parts += (b",", shown[:-1], b',"reason":', reason, b"}")
+            return 1
+        return 0

@@ -1,0 +1,82 @@
+"""The pages for close friends and muted people. They work without scripts, like the buttons at profiles."""
+
+from typing import Final
+
+from cluster.partition.commands import Refused
+from node.features.follows import reads as listings
+from node.features.follows.close_friend_commands import AddCloseFriend, RemoveCloseFriend
+from node.features.follows.close_friends_api import change
+from node.features.follows.mute_commands import MuteUser, UnmuteUser
+from node.http.pagination import PAGE_LIMIT
+from node.http.request import Request, Response
+from node.http.request_checks import WEB
+from node.http.routes import Routes
+from node.runtime.node import Node
+from node.runtime.problems import Problem
+from node.social.validation import USERNAME_MAX, check_username
+from node.web.lists import list_of
+from node.web.shell import Web
+from storage.ids import IdError, parse_id
+
+FRIENDS: Final = "/settings/close-friends"
+MUTES: Final = "/settings/mutes"
+COMMANDS: Final = {
+    "add_friend": AddCloseFriend, "remove_friend": RemoveCloseFriend, "mute": MuteUser, "unmute": UnmuteUser,
+}  # fmt: skip
+
+routes = Routes(WEB)
+
+
+@routes.add("GET", FRIENDS, "Your close friends")
+def friends_page(node: Node, web: Web, request: Request) -> Response:
+    return people_page(node, web, request, FRIENDS)
+
+
+@routes.add("GET", MUTES, "The people whom you muted")
+def mutes_page(node: Node, web: Web, request: Request) -> Response:
+    return people_page(node, web, request, MUTES)
+
+
+def people_page(node: Node, web: Web, request: Request, path: str, error: str = "") -> Response:
+    cursors, after = list_of(node, request, path, int)
+    read = listings.close_friends if path == FRIENDS else listings.mutes
+    with node.database.read() as rows:
+        page = read(rows, request.viewer, after, PAGE_LIMIT, node.avatar_url)
+        return web.page(
+            request, "chosen_people.html", 422 if error else 200, rows=rows, users=page.users, error=error,
+            cursor=cursors.next(page.after), is_friends=path == FRIENDS, name_max=USERNAME_MAX + 1,
+        )  # fmt: skip
+
+
+@routes.add("POST", FRIENDS, "Add or remove a close friend, or mute or unmute somebody")
+async def change_people(node: Node, web: Web, request: Request) -> Response:
+    """The fields: `do`, `user` or `username`, and `at`, the page to which the response leads."""
+    fields = await web.session_form(request, "/settings", "settings")
+    at, t = fields.get("at", ""), web.words(request)
+    command = COMMANDS.get(fields.get("do", ""))
+    if command is None:
+        raise Problem("invalid_field", f"do: want one of {', '.join(COMMANDS)}")
+    other = _user_of(node, fields)
+    try:
+        if not other:
+            raise Problem("not_found")
+        await change(node, request, command(request.viewer, other))
+    except (Problem, Refused) as error:
+        if at or error.code not in ("not_found", "conflict", "invalid_field"):
+            raise
+        return people_page(node, web, request, FRIENDS, t("close_friend_unknown"))
+    if at in ("", MUTES):
+        return web.redirect(at or FRIENDS)
+    check_username(at)
+    return web.redirect(f"/@{at}")
+
+
+def _user_of(node: Node, fields: dict[str, str]) -> int:
+    """The user whom a form names; 0 if there is none."""
+    if name := fields.get("username", "").strip().removeprefix("@"):
+        with node.database.read() as rows:
+            return node.find_user(rows, name) or 0
+    try:
+        return parse_id(fields.get("user", ""))
+    except IdError:
+        return 0

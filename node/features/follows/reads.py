@@ -1,0 +1,231 @@
+"""Pages of users: the directory, followers and following, requests, blocks, close friends, muted people.
+
+A list is ordered by the versions at which its entries were added, newest first, and a page's cursor is the
+last version it passed (in the directory: the last user's id). An entry that stays in the list therefore
+appears exactly once, while newer entries are added above. Users who are hidden from the reader are skipped.
+"""
+
+import heapq
+from collections.abc import Callable, Iterator
+from itertools import islice
+from typing import Any, Final, NamedTuple
+from unicodedata import combining, normalize
+
+import msgspec
+
+from node.features.follows.close_friend_commands import close_friends as chosen_friends
+from node.features.follows.mute_commands import mutes as muted_users
+from node.social.keys import (
+    BlockListKey,
+    DirectoryKey,
+    FollowerListKey,
+    FollowingListKey,
+    FollowRequestListKey,
+    TimelineHeadKey,
+    UserKey,
+)
+from node.social.people import AvatarUrl, PeoplePage, UserView, user_views
+from node.social.records import (
+    BLOCK_LIST,
+    DIRECTORY,
+    FOLLOW_REQUEST_LIST,
+    FOLLOWER_LIST,
+    FOLLOWING_LIST,
+    TIMELINE_HEADS,
+    USERS,
+    EdgeEnd,
+)
+from node.social.visibility import listed, require_access
+from storage.keys import Key
+from storage.rows import Reader, Table
+
+LIMIT_MAX: Final = 100  # users in a page
+ENTRIES_READ_MAX: Final = 1000  # entries read for one page; then it ends short, with a cursor
+SEARCHED_MAX: Final = 300  # … if names are compared, too
+REQUESTS_CHECKED_MAX: Final = 5  # accounts that are read to count requests, for each page of the web app
+NEWEST: Final = (1 << 63) - 1  # a place before all entries
+
+
+class _Entry(NamedTuple):
+    place: int  # version, or user id in the directory
+    user: int
+
+
+class Search(msgspec.Struct, frozen=True):
+    """A search of the directory: accounts whose names contain `words`, ignoring case and accents."""
+
+    words: str
+    # The account with exactly this username comes first, even if private, since anybody who knows a name can
+    # look it up.
+    exact: int = 0
+
+    def finds(self, rows: Reader, users: list[int]) -> set[int]:
+        """Return the users whose names match, without those that are listed first anyway."""
+        words = _plain(self.words)
+        accounts = USERS.get_many(rows, [UserKey(user) for user in users])
+        return {
+            key.user
+            for key, account in accounts.items()
+            if key.user != self.exact and words in _plain(f"{account.username}\n{account.display_name}")
+        }
+
+
+def _plain(name: str) -> str:
+    """The name without case and accents, as people type it in a search."""
+    return "".join(letter for letter in normalize("NFKD", name.casefold()) if not combining(letter))
+
+
+def followers(
+    rows: Reader, owner: int, viewer: int, after: int | None, limit: int, avatar_url: AvatarUrl
+) -> PeoplePage:
+    """Raises Refused `not_found` or `forbidden` as `visibility.require_access` does."""
+    require_access(rows, owner, viewer)
+    beyond = None if after is None else FollowerListKey(owner, after)
+    return _page(rows, _entries(rows, FOLLOWER_LIST, owner, beyond), viewer, limit, avatar_url)
+
+
+def following(
+    rows: Reader, owner: int, viewer: int, after: int | None, limit: int, avatar_url: AvatarUrl
+) -> PeoplePage:
+    """Raises Refused `not_found` or `forbidden` as `visibility.require_access` does."""
+    require_access(rows, owner, viewer)
+    beyond = None if after is None else FollowingListKey(owner, after)
+    return _page(rows, _entries(rows, FOLLOWING_LIST, owner, beyond), viewer, limit, avatar_url)
+
+
+def follow_requests(
+    rows: Reader, user: int, after: int | None, limit: int, avatar_url: AvatarUrl
+) -> PeoplePage:
+    """Users who have requested to follow the user. Only for that user."""
+    beyond = None if after is None else FollowRequestListKey(user, after)
+    return _page(rows, _entries(rows, FOLLOW_REQUEST_LIST, user, beyond), user, limit, avatar_url)
+
+
+def count_follow_requests(rows: Reader, user: int, at_most: int) -> int:
+    """The number of open follow requests; counting stops at `at_most`. Up to REQUESTS_CHECKED_MAX, requests
+    that the list does not show are not counted."""
+    found = [end.user for _, end in islice(FOLLOW_REQUEST_LIST.scan(rows, user), at_most)]
+    if len(found) > REQUESTS_CHECKED_MAX:
+        return len(found)
+    accounts = USERS.get_many(rows, [UserKey(one) for one in found])
+    return len(listed(rows, {key.user: account for key, account in accounts.items()}, user))
+
+
+def blocks(rows: Reader, user: int, after: int | None, limit: int, avatar_url: AvatarUrl) -> PeoplePage:
+    """Users whom the user blocks. Only for that user. It is the only list that shows blocked users."""
+    beyond = None if after is None else BlockListKey(user, after)
+    return _page(rows, _entries(rows, BLOCK_LIST, user, beyond), 0, limit, avatar_url, lists=False)
+
+
+def close_friends(
+    rows: Reader, user: int, after: int | None, limit: int, avatar_url: AvatarUrl
+) -> PeoplePage:
+    """The user's close friends, the latest first. Only for that user."""
+    return _chosen(rows, chosen_friends(rows, user), user, after, limit, avatar_url)
+
+
+def mutes(rows: Reader, user: int, after: int | None, limit: int, avatar_url: AvatarUrl) -> PeoplePage:
+    """Users whom the user muted, the latest first. Only for that user."""
+    return _chosen(rows, muted_users(rows, user), user, after, limit, avatar_url)
+
+
+def _chosen(
+    rows: Reader,
+    found: list[tuple[int, int]],
+    user: int,
+    after: int | None,
+    limit: int,
+    avatar_url: AvatarUrl,
+) -> PeoplePage:
+    entries = (_Entry(*one) for one in found if after is None or one[0] < after)
+    return _page(rows, entries, user, limit, avatar_url, lists=False)
+
+
+def directory(
+    rows: Reader,
+    partitions: int,
+    viewer: int,
+    after: int | None,
+    limit: int,
+    avatar_url: AvatarUrl,
+    search: Search | None = None,
+) -> PeoplePage:
+    """Public accounts of all `partitions`, newest first, without muted ones; with a search only the matching
+    ones."""
+    entries = _directory(rows, partitions, after)
+    if search is None:
+        return _page(rows, entries, viewer, limit, avatar_url, with_muted=False)
+    first = user_views(rows, [search.exact], viewer, avatar_url) if search.exact and after is None else []
+    if len(first) >= limit:
+        return PeoplePage(tuple(first), NEWEST)
+    page = _page(rows, entries, viewer, limit - len(first), avatar_url, search.finds, with_muted=False)
+    return PeoplePage((*first, *page.users), page.after)
+
+
+def latest_authors(rows: Reader, partitions: int, count: int) -> list[int]:
+    """The owners of the newest public accounts, ordered by their latest post."""
+    newcomers = [entry.user for entry in islice(_directory(rows, partitions, None), ENTRIES_READ_MAX)]
+    heads = TIMELINE_HEADS.get_many(rows, [TimelineHeadKey(user) for user in newcomers])
+    latest = heapq.nlargest(count, ((head.published, key.author) for key, head in heads.items()))
+    return [author for _, author in latest]
+
+
+def _entries(rows: Reader, table: Table[Any, EdgeEnd], owner: int, beyond: Key | None) -> Iterator[_Entry]:
+    for key, end in table.scan(rows, owner, beyond=beyond):
+        yield _Entry(key[1], end.user)
+
+
+def _directory(rows: Reader, partitions: int, after: int | None) -> Iterator[_Entry]:
+    """Merge the partitions' newest accounts with a heap. Each entry is a short scan, so no LMDB cursor stays
+    open."""
+
+    def next_of(partition: int, beyond: int | None) -> int | None:
+        key = None if beyond is None else DirectoryKey(partition, beyond)
+        found = next(DIRECTORY.scan(rows, partition, beyond=key), None)
+        return None if found is None else found[0].user
+
+    heads = [(-user, p) for p in range(partitions) if (user := next_of(p, after)) is not None]
+    heapq.heapify(heads)
+    while heads:
+        negative, partition = heads[0]
+        yield _Entry(-negative, -negative)
+        following_one = next_of(partition, -negative)
+        if following_one is None:
+            heapq.heappop(heads)
+        else:
+            heapq.heapreplace(heads, (-following_one, partition))
+
+
+def _page(
+    rows: Reader,
+    entries: Iterator[_Entry],
+    viewer: int,
+    limit: int,
+    avatar_url: AvatarUrl,
+    finds: Callable[[Reader, list[int]], set[int]] | None = None,
+    *,
+    lists: bool = True,
+    with_muted: bool = True,
+) -> PeoplePage:
+    """Look users up a page at a time, until the page is full or the list ends."""
+    limit = max(1, min(limit, LIMIT_MAX))
+    size, most = (limit, ENTRIES_READ_MAX) if finds is None else (LIMIT_MAX, SEARCHED_MAX)
+    users: list[UserView] = []
+    entries_read, last = 0, 0
+    while entries_read < most:
+        batch = list(islice(entries, size))
+        wanted = [entry.user for entry in batch]
+        if finds is not None:
+            wanted = list(finds(rows, wanted))
+        found = user_views(rows, wanted, viewer, avatar_url, lists=lists)
+        views = {view.id: view for view in found if with_muted or not view.muted_by_me}
+        for entry in batch:
+            if len(users) == limit:
+                return PeoplePage(tuple(users), last)
+            last = entry.place
+            if (view := views.get(str(entry.user))) is not None:
+                users.append(view)
+        if len(batch) < size:
+            return PeoplePage(tuple(users), None)
+        entries_read += len(batch)
+    return PeoplePage(tuple(users), last)

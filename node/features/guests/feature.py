@@ -1,0 +1,8 @@
+"""Installs the feature."""
+
+from node.features.guests import links_api, links_pages, pages, photos_api
+from node.features.installation import App
+
+
+def install(app: App) -> None:
+    app.serve(links_api.routes, links_pages.routes, pages.routes, photos_api.routes, photos_api.admin_routes)

@@ -1,0 +1,63 @@
+"""The feed, and a post with the reason for its removal: reads that combine several features."""
+
+from typing import Final
+
+from cluster.partition.commands import Refused
+from node.features.discovery.feed_orders import RANKED, Order, newest_page, ranked_page
+from node.features.moderation import decision_commands as decisions
+from node.features.moderation import removal_commands as removals
+from node.features.posts import reads as post_pages
+from node.features.posts.viewing import view_post
+from node.features.posts.views import PostList, PostView
+from node.http.pagination import PageQuery
+from node.http.request import JSON, Response, render
+from node.http.routes import Routes
+from node.runtime.node import ReadNode
+from node.runtime.problems import Problem
+from node.social.people import rfc3339
+from storage.rows import Reader
+
+routes = Routes("posts")
+FEED_LIMIT: Final = 10  # posts of a page, if the request does not say otherwise
+
+
+class FeedQuery(PageQuery, frozen=True):
+    order: Order = "newest"
+
+
+@routes.add(
+    "GET", "/v1/posts/<id:post_id>", "A post", answers={200: PostView}, sign_in="optional",
+    problems=("not_found", "removed"),
+)  # fmt: skip
+def post(node: ReadNode, rows: Reader, viewer: int, post_id: int) -> Response:
+    try:
+        return render(view_post(node, rows, viewer, post_pages.post_page(rows, post_id, viewer)))
+    except Refused:
+        detail = why_removed(rows, viewer, post_id)
+        if not detail:
+            raise
+        raise Problem("removed", detail) from None
+
+
+def why_removed(rows: Reader, viewer: int, post_id: int) -> str:
+    """When and why moderators removed the viewer's own post; empty if they did not."""
+    removal = removals.removal_of(rows, viewer, post_id) or decisions.removal_of(rows, viewer, post_id)
+    if removal is None:
+        return ""
+    return f"an admin removed this post on {rfc3339(removal.at_ms)}: {removal.reason}"
+
+
+@routes.add(
+    "GET", "/v1/feed", "The signed-in user's feed, newest first, or ranked", query=FeedQuery,
+    answers={200: PostList}, problems=("invalid_cursor",),
+)  # fmt: skip
+def feed(node: ReadNode, rows: Reader, viewer: int, query: FeedQuery) -> Response:
+    limit = query.limit or FEED_LIMIT
+    if query.order == RANKED:
+        page, cursor = ranked_page(node, rows, viewer, query.cursor, limit)
+    else:
+        page, cursor = newest_page(node, rows, viewer, query.cursor, limit)
+    end = b"null" if cursor is None else b'"' + cursor.encode() + b'"'
+    # The posts are JSON already, most of it from a cache, so the page is joined and not encoded.
+    body = b"".join((b'{"posts":', page.posts, b',"next_cursor":', end, b"}"))
+    return Response(200, body, [("Content-Type", JSON)])

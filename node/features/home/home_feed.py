@@ -1,0 +1,59 @@
+"""What the home page shows of the feed: in the order that its reader chose, or people to follow if it is
+empty."""
+
+from collections.abc import Callable, Sequence
+from typing import NamedTuple
+
+from markupsafe import escape
+
+from node.features.discovery import reader_commands as reading
+from node.features.discovery.explore_api import FoundPerson, view_people
+from node.features.discovery.explorer import Explorer
+from node.features.discovery.feed_orders import newest_page, ranked_page
+from node.features.feeds.page_builder import Page
+from node.features.posts.html import PostHtml
+from node.features.posts.views import decode_post
+from node.http.request import Request
+from node.runtime.node import ForMainProcess, Node, ReadNode
+from node.runtime.problems import Problem
+from node.web.i18n import Words
+from node.web.packing import Piece
+from node.web.shell import Web
+from storage.rows import Reader
+
+
+class HomeFeed(NamedTuple):
+    page: Page
+    cursor: str | None  # of the next page
+    is_ranked: bool
+    is_first: bool
+
+
+def read_home(node: ReadNode, rows: Reader, request: Request, limit: int) -> HomeFeed:
+    """A link with a cursor of the other order leads to the first page."""
+    viewer, cursor = request.viewer, request.query.get("cursor")
+    is_ranked = reading.read(rows, viewer).is_ranked
+    read: Callable[..., tuple[Page, str | None]] = ranked_page if is_ranked else newest_page
+    try:
+        return HomeFeed(*read(node, rows, viewer, cursor, limit), is_ranked, cursor is None)
+    except Problem:
+        return HomeFeed(*read(node, rows, viewer, None, limit), is_ranked, True)
+
+
+def explained(web: Web, posts: Sequence[bytes], words: Words) -> list[Piece]:
+    """Posts of a ranked feed (their JSON) as HTML, each with a link to the reasons for its place; why_here.js
+    adds it to later ones."""
+    found = []
+    for raw, piece in zip(posts, web.node.get(PostHtml).posts(posts, words), strict=True):
+        address = escape(web.pages.href(f"/p/{decode_post(raw).id}/why"))
+        link = f'<p class="why caption"><a class="link" href="{address}">{escape(words("why_here"))}</a></p>'
+        before, end, after = piece.plain.rpartition(b"</photo-post>")
+        found.append(Piece(before + link.encode() + end + after))
+    return found
+
+
+def people_to_follow(node: ReadNode, rows: Reader, viewer: int, newest: Sequence[int]) -> list[FoundPerson]:
+    """For somebody whose feed is empty. `newest`: authors of the newest posts."""
+    if not isinstance(node, Node):
+        raise ForMainProcess
+    return view_people(node, rows, viewer, node.get(Explorer).suggest(rows, viewer, newest))

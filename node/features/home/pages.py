@@ -1,0 +1,276 @@
+"""The pages of the web app. They read the same data as the API, with the same viewer.
+
+Unknown parameters in an address are ignored, because other sites add some to links.
+"""
+
+from collections.abc import Callable
+from typing import Final, TypeVar
+from urllib.parse import quote
+
+from cluster.clock import now_ms
+from cluster.partition.commands import Refused
+from node.features.accounts import waiting_account_commands as waiting_accounts
+from node.features.accounts.directory import SEARCH_MAX, find_people, list_name
+from node.features.archives.downloads_api import POSTS_MAX
+from node.features.feeds.post_lists import posts_of
+from node.features.feeds.reader import Feeds
+from node.features.follows import reads as listings
+from node.features.guests.photos_api import view_guest_photos
+from node.features.home.api import FEED_LIMIT
+from node.features.home.home_feed import explained, people_to_follow, read_home
+from node.features.moderation import decision_commands as decisions
+from node.features.moderation import removal_commands as removals
+from node.features.notifications.views import LIST, find_entries
+from node.features.posts import reads as post_pages
+from node.features.posts.choices import usual_choices
+from node.features.posts.html import PostHtml
+from node.features.posts.pictures import heights, widths
+from node.features.posts.reads import GridCursor
+from node.features.posts.threads import threads_page
+from node.features.posts.videos import OF_AUTHOR, album_text
+from node.features.posts.views import PostView, Renderer, decode_post
+from node.features.site.welcome import NewestAuthors, welcome
+from node.features.stories.tray import find_author
+from node.features.stories.views import find_author_views, view_highlights
+from node.http.pagination import PAGE_LIMIT, ListCursors
+from node.http.request import Request, Response
+from node.http.request_checks import WEB
+from node.http.routes import Routes
+from node.runtime.caller import is_moderator
+from node.runtime.node import ReadNode
+from node.runtime.problems import Problem
+from node.social import people, visibility
+from node.social.conversation_rows import messaging_of
+from node.social.people import NOBODY, AvatarUrl, PeoplePage, UserView, rfc3339
+from node.web.lists import list_of, user_named
+from node.web.rendering import OpenGraph, shortened, split_posts
+from node.web.shell import Web
+from storage.rows import Reader
+
+LANGUAGES: Final = (("en", "English"), ("de", "Deutsch"))
+
+T = TypeVar("T")
+PageOf = Callable[[Reader, int, int, int | None, int, AvatarUrl], PeoplePage]
+routes = Routes(WEB)
+
+
+# --- home ----------------------------------------------------------------------------------------------
+@routes.add("GET", "/", "The feed; for visitors a welcome page", sign_in="optional", for_visitors=True)
+def home(node: ReadNode, web: Web, request: Request, rows: Reader, newest_authors: NewestAuthors) -> Response:
+    if request.signed is None:
+        return welcome(node, web, request, rows, newest_authors)
+    home = read_home(node, rows, request, FEED_LIMIT)
+    raws, is_empty = split_posts(home.page.posts), home.is_first and not home.page.count
+    newest = newest_authors.read(rows) if is_empty else []
+    words = web.words(request)
+    posts = explained(web, raws, words) if home.is_ranked else node.get(PostHtml).posts(raws, words)
+    return web.page(
+        request, "feed.html", rows=rows, pieces={"posts": posts},
+        first=decode_post(raws[0]) if raws else None, cursor=home.cursor, empty=is_empty,
+        ranked=home.is_ranked, has_order=home.is_first and (home.is_ranked or home.page.count > 1),
+        found_people=people_to_follow(node, rows, request.viewer, newest) if is_empty else [],
+        stories=find_author_views(node, rows, request.viewer) if home.is_first else (),
+    )  # fmt: skip
+
+
+# --- posts ---------------------------------------------------------------------------------------------
+@routes.add("GET", "/p/<id:post_id>", "A post and its comments", sign_in="optional")
+def post_page(
+    node: ReadNode, web: Web, request: Request, rows: Reader, viewer: int, post_id: int
+) -> Response:
+    t = web.words(request)
+    # Only the author has one.
+    removal = removals.removal_of(rows, viewer, post_id) or decisions.removal_of(rows, viewer, post_id)
+    if removal is not None:
+        reason = t("removed_on", date=rfc3339(removal.at_ms)[:10], reason=removal.reason)
+        return web.message(request, t("removed_post"), reason, 410, rows=rows)
+    post_pages.post_page(rows, post_id, viewer)
+    raw = node.get(Feeds).render(rows, viewer, [post_id], now_ms())
+    if not raw:
+        raise Problem("not_found")
+    post = decode_post(raw[0])
+    cursors, after = list_of(node, request, f"threads/{post_id}", int)
+    found = threads_page(rows, post_id, viewer, after, PAGE_LIMIT, node.avatar_url)
+    text = OF_AUTHOR[album_text(post.media)]
+    title = t(text, name=post.user.display_name or post.user.username, count=len(post.media))
+    is_public = post.published_at is not None and visibility.find_post(rows, post_id, NOBODY) is not None
+    return web.page(
+        request, "post.html", rows=rows,
+        pieces={"post": [node.get(PostHtml).post(raw[0], t, first=True, whole=True)]},
+        title=title, view=post, threads=found.threads, comments_cursor=cursors.next(found.after),
+        og=graph_of_post(web.base(request), post, title) if is_public else None,
+        photos=view_guest_photos(node, rows, post_id, int(post.user.id), viewer),
+        story=find_author(rows, int(post.user.id), viewer, now_ms()) if viewer else None,
+    )  # fmt: skip
+
+
+@routes.add("GET", "/p/<id:post_id>/likes", "Who likes a post", sign_in="optional")
+def likers_page(
+    node: ReadNode, web: Web, request: Request, rows: Reader, viewer: int, post_id: int
+) -> Response:
+    cursors, after = list_of(node, request, f"likes/{post_id}", int)
+    page = post_pages.likes_page(rows, post_id, viewer, after, PAGE_LIMIT, node.avatar_url)
+    heading = web.words(request)("likers")
+    return people_page(web, request, rows, page, cursors, f"/v1/posts/{post_id}/likes", heading)
+
+
+def graph_of_post(base: str, post: PostView, title: str) -> OpenGraph:
+    medium = post.media[0]
+    image = medium.urls.large.jpeg if medium.urls else None
+    width, height = widths(medium)["large"], heights(medium)["large"]
+    return OpenGraph(
+        "article", title, shortened(post.caption or medium.alt), f"{base}/p/{post.id}",
+        absolute(base, image), width, height, medium.alt,
+    )  # fmt: skip
+
+
+# --- people --------------------------------------------------------------------------------------------
+@routes.add("GET", "/@<username>", "A user and their photos", sign_in="optional")
+def profile(node: ReadNode, web: Web, request: Request, rows: Reader, viewer: int, username: str) -> Response:
+    user = user_named(node, rows, viewer, username)
+    cursors, after = list_of(node, request, f"photos/{user.id}", GridCursor)
+    tiles: list[PostView] = []
+    cursor, is_limited = None, False
+    try:
+        grid = post_pages.grid_page(rows, int(user.id), viewer, after, PAGE_LIMIT)
+        tiles = posts_of(node, web, rows, viewer, [seen.id for seen in grid.posts])
+        cursor = cursors.next(grid.after)
+    except Refused as refusal:
+        if refusal.code != "forbidden":
+            raise
+        is_limited = True
+    base = web.base(request)
+    graph = OpenGraph(
+        "profile", user.display_name or user.username, shortened(user.bio), f"{base}/@{user.username}",
+        absolute(base, user.avatar_url),
+    )  # fmt: skip
+    return web.page(
+        request, "profile.html", rows=rows, user=user, tiles=tiles, cursor=cursor, limited=is_limited,
+        og=None if user.private else graph, download_posts_max=POSTS_MAX,
+        story=find_author(rows, int(user.id), viewer, now_ms()) if viewer else None,
+        highlights=view_highlights(node, rows, int(user.id), viewer, now_ms()) if viewer else (),
+    )  # fmt: skip
+
+
+@routes.add("GET", "/@<username>/followers", "A user's followers", sign_in="optional")
+def followers_page(
+    node: ReadNode, web: Web, request: Request, rows: Reader, viewer: int, username: str
+) -> Response:
+    user = user_named(node, rows, viewer, username)
+    kind = "followers" if int(user.id) == viewer else "people"
+    return relation_page(node, web, request, rows, user, "followers", listings.followers, kind)
+
+
+@routes.add("GET", "/@<username>/following", "The accounts that a user follows", sign_in="optional")
+def following_page(
+    node: ReadNode, web: Web, request: Request, rows: Reader, viewer: int, username: str
+) -> Response:
+    user = user_named(node, rows, viewer, username)
+    return relation_page(node, web, request, rows, user, "following", listings.following, "people")
+
+
+def relation_page(
+    node: ReadNode,
+    web: Web,
+    request: Request,
+    rows: Reader,
+    user: UserView,
+    relation: str,
+    page_of: PageOf,
+    kind: str,
+) -> Response:
+    t = web.words(request)
+    cursors, after = list_of(node, request, f"{relation}/{user.id}", int)
+    try:
+        page = page_of(rows, int(user.id), request.viewer, after, PAGE_LIMIT, node.avatar_url)
+    except Refused as refusal:
+        if refusal.code != "forbidden":
+            raise
+        name = f"@{user.username}"
+        return web.message(
+            request, t("private_account"), t("private_people"), 403, f"/{name}", name, rows=rows
+        )
+    name = user.display_name or user.username
+    heading = t("followers_of", name=name) if relation == "followers" else t("following_of", name=name)
+    source = f"/v1/users/{user.id}/{relation}"
+    return people_page(web, request, rows, page, cursors, source, heading, kind=kind)
+
+
+@routes.add("GET", "/people", "The directory", sign_in="optional")
+def directory_page(node: ReadNode, web: Web, request: Request, rows: Reader, viewer: int) -> Response:
+    search = request.query.get("name", "").strip()[:SEARCH_MAX]
+    cursors, after = list_of(node, request, list_name(search), int)
+    page = find_people(node, rows, viewer, search, after, PAGE_LIMIT)
+    t = web.words(request)
+    source = f"/v1/users?name={quote(search, safe='')}" if search else "/v1/users"
+    return people_page(
+        web, request, rows, page, cursors, source, t("people"), t("people_lead"), "directory", search
+    )
+
+
+@routes.add("GET", "/notifications", "Notifications")
+def notifications_page(node: ReadNode, web: Web, request: Request, rows: Reader, viewer: int) -> Response:
+    cursors, after = list_of(node, request, LIST, int)
+    renderer = node.get(Renderer)
+    found, last = find_entries(rows, renderer, viewer, after, PAGE_LIMIT)
+    return web.page(request, "notifications.html", rows=rows, notifications=found, cursor=cursors.next(last))
+
+
+@routes.add("GET", "/requests", "Follow requests")
+def requests_page(node: ReadNode, web: Web, request: Request, rows: Reader, viewer: int) -> Response:
+    cursors, after = list_of(node, request, "follow-requests", int)
+    page = listings.follow_requests(rows, viewer, after, PAGE_LIMIT, node.avatar_url)
+    t, source = web.words(request), "/v1/follow-requests"
+    return people_page(
+        web, request, rows, page, cursors, source, t("requests"), t("requests_lead"), "requests"
+    )
+
+
+@routes.add("GET", "/blocks", "Blocked users")
+def blocks_page(node: ReadNode, web: Web, request: Request, rows: Reader, viewer: int) -> Response:
+    cursors, after = list_of(node, request, "blocks", int)
+    page = listings.blocks(rows, viewer, after, PAGE_LIMIT, node.avatar_url)
+    t = web.words(request)
+    return people_page(
+        web, request, rows, page, cursors, "/v1/blocks", t("blocks"), t("blocks_lead"), "blocks"
+    )
+
+
+def people_page(
+    web: Web,
+    request: Request,
+    rows: Reader,
+    page: PeoplePage,
+    cursors: ListCursors,
+    source: str,
+    heading: str,
+    lead: str = "",
+    kind: str = "people",
+    search: str = "",
+) -> Response:
+    """A list of users. Its script loads more from the API path `source`."""
+    return web.page(
+        request, "people.html", rows=rows, users=page.users, cursor=cursors.next(page.after), list=source,
+        heading=heading, lead=lead, kind=kind, words=search,
+    )  # fmt: skip
+
+
+# --- the user's own pages ------------------------------------------------------------------------------
+@routes.add("GET", "/settings", "Profile, password and preferences")
+def settings_page(node: ReadNode, web: Web, request: Request, rows: Reader, viewer: int) -> Response:
+    me = people.user_view(rows, viewer, viewer, node.avatar_url)
+    most = node.settings.media.photo_bytes_max
+    decides = is_moderator(request.signed)
+    return web.page(
+        request, "settings.html", rows=rows, me=me, languages=LANGUAGES, photo_bytes_max=most,
+        chosen=usual_choices(rows, viewer),
+        applicants=waiting_accounts.count_undecided(rows, node.partitions) if decides else 0,
+        receipts=not messaging_of(rows, viewer).hides_receipts,
+    )  # fmt: skip
+
+
+# --- reading -------------------------------------------------------------------------------------------
+
+
+def absolute(base: str, url: str | None) -> str | None:
+    return base + url if url is not None and url.startswith("/") else url

@@ -1,0 +1,373 @@
+"""Posts that their author brings from elsewhere: an archive of this or of another network.
+
+An imported post has the date at which it was first published, and its place in the profile follows from it.
+It is in no timeline, so it appears in no feed and notifies nobody (`social/publication.py`).
+
+Each has a *mark*: a digest of what it was made from. So importing the same archive again creates nothing, and
+an import can continue after an interruption, on any node. The mark is deleted with the post.
+
+A draft that was never published elsewhere is one here, too: once it is published, it is a new post.
+
+The comments of an imported post are stored as its author's, because an archive could put anything into other
+people's mouths (`node/features/imports/formats/quotes.py`).
+
+Originals are stored at once, but wait for their variants. `StartImported` creates a few media jobs at a time,
+so that thousands of imported photos do not delay the next upload of somebody else.
+"""
+
+from collections.abc import Callable, Iterator
+from itertools import islice
+from typing import Any, Final
+
+import msgspec
+
+from cluster.partition.apply import Apply
+from cluster.partition.commands import Refused
+from node.features.media.focal_point_commands import PERCENT_MAX
+from node.features.media.upload_commands import check_medium, media_types, new_medium
+from node.features.media.upload_commands import store as store_medium
+from node.features.posts.choices import Choices, new_more
+from node.features.posts.commands import ALBUM_MAX, CAPTION_MAX, LOCATION_MAX
+from node.features.posts.comment_commands import COMMENT_MAX, CommentMade
+from node.features.posts.draft_commands import planned
+from node.features.video.commands import CAPTIONS_MAX, LABEL_MAX, LANGUAGE_MAX
+from node.social import changes, grids
+from node.social import findings as checks
+from node.social import media as media_rows
+from node.social.findings import Review
+from node.social.guest_photos import (
+    GUEST_PHOTOS,
+    NAME_MAX,
+    PHOTOS_MAX,
+    SHOWN,
+    GuestPhoto,
+    GuestPhotoKey,
+    photos_of,
+)
+from node.social.hashtags import HASHTAG_MAX, HASHTAGS_MAX
+from node.social.keys import CommentKey, CommentPostKey, ImportKey, PostKey, WaitingMediaKey
+from node.social.media import FAILED, STORED, add_bytes, check_text, has_room, replace
+from node.social.media_jobs import make_job
+from node.social.publication import PENDING, Album, add_post, update_ready
+from node.social.records import (
+    COMMENT_POSTS,
+    COMMENTS,
+    IMPORTS,
+    POSTS,
+    WAITING_MEDIA,
+    Caption,
+    Comment,
+    Media,
+    Post,
+    PostOf,
+    Video,
+    WaitingMedium,
+)
+from node.social.state_machine import encode
+from node.social.validation import IMPORT_MARK_BYTES
+from node.social.visibility import require_active_user, require_own_post
+from storage.ids import partition_of
+from storage.rows import Reader
+
+STARTED_AT_ONCE_MAX: Final = 50  # media; each changes four rows
+COMMENTS_MAX: Final = 100  # of an imported post; each writes three rows
+GUEST_PHOTOS_AT_ONCE_MAX: Final = 20  # each writes six rows
+
+
+class ImportedCaption(msgspec.Struct, array_like=True, frozen=True):
+    """Subtitles of an imported video. The file is stored, and `Reference`d under `provisional`."""
+
+    language: str
+    label: str
+    hash: bytes
+    provisional: int
+
+
+class ImportedFile(msgspec.Struct, array_like=True, frozen=True):
+    """A photo or video of an imported post. Its bytes are stored, and `Reference`d under `provisional`; or it
+    is the medium `media`, a finished resumable upload."""
+
+    alt: str
+    hash: bytes = b""
+    mime: str = ""  # type, detected from the content
+    size: int = 0
+    provisional: int = 0
+    media: int = 0
+
+
+class FileDetails(msgspec.Struct, array_like=True, frozen=True):
+    focus: tuple[int, int] | None = None  # of a photo, as in `MediaMore`
+    captions: tuple[ImportedCaption, ...] = ()  # of a video
+
+
+NO_DETAILS: Final = FileDetails()
+
+
+class ImportedComment(msgspec.Struct, array_like=True, frozen=True):
+    text: str
+    created_ms: int
+
+
+class ImportPost(msgspec.Struct, array_like=True, frozen=True, tag=400):
+    """Creates a post unless its author has one with this mark. Returns `Imported`. Refused `invalid_field`,
+    `unsupported_media`, `conflict` for a medium that failed or belongs to another post."""
+
+    author: int
+    mark: bytes
+    created_ms: int  # when it was first published
+    caption: str
+    location: str
+    hashtags: tuple[str, ...]  # of the caption: `hashtags.hashtags`
+    files: tuple[ImportedFile, ...]  # 1 to ALBUM_MAX, in order
+    is_sensitive: bool
+    choices: Choices | None = None
+    review: Review | None = None  # why a moderator must see it first; only from `Level.MODERATION` on
+    # From here on only from Level.CONVERSATIONS on. The details are in the order of the files; empty if they
+    # have none.
+    details: tuple[FileDetails, ...] = ()
+    comments: tuple[ImportedComment, ...] = ()  # the oldest first
+    is_unpublished: bool = False  # a draft that was never published elsewhere
+    caption_sizes: tuple[tuple[bytes, int], ...] = ()  # the blob of each subtitle file, and its bytes
+
+
+class AddImportedPhotos(msgspec.Struct, array_like=True, frozen=True, tag=870):
+    """Adds photos that guests had added to an imported post elsewhere. Photos that it has already are passed
+    over. Refused `not_found`, `forbidden`, `invalid_field`, `conflict`."""
+
+    author: int
+    post: int
+    photos: tuple["ImportedPhoto", ...]
+
+
+class ImportedPhoto(msgspec.Struct, array_like=True, frozen=True):
+    name: str  # of the guest
+    file: ImportedFile
+
+
+class ImportPicture(msgspec.Struct, array_like=True, frozen=True, tag=871):
+    """Creates a medium with its job, for the profile picture. Returns its id."""
+
+    owner: int
+    file: ImportedFile
+
+
+class Imported(msgspec.Struct, array_like=True, frozen=True):
+    post: int
+    is_new: bool
+
+
+class StartImported(msgspec.Struct, array_like=True, frozen=True, tag=401):
+    """Creates the jobs of up to STARTED_AT_ONCE_MAX waiting media. Returns how many."""
+
+    media: tuple[int, ...]
+
+
+def import_post(apply: Apply, command: ImportPost) -> Imported:
+    author = command.author
+    user = require_active_user(apply, author)
+    if len(command.mark) != IMPORT_MARK_BYTES:
+        raise Refused("invalid_field", f"key: {len(command.mark)} bytes, want {IMPORT_MARK_BYTES}")
+    known = IMPORTS.get(apply, ImportKey(author, command.mark))
+    if known is not None:
+        return Imported(known.post, False)
+    new = _new(apply, command)
+    album, provisional, captions = _album(apply, command)
+    _check_comments(command)
+    grids.start(apply)
+    post_id = apply.mint()
+    IMPORTS.put(apply, ImportKey(author, command.mark), PostOf(post_id))
+    why = checks.reasons(apply, command.review, album)
+    add_post(apply, user, post_id, checks.in_review(new) if why else new, album)
+    for media_id, (before, after) in album.items():
+        media_rows.put(apply, author, media_id, before, after, provisional[media_id])
+    for media_id, (_, after) in album.items():  # which reads the rows of the others
+        _add_captions(apply, command, media_id, after, captions.get(media_id, ()))
+    for comment in command.comments:
+        comment_id = apply.mint()
+        row = Comment(author, comment.text, comment.created_ms)
+        COMMENT_POSTS.put(apply, CommentPostKey(comment_id), PostOf(post_id))
+        COMMENTS.put(apply, CommentKey(post_id, comment_id), row)
+        apply.send(apply.partition, encode(CommentMade(author, comment_id, post_id)))
+        changes.announce(apply, changes.Commented(author, post_id, comment_id, author))
+    checks.hold_post(apply, post_id, why)
+    return Imported(post_id, True)
+
+
+def _new(apply: Apply, command: ImportPost) -> Post:
+    check_text("caption", command.caption, CAPTION_MAX)
+    check_text("location", command.location, LOCATION_MAX)
+    tags = command.hashtags
+    if len(tags) > HASHTAGS_MAX or any(len(tag) > 3 * HASHTAG_MAX for tag in tags):
+        raise Refused("invalid_field", "hashtags: not such as the rule makes of a caption")
+    if not 0 < command.created_ms <= apply.now:
+        raise Refused("invalid_field", "created_at: want a time between 1970 and now")
+    more = new_more(apply, command.author, command.choices)
+    if command.choices is not None:
+        more = planned(apply, more, command.choices, is_new=True)
+    is_unpublished = command.is_unpublished and more.draft
+    more = replace(more, imported=command.mark, sensitive=command.is_sensitive, unpublished=is_unpublished)
+    return Post(
+        command.author, command.caption, command.location, tags, (), PENDING, "", 0, len(command.comments),
+        command.created_ms, 0, 0, False, more,
+    )  # fmt: skip
+
+
+def _check_comments(command: ImportPost) -> None:
+    if len(command.comments) > COMMENTS_MAX:
+        raise Refused("invalid_field", f"comments: {len(command.comments)}, at most {COMMENTS_MAX}")
+    for comment in command.comments:
+        if not comment.text:
+            raise Refused("invalid_field", "comments: one is empty")
+        check_text("comments", comment.text, COMMENT_MAX)
+
+
+def _album(
+    apply: Apply, command: ImportPost
+) -> tuple[Album, dict[int, int], dict[int, tuple[ImportedCaption, ...]]]:
+    """The media of the post, the provisional numbers of their references, and their subtitles."""
+    if not 1 <= len(command.files) <= ALBUM_MAX:
+        raise Refused("invalid_field", f"files: {len(command.files)}, want 1 to {ALBUM_MAX}")
+    if command.details and len(command.details) != len(command.files):
+        raise Refused("invalid_field", f"details: {len(command.details)}, want those of all files")
+    album: Album = {}
+    provisional: dict[int, int] = {}
+    captions: dict[int, tuple[ImportedCaption, ...]] = {}
+    for number, file in enumerate(command.files):
+        details = command.details[number] if command.details else NO_DETAILS
+        focus = details.focus
+        if focus and not all(0 <= part <= PERCENT_MAX for part in focus):
+            raise Refused("invalid_field", f"focus: {focus}, want 0 to {PERCENT_MAX} percent")
+        if file.media:
+            medium = _uploaded(apply, command.author, file)
+            after = replace(medium, alt=file.alt or medium.alt)
+            if focus and media_rows.is_photo(medium):
+                after = media_rows.with_more(after, focus=focus, settings=0)  # its thumbnail is outdated
+            album[file.media] = (medium, after)
+            provisional[file.media] = 0
+            captions[file.media] = details.captions
+            continue
+        media_id, medium = _waiting(apply, command.author, file)
+        if focus and media_rows.is_photo(medium):
+            medium = media_rows.with_more(medium, focus=focus)
+        album[media_id] = (None, medium)
+        provisional[media_id] = file.provisional
+        captions[media_id] = details.captions
+    return album, provisional, captions
+
+
+def _waiting(apply: Apply, owner: int, file: ImportedFile) -> tuple[int, Media]:
+    """Mint a medium that waits for its job; the caller writes its row."""
+    check_medium(file.mime, file.size, file.alt, media_types(apply.level))
+    media_id = apply.mint()
+    WAITING_MEDIA.put(apply, WaitingMediaKey(apply.partition, media_id), WaitingMedium(owner))
+    add_bytes(apply, owner, file.size)
+    medium = new_medium(apply, STORED, file.mime, file.size, file.alt, 0, file.hash)
+    return media_id, medium
+
+
+def _add_captions(
+    apply: Apply, command: ImportPost, media_id: int, medium: Media, captions: tuple[ImportedCaption, ...]
+) -> None:
+    """Store subtitles with a video, which may not be processed yet (`videos.complete_video`)."""
+    if len(captions) > CAPTIONS_MAX or (captions and media_rows.is_photo(medium)):
+        raise Refused("invalid_field", f"captions: {len(captions)}, a video has at most {CAPTIONS_MAX}")
+    owner, sizes = command.author, dict(command.caption_sizes)
+    for caption in captions:
+        check_text("label", caption.label, LABEL_MAX)
+        check_text("language", caption.language, LANGUAGE_MAX)
+        video = (medium.more and medium.more.video) or Video()
+        others = [one for one in video.captions if one.language != caption.language]
+        known = sorted(
+            (*others, Caption(caption.language, caption.label, caption.hash)), key=lambda one: one.language
+        )
+        after = media_rows.with_more(medium, video=replace(video, captions=tuple(known)))
+        after = media_rows.with_caption_size(apply, after, caption.language, sizes.get(caption.hash, 0))
+        update_ready(apply, owner, media_id, medium, after, caption.provisional)
+        medium = after
+
+
+def _uploaded(apply: Apply, owner: int, file: ImportedFile) -> Media:
+    check_text("alt", file.alt, media_rows.ALT_MAX)
+    medium = media_rows.get(apply, owner, file.media)
+    if medium is None or media_rows.is_apart(medium):  # it ends with the post or message that has it
+        raise Refused("invalid_field", f"media_id: {file.media} is not one of yours")
+    if medium.state == FAILED or medium.posts or not medium.original:
+        why = medium.failure or ("it is in another post" if medium.posts else "it is not uploaded yet")
+        raise Refused("conflict", f"medium {file.media}: {why}")
+    return medium
+
+
+def add_imported_photos(apply: Apply, command: AddImportedPhotos) -> None:
+    author, post_id = command.author, command.post
+    require_own_post(apply, post_id, author)
+    if len(command.photos) > GUEST_PHOTOS_AT_ONCE_MAX:
+        raise Refused("invalid_field", f"photos: {len(command.photos)}, at most {GUEST_PHOTOS_AT_ONCE_MAX}")
+    known = {photo.original for _, photo in photos_of(apply, post_id)}
+    for photo in command.photos:
+        file = photo.file
+        if file.hash in known:
+            continue
+        if len(known) >= PHOTOS_MAX or not has_room(apply):
+            raise Refused("conflict", f"a post has at most {PHOTOS_MAX} photos of guests")
+        check_text("name", photo.name, NAME_MAX)
+        media_id, medium = _waiting(apply, author, file)
+        medium = media_rows.with_more(medium, album=post_id)
+        media_rows.put(apply, author, media_id, None, medium, file.provisional)
+        added = GuestPhoto(photo.name, file.hash, apply.now, SHOWN)
+        GUEST_PHOTOS.put(apply, GuestPhotoKey(post_id, media_id), added)
+        known.add(file.hash)
+
+
+def import_picture(apply: Apply, command: ImportPicture) -> int:
+    owner, file = command.owner, command.file
+    require_active_user(apply, owner)
+    media_id, medium = store_medium(apply, owner, file.hash, file.mime, file.size, file.alt)
+    media_rows.put(apply, owner, media_id, None, medium, file.provisional)
+    return media_id
+
+
+def start_imported(apply: Apply, command: StartImported) -> int:
+    started = 0
+    for media_id in command.media[:STARTED_AT_ONCE_MAX]:
+        key = WaitingMediaKey(apply.partition, media_id)
+        waiting = WAITING_MEDIA.get(apply, key)
+        if waiting is not None:
+            WAITING_MEDIA.delete(apply, key)
+            make_job(apply, waiting.owner, media_id)
+            started += 1
+    return started
+
+
+# --- reads ---------------------------------------------------------------------------------------------
+def find_imported(rows: Reader, author: int, marks: list[bytes]) -> dict[bytes, int]:
+    """The posts that the author has imported before, by their marks."""
+    found = IMPORTS.get_many(rows, [ImportKey(author, mark) for mark in marks])
+    return {key.mark: of.post for key, of in found.items()}
+
+
+def own_post(rows: Reader, author: int, post_id: int) -> bool:
+    """Return whether the author still has the post with this id."""
+    post = POSTS.get(rows, PostKey(post_id)) if partition_of(post_id) == partition_of(author) else None
+    return post is not None and post.author == author and not post.deleting
+
+
+def waiting_media(rows: Reader, partition: int, most: int) -> list[int]:
+    """Imported media without a job, oldest first."""
+    found: Iterator[tuple[WaitingMediaKey, WaitingMedium]] = WAITING_MEDIA.scan(rows, partition)
+    return [key.media for key, _ in islice(found, most)]
+
+
+def last_waiting(rows: Reader, partition: int) -> int:
+    """The imported medium that was stored last; 0 if none waits for its job."""
+    for key, _ in WAITING_MEDIA.scan(rows, partition, reverse=True):
+        return key.media
+    return 0
+
+
+_Functions = dict[type, Callable[..., Any]]
+COMMANDS: Final[_Functions] = {
+    ImportPost: import_post,
+    AddImportedPhotos: add_imported_photos,
+    ImportPicture: import_picture,
+    StartImported: start_imported,
+}

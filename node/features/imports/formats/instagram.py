@@ -1,0 +1,303 @@
+"""Instagram's "Download your information" in JSON; pure.
+
+| layout | documents |
+|---|---|
+| since 2023 | `your_instagram_activity/media/posts_1.json` or `…/content/…`, `reels.json`, `stories.json` |
+| since 2025, also | `posts.json` and `other_content.json`, whose fields are lists of `label_values` |
+| 2020 to 2023 | `content/posts_1.json`, … |
+| before | `media.json` with `photos`, `videos`, `stories` and `profile`; `profile.json`, `connections.json` |
+
+Texts are UTF-8 whose bytes were written as Latin-1 characters. The caption of a single photo is with the
+photo, that of an album with the post. What was not on the profile becomes a draft: stories, archived posts
+and other content. What was deleted is not read. An archive can describe a post in two documents, and a list
+with a single post can be that post.
+
+Labels are in the person's language, so only captions and places are found by them. An album has its cover
+before its photos, which are a level deeper.
+"""
+
+import re
+from collections.abc import Iterator
+from datetime import UTC, datetime
+from itertools import groupby
+from typing import Any, Final
+
+import msgspec
+
+from node.features.imports.formats.activity_streams import with_servers
+from node.features.imports.formats.planned import (
+    UNREADABLE,
+    FollowedPerson,
+    Planned,
+    PlannedCaptions,
+    PlannedFile,
+    PlannedProfile,
+    SkippedItem,
+    convert,
+    iso_ms,
+    post,
+    unix_ms,
+)
+
+SITE: Final = "https://instagram.com"  # where the people are whom texts mention
+SOURCE: Final = "instagram"
+# The beginnings of documents' names.
+NOT_ON_PROFILE: Final = ("stories", "archived_posts", "other_content")
+DEPTH_MAX: Final = 6  # of label values; photos of albums are two levels deep
+CAPTIONS: Final = frozenset(
+    {
+        *("caption", "title", "text", "untertitel", "bildunterschrift", "titel", "légende", "titre"),
+        *("pie de foto", "descripción", "título", "didascalia", "titolo", "bijschrift", "legenda"),
+    }
+)
+PLACES: Final = frozenset(
+    {"place", "location", "ort", "standort", "lieu", "lugar", "luogo", "plaats", "local"}
+)
+NAMES: Final = frozenset({"name", "nom", "nombre", "nome", "naam"})
+BIOS: Final = frozenset(
+    {"bio", "steckbrief", "biografie", "biographie", "biografía", "biografia", "presentación"}
+)
+METADATA_DEPTH_MAX: Final = 4
+SUBTITLES: Final = (".srt", ".vtt")
+UNKNOWN_LANGUAGE: Final = "und"  # of subtitles (ISO 639-2)
+_BYTES: Final = re.compile("[\x80-\xff]+")
+_MONTH: Final = re.compile("/((?:19|20)[0-9]{2})(0[1-9]|1[0-2])[0-9]{0,2}/")
+
+
+class _Medium(msgspec.Struct):
+    uri: str = ""
+    creation_timestamp: float = 0
+    title: str = ""
+    media_metadata: Any = None
+
+
+class _Post(_Medium):
+    media: list[Any] = []  # of `_Medium`, or lists of them; a story is a medium itself
+    timestamp: float = 0
+    label_values: list[Any] | None = None  # then it has no other fields
+
+
+class _Label(msgspec.Struct, rename={"inner": "dict"}):
+    label: str = ""
+    title: str = ""  # of `inner`
+    value: Any = None
+    media: list[Any] = []
+    inner: list[Any] = []
+
+
+class _OldMedium(msgspec.Struct):
+    path: str
+    taken_at: str
+    caption: str = ""
+    location: str = ""
+    is_active_profile: bool = False
+
+
+class _OldProfile(msgspec.Struct):
+    username: str
+    name: str = ""
+    biography: str = ""
+
+
+class _OldConnections(msgspec.Struct):
+    following: dict[str, Any]  # by username
+
+
+class _Link(msgspec.Struct):
+    value: str = ""
+    href: str = ""
+
+
+class _Followed(msgspec.Struct):
+    string_list_data: list[_Link]
+    title: str = ""
+
+
+class _Profile(msgspec.Struct):
+    string_map_data: dict[str, _Link] = {}
+    media_map_data: dict[str, _Medium] = {}
+
+
+def repaired(text: str) -> str:
+    """The text as it was typed. Characters that are no escaped bytes stay, such as half an emoji at the end
+    of a text that was cut."""
+    return _BYTES.sub(_decoded, text)
+
+
+def _decoded(match: re.Match[str]) -> str:
+    try:
+        return match[0].encode("latin-1").decode()
+    except UnicodeDecodeError as error:
+        start = error.start
+        return match[0][:start].encode("latin-1").decode() + match[0][start:] if start else match[0]
+
+
+def posts(document: str, items: list[Any]) -> Iterator[Planned]:
+    hidden = document.rpartition("/")[2].startswith(NOT_ON_PROFILE)
+    for item in items:
+        found = convert(item, _Post)
+        location = ""
+        if found and found.label_values is not None:
+            found, location = _labelled(found)
+        media = _media(found) if found else None
+        if found is None or media is None:
+            yield SkippedItem("", UNREADABLE)
+            continue
+        title = found.title or next((one.title for one in media if one.title), "")
+        files = [PlannedFile(repaired(one.uri), captions=tuple(_captions(one))) for one in media if one.uri]
+        path = files[0].path if files else ""
+        at = found.creation_timestamp or next(
+            (one.creation_timestamp for one in media if one.creation_timestamp), month_in(path)
+        )
+        yield from post(
+            SOURCE, f"{path.rpartition('/')[2]} {at:.0f}", unix_ms(at), files,
+            with_servers(repaired(title), SITE), repaired(location), draft=hidden, has_own_files=True,
+            other_identity=identity_in_html(path),
+        )  # fmt: skip
+
+
+def identity_in_html(path: str) -> str:
+    """What identifies a post in an archive in HTML, which has no exact times: the name of its first file."""
+    return f"{path.rpartition('/')[2]} html"
+
+
+def month_in(path: str) -> int:
+    """The beginning of the month in a path such as media/posts/202109/1.jpg, in seconds; 0 without one."""
+    found = _MONTH.search(path)
+    return int(datetime(int(found[1]), int(found[2]), 1, tzinfo=UTC).timestamp()) if found else 0
+
+
+def _captions(medium: _Medium) -> Iterator[PlannedCaptions]:
+    """The subtitles of a video. Its metadata name the file, but not the language."""
+    for path in _paths(medium.media_metadata, METADATA_DEPTH_MAX):
+        if path.endswith(SUBTITLES):
+            yield PlannedCaptions(repaired(path), UNKNOWN_LANGUAGE, "CC")
+            return
+
+
+def _paths(metadata: Any, depth: int) -> Iterator[str]:
+    for name, value in metadata.items() if isinstance(metadata, dict) else ():
+        if name == "uri" and isinstance(value, str):
+            yield value
+        elif depth:
+            yield from _paths(value, depth - 1)
+
+
+def _media(found: _Post) -> list[_Medium] | None:
+    if found.uri:
+        return [found]
+    flat = [one for entry in found.media for one in (entry if isinstance(entry, list) else [entry])]
+    return convert(flat, list[_Medium])
+
+
+def _labelled(found: _Post) -> tuple[_Post, str]:
+    """A post with `label_values` as one with fields, and its place."""
+    labels = convert(found.label_values, list[_Label]) or []
+    top = [medium for one in labels for medium in one.media]
+    inner = [medium for one in labels for medium in _inner_media(one.inner, 1)]
+    known = {one.get("uri") for one in inner if isinstance(one, dict)}
+    cover = top[0] if inner and top else None
+    if isinstance(cover, dict) and cover.get("uri") not in known:
+        top = top[1:]
+    first = {one.get("uri") for one in top if isinstance(one, dict)}
+    media = [*top, *(one for one in inner if not isinstance(one, dict) or one.get("uri") not in first)]
+    place = next((text for one in labels if _is(one.title, PLACES) for text in _texts(one.inner, 1)), "")
+    caption = next(
+        (
+            one.value
+            for one in labels
+            if _is(one.label, CAPTIONS) and one.value and isinstance(one.value, str)
+        ),
+        "",
+    )
+    return _Post(media=media, title=caption, creation_timestamp=found.timestamp), place
+
+
+def _is(label: str, known: frozenset[str]) -> bool:
+    return repaired(label).casefold() in known
+
+
+def _inner_media(entries: list[Any], depth: int) -> Iterator[Any]:
+    for one in convert(entries, list[_Label]) or []:
+        yield from one.media
+        if depth < DEPTH_MAX:
+            yield from _inner_media(one.inner, depth + 1)
+
+
+def _texts(entries: list[Any], depth: int) -> Iterator[str]:
+    for one in convert(entries, list[_Label]) or []:
+        if isinstance(one.value, str) and one.value:
+            yield one.value
+        if depth < DEPTH_MAX:
+            yield from _texts(one.inner, depth + 1)
+
+
+def old_media(document: str, items: list[Any], *, hidden: bool = False) -> Iterator[Planned]:
+    """The photos of an album follow each other, with the same time and caption."""
+    found = [one for item in items if (one := convert(item, _OldMedium)) is not None]
+    if len(found) < len(items):
+        yield SkippedItem(document, UNREADABLE)
+    for (at, caption, location), album in groupby(
+        found, lambda one: (one.taken_at, one.caption, one.location)
+    ):
+        files = [PlannedFile(one.path) for one in album]
+        identity = f"{files[0].path.rpartition('/')[2]} {at}"
+        text, place = repaired(caption), repaired(location)
+        yield from post(SOURCE, identity, iso_ms(at), files, with_servers(text, SITE), place, draft=hidden)
+
+
+def old_stories(document: str, items: list[Any]) -> Iterator[Planned]:
+    return old_media(document, items, hidden=True)
+
+
+def old_picture(_document: str, items: list[Any]) -> Iterator[Planned]:
+    found = [one for item in items if (one := convert(item, _OldMedium)) is not None]
+    if found:
+        newest = max(found, key=lambda one: (one.is_active_profile, one.taken_at))
+        yield PlannedProfile(picture=PlannedFile(newest.path))
+
+
+def old_profile(_document: str, items: list[Any]) -> Iterator[Planned]:
+    """The profile. Other programs may write a document of this name, too."""
+    for item in items:
+        found = convert(item, _OldProfile)
+        if found is not None and "biography" in item:
+            yield PlannedProfile(repaired(found.name), with_servers(repaired(found.biography), SITE))
+
+
+def old_following(_document: str, items: list[Any]) -> Iterator[Planned]:
+    for item in items:
+        found = convert(item, _OldConnections)
+        yield from map(FollowedPerson, found.following if found else ())
+
+
+def following(_document: str, items: list[Any]) -> Iterator[Planned]:
+    for item in items:
+        found = convert(item, _Followed)
+        if found is not None and found.string_list_data:
+            link = found.string_list_data[0]
+            name = link.value or found.title or link.href.rstrip("/").rpartition("/")[2]
+            if name:
+                yield FollowedPerson(name)
+
+
+def profile(_document: str, items: list[Any]) -> Iterator[Planned]:
+    for item in items:
+        found = convert(item, _Profile)
+        if found is None:
+            continue
+        texts = {
+            repaired(label).casefold(): repaired(one.value) for label, one in found.string_map_data.items()
+        }
+        picture = next((one.uri for one in found.media_map_data.values() if one.uri), "")
+        yield PlannedProfile(
+            next((text for label, text in texts.items() if label in NAMES), ""),
+            with_servers(next((text for label, text in texts.items() if label in BIOS), ""), SITE),
+            PlannedFile(picture) if picture else None,
+        )
+
+
+def profile_photos(_document: str, items: list[Any]) -> Iterator[Planned]:
+    found = [one for item in items if (one := convert(item, _Medium)) and one.uri]
+    if found:
+        yield PlannedProfile(picture=PlannedFile(max(found, key=lambda one: one.creation_timestamp).uri))

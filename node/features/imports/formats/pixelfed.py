@@ -1,0 +1,143 @@
+"""Pixelfed's exports in JSON; pure. They have the addresses of photos, not the photos.
+
+`pixelfed-statuses.json` is a list of posts as its API returns them, or of objects whose list `data` has up
+to 1,000 of them. `pixelfed-following.json` is a list of addresses, and `account.json` the profile. Posts have
+the same ids as in an outbox (`activity_streams.py`), so importing both creates no duplicates.
+"""
+
+import re
+from collections.abc import Iterator
+from typing import Any, Final
+
+import msgspec
+
+from node.features.imports.formats import activity_streams
+from node.features.imports.formats.activity_streams import SOURCE, file_at, plain_text, with_servers
+from node.features.imports.formats.planned import (
+    DIRECT,
+    SHARED,
+    UNREADABLE,
+    FollowedPerson,
+    Planned,
+    PlannedFile,
+    PlannedProfile,
+    SkippedItem,
+    convert,
+    iso_ms,
+    name_of,
+    post,
+    texts,
+)
+from node.features.posts.choices import LICENSES
+
+HIDDEN: Final = ("draft", "archived", "story")
+DEFAULT_AVATAR: Final = re.compile(r"/default\.\w+(\?|$)")
+
+
+class _Media(msgspec.Struct):
+    url: str | None = None
+    remote_url: str | None = None
+    description: str | None = None
+    license: Any = None
+    meta: Any = None
+
+
+class _Account(msgspec.Struct):
+    """The person whose posts these are."""
+
+    display_name: str | None = None
+    note: str | None = None
+    note_text: str | None = None
+    avatar: str | None = None
+    url: str | None = None
+
+
+class _Place(msgspec.Struct):
+    name: str | None = None
+
+
+class _Status(msgspec.Struct):
+    id: str
+    created_at: str
+    url: str | None = None
+    uri: str | None = None
+    content: str | None = None
+    content_text: str | None = None
+    spoiler_text: str | None = None
+    sensitive: bool | None = None
+    visibility: str | None = None
+    reblog: Any = None
+    place: _Place | None = None
+    media_attachments: list[_Media] | None = None
+    account: Any = None
+    mentions: Any = None
+
+
+def statuses(_document: str, items: list[Any]) -> Iterator[Planned]:
+    has_profile = False
+    for item in items:
+        found = convert(item, _Status)
+        if found is None:
+            yield SkippedItem("", UNREADABLE)
+            continue
+        person = None if has_profile or found.reblog else convert(found.account, _Account)
+        if person is not None:
+            has_profile = True
+            yield _profile(person)
+        media = found.media_attachments or []
+        files = [
+            file_at(one.url or one.remote_url or "", one.description or "", _point(one.meta))
+            for one in media
+            if one.url or one.remote_url
+        ]
+        mentions = found.mentions if isinstance(found.mentions, list) else []
+        names = texts([one.get("acct") for one in mentions if isinstance(one, dict)])
+        text = plain_text(found.content or "", names) if found.content_text is None else found.content_text
+        caption = "\n\n".join(filter(None, (found.spoiler_text, text)))
+        caption = with_servers(caption, found.url or found.uri or "", names)
+        if found.reblog or found.visibility == "direct":
+            yield SkippedItem(name_of(caption, files), SHARED if found.reblog else DIRECT)
+            continue
+        yield from post(
+            SOURCE, found.url or found.uri or found.id, iso_ms(found.created_at), files, caption,
+            (found.place.name or "") if found.place else "",
+            draft=found.visibility in HIDDEN, for_followers=found.visibility == "private",
+            sensitive=bool(found.sensitive), license=next(filter(None, map(_license, media)), None),
+        )  # fmt: skip
+
+
+def _profile(person: _Account) -> PlannedProfile:
+    text = plain_text(person.note or "") if person.note_text is None else person.note_text
+    avatar = person.avatar or ""
+    has_picture = "://" in avatar and not DEFAULT_AVATAR.search(avatar)
+    picture = PlannedFile(file_at(avatar, "").path, url=avatar) if has_picture else None
+    return PlannedProfile(person.display_name or "", with_servers(text, person.url or ""), picture)
+
+
+def _point(meta: Any) -> Any:
+    """The focal point, as in ActivityStreams."""
+    focus = meta.get("focus") if isinstance(meta, dict) else None
+    return [focus.get("x"), focus.get("y")] if isinstance(focus, dict) else None
+
+
+def _license(medium: _Media) -> str | None:
+    """One of `LICENSES`, by its address."""
+    url = medium.license.get("url") if isinstance(medium.license, dict) else None
+    if not isinstance(url, str) or not url:
+        return None
+    wanted = url.partition("://")[2].rstrip("/")
+    return next((name for name, (_, link) in LICENSES.items() if link and wanted in link), None)
+
+
+def account(document: str, items: list[Any]) -> Iterator[Planned]:
+    """The profile. Other programs may write a document of this name, too."""
+    known = [one for one in items if isinstance(one, dict) and "preferredUsername" in one]
+    return activity_streams.actor(document, known)
+
+
+def following(_document: str, items: list[Any]) -> Iterator[Planned]:
+    """Addresses such as https://photos.example/ada."""
+    for item in texts(items):
+        host, _, name = item.partition("://")[2].rpartition("/")
+        if host and name:
+            yield FollowedPerson(f"{name.removeprefix('@')}@{host.partition('/')[0]}")

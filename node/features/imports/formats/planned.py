@@ -1,0 +1,213 @@
+"""Posts to be imported, as all formats describe them; pure."""
+
+from collections.abc import Iterator
+from contextlib import suppress
+from datetime import UTC, datetime
+from typing import Any, Final, TypeVar
+
+import msgspec
+
+from node.features.archives.documents import mark_of
+from node.features.imports.formats.quotes import PlannedComment
+from node.features.posts.commands import ALBUM_MAX, CAPTION_MAX, LOCATION_MAX
+from node.social.audiences import AudienceName
+from node.social.people import rfc3339
+
+MILLISECONDS_FROM: Final = 10**11  # a larger number cannot be seconds since 1970
+LATEST_MS: Final = 253_402_300_799_000  # the last second of the year 9999
+NAME_MAX: Final = 60  # characters of a post's name in reports
+# Of the id of a post, such as an address. Each part of a large album has a mark that is computed from it.
+IDENTITY_MAX: Final = 2000
+
+# Why an item is not imported. Clients have texts for these words.
+NO_MEDIA: Final = "no_media"  # only text
+SHARED: Final = "shared"  # somebody else's post
+DIRECT: Final = "direct"  # a message to single people
+UNREADABLE: Final = "unreadable"
+
+# What an imported post lacks or has differently. Clients have texts for these words, too.
+LIKES: Final = "likes"  # they stay behind
+QUOTED: Final = "quoted"  # comments of others are quoted by the importer
+OLDER_COMMENTS: Final = "older_comments"  # are left out
+SHORTENED: Final = "shortened"  # the text
+SPLIT: Final = "split"  # the album has more files than one post may have
+DRAFT: Final = "draft"  # others saw it, or some of them; here only its author does
+
+NULLS_DEPTH_MAX: Final = 6  # no field that is read is deeper
+
+T = TypeVar("T")
+
+
+class PlannedCaptions(msgspec.Struct, frozen=True):
+    """Subtitles."""
+
+    path: str
+    language: str
+    label: str = ""
+
+
+class PlannedFile(msgspec.Struct, frozen=True):
+    path: str  # in the archive, maybe below another folder
+    alt: str = ""
+    url: str = ""  # where the other network has it, if it may not be in the archive
+    focus: tuple[int, int] | None = None  # percent from the left and from the top
+    captions: tuple[PlannedCaptions, ...] = ()
+
+
+class PlannedGuestPhoto(msgspec.Struct, frozen=True):
+    path: str
+    name: str  # of the guest who added it
+
+
+class PlannedPost(msgspec.Struct, frozen=True):
+    """A post to be created. Clients upload its files, and send the other fields back with them."""
+
+    key: str  # as in `documents.ArchivedPost`
+    name: str  # for reports
+    created_at: str
+    files: tuple[PlannedFile, ...]
+    caption: str = ""
+    location: str = ""
+    date: str | None = None
+    license: str | None = None  # None: the author's preference, as below
+    show_facts: tuple[str, ...] | None = None
+    original_download: bool | None = None
+    draft: bool = False  # nobody else could see it, or not on the profile
+    for_followers: bool = (
+        False  # only they could see it; it becomes a draft in an account that is not private
+    )
+    sensitive: bool = False
+    post_id: str | None = None  # the post, if it exists already
+    audience: AudienceName | None = None
+    publish_at: str | None = None  # of a draft
+    draft_without_audience: bool = False  # no draft for clients that send `audience` back
+    unpublished: bool = False  # a draft that was never published
+    comments: tuple[PlannedComment, ...] = ()
+    guest_photos: tuple[PlannedGuestPhoto, ...] = ()
+    notes: tuple[str, ...] = ()  # what will be different: words such as LIKES
+    # Another post with one of its files is the same one, from another document of the archive.
+    has_own_files: bool = False
+    other_key: str | None = None  # that of the same post in another format: it exists if either does
+
+
+class SkippedItem(msgspec.Struct, frozen=True):
+    name: str
+    reason: str  # one of the words above
+
+
+class FollowedPerson(msgspec.Struct, frozen=True):
+    """Somebody whom the person followed elsewhere. Nobody is followed automatically, because another person
+    may have the name here."""
+
+    name: str  # such as ada, or ada@photos.example
+
+
+class PlannedProfile(msgspec.Struct, frozen=True):
+    """The profile in one document. Clients take each field from the first that has it."""
+
+    display_name: str = ""
+    bio: str = ""
+    picture: PlannedFile | None = None
+
+
+Planned = PlannedPost | SkippedItem | FollowedPerson | PlannedProfile
+
+
+def convert(item: Any, kind: type[T]) -> T | None:
+    """The item as `kind`; None if it has another structure. Fields that are null count as missing."""
+    with suppress(msgspec.ValidationError):
+        return msgspec.convert(item, kind, strict=False)
+    with suppress(msgspec.ValidationError):
+        return msgspec.convert(_without_nulls(item, NULLS_DEPTH_MAX), kind, strict=False)
+    return None
+
+
+def _without_nulls(item: Any, depth: int) -> Any:
+    if depth and isinstance(item, dict):
+        return {name: _without_nulls(one, depth - 1) for name, one in item.items() if one is not None}
+    if depth and isinstance(item, list):
+        return [_without_nulls(one, depth - 1) for one in item]
+    return item
+
+
+def texts(items: list[Any]) -> list[str]:
+    """The items that are texts."""
+    return [one for one in items if isinstance(one, str)]
+
+
+def post(
+    source: str,
+    identity: str,
+    at_ms: int,
+    files: list[PlannedFile],
+    caption: str,
+    location: str = "",
+    *,
+    draft: bool = False,
+    for_followers: bool = False,
+    sensitive: bool = False,
+    license: str | None = None,
+    has_own_files: bool = False,
+    other_identity: str = "",
+) -> Iterator[Planned]:
+    """One post, or several for an album with more than ALBUM_MAX files: as equal as possible, the first one
+    on top. `source` and `identity` are for `mark_of`; `other_identity` is that of the same post in another
+    format."""
+    name = name_of(caption, files)
+    if not files:
+        yield SkippedItem(name, NO_MEDIA)
+        return
+    if not 0 < at_ms <= LATEST_MS or len(identity) > IDENTITY_MAX:
+        yield SkippedItem(name, UNREADABLE)
+        return
+    first_line = caption.partition("\n")[0][:NAME_MAX]
+    count = -(-len(files) // ALBUM_MAX)
+    notes = [SHORTENED] if len(caption) > CAPTION_MAX or len(location) > LOCATION_MAX else []
+    notes += [SPLIT] if count > 1 else []
+    for number in range(count):
+        start, end = (len(files) * one // count for one in (number, number + 1))
+        part = f" ({number + 1}/{count})" if number else ""
+        text = caption if not number else (first_line + part).strip()
+        suffix = f"#{number}" if number else ""
+        yield PlannedPost(
+            key=mark_of(source, identity + suffix).hex(),
+            other_key=mark_of(source, other_identity + suffix).hex() if other_identity else None,
+            name=name + part,
+            created_at=rfc3339(max(1, at_ms - number)),
+            files=tuple(files[start:end]),
+            caption=shortened(text, CAPTION_MAX),
+            location=shortened(location, LOCATION_MAX),
+            draft=draft,
+            for_followers=for_followers,
+            sensitive=sensitive,
+            license=license,
+            notes=tuple(notes),
+            has_own_files=has_own_files,
+        )
+
+
+def name_of(caption: str, files: list[PlannedFile]) -> str:
+    line = " ".join(caption.split())[:NAME_MAX]
+    return line or (files[0].path.rpartition("/")[2] if files else "")
+
+
+def shortened(text: str, most: int) -> str:
+    return text if len(text) <= most else text[: most - 1] + "…"
+
+
+def unix_ms(number: float) -> int:
+    """A time in seconds or milliseconds since 1970; 0 if it is none."""
+    if not 0 < number <= LATEST_MS:
+        return 0
+    return int(number if number >= MILLISECONDS_FROM else number * 1000)
+
+
+def iso_ms(text: str) -> int:
+    """An ISO 8601 time, which is in UTC if it names no zone; 0 if it cannot be read."""
+    try:
+        at = datetime.fromisoformat(text)
+    except ValueError:
+        return 0
+    at = at if at.tzinfo else at.replace(tzinfo=UTC)
+    at_ms = int(at.timestamp() * 1000)
+    return at_ms if 0 < at_ms <= LATEST_MS else 0

@@ -1,0 +1,61 @@
+"""Comments of an archive as comments of the person who imports it; pure.
+
+An archive is a file that anybody can change. So nothing in it may appear under another person's name:
+comments of others are quoted, as many as fit into one comment. The person's own stay as they are, so a
+further move changes nothing.
+"""
+
+from collections.abc import Iterable
+from typing import Final
+
+import msgspec
+
+from node.features.archives.documents import ArchivedComment
+from node.features.imports.commands import COMMENTS_MAX
+from node.features.posts.comment_commands import COMMENT_MAX
+
+NAME_MAX: Final = 60  # characters of a name; a username has fewer
+UNKNOWN: Final = "…"  # for deleted accounts
+
+
+class PlannedComment(msgspec.Struct, frozen=True):
+    text: str
+    created_at: str
+
+
+def own_comments(comments: Iterable[ArchivedComment]) -> tuple[PlannedComment, ...]:
+    """At most COMMENTS_MAX comments, the oldest first. If there are more, the oldest are left out."""
+    found: list[PlannedComment] = []
+    quoted: list[str] = []
+    size = 0
+    at = ""
+
+    def end_quotes() -> None:
+        nonlocal size
+        if quoted:
+            found.append(PlannedComment("\n\n".join(quoted), at))
+            quoted.clear()
+            size = 0
+
+    for comment in comments:
+        text = comment.text.strip()[:COMMENT_MAX]
+        if not text:
+            continue
+        if comment.own:
+            end_quotes()
+            found.append(PlannedComment(text, comment.created_at))
+            continue
+        quote = _quote(comment, text)
+        if size + len(quote) > COMMENT_MAX:
+            end_quotes()
+        quoted.append(quote)
+        size += len(quote) + 2
+        at = comment.created_at
+    end_quotes()
+    return tuple(found[-COMMENTS_MAX:])
+
+
+def _quote(comment: ArchivedComment, text: str) -> str:
+    start = f"{comment.username[:NAME_MAX] or UNKNOWN}, {comment.created_at[:10]}: “"
+    room = COMMENT_MAX - len(start) - 1
+    return start + (text if len(text) <= room else text[: room - 1] + "…") + "”"

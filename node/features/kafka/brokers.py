@@ -1,0 +1,113 @@
+"""Which nodes Kafka's clients can connect to, and which one they should ask about a partition.
+
+Every node can answer every request. Clients that ask the leader save a detour, and share the load: so they
+are told the real leaders, and may be wrong.
+"""
+
+from collections.abc import Mapping
+from typing import Final, NamedTuple
+
+import trio
+
+from node.features.kafka.errors import EXPECTED
+from node.features.topics.state.kafka_listeners import AnnounceKafkaListener, KafkaListener, kafka_listeners
+from node.membership.reachability import Reachability
+from node.runtime.logs import get_logger
+from node.runtime.node import Node
+from node.social.feature_levels import Level
+from node.social.keys import SITE_PARTITION
+from storage.rows import Reader
+
+ANNOUNCE_RETRY_DELAY_S: Final = 1.0
+LISTED_S: Final = 60.0  # how long clients are told of a node that failed
+log = get_logger("kafka")
+
+
+class Broker(NamedTuple):
+    id: int
+    host: str
+    port: int
+
+
+class Leader(NamedTuple):
+    broker: int
+    epoch: int  # the term, which clients use to ignore outdated answers
+
+
+def broker_id(broker: bytes) -> int:
+    """Kafka's ids have 31 bits. With 64 nodes, two have the same one with a probability of one in a
+    million."""
+    return int.from_bytes(broker[:4], "big") & 0x7FFFFFFF
+
+
+class Brokers:
+    def __init__(self, node: Node, own: KafkaListener) -> None:
+        """`own`: the address of this node as clients see it."""
+        self._node = node
+        self._own = own
+        self._me = node.directory.node_id
+        self.me = Broker(broker_id(self._me), own.host, own.port)
+        self._seen: dict[bytes, float] = {}  # when each node was last reachable
+
+    def all(self, rows: Reader) -> Mapping[bytes, Broker]:
+        """The nodes that accept Kafka's clients. One that fails stays for a minute, because some clients end
+        with an error if the list lacks a node that they are just asking."""
+        members, reachable = self._node.engine.peers, self._node.get(Reachability).is_reachable
+        now, listeners = trio.current_time(), kafka_listeners(rows)
+        seen = {
+            broker: now if reachable(broker) else self._seen.get(broker, -LISTED_S) for broker in listeners
+        }
+        self._seen = {broker: at for broker, at in seen.items() if broker in members and now - at < LISTED_S}
+        found = {
+            broker: Broker(broker_id(broker), row.host, row.port)
+            for broker, row in listeners.items()
+            if broker in self._seen
+        }
+        return {**found, self._me: self.me}
+
+    def leader(self, brokers: Mapping[bytes, Broker], partition: int) -> Leader:
+        """Where clients should send requests for this partition: to this node if its leader is not known, or
+        does not accept them."""
+        status = self._node.engine.leader_status(partition)
+        leader = status.leader or b""
+        if not self._node.get(Reachability).is_reachable(leader):
+            leader = self._me
+        return Leader(brokers.get(leader, self.me).id, status.term)
+
+    def answers_for_all(self, rows: Reader, partition: int) -> bool:
+        """Whether this node answers what clients ask every node, because they put the answers together: the
+        leader does, or one of the others if it cannot."""
+        reachable = [broker for broker in self.all(rows) if self._node.get(Reachability).is_reachable(broker)]
+        leader = self._node.engine.leader_status(partition).leader
+        return self._me == (leader if leader in reachable else min(reachable, default=self._me))
+
+    async def announce(self) -> None:
+        """Tell the other nodes the address of this one."""
+        node = self._node
+        while True:
+            with node.database.read() as rows:
+                if kafka_listeners(rows).get(self._me) == self._own:
+                    return
+            if node.database.level >= Level.TOPICS:
+                try:
+                    command = AnnounceKafkaListener(self._me, self._own.host, self._own.port)
+                    await node.database.do(SITE_PARTITION, command, grows=False)
+                    return
+                except EXPECTED as error:
+                    log.debug("kafka_listener_not_announced", reason=str(error))
+            await trio.sleep(ANNOUNCE_RETRY_DELAY_S)
+
+
+async def withdraw(node: Node) -> None:
+    """Tell the other nodes that this one accepts no Kafka clients any more, if it did before."""
+    me = node.directory.node_id
+    while True:
+        with node.database.read() as rows:
+            if me not in kafka_listeners(rows):
+                return
+        try:
+            await node.database.do(SITE_PARTITION, AnnounceKafkaListener(me, "", 0), grows=False)
+            return
+        except EXPECTED as error:
+            log.debug("kafka_listener_not_withdrawn", reason=str(error))
+        await trio.sleep(ANNOUNCE_RETRY_DELAY_S)

@@ -1,0 +1,199 @@
+"""Reads batches for consumers, and finds offsets by time."""
+
+from typing import Final
+
+import msgspec
+import trio
+
+from node.features.kafka.calls import Call, OwnBroker, check_places, in_turns, pause_at
+from node.features.kafka.errors import EXPECTED, Code
+from node.features.kafka.memory import Held
+from node.features.kafka.messages import (
+    FetchableTopicResponse,
+    FetchPartition,
+    FetchRequest,
+    FetchResponse,
+    ListOffsetsPartition,
+    ListOffsetsPartitionResponse,
+    ListOffsetsRequest,
+    ListOffsetsResponse,
+    ListOffsetsTopicResponse,
+    PartitionData,
+)
+from node.features.kafka.stored_batches import kafka_bytes, page_for_kafka
+from node.features.topics.batches import KAFKA
+from node.features.topics.log_reads import Fetched
+from node.features.topics.service import PAGE_BYTES, Bounds, TopicInfo, Topics
+from storage.ids import partition_of
+
+FETCH_BYTES_MAX: Final = 4 << 20  # of one response, unless a single batch is larger
+WAIT_S_MAX: Final = 30.0  # for new records
+COLLECT_S: Final = 0.05  # between looks, if a client wants more than the first new records
+CONVERTED_AT_ONCE: Final = 200  # records of the API: 1 ms. A thread converts more
+# Records that were served are never truncated. With an epoch, clients would ask a new leader whether theirs
+# were (OffsetForLeaderEpoch), and some wait forever if it does not know that request.
+NO_EPOCH: Final = -1
+LATEST: Final = -1  # instead of a time
+EARLIEST: Final = -2
+NEWEST: Final = -3  # the record with the greatest time
+
+Places = list[tuple[TopicInfo | None, FetchPartition]]
+
+
+async def fetch(broker: OwnBroker, call: Call, request: FetchRequest) -> tuple[FetchResponse, Held]:
+    """Returns the response, and the memory that it occupies. Raises Malformed."""
+    check_places((topic.topic, one.partition) for topic in request.topics for one in topic.partitions)
+    names = [topic.topic for topic in request.topics]
+    found = await broker.find_all(names, call.user)
+    places = [(found.get(topic.topic), one) for topic in request.topics for one in topic.partitions]
+    await _wait(broker, request, places)
+    limit = min(max(request.max_bytes, 0), FETCH_BYTES_MAX)
+    held = await broker.responses.take(limit, call.user)
+    size = 0
+    try:
+        found = await broker.find_all(names, call.user)  # rights may have ended while the client waited
+        topics = []
+        for turn, topic in enumerate(request.topics):
+            await pause_at(turn)
+            partitions = []
+            for place, one in enumerate(topic.partitions):
+                await pause_at(place)
+                if known := found.get(topic.topic):
+                    data = await _read(broker, call, known, one, limit - size, is_first=size == 0)
+                else:
+                    data = PartitionData(one.partition, found.absence(Code.NOT_LEADER))
+                size += len(data.records or b"")
+                partitions.append(data)
+            topics.append(FetchableTopicResponse(topic.topic, tuple(partitions)))
+    except BaseException:
+        held.give_back()
+        raise
+    held.resize(size)  # a large batch may need more than the limit
+    return FetchResponse(0, Code.NONE, 0, tuple(topics)), held
+
+
+async def _wait(broker: OwnBroker, request: FetchRequest, places: Places) -> None:
+    """Wait for new records, or until the client wants an answer."""
+    topics = broker.node.get(Topics)
+    deadline = trio.current_time() + min(max(request.max_wait_ms, 0) / 1000, WAIT_S_MAX)
+    logs = [topic.log_id(one.partition) for topic, one in places if topic and _exists(topic, one.partition)]
+    while (left_s := deadline - trio.current_time()) > 0:
+        with topics.signals.expect(logs) as appended:
+            if await _has_news(broker, places):
+                return
+            with trio.move_on_after(left_s):
+                await appended.wait()
+        if request.min_bytes > 1 and deadline - trio.current_time() > COLLECT_S:
+            await trio.sleep(COLLECT_S)
+
+
+async def _has_news(broker: OwnBroker, places: Places) -> bool:
+    """Whether there are records for the client, or it must learn of an error."""
+    topics = broker.node.get(Topics)
+    for some in in_turns(places):
+        with broker.node.database.read() as rows:
+            for topic, one in some:
+                if topic is None or not _exists(topic, one.partition):
+                    return True
+                if one.fetch_offset != topics.bounds(rows, topic, one.partition).next:
+                    return True
+        if len(some) < len(places):
+            await trio.lowlevel.checkpoint()
+    return not places
+
+
+def _exists(topic: TopicInfo, number: int) -> bool:
+    return 0 <= number < topic.logs
+
+
+async def _read(
+    broker: OwnBroker, call: Call, topic: TopicInfo, one: FetchPartition, room: int, *, is_first: bool
+) -> PartitionData:
+    """At least one batch for the first partition that has any, so that clients make progress."""
+    number, offset = one.partition, one.fetch_offset
+    if not _exists(topic, number):
+        return PartitionData(number, Code.UNKNOWN_TOPIC)
+    bounds = await _bounds(broker, topic, number, offset)
+    if bounds is None:
+        return PartitionData(number, Code.NOT_LEADER)
+    if not bounds.first <= offset <= bounds.next:
+        return PartitionData(number, Code.OFFSET_OUT_OF_RANGE, log_start_offset=bounds.first)
+    records = b""
+    if offset < bounds.next and (room > 0 or is_first):
+        limit = min(max(one.partition_max_bytes, 0), room, PAGE_BYTES)
+        try:
+            page = await broker.node.get(Topics).read(topic, number, offset, call.user, limit, kafka_bytes)
+            records = await _convert(broker, page)
+        except msgspec.DecodeError:
+            return PartitionData(number, Code.CORRUPT_MESSAGE)
+        except EXPECTED:
+            return PartitionData(number, Code.STORAGE_ERROR)
+    return PartitionData(number, Code.NONE, bounds.next, bounds.next, bounds.first, records=records)
+
+
+async def _convert(broker: OwnBroker, page: Fetched) -> bytes:
+    if sum(batch.count for batch in page.batches if batch.format != KAFKA) <= CONVERTED_AT_ONCE:
+        return page_for_kafka(page, NO_EPOCH)
+    return await trio.to_thread.run_sync(page_for_kafka, page, NO_EPOCH, limiter=broker.threads)
+
+
+async def _bounds(broker: OwnBroker, topic: TopicInfo, number: int, offset: int) -> Bounds | None:
+    """The offsets that exist. A client may know newer ones from another node than this one has; None if no
+    leader says whether they exist. Told that they do not, clients would begin anew."""
+    node = broker.node
+    with node.database.read() as rows:
+        bounds = node.get(Topics).bounds(rows, topic, number)
+    if offset > bounds.next:
+        is_current = await node.database.catch_up(None, (partition_of(topic.log_id(number)),))
+        with node.database.read() as rows:
+            bounds = node.get(Topics).bounds(rows, topic, number)
+        if offset > bounds.next and not is_current:
+            return None
+    return bounds
+
+
+# --- offsets by time -----------------------------------------------------------------------------------
+async def list_offsets(broker: OwnBroker, call: Call, request: ListOffsetsRequest) -> ListOffsetsResponse:
+    check_places((topic.name, one.partition_index) for topic in request.topics for one in topic.partitions)
+    found = await broker.find_all((topic.name for topic in request.topics), call.user)
+    topics = []
+    for topic in request.topics:
+        partitions = []
+        for one in topic.partitions:
+            await trio.lowlevel.checkpoint()
+            if known := found.get(topic.name):
+                partitions.append(await _find_offset(broker, call, known, one))
+            else:
+                code = found.absence(Code.NOT_LEADER)
+                partitions.append(ListOffsetsPartitionResponse(one.partition_index, code))
+        topics.append(ListOffsetsTopicResponse(topic.name, tuple(partitions)))
+    return ListOffsetsResponse(0, tuple(topics))
+
+
+async def _find_offset(
+    broker: OwnBroker, call: Call, topic: TopicInfo, one: ListOffsetsPartition
+) -> ListOffsetsPartitionResponse:
+    number, at_ms, node = one.partition_index, one.timestamp, broker.node
+    if not _exists(topic, number):
+        return ListOffsetsPartitionResponse(number, Code.UNKNOWN_TOPIC)
+    home = partition_of(topic.log_id(number))
+    if not await node.database.catch_up(None, (home,)) and at_ms != EARLIEST:
+        return ListOffsetsPartitionResponse(number, Code.NOT_LEADER)
+    with node.database.read() as rows:
+        bounds = node.get(Topics).bounds(rows, topic, number)
+        if at_ms == LATEST:
+            return ListOffsetsPartitionResponse(number, offset=bounds.next, leader_epoch=NO_EPOCH)
+        if at_ms == EARLIEST:
+            return ListOffsetsPartitionResponse(number, offset=bounds.first, leader_epoch=NO_EPOCH)
+        if at_ms == NEWEST:  # times never go back
+            offset = max(bounds.next - 1, bounds.first)
+        else:
+            offset = node.get(Topics).offset_at(rows, topic, number, max(at_ms, 0))
+    if offset >= bounds.next:
+        return ListOffsetsPartitionResponse(number)
+    try:
+        page = await node.get(Topics).read(topic, number, offset, call.user, 1)
+    except EXPECTED:
+        return ListOffsetsPartitionResponse(number, Code.STORAGE_ERROR)
+    found_ms = page.batches[0].at_ms if page.batches else at_ms
+    return ListOffsetsPartitionResponse(number, Code.NONE, found_ms, offset, NO_EPOCH)

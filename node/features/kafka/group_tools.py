@@ -1,0 +1,113 @@
+"""Lists, describes and deletes groups, for tools that show them."""
+
+from typing import Final
+
+import trio
+
+from cluster.partition.commands import Refused
+from node.features.kafka.calls import Call, OwnBroker
+from node.features.kafka.errors import EXPECTED, Code, group_code
+from node.features.kafka.groups import Member, group_id
+from node.features.kafka.messages import (
+    DeletableGroupResult,
+    DeleteGroupsRequest,
+    DeleteGroupsResponse,
+    DescribedGroup,
+    DescribedGroupMember,
+    DescribeGroupsRequest,
+    DescribeGroupsResponse,
+    ListedGroup,
+    ListGroupsRequest,
+    ListGroupsResponse,
+)
+from node.features.kafka.static_members import instance_of
+from node.features.topics.state import kafka_groups
+from node.features.topics.state.offsets import GROUP_NAMES, DeleteGroup, home_of_groups
+from storage.rows import Reader
+
+DESCRIBED_BYTES_MAX: Final = 4 << 20  # of members in one answer; a group may have half of it
+STATES: Final = {  # as Kafka's tools know them
+    kafka_groups.EMPTY: "Empty",
+    kafka_groups.JOINING: "PreparingRebalance",
+    kafka_groups.SYNCING: "CompletingRebalance",
+    kafka_groups.STABLE: "Stable",
+}
+CONSUMER: Final = "consumer"  # the type of groups that only store offsets
+
+
+async def list_groups(broker: OwnBroker, call: Call, request: ListGroupsRequest) -> ListGroupsResponse:
+    """The groups of the account. Tools ask all nodes and put the answers together, so one node lists them."""
+    groups, wanted, home = [], set(request.states_filter), home_of_groups(call.user)
+    with broker.node.database.read() as rows:
+        if not broker.brokers.answers_for_all(rows, home):
+            return ListGroupsResponse(0, Code.NONE, ())
+    if not await broker.node.database.catch_up(None, (home,)):
+        return ListGroupsResponse(0, Code.NOT_COORDINATOR, ())
+    with broker.node.database.read() as rows:
+        for key, id in GROUP_NAMES.scan(rows, call.user, 0):
+            group = kafka_groups.read(rows, id)
+            state = STATES[group.phase]
+            if not wanted or state in wanted:
+                groups.append(ListedGroup(key.name, group.protocol_type or CONSUMER, state))
+    return ListGroupsResponse(0, Code.NONE, tuple(groups))
+
+
+async def describe_groups(
+    broker: OwnBroker, call: Call, request: DescribeGroupsRequest
+) -> DescribeGroupsResponse:
+    groups: list[DescribedGroup] = []
+    left = DESCRIBED_BYTES_MAX
+    is_current = await broker.node.database.catch_up(None, (home_of_groups(call.user),))
+    for name in dict.fromkeys(request.groups):
+        await trio.lowlevel.checkpoint()
+        if left > 0:
+            with broker.node.database.read() as rows:
+                group = _describe(rows, call.user, name)
+            if not is_current:
+                group = DescribedGroup(Code.NOT_COORDINATOR, name, "")
+            left -= sum(len(one.member_metadata) + len(one.member_assignment) for one in group.members)
+        else:
+            group = DescribedGroup(Code.MESSAGE_TOO_LARGE, name, "")
+        groups.append(group)
+    return DescribeGroupsResponse(0, tuple(groups))
+
+
+def _describe(rows: Reader, user: int, name: str) -> DescribedGroup:
+    try:
+        id = group_id(rows, user, name)
+    except Refused:
+        return DescribedGroup(Code.NONE, name, "Dead")  # Kafka's word for groups that do not exist
+    group = kafka_groups.read(rows, id)
+    members = tuple(
+        DescribedGroupMember(
+            member, instance_of(member), one.client, one.host,
+            next((known.metadata for known in one.protocols if known.name == group.protocol), b""),
+            one.assignment,
+        )
+        for member, one in kafka_groups.members_of(rows, id).items()
+    )  # fmt: skip
+    state, kind = STATES[group.phase], group.protocol_type or CONSUMER
+    return DescribedGroup(Code.NONE, name, state, kind, group.protocol, members)
+
+
+async def delete_groups(broker: OwnBroker, call: Call, request: DeleteGroupsRequest) -> DeleteGroupsResponse:
+    """Deletes groups without members."""
+    results = []
+    for name in dict.fromkeys(request.groups_names):
+        await broker.pace("writes", f"user:{call.user}")
+        results.append(DeletableGroupResult(name, await _delete(broker, call, name)))
+    return DeleteGroupsResponse(0, tuple(results))
+
+
+async def _delete(broker: OwnBroker, call: Call, name: str) -> Code:
+    member = Member(broker, call, "")
+    try:
+        id = await member.find(name)
+        with broker.node.database.read() as rows:
+            if kafka_groups.members_of(rows, id):
+                return Code.NON_EMPTY_GROUP
+        await member.do(DeleteGroup(call.user, id), type(None))
+    except EXPECTED as error:
+        code = group_code(error)
+        return Code.GROUP_NOT_FOUND if code is Code.UNKNOWN_MEMBER else code
+    return Code.NONE

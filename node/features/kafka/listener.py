@@ -1,0 +1,141 @@
+"""Accepts Kafka's clients, if `kafka.enabled` is set."""
+
+import ssl
+from functools import partial
+from typing import Any, Final
+
+import trio
+from prometheus_client import Gauge
+
+from node.features.kafka.brokers import Brokers, withdraw
+from node.features.kafka.calls import OwnBroker
+from node.features.kafka.connection import Connection
+from node.features.kafka.sign_in import SignIn, Verifiers
+from node.features.topics.state.kafka_listeners import KafkaListener
+from node.runtime.listeners import open_listeners
+from node.runtime.logs import get_logger
+from node.runtime.node import Node
+from node.runtime.rate_limits import ConnectionLimiter, Proxies
+from node.runtime.settings import Kafka, SettingsError
+
+HANDSHAKE_S: Final = 10.0  # for TLS
+FINISH_S: Final = 2.0  # for requests that were received before the node stops
+ADDRESS_SHARE: Final = 2  # an address may have half of the connections, so that others can still connect
+log = get_logger("kafka")
+
+
+async def run_kafka(
+    node: Node,
+    settings: Kafka,
+    stop: trio.Event,
+    *,
+    task_status: trio.TaskStatus[KafkaListener | None] = trio.TASK_STATUS_IGNORED,
+) -> None:
+    """Serve Kafka's clients until `stop` is set. Reports the address that clients see; None if the listener
+    is off. Raises CannotListen, and SettingsError for unusable TLS files."""
+    if not settings.enabled:
+        task_status.started(None)
+        await withdraw(node)
+        return
+    tls = _tls_context(settings)
+    tcp = await open_listeners(settings.host, settings.port)
+    own = _advertised(settings, tcp[0].socket.getsockname())
+    listener = Listener(node, Brokers(node, own), settings, tls)
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(listener.brokers.announce)
+        async with trio.open_nursery() as connections:
+            async with trio.open_nursery() as accepting:
+                accepting.start_soon(
+                    partial(trio.serve_listeners, listener.serve, tcp, handler_nursery=connections)
+                )
+                log.info("kafka_serving", host=own.host, port=own.port, tls=tls is not None)
+                task_status.started(own)
+                await stop.wait()
+                accepting.cancel_scope.cancel()
+            listener.end()
+            connections.cancel_scope.deadline = trio.current_time() + FINISH_S
+        nursery.cancel_scope.cancel()
+
+
+def _tls_context(settings: Kafka) -> ssl.SSLContext | None:
+    if not settings.tls_cert:
+        return None
+    context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
+    context.minimum_version = ssl.TLSVersion.TLSv1_2
+    try:
+        context.load_cert_chain(settings.tls_cert, settings.tls_key)
+    except OSError as error:  # which names no file
+        files = f"{settings.tls_cert} and {settings.tls_key}"
+        raise SettingsError(f"kafka.tls_cert, kafka.tls_key: {files} cannot be used: {error}") from None
+    return context
+
+
+def _advertised(settings: Kafka, bound: tuple[Any, ...]) -> KafkaListener:
+    if settings.advertise:
+        host, _, port = settings.advertise.rpartition(":")
+        return KafkaListener(host.strip("[]"), int(port))
+    return KafkaListener(settings.host, bound[1])
+
+
+class Listener:
+    def __init__(self, node: Node, brokers: Brokers, settings: Kafka, tls: ssl.SSLContext | None) -> None:
+        self.brokers = brokers
+        self._node = node
+        self._broker = OwnBroker(node, brokers)
+        self._verifiers = Verifiers(node)
+        self._connections_max = settings.connections_max
+        self._addresses = ConnectionLimiter(-(-settings.connections_max // ADDRESS_SHARE), Proxies(()))
+        self._count = 0  # of connections, also those without TLS yet
+        self._tls = tls
+        self._open: set[Connection] = set()
+        registry = node.metrics.registry
+        gauge = Gauge(
+            "heliograph_kafka_connections", "Open connections of Kafka's clients", registry=registry
+        )
+        gauge.set_function(lambda: self._count)
+
+    def end(self) -> None:
+        """Let all connections end after the requests that they have received."""
+        for connection in list(self._open):
+            connection.end("the node stops")
+
+    async def serve(self, tcp: trio.SocketStream) -> None:
+        """Serve one client. An error ends only its own connection."""
+        try:
+            host = str(tcp.socket.getpeername()[0])
+        except OSError:  # it has left
+            await trio.aclose_forcefully(tcp)
+            return
+        if self._count >= self._connections_max or not self._addresses.enter(host):
+            log.warning("kafka_connection_rejected", address=host, connections=self._count)
+            await trio.aclose_forcefully(tcp)
+            return
+        self._count += 1
+        try:
+            await self._serve(tcp, host)
+        finally:
+            self._count -= 1
+            self._addresses.leave(host)
+
+    async def _serve(self, tcp: trio.SocketStream, host: str) -> None:
+        stream: Any = tcp
+        try:
+            if self._tls is not None:
+                stream = trio.SSLStream(tcp, self._tls, server_side=True, https_compatible=True)
+                with trio.fail_after(HANDSHAKE_S):
+                    await stream.do_handshake()
+        except (OSError, trio.BrokenResourceError, trio.TooSlowError) as error:
+            log.debug("kafka_client_left_early", reason=str(error))
+            await trio.aclose_forcefully(tcp)
+            return
+        sign_in = SignIn(self._node, self._verifiers, has_tls=self._tls is not None, host=host)
+        connection = Connection(self._broker, stream, sign_in, host)
+        self._open.add(connection)
+        try:
+            await connection.run()
+        except Exception:
+            log.exception("a Kafka connection failed and was closed")
+        finally:
+            self._open.discard(connection)
+            if connection.reason:
+                log.info("kafka_connection_ended", address=host, reason=connection.reason)

@@ -1,0 +1,51 @@
+"""Live events: one stream for each client, with everything that happens to its user (`node/events/`)."""
+
+from typing import Annotated, Final
+
+import msgspec
+
+from node.features.live_events.service import LiveEvents
+from node.http.problems import Body
+from node.http.request import Request, Response
+from node.http.routes import Routes
+from node.runtime.node import Node
+from node.runtime.problems import Problem
+from node.server.event_streams import EventBody
+
+EVENT_STREAM: Final = "text/event-stream"
+ID_CHARACTERS_MAX: Final = 4096  # 256 offsets of up to 9 bytes, in Base64
+RETRY_AFTER_S: Final = "10"
+HEADERS: Final = (
+    ("Content-Type", EVENT_STREAM),
+    ("Cache-Control", "no-store, no-transform"),  # compression would hold events back
+    ("X-Accel-Buffering", "no"),  # nginx would, too
+)
+
+routes = Routes("events")
+
+
+class EventsQuery(Body, frozen=True):
+    last_event_id: Annotated[str, msgspec.Meta(max_length=ID_CHARACTERS_MAX)] = ""  # if no header can be sent
+    user_id: str = ""  # the stream must be that of this user: somebody else may have signed in since
+
+
+@routes.add(
+    "GET", "/v1/events", "Everything that happens to the user, as server-sent events", query=EventsQuery,
+    answers={200: EVENT_STREAM}, problems=("forbidden", "rate_limited", "unavailable"),
+)  # fmt: skip
+async def events(node: Node, request: Request, query: EventsQuery) -> Response:
+    if request.method == "HEAD":
+        return Response(200, b"", [*HEADERS])
+    live, session = node.get(LiveEvents), request.session
+    if query.user_id not in ("", str(session.user)):
+        raise Problem("forbidden", "another user has signed in")
+    await live.opened()
+    if not live.has_room:
+        detail = "this node has no room for another stream; ask another node"
+        raise Problem("unavailable", detail, {"Retry-After": RETRY_AFTER_S})
+    if not live.has_room_for(session.user):
+        detail = "you have too many event streams; end one of them"
+        raise Problem("rate_limited", detail, {"Retry-After": RETRY_AFTER_S})
+    # Browsers send the header when they reconnect, with the address of their first request.
+    last_id = request.header("last-event-id") or query.last_event_id
+    return Response(200, EventBody(live, session.user, session.session, last_id), [*HEADERS])

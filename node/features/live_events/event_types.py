@@ -1,0 +1,40 @@
+"""Defines the parts of an event type. `__init__.py` explains how to add one. Pure."""
+
+from collections.abc import Callable, Iterable
+from typing import Any, NamedTuple
+
+import msgspec
+
+from node.features.posts.reads import visible_entries
+from node.social.people import AvatarUrl, ShortUser, short_users
+from storage.rows import Reader
+
+
+class FollowersOf(NamedTuple):
+    """Recipients: an author and everybody who follows them."""
+
+    author: int
+
+
+Recipients = FollowersOf | Iterable[int]
+
+
+class View(NamedTuple):
+    """The source of contents: the rows at the time of the delivery."""
+
+    rows: Reader
+    avatar_url: AvatarUrl
+    level: int  # the cluster's feature level
+
+    def person(self, user: int, viewer: int) -> ShortUser | None:
+        """The user as lists show them to the viewer; None if they are hidden from each other."""
+        if user != viewer and not visible_entries(self.rows, viewer, iter([(0, user, None)]), 1)[0]:
+            return None
+        return short_users(self.rows, [user], self.avatar_url).get(user)
+
+
+class EventType(NamedTuple):
+    name: str
+    change: type[Any]
+    recipients: Callable[[Reader, Any], Recipients]
+    content: Callable[[View, Any, int], msgspec.Struct | None]

@@ -1,0 +1,20 @@
+"""Installs the feature."""
+
+from node.features.installation import App
+from node.features.live_events import api, social_events
+from node.features.live_events.service import LiveEvents
+from node.runtime.tokens import event_secret
+
+
+def install(app: App) -> None:
+    node, http = app.node, app.node.settings.http
+    events = LiveEvents(
+        node.database.read, node.avatar_url, event_secret(app.secret), node.partitions,
+        http.event_streams_max, lambda: node.engine.level,
+    )  # fmt: skip
+    events.add_types(*social_events.EVENT_TYPES)
+    app.add(events)
+    node.engine.on_changes(events.changed)
+    node.engine.on_installed(events.installed)
+    app.run(events.run, node.stopping, http.ready_delay_s)
+    app.serve(api.routes)

@@ -1,0 +1,155 @@
+"""Events about posts, likes, comments and followers. Pure."""
+
+from typing import Final
+
+import msgspec
+
+from node.features.live_events.event_types import EventType, FollowersOf, View
+from node.features.posts.reads import CommentView, comment_view
+from node.social import changes
+from node.social.feature_levels import Level
+from node.social.keys import CommentKey, FollowerKey, FollowRequestKey, LikeKey, PostKey, UserKey
+from node.social.people import ShortUser, rfc3339
+from node.social.records import COMMENTS, FOLLOW_REQUESTS, FOLLOWERS, LIKES, POSTS, USERS
+from node.social.visibility import audiences, find_post, is_addressed
+from storage.ids import time_of
+from storage.rows import Reader
+
+
+class PostEvent(msgspec.Struct, frozen=True):
+    """A new post of the user, or of somebody whom they follow."""
+
+    post_id: str
+    user: ShortUser
+    published_at: str
+
+
+class RemovedEvent(msgspec.Struct, frozen=True):
+    """Such a post was deleted or hidden."""
+
+    post_id: str
+
+
+class LikeEvent(msgspec.Struct, frozen=True):
+    """Somebody likes a post of the user."""
+
+    post_id: str
+    user: ShortUser
+    like_count: int
+
+
+class CommentEvent(msgspec.Struct, frozen=True):
+    """Somebody commented on a post of the user."""
+
+    comment: CommentView
+    comment_count: int
+
+
+class FollowEvent(msgspec.Struct, frozen=True):
+    """A new follower, or a new request."""
+
+    user: ShortUser
+
+
+# --- posts ---------------------------------------------------------------------------------------------
+def _followers(
+    _: Reader,
+    change: changes.Published | changes.PostGone | changes.Withdrawn | changes.AudienceNarrowed,
+) -> FollowersOf:
+    return FollowersOf(change.author)
+
+
+def _published(view: View, change: changes.Published, viewer: int) -> PostEvent | None:
+    post = find_post(view.rows, change.post, viewer)
+    user = view.person(change.author, viewer)
+    if post is None or user is None or post.published != change.published:
+        return None
+    return PostEvent(str(change.post), user, rfc3339(time_of(change.published)))
+
+
+def _gone(view: View, change: changes.PostGone, viewer: int) -> RemovedEvent | None:
+    """Only for those who could see the post. Its row may be deleted already."""
+    if change.audience not in audiences(view.rows, change.author, viewer):
+        return None
+    return _removed(view, change.post, viewer)
+
+
+def _withdrawn(view: View, change: changes.Withdrawn, viewer: int) -> RemovedEvent | None:
+    """Posts of deleted accounts get no `PostGone`, and none does in a cluster with older nodes."""
+    author = USERS.get(view.rows, UserKey(change.author))
+    if author is not None and author.state != "deleted":
+        post = POSTS.get(view.rows, PostKey(change.post))
+        is_hidden = post is not None and not is_addressed(view.rows, post, viewer)
+        if is_hidden or view.level >= Level.TOPICS:
+            return None
+    return _removed(view, change.post, viewer)
+
+
+def _narrowed(view: View, change: changes.AudienceNarrowed, viewer: int) -> RemovedEvent | None:
+    """Only for those who could see the post before."""
+    if change.before not in audiences(view.rows, change.author, viewer):
+        return None
+    return _removed(view, change.post, viewer)
+
+
+def _removed(view: View, post_id: int, viewer: int) -> RemovedEvent | None:
+    post = find_post(view.rows, post_id, viewer)
+    return None if post is not None and post.published else RemovedEvent(str(post_id))
+
+
+# --- the author of a post ------------------------------------------------------------------------------
+def _author(_: Reader, change: changes.Liked | changes.Commented) -> tuple[int, ...]:
+    return (change.author,) if change.user != change.author else ()
+
+
+def _liked(view: View, change: changes.Liked, viewer: int) -> LikeEvent | None:
+    like = LIKES.get(view.rows, LikeKey(change.post, change.user))
+    post = find_post(view.rows, change.post, viewer)
+    if like is None or like.version != change.version or post is None:
+        return None
+    user = view.person(change.user, viewer)
+    return LikeEvent(str(change.post), user, post.likes) if user else None
+
+
+def _commented(view: View, change: changes.Commented, viewer: int) -> CommentEvent | None:
+    comment = COMMENTS.get(view.rows, CommentKey(change.post, change.comment))
+    post = find_post(view.rows, change.post, viewer)
+    user = view.person(change.user, viewer)
+    if comment is None or post is None or user is None:
+        return None
+    return CommentEvent(comment_view(change.comment, change.post, comment, user), post.comments)
+
+
+# --- followers -----------------------------------------------------------------------------------------
+def _followed(_: Reader, change: changes.Followed) -> tuple[int, ...]:
+    return (change.author,) if change.granted else ()
+
+
+def _requested(_: Reader, change: changes.Followed) -> tuple[int, ...]:
+    return () if change.granted else (change.author,)
+
+
+def _follower(view: View, change: changes.Followed, viewer: int) -> FollowEvent | None:
+    if not FOLLOWERS.has(view.rows, FollowerKey(viewer, change.viewer)):
+        return None
+    user = view.person(change.viewer, viewer)
+    return FollowEvent(user) if user else None
+
+
+def _request(view: View, change: changes.Followed, viewer: int) -> FollowEvent | None:
+    if not FOLLOW_REQUESTS.has(view.rows, FollowRequestKey(viewer, change.viewer)):
+        return None
+    user = view.person(change.viewer, viewer)
+    return FollowEvent(user) if user else None
+
+
+EVENT_TYPES: Final = (
+    EventType("post", changes.Published, _followers, _published),
+    EventType("post_removed", changes.PostGone, _followers, _gone),
+    EventType("post_removed", changes.Withdrawn, _followers, _withdrawn),
+    EventType("post_removed", changes.AudienceNarrowed, _followers, _narrowed),
+    EventType("like", changes.Liked, _author, _liked),
+    EventType("comment", changes.Commented, _author, _commented),
+    EventType("follow", changes.Followed, _followed, _follower),
+    EventType("follow_request", changes.Followed, _requested, _request),
+)

@@ -1,0 +1,15 @@
+"""Installs the feature."""
+
+from node.features.installation import App
+from node.features.mail.mailer import Mailer
+from node.features.mail.sender import Sender
+
+
+def install(app: App) -> None:
+    node = app.node
+    mailer = Mailer(
+        node.settings.mail, node.settings.http, node.database, node.site, node.signer, node.partitions
+    )
+    sender = Sender(mailer, node.database, app.partitions)
+    app.add(mailer, sender)
+    app.run(sender.run)

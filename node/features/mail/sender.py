@@ -1,0 +1,139 @@
+"""Sends waiting mails, on every node that has a mail server.
+
+The node that leads a partition sends its mails. Others wait a while first: it may have no mail server. Each
+mail is claimed with a command before it is sent (`queue_commands.py`), so two nodes do not send the
+same one.
+"""
+
+from collections.abc import Iterable
+from typing import Final
+
+import msgspec
+import trio
+
+from cluster.clock import now_ms, now_s
+from cluster.partition.commands import Refused
+from cluster.replication.engine import Stopped
+from cluster.replication.waiters import Postponed
+from node.features.mail import queue_commands as mail_queue
+from node.features.mail.mailer import LINK, Mailer, link_path
+from node.features.mail.queue_commands import Claimed, ClaimMail, Letter, Mail, ReportMail
+from node.features.mail.smtp import Undeliverable, compose, deliver
+from node.runtime import supervision
+from node.runtime.database import Database
+from node.runtime.logs import get_logger
+from storage.ids import partition_of
+from storage.shard import DAMAGE
+
+POLL_INTERVAL_S: Final = 2.0  # reads one row of each partition: 2 ms for all 256
+TAKE_OVER_MS: Final = 10_000
+PARALLEL_MAX: Final = 4  # connections to the mail server
+ATTEMPT_S: Final = (
+    270.0  # for one mail, after which the claim is nearly over (`node/features/mail/queue_commands.py`)
+)
+REPORT_RETRY_S: Final = 2.0
+REPORTS_MAX: Final = 60  # afterwards, the claim is nearly over
+
+WRITE_ERRORS: Final = (Refused, Postponed, Stopped)
+log = get_logger("mail")
+
+
+class Statistics(msgspec.Struct, frozen=True):
+    """Since the start."""
+
+    sent: int
+    postponed: int  # attempts that will be repeated
+    failed: int
+
+
+class Sender:
+    def __init__(self, mailer: Mailer, database: Database, partitions: Iterable[int]) -> None:
+        self._mailer = mailer
+        self._database = database
+        self._partitions = tuple(partitions)
+        self._counts = {"sent": 0, "retry": 0, "failed": 0}
+        self.trouble = ""  # why the last mail could not be sent; empty if it was
+
+    def statistics(self) -> Statistics:
+        return Statistics(self._counts["sent"], self._counts["retry"], self._counts["failed"])
+
+    async def run(self) -> None:
+        """Run until cancelled."""
+        if not self._mailer.settings.host:
+            return
+        while True:
+            self._mailer.queued = trio.Event()
+            if found := self._due():
+                async with trio.open_nursery() as batch:
+                    for user, number, mail in found[:PARALLEL_MAX]:
+                        batch.start_soon(self._send, user, number, mail)
+            if len(found) <= PARALLEL_MAX:
+                with trio.move_on_after(POLL_INTERVAL_S):
+                    await self._mailer.queued.wait()
+
+    def _due(self) -> list[tuple[int, int, Mail]]:
+        engine, now, found = self._database.router.engine, now_ms(), []
+        with self._database.read() as rows:
+            for partition in self._partitions:
+                since = now if engine.leads(partition) else now - TAKE_OVER_MS
+                try:
+                    found += mail_queue.due(rows, partition, since, PARALLEL_MAX + 1)
+                except DAMAGE as damage:  # `shard_watch` reports it, and has it repaired
+                    log.debug("mails_unreadable", partition=partition, reason=str(damage))
+        return found
+
+    async def _send(self, user: int, number: int, mail: Mail) -> None:
+        home = partition_of(user)
+        try:
+            claim = ClaimMail(user, number, mail.due_ms)
+            attempt = (await self._database.do(home, claim, Claimed, grows=False)).result.attempt
+        except WRITE_ERRORS as error:
+            log.info("mail_postponed", reason=str(error))
+            await trio.sleep(REPORT_RETRY_S)
+            return
+        if not attempt:
+            return
+        outcome, reason = "sent", ""
+        try:
+            await self.deliver(mail, user, f"{number:x}")
+        except Undeliverable as error:
+            outcome, reason = "failed" if error.is_final else "retry", str(error)
+            log.warning("mail_not_sent", attempt=attempt, is_final=error.is_final, reason=reason)
+        except Exception as error:  # noqa: BLE001  # the other mails go on
+            supervision.report("mail", error)
+            outcome, reason = "failed", "the mail could not be composed"
+        self.trouble = reason
+        self._counts[outcome] += 1
+        await self._report(home, ReportMail(user, number, attempt, outcome, reason))
+
+    async def deliver(self, mail: Mail, user: int, id: str) -> None:
+        """Raises Undeliverable."""
+        mailer, text = self._mailer, mail.letter.text
+        if mail.link:
+            path = link_path(mailer.signer, mail.link, user, mail.number)
+            text = text.replace(LINK, mailer.public_url + path)
+        site = mailer.words("")("name")
+        message = compose(mailer.settings, site, mail.to, mail.letter.subject, text, id, now_s())
+        with trio.move_on_after(ATTEMPT_S) as attempt:
+            await trio.to_thread.run_sync(deliver, mailer.settings, message, abandon_on_cancel=True)
+        if attempt.cancelled_caught:
+            raise Undeliverable(f"the mail server did not accept the mail within {ATTEMPT_S:g} s")
+
+    async def test(self, address: str) -> None:
+        """Send a mail at once. Raises Undeliverable."""
+        t = self._mailer.words("")
+        letter = Letter(
+            t("mail_test_subject", site=t("name")), t("mail_test", url=self._mailer.public_url) + "\n"
+        )
+        await self.deliver(Mail(address, letter, "", 0, 0, 0, 0), 0, f"test-{now_ms():x}")
+
+    async def _report(self, home: int, report: ReportMail) -> None:
+        """Without the report, the mail would be sent again, so it is repeated while the claim is valid."""
+        for _ in range(REPORTS_MAX):
+            try:
+                await self._database.do(home, report, grows=False)
+                await self._database.visible(home)
+                return
+            except WRITE_ERRORS as error:
+                log.info("mail_report_postponed", reason=str(error))
+                await trio.sleep(REPORT_RETRY_S)

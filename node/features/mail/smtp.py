@@ -1,0 +1,161 @@
+"""Gives one mail to the site's mail server, with Python's smtplib in a worker thread."""
+
+import os
+import re
+import smtplib
+import ssl
+from base64 import b64encode
+from contextlib import suppress
+from datetime import UTC, datetime
+from email import policy
+from email.message import EmailMessage
+from email.utils import format_datetime, formataddr
+from pathlib import Path
+from typing import Final
+
+from node.runtime.settings import Mail as MailSettings
+from node.runtime.text_input import NotText, first_line
+
+PASSWORD: Final = "HELIOGRAPH_MAIL_PASSWORD"  # an environment variable
+RESPONSE_TIMEOUT_S: Final = (
+    20.0  # of each step of the conversation before the mail, of which there are about five
+)
+# A mail server may look for viruses and spam before it accepts a mail. If the node gave up earlier, it would
+# send the same mail again and again. RFC 5321 recommends ten minutes, but another node takes over after five.
+ACCEPT_TIMEOUT_S: Final = 150.0
+QUIT_TIMEOUT_S: Final = 5.0
+REASON_MAX: Final = 250  # characters
+# Not every mail server accepts bytes above 127.
+ASCII: Final = policy.SMTP.clone(cte_type="7bit")
+_SPECIALS: Final = re.compile(r'[()<>@,:;".\[\]\\]')  # RFC 5322 §3.2.3
+# Explanations of errors of OpenSSL.
+_HINTS: Final = {
+    "WRONG_VERSION_NUMBER": "it does not begin with TLS: set mail.security to starttls, or use port 465",
+    "timed out": "if it expects TLS at once, as on port 465, set mail.security to tls",
+}
+SIGN_IN_NEEDED: Final = 530
+_STATUS: Final = re.compile(r"\s*#?([245]\.\d{1,3}\.\d{1,3})\b")  # RFC 3463
+# The sender's address, a full mailbox or system, limits for senders, routing, policies.
+_PASSING_STATUS: Final = re.compile(r"4\..*|5\.(1\.(7|8|90)|2\.(2|12[12]|252)|3\.[125]|4\.[3-7]|7\.\d+)")
+_PASSING_WORDS: Final = re.compile(r"quota|limit exceeded|(daily|rate|sending) limit|too many|relay", re.I)
+_ADDRESS: Final = re.compile(r"(?<![^\s<>()])[^\s<>()]+@[^\s<>()]+")  # the first part keeps it fast
+
+
+class Undeliverable(Exception):
+    """The mail was not accepted. The message says why, without the address. `is_final`: another attempt is
+    useless."""
+
+    def __init__(self, reason: str, *, is_final: bool = False) -> None:
+        super().__init__(reason)
+        self.is_final = is_final
+
+
+def compose(
+    settings: MailSettings, site: str, to: str, subject: str, text: str, id: str, now_s: int
+) -> EmailMessage:
+    """`id` is the same for each attempt, so that mail servers recognise a repetition."""
+    message = EmailMessage(ASCII)
+    # Python 3.11 does not quote a comma next to an encoded word, so the header would have two senders.
+    name = site if site.isascii() else _SPECIALS.sub(" ", site)
+    message["From"] = formataddr((" ".join(name.split()), settings.sender))
+    message["To"] = to
+    message["Subject"] = " ".join(subject.split())
+    message["Date"] = format_datetime(datetime.fromtimestamp(now_s, UTC))
+    message["Message-ID"] = f"<{id}@{settings.sender.rpartition('@')[2]}>"
+    message["Auto-Submitted"] = "auto-generated"  # no answers from holiday notices (RFC 3834)
+    message.set_content(text)
+    return message
+
+
+def deliver(settings: MailSettings, message: EmailMessage) -> None:
+    """Blocks until the mail server has accepted the mail. Raises Undeliverable."""
+    to = message["To"]
+    try:
+        server = _connected(settings)
+        try:
+            if settings.user:
+                _sign_in(server, settings.user, _password(settings))
+            if server.sock is not None:
+                server.sock.settimeout(ACCEPT_TIMEOUT_S)
+            server.send_message(message, settings.sender, [to])
+        finally:
+            _leave(server)
+    except smtplib.SMTPRecipientsRefused as error:
+        code, reply = next(iter(error.recipients.values()))
+        raise _refused(code, reply, is_final=_is_final(code, reply)) from None
+    except smtplib.SMTPDataError as error:
+        code, text = error.smtp_code, error.smtp_error
+        raise _refused(code, text, is_final=_is_final(code, text)) from None
+    except smtplib.SMTPResponseException as error:  # the sign-in, the sender, or the connection
+        raise _refused(error.smtp_code, error.smtp_error, is_final=False) from None
+    except (OSError, NotText, ValueError, smtplib.SMTPException) as error:
+        reason = str(error) or type(error).__name__
+        reason += next((f" ({hint})" for sign, hint in _HINTS.items() if sign in reason), "")
+        raise Undeliverable(f"{settings.host}:{settings.port}: {_clean(reason)}") from None
+
+
+def _connected(settings: MailSettings) -> smtplib.SMTP:
+    name = settings.sender.rpartition("@")[2]  # otherwise, smtplib looks its own name up
+    if settings.security == "tls":
+        context = ssl.create_default_context()
+        return smtplib.SMTP_SSL(
+            settings.host, settings.port, name, timeout=RESPONSE_TIMEOUT_S, context=context
+        )
+    server = smtplib.SMTP(settings.host, settings.port, name, timeout=RESPONSE_TIMEOUT_S)
+    if settings.security == "starttls":
+        try:
+            server.starttls(context=ssl.create_default_context())
+        except BaseException:
+            server.close()
+            raise
+    return server
+
+
+def _sign_in(server: smtplib.SMTP, user: str, password: str) -> None:
+    """smtplib only knows passwords in ASCII, and its error would name the letter that is not."""
+    if (user + password).isascii():
+        server.login(user, password)
+        return
+    server.ehlo_or_helo_if_needed()
+    response = b64encode(f"\0{user}\0{password}".encode()).decode()  # RFC 4616
+    code, reply = server.docmd("AUTH", f"PLAIN {response}")
+    if code != 235:
+        raise smtplib.SMTPAuthenticationError(code, reply)
+
+
+def _leave(server: smtplib.SMTP) -> None:
+    """End the connection. Whether the mail was accepted is known already, whatever the server answers now."""
+    with suppress(OSError, smtplib.SMTPException):
+        if server.sock is not None:
+            server.sock.settimeout(QUIT_TIMEOUT_S)
+        server.quit()
+    server.close()
+
+
+def _password(settings: MailSettings) -> str:
+    """Read each time, because the file may have been replaced. Raises OSError, NotText, ValueError."""
+    if not settings.password_file:
+        if found := os.environ.get(PASSWORD):
+            return found
+        raise ValueError(f"mail.user is set without a password: set mail.password_file or {PASSWORD}")
+    with Path(settings.password_file).open("rb") as file:
+        return first_line(file)
+
+
+def _is_final(code: int, reply: bytes | str) -> bool:
+    """Whether the recipient or the mail itself is refused. Other causes pass, or the operator ends them."""
+    text = reply.decode("utf-8", "replace") if isinstance(reply, bytes) else reply
+    status = _STATUS.match(text)
+    if code < 500 or code == SIGN_IN_NEEDED:
+        return False
+    return not (_PASSING_STATUS.fullmatch(status[1]) if status else _PASSING_WORDS.search(text))
+
+
+def _refused(code: int, reply: bytes | str, *, is_final: bool) -> Undeliverable:
+    text = reply.decode("utf-8", "replace") if isinstance(reply, bytes) else reply
+    return Undeliverable(f"the mail server answered {code}: {_clean(text)}", is_final=is_final)
+
+
+def _clean(text: str) -> str:
+    """One line without mail addresses, which must not be in logs."""
+    return _ADDRESS.sub("(address)", " ".join(text.split()))[:REASON_MAX]

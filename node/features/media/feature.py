@@ -1,0 +1,70 @@
+"""Installs the feature."""
+
+from node.blobs.gc import has_come
+from node.blobs.receiver import UploadReceiver
+from node.blobs.services import BlobServices
+from node.blobs.worker_files import PhotoFiles
+from node.features.checks.site_checks import SiteChecks
+from node.features.installation import App, ReadApp
+from node.features.media import (
+    addresses_api,
+    admin_api,
+    api,
+    files_api,
+    resumable_upload_commands,
+    tus_api,
+    upload_commands,
+    uploads_api,
+)
+from node.features.media.accepted_types import AcceptedTypes
+from node.features.media.derived_files import DERIVED_POOL, DerivedFiles
+from node.features.media.job_runner import JobRunner, Tries
+from node.features.media.part_receiver import PartReceiver
+from node.features.media.remaker import Remaker
+from node.features.video.early_copies import EarlyCopies
+from node.features.video.remake import VideoRemaker
+from node.features.video.tasks import VideoTasks
+from node.images.worker_pool import Pool
+
+
+def install_reads(app: ReadApp) -> None:
+    app.serve(files_api.routes)
+
+
+def install(app: App) -> None:
+    node, settings = app.node, app.node.settings.media
+    database, directory, work = node.database, node.directory, node.directory.work
+    fetching, receiver = node.get(BlobServices).fetching, node.get(UploadReceiver)
+    files, video_tasks = node.get(PhotoFiles), node.get(VideoTasks)
+    jobs = JobRunner(
+        database, receiver, node.blobs, fetching, node.get(Pool), work,
+        f"{directory.identity.node_id}/{directory.boots}", settings.workers or 2,
+        Tries(settings.job_attempts_max, int(settings.job_backoff_s * 1000)), video_tasks,
+        node.get(SiteChecks).lists, node.get(EarlyCopies).prepare,
+    )  # fmt: skip
+    pool = app.open_pool(DERIVED_POOL)  # its own, so that new photos never wait for larger sizes
+    derived = DerivedFiles(database, receiver, files, pool, work, lambda: jobs.statistics().running)
+    remaker = Remaker(
+        database, receiver, files, pool, work,
+        lambda: bool(jobs.statistics().running or derived.statistics().waiting),
+        VideoRemaker(database, receiver, video_tasks, node.engine.leads),
+    )  # fmt: skip
+    parts = PartReceiver(database, node.blobs, receiver, fetching, AcceptedTypes(settings))
+    app.add(jobs, derived, remaker, parts)
+    app.peers.append(jobs)
+    node.engine.on_changes(derived.changed)
+    app.starts.append(parts.run)
+    app.lead(jobs)
+    app.lead(remaker)
+    app.run(derived.run)
+    app.expire(has_come(upload_commands.next_expiry_ms), upload_commands.ExpireUploads())
+    app.expire(
+        has_come(resumable_upload_commands.next_expiry_ms), resumable_upload_commands.ExpireResumable()
+    )
+    app.serve(
+        addresses_api.routes,
+        admin_api.routes,
+        api.routes,
+        tus_api.routes,
+        uploads_api.routes,
+    )

@@ -1,0 +1,32 @@
+"""Serves the files of photos and videos. `node/http/media_files.py` decides who may read them."""
+
+from functools import partial
+from typing import Final
+
+from node.blobs.opening import open_blob
+from node.http.files import answer_file
+from node.http.media_files import ViewQuery, resolve_current
+from node.http.part_files import answer_parts
+from node.http.request import Request, Response
+from node.http.routes import Routes
+from node.runtime.logs import get_logger
+from node.runtime.node import ForMainProcess, Node, ReadNode
+
+MEDIA_ROUTE: Final = "/media/<name>"
+
+log = get_logger("media")
+routes = Routes("media")
+
+
+@routes.add(
+    "GET", MEDIA_ROUTE, "The file of a photo in one of its sizes", query=ViewQuery,
+    answers={200: "image/*", 206: "image/*", 304: None}, sign_in="ignored", limit="none",
+    problems=("not_found", "range_not_satisfiable"),
+)  # fmt: skip
+async def blob(node: ReadNode, request: Request, name: str) -> Response:
+    digest, etag, headers, parts = await resolve_current(node, request, name)
+    if parts is not None:
+        if not isinstance(node, Node):
+            raise ForMainProcess
+        return await answer_parts(request, parts, partial(open_blob, node), etag=etag, headers=headers)
+    return answer_file(request, await open_blob(node, digest), etag=etag, headers=headers)

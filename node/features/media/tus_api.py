@@ -1,0 +1,304 @@
+"""Resumable uploads with the protocol tus 1.0 (https://tus.io/protocols/resumable-upload), at /v1/uploads.
+
+The extensions are creation, creation-with-upload, concatenation, termination, expiration and checksum. Any
+node can continue an upload. When all bytes are stored, the upload is the medium with the same id.
+"""
+
+from base64 import b64decode
+from email.utils import formatdate
+from typing import Final
+
+import msgspec
+
+from cluster.clock import now_ms, now_s
+from node.blobs.receiver import TooLarge, provisional_number
+from node.features.media import resumable_upload_commands as uploads
+from node.features.media.accepted_types import TypeNotAccepted
+from node.features.media.job_runner import JobRunner
+from node.features.media.part_receiver import CHECKSUMS, Checksum, PartReceiver
+from node.features.media.resumable_upload_commands import Begun, Resumable
+from node.http.bodies import stream
+from node.http.consistency import add_token
+from node.http.forwarded import answer_problem as answer
+from node.http.idempotency import IdempotencyKeys
+from node.http.request import Request, Response, empty, render
+from node.http.routes import Routes
+from node.runtime.database import Behind
+from node.runtime.node import Node, ReadNode
+from node.runtime.problems import Problem
+from node.social.feature_levels import Level
+from node.social.people import rfc3339
+from storage.ids import IdError, parse_id, partition_of
+
+VERSION: Final = "1.0.0"
+EXTENSIONS: Final = "creation,creation-with-upload,concatenation,termination,expiration,checksum"
+BODY_TYPE: Final = "application/offset+octet-stream"
+PATH: Final = "/v1/uploads"
+FINAL: Final = "final;"
+LENGTH_DIGITS_MAX: Final = 18
+# A request with fewer bytes counts as a write, because it may take as much work as a whole part.
+SMALL_BYTES: Final = 1 << 20
+
+
+def answer_problem(node: ReadNode, request: Request, problem: Problem) -> Response:
+    """Problems with the header that clients expect in all responses."""
+    return answer(node, request, problem).add("Tus-Resumable", VERSION)
+
+
+routes = Routes("media", answer_problem)
+
+
+class UploadState(msgspec.Struct, frozen=True):
+    upload_id: str
+    size: int
+    offset: int  # bytes that are stored
+    expires_at: str
+    media_id: str | None  # once all bytes are stored
+
+
+@routes.add(
+    "OPTIONS", PATH, "What resumable uploads (tus) support", answers={204: None}, sign_in="ignored",
+    limit="none", allows_slash=True,
+)  # fmt: skip
+def describe(node: Node) -> Response:
+    return Response(
+        204,
+        headers=[
+            ("Tus-Resumable", VERSION),
+            ("Tus-Version", VERSION),
+            ("Tus-Extension", EXTENSIONS),
+            ("Tus-Checksum-Algorithm", ",".join(CHECKSUMS)),
+            ("Tus-Max-Size", str(node.get(PartReceiver).types.bytes_max)),
+        ],
+    )
+
+
+@routes.add(
+    "POST", PATH, "Begin a resumable upload (tus), or join partial ones", answers={201: None},
+    problems=(
+        "invalid_field", "length_required", "not_found", "conflict", "quota_reached", "too_many_uploads",
+        "too_large", "unsupported_media", "too_slow", "size_mismatch",
+        "checksum_mismatch",
+    ),
+    idempotent_by_key=True, allows_slash=True,  # the documentation of all clients shows it with a slash
+)  # fmt: skip
+async def begin(node: Node, request: Request, idempotency: IdempotencyKeys, viewer: int) -> Response:
+    check_version(node, request)
+    metadata, concat = request.header("upload-metadata") or "", request.header("upload-concat") or ""
+    if concat.startswith(FINAL):
+        return await join(node, request, viewer, concat.removeprefix(FINAL).split(), metadata)
+    if concat not in ("", "partial"):
+        raise Problem("invalid_field", "Upload-Concat: expected partial, or final; and addresses of uploads")
+    size = length_in(request, "upload-length")
+    check_size(node, size, metadata, is_partial=bool(concat))
+    if not concat:
+        count_upload(node, request)
+    node.database.require_space()
+    media = node.settings.media
+    command = uploads.BeginUpload(
+        viewer, size, bool(concat), metadata, provisional_number(), media.unfinished_uploads_max,
+        media.account_bytes_max,
+    )  # fmt: skip
+    # Without the number, which is different in each attempt.
+    wanted = msgspec.msgpack.encode((size, concat, metadata))
+    async with idempotency.once(request, wanted) as retry:
+        done = await node.database.do(partition_of(viewer), command, Begun, by=viewer, retry=retry)
+    add_token(request, done)
+    begun = done.result
+    headers = [("Location", address(node, begun.upload)), ("Upload-Expires", http_date(begun.expires_ms))]
+    if request.mimetype == BODY_TYPE:
+        await node.database.require_visible(partition_of(viewer))
+        found = state_of(node, viewer, begun.upload)
+        if found is not None and found.offset == 0:  # else this is a retry
+            await receive(node, request, viewer, begun.upload, found)
+        headers.append(("Upload-Offset", str(await stored_bytes(node, viewer, begun.upload))))
+    return Response(201, headers=headers)
+
+
+async def join(node: Node, request: Request, viewer: int, addresses: list[str], metadata: str) -> Response:
+    if request.header("upload-length") is not None:
+        raise Problem("invalid_field", "Upload-Length: the length of joined uploads is the sum of theirs")
+    count_upload(node, request)
+    done = await node.get(PartReceiver).join(viewer, tuple(map(id_in, addresses)), metadata)
+    add_token(request, done)
+    node.get(JobRunner).wake(done.result.upload)
+    expires = http_date(done.result.expires_ms)
+    headers = [("Location", address(node, done.result.upload)), ("Upload-Expires", expires)]
+    return Response(201, headers=headers)
+
+
+@routes.add(
+    "GET", PATH + "/<id:media_id>", "How much of a resumable upload is stored", answers={200: UploadState},
+    problems=("not_found", "conflict"),
+)  # fmt: skip
+async def look(node: Node, request: Request, viewer: int, media_id: int) -> Response:
+    if request.method == "HEAD":  # the client is about to continue, so the offset must not change any more
+        check_version(node, request)
+        await node.get(PartReceiver).interrupt(viewer, media_id)
+    found = await find(node, request, viewer, media_id)
+    media = str(found.media) if found.media else None
+    state = UploadState(str(media_id), found.size, found.offset, rfc3339(found.expires_ms), media)
+    response = render(state)
+    response.headers += [
+        ("Upload-Offset", str(found.offset)),
+        ("Upload-Length", str(found.size)),
+        ("Upload-Expires", http_date(found.expires_ms)),
+    ]
+    if found.metadata:
+        response.add("Upload-Metadata", found.metadata)
+    if found.form == uploads.PARTIAL:
+        response.add("Upload-Concat", "partial")
+    elif found.form == uploads.JOINED:
+        response.add("Upload-Concat", FINAL + " ".join(address(node, one) for one in found.joined))
+    return response.add("Tus-Resumable", VERSION)
+
+
+@routes.add(
+    "PATCH", PATH + "/<id:media_id>", "Continue a resumable upload (tus)", upload=BODY_TYPE,
+    answers={204: None}, limit="reads",
+    problems=(
+        "not_found", "conflict", "invalid_field", "length_required", "size_mismatch", "checksum_mismatch",
+        "forbidden",
+    ),
+)  # fmt: skip
+async def append(node: Node, request: Request, viewer: int, media_id: int) -> Response:
+    check_version(node, request)
+    if request.mimetype != BODY_TYPE:
+        raise Problem("unsupported_media", f"send the next bytes as {BODY_TYPE}")
+    offset = length_in(request, "upload-offset")
+    found = await find(node, request, viewer, media_id)
+    if found.form == uploads.JOINED:
+        raise Problem("forbidden", "this upload was joined from others, so it cannot be continued")
+    announced = request.content_length
+    if announced is not None and announced < min(SMALL_BYTES, found.size - offset):
+        request.answer_headers.update(node.limits.take("writes", [f"user:{viewer}"], now_s()).headers())
+    await receive(node, request, viewer, media_id, found, offset)
+    response = empty().add("Upload-Offset", str(await stored_bytes(node, viewer, media_id)))
+    return response.add("Upload-Expires", http_date(found.expires_ms))
+
+
+@routes.add(
+    "DELETE", PATH + "/<id:media_id>", "Delete a resumable upload (tus)", answers={204: None},
+    problems=("not_found", "conflict"),
+)  # fmt: skip
+async def end(node: Node, request: Request, viewer: int, media_id: int) -> Response:
+    check_version(node, request)
+    await node.get(PartReceiver).interrupt(viewer, media_id)
+    command = uploads.EndUpload(viewer, media_id)
+    add_token(request, await node.database.do(partition_of(viewer), command, grows=False))
+    return empty()
+
+
+# --- checks --------------------------------------------------------------------------------------------
+def check_version(node: Node, request: Request) -> None:
+    """Raises Problem precondition_failed, unavailable."""
+    request.answer_headers["Tus-Resumable"] = VERSION
+    if request.header("tus-resumable") != VERSION:
+        detail = f"send the header Tus-Resumable: {VERSION}"
+        raise Problem("precondition_failed", detail, {"Tus-Version": VERSION})
+    if node.engine.level < Level.VIDEOS:
+        raise Problem("unavailable", "resumable uploads work as soon as all nodes have been upgraded")
+
+
+def length_in(request: Request, header: str) -> int:
+    """The number in a header. Raises Problem length_required, invalid_field."""
+    text = request.header(header)
+    name = header.title()
+    if text is None:
+        raise Problem("length_required", f"send the header {name}")
+    if not text.isascii() or not text.isdecimal() or len(text) > LENGTH_DIGITS_MAX:
+        raise Problem("invalid_field", f"{name}: expected a number of bytes")
+    return int(text)
+
+
+def checksum_in(request: Request) -> Checksum | None:
+    """The checksum of the body, if there is one. Raises Problem malformed_request."""
+    text = request.header("upload-checksum")
+    if text is None:
+        return None
+    algorithm, _, expected = text.strip().partition(" ")
+    if algorithm not in CHECKSUMS:
+        raise Problem("malformed_request", f"Upload-Checksum: expected one of {', '.join(CHECKSUMS)}")
+    try:
+        return Checksum(algorithm, b64decode(expected, validate=True))
+    except ValueError:
+        raise Problem("malformed_request", "Upload-Checksum: the checksum is not base64") from None
+
+
+def check_size(node: Node, size: int, metadata: str, *, is_partial: bool) -> None:
+    """Reject a file that would be rejected later. Raises TooLarge, TypeNotAccepted, Refused."""
+    types = node.get(PartReceiver).types
+    described = uploads.described(metadata)
+    declared = described.get("filetype") or described.get("type") or ""
+    try:
+        types.check_declared(declared, size)
+    except TooLarge:
+        if not is_partial or size > types.bytes_max:
+            raise
+
+
+def count_upload(node: Node, request: Request) -> None:
+    """Count a file against the limit of uploads, however many requests it takes. Raises Problem."""
+    verdict = node.limits.take("uploads", [f"user:{request.viewer}"], now_s())
+    request.answer_headers.update(verdict.headers())
+
+
+def id_in(address: str) -> int:
+    """The upload's id at the end of its address."""
+    try:
+        return parse_id(address.rstrip("/").rpartition("/")[2])
+    except IdError as error:
+        raise Problem("invalid_field", f"Upload-Concat: {error}") from None
+
+
+# --- the upload ----------------------------------------------------------------------------------------
+def state_of(node: Node, viewer: int, upload: int) -> Resumable | None:
+    with node.database.read() as rows:
+        return uploads.find(rows, viewer, upload, now_ms())
+
+
+async def find(node: Node, request: Request, viewer: int, upload: int) -> Resumable:
+    """The upload. A node that may not know it yet must not deny it, because the client would begin again.
+    Raises Problem not_found, and Behind."""
+    found = state_of(node, viewer, upload)
+    if found is None:
+        if request.is_behind:
+            raise Behind(partition_of(viewer))
+        await node.database.require_current(partition_of(viewer))
+        found = state_of(node, viewer, upload)
+    if found is None:
+        raise Problem("not_found", "this upload does not exist, has expired, or its medium was deleted")
+    return found
+
+
+async def receive(
+    node: Node, request: Request, viewer: int, upload: int, found: Resumable, offset: int = 0
+) -> None:
+    """Store the body. An upload whose type is not accepted is deleted."""
+    chunks = stream(request, max(0, found.size - offset))
+    try:
+        done = await node.get(PartReceiver).receive(viewer, upload, offset, chunks, checksum_in(request))
+    except (TypeNotAccepted, TooLarge):
+        await node.database.do(partition_of(viewer), uploads.EndUpload(viewer, upload), grows=False)
+        raise
+    if done is not None:
+        add_token(request, done)
+        node.get(JobRunner).wake(upload)
+
+
+async def stored_bytes(node: Node, viewer: int, upload: int) -> int:
+    """The offset after a request."""
+    await node.database.require_visible(partition_of(viewer))
+    found = state_of(node, viewer, upload)
+    if found is None:
+        raise Problem("not_found", "this upload was deleted")
+    return found.offset
+
+
+def address(node: Node, upload: int) -> str:
+    """Without a host, so that clients can continue at any node."""
+    return f"{node.settings.http.path}{PATH}/{upload}"
+
+
+def http_date(time_ms: int) -> str:
+    return formatdate(time_ms / 1000, usegmt=True)

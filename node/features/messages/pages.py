@@ -1,0 +1,289 @@
+"""The pages for messages: the list next to a conversation, which phones show one after the other.
+
+Reading, sending, accepting and groups work without scripts. `static/messages.js` adds photos, live updates
+and the deletion of messages.
+"""
+
+from contextlib import suppress
+from typing import Any, Final
+
+import msgspec
+
+from cluster.partition.commands import Refused
+from node.features.checks.texts import MESSAGE
+from node.features.follows import reads as listings
+from node.features.messages.api import NewMessage, send, send_to
+from node.features.messages.attachments import view_attachment
+from node.features.messages.commands import ArrangeConversation, MarkRead, SetMessaging
+from node.features.messages.conversations_api import (
+    ConversationChange,
+    ConversationsQuery,
+    change,
+    make_group,
+    read_conversation,
+    read_list,
+)
+from node.features.messages.group_commands import RemoveMember
+from node.features.messages.reads import find_conversation, message_page
+from node.features.messages.views import ConversationView, view_messages
+from node.http.pagination import PAGE_LIMIT
+from node.http.request import Request, Response
+from node.http.request_checks import WEB
+from node.http.routes import Routes
+from node.runtime.node import Node, ReadNode
+from node.runtime.problems import Problem
+from node.social.conversation_rows import (
+    CONVERSATIONS,
+    MEMBERS_MAX,
+    NAME_MAX,
+    POST,
+    TEXT_MAX,
+    TOO_MANY,
+    Attachment,
+    ConversationKey,
+    find_member,
+    pair_id,
+)
+from node.social.people import UserView
+from node.social.validation import USERNAME_MAX
+from node.social.visibility import require_published_post
+from node.web.lists import list_of, user_named
+from node.web.shell import Web
+from storage.ids import IdError, parse_id, partition_of
+from storage.rows import Reader
+
+FORM_BYTES_MAX: Final = 64 << 10  # a message of the longest characters, as forms encode them
+HOME: Final = "/messages"
+REQUESTS: Final = "/messages/requests"
+# Errors that the page explains next to what was typed.
+EXPLAINED: Final = (
+    "not_found", "invalid_field", "forbidden", "conflict", "new_account_limit", "rate_limited",
+    "text_not_allowed",
+)  # fmt: skip
+
+routes = Routes(WEB)
+
+
+# --- reading -------------------------------------------------------------------------------------------
+@routes.add("GET", HOME, "Your conversations")
+def conversations_page(node: ReadNode, web: Web, request: Request, rows: Reader, viewer: int) -> Response:
+    return messages_page(node, web, request, rows, viewer)
+
+
+@routes.add("GET", REQUESTS, "Messages from strangers")
+def requests_page(node: ReadNode, web: Web, request: Request, rows: Reader, viewer: int) -> Response:
+    return messages_page(node, web, request, rows, viewer, requests=True)
+
+
+@routes.add("GET", f"{HOME}/<id:conversation_id>", "A conversation")
+def conversation_page(
+    node: ReadNode, web: Web, request: Request, rows: Reader, viewer: int, conversation_id: int
+) -> Response:
+    talk = read_conversation(node, rows, viewer, conversation_id)
+    fields = {"post": request.query.get("post", "")}  # that somebody shares
+    return messages_page(node, web, request, rows, viewer, talk=talk, requests=talk.request, fields=fields)
+
+
+def messages_page(
+    node: ReadNode,
+    web: Web,
+    request: Request,
+    rows: Reader,
+    viewer: int,
+    *,
+    requests: bool = False,
+    talk: ConversationView | None = None,
+    to: UserView | None = None,
+    **values: Any,
+) -> Response:
+    """The list with a conversation, or with a form to write to somebody new (`to`)."""
+    cursor = request.query.get("cursor")
+    query = ConversationsQuery(cursor=None if talk else cursor, requests=requests)
+    try:
+        found = read_list(node, rows, viewer, query)
+    except Problem:  # an old link
+        found = read_list(node, rows, viewer, ConversationsQuery(requests=requests))
+    messages, older = [], None
+    if talk is not None:
+        listed = find_conversation(rows, int(talk.id), viewer)
+        cursors, after = list_of(node, request, f"messages/{talk.id}", int)
+        page = message_page(rows, listed, after, PAGE_LIMIT)
+        messages = view_messages(node, rows, viewer, listed.id, page.messages)[::-1]
+        older = cursors.next(page.after)
+    shown: dict[str, Any] = {"makes_group": False, "fields": {}, "error": "", "shared": None, **values}
+    with suppress(IdError):
+        if post := shown["fields"].get("post"):
+            attached = Attachment(POST, parse_id(post))
+            shown["shared"] = view_attachment(node, rows, viewer, attached)
+    return web.page(
+        request, "messages.html", 422 if shown["error"] else 200, rows=rows, found=found, requests=requests,
+        talk=talk, to=to, messages=messages, older_messages=older, text_max=TEXT_MAX, name_max=NAME_MAX,
+        members_max=MEMBERS_MAX, photo_bytes_max=node.settings.media.photo_bytes_max, **shown,
+    )  # fmt: skip
+
+
+# --- writing to a conversation -------------------------------------------------------------------------
+@routes.add("POST", f"{HOME}/<id:conversation_id>", "Send a message, or change the conversation")
+async def post_message(node: Node, web: Web, request: Request, conversation_id: int) -> Response:
+    place = f"{HOME}/{conversation_id}"
+    fields = await web.session_form(request, place, "messages", bytes_max=FORM_BYTES_MAX)
+    try:
+        if "do" in fields:
+            return web.redirect(await act(node, request, conversation_id, fields["do"], place))
+        await send(node, request, conversation_id, message_of(fields))
+    except (Refused, Problem) as refusal:
+        if refusal.code not in EXPLAINED:
+            raise
+        with node.database.read() as rows:
+            talk = read_conversation(node, rows, request.viewer, conversation_id)
+            return messages_page(
+                node, web, request, rows, request.viewer, talk=talk, requests=talk.request,
+                fields=fields, error=explain(web, request, refusal),
+            )  # fmt: skip
+    return web.redirect(place)
+
+
+def message_of(fields: dict[str, str]) -> NewMessage:
+    """Raises Problem invalid_field."""
+    text = fields.get("text", "").replace("\r\n", "\n").strip()
+    post = fields.get("post") or None
+    try:
+        return msgspec.convert({"text": text, "post_id": post}, NewMessage)
+    except msgspec.ValidationError:
+        raise Problem("invalid_field", "text: too long") from None
+
+
+async def act(node: Node, request: Request, conversation_id: int, action: str, place: str) -> str:
+    """Do what a button says. Returns the path of the next page."""
+    viewer, home = request.viewer, partition_of(conversation_id)
+    changes = {
+        "accept": ConversationChange(accepted=True),
+        "decline": ConversationChange(accepted=False),
+        "mute": ConversationChange(muted=True),
+        "unmute": ConversationChange(muted=False),
+    }
+    commands: dict[str, msgspec.Struct] = {
+        "read": MarkRead(viewer, conversation_id, 0),
+        "clear": ArrangeConversation(viewer, conversation_id, clears=True),
+        "leave": RemoveMember(viewer, conversation_id, viewer),
+    }
+    if action in changes:
+        await change(node, request, conversation_id, changes[action])
+    elif action in commands:
+        await node.database.do(home, commands[action], grows=False)
+    else:
+        raise Problem("not_found")
+    await node.database.visible(home)
+    return HOME if action in ("decline", "clear", "leave") else place
+
+
+def explain(web: Web, request: Request, refusal: Refused | Problem) -> str:
+    t = web.words(request)
+    match refusal.code:
+        case "new_account_limit" | "forbidden":
+            return t("messages_only_followers")
+        case "rate_limited":
+            return t("rate_limited")
+        case "conflict" if TOO_MANY in refusal.detail:
+            return t("messages_full")
+        case "conflict":
+            return t("problem_upgrade" if "upgraded" in refusal.detail else "messages_wait")
+        case "text_not_allowed":
+            return t("text_not_allowed") if refusal.detail == MESSAGE else refusal.detail
+        case "not_found":
+            return t("messages_nobody")
+    return t("messages_invalid")
+
+
+# --- writing to somebody new ---------------------------------------------------------------------------
+@routes.add("GET", f"{HOME}/to/<username>", "Write to a user")
+def write_page(
+    node: ReadNode, web: Web, request: Request, rows: Reader, viewer: int, username: str
+) -> Response:
+    user = user_named(node, rows, viewer, username)
+    if int(user.id) == viewer:
+        return web.redirect(HOME)
+    conversation_id = pair_id(viewer, int(user.id))
+    known = CONVERSATIONS.get(rows, ConversationKey(conversation_id))
+    if find_member(known, viewer) is not None and "post" not in request.query:
+        return web.redirect(f"{HOME}/{conversation_id}")
+    fields = {"post": request.query.get("post", "")}  # that somebody shares
+    return messages_page(node, web, request, rows, viewer, to=user, fields=fields)
+
+
+@routes.add("POST", f"{HOME}/to/<username>", "Send the first message to a user")
+async def write_to(node: Node, web: Web, request: Request, username: str) -> Response:
+    place = f"{HOME}/to/{username}"
+    fields = await web.session_form(request, place, "messages", bytes_max=FORM_BYTES_MAX)
+    with node.database.read() as rows:
+        user = user_named(node, rows, request.viewer, username)
+    try:
+        sent = await send_to(node, request, int(user.id), message_of(fields))
+    except (Refused, Problem) as refusal:
+        if refusal.code not in EXPLAINED:
+            raise
+        with node.database.read() as rows:
+            error = explain(web, request, refusal)
+            return messages_page(
+                node, web, request, rows, request.viewer, to=user, fields=fields, error=error
+            )
+    return web.redirect(f"{HOME}/{sent.conversation_id}")
+
+
+@routes.add("GET", "/p/<id:post_id>/send", "Send a post in a message: choose to whom")
+def choose_talk(
+    node: ReadNode, web: Web, request: Request, rows: Reader, viewer: int, post_id: int
+) -> Response:
+    require_published_post(rows, post_id, viewer)
+    name, error = request.query.get("to", "").strip().removeprefix("@"), ""
+    if name:
+        try:
+            user = user_named(node, rows, viewer, name)
+            return web.redirect(f"{HOME}/to/{user.username}?post={post_id}")
+        except Problem:
+            error = web.words(request)("messages_nobody")
+    talks = read_list(node, rows, viewer, ConversationsQuery()).conversations
+    known = {one.members[0].user.id for one in talks if one.members and not one.is_group}
+    followed = listings.following(rows, viewer, viewer, None, PAGE_LIMIT, node.avatar_url).users
+    return web.page(
+        request, "send_post.html", 422 if error else 200, rows=rows, talks=talks, post_id=post_id, to=name,
+        people=[user for user in followed if user.id not in known], error=error, name_max=USERNAME_MAX + 1,
+    )  # fmt: skip
+
+
+@routes.add("GET", f"{HOME}/new", "Make a group: the form")
+def group_form(node: ReadNode, web: Web, request: Request, rows: Reader, viewer: int) -> Response:
+    return messages_page(node, web, request, rows, viewer, makes_group=True)
+
+
+@routes.add("POST", f"{HOME}/new", "Make a group")
+async def new_group(node: Node, web: Web, request: Request) -> Response:
+    fields = await web.session_form(request, f"{HOME}/new", "messages")
+    names = fields.get("people", "").replace(",", " ").split()
+    try:
+        with node.database.read() as rows:
+            others = [node.find_user(rows, name.removeprefix("@")) for name in names[: MEMBERS_MAX + 1]]
+        if None in others or not others:
+            raise Problem("not_found")
+        wanted = [other for other in others if other is not None and other != request.viewer]
+        group = await make_group(node, request, wanted, fields.get("name", ""), None)
+    except (Refused, Problem) as refusal:
+        if refusal.code not in EXPLAINED:
+            raise
+        with node.database.read() as rows:
+            error = explain(web, request, refusal)
+            return messages_page(
+                node, web, request, rows, request.viewer, makes_group=True, fields=fields, error=error
+            )
+    await node.database.visible(partition_of(group))
+    return web.redirect(f"{HOME}/{group}")
+
+
+# --- settings ------------------------------------------------------------------------------------------
+@routes.add("POST", "/settings/messages", "Show or hide what you have read")
+async def receipts(node: Node, web: Web, request: Request) -> Response:
+    fields = await web.session_form(request, "/settings", "settings")
+    home = partition_of(request.viewer)
+    await node.database.do(home, SetMessaging(request.viewer, "receipts" not in fields))
+    await node.database.visible(home)
+    return web.redirect("/settings")

@@ -1,0 +1,197 @@
+"""Conversations and messages as the API and the web app show them to one of their members."""
+
+from collections.abc import Callable, Iterable, Sequence
+from typing import Literal
+
+import msgspec
+
+from cluster.clock import now_ms
+from node.features.messages.attachments import AttachedView, view_attachment
+from node.features.messages.reads import Listed, is_hidden, last_message, name_of, unread_messages
+from node.features.posts.views import Renderer
+from node.runtime.node import ReadNode
+from node.social import checked_media
+from node.social.conversation_rows import (
+    ACCEPTED,
+    MESSAGING,
+    REQUESTED,
+    Message,
+    MessagingKey,
+    messaging_of,
+    unread,
+)
+from node.social.keys import MediaKey
+from node.social.media import READY, message_of
+from node.social.people import ShortUser, rfc3339, short_users
+from node.social.records import MEDIA, Media
+from storage.ids import time_of
+from storage.rows import Reader
+
+Event = Literal["created", "added", "left", "removed", "renamed"]
+
+
+class MessagePhoto(msgspec.Struct, frozen=True):
+    id: str
+    alt: str
+    width: int
+    height: int
+    small_url: str | None  # null before the photo is processed
+    large_url: str | None
+
+
+class MessageView(msgspec.Struct, frozen=True):
+    """A message as one member sees it."""
+
+    id: str
+    conversation_id: str
+    number: int  # counts the messages of a conversation
+    user: ShortUser | None  # null for an account that was deleted, or is hidden from the reader
+    text: str
+    photos: tuple[MessagePhoto, ...]
+    attachment: AttachedView | None
+    # What happened in the group, in place of a content; `about`: who was added or removed.
+    event: Event | None
+    about: tuple[ShortUser, ...]
+    deleted: bool  # for everyone, or removed by moderators
+    created_at: str
+
+
+class ConversationMember(msgspec.Struct, frozen=True):
+    user: ShortUser
+    # The number of the last message that this member has read; null if they or the reader hide it, and for
+    # somebody who has not accepted the conversation.
+    read: int | None
+
+
+class ConversationView(msgspec.Struct, frozen=True):
+    id: str
+    is_group: bool
+    name: str  # of a group; may be empty
+    members: tuple[ConversationMember, ...]  # without the reader; the first one may remove others
+    unread: int
+    request: bool  # it waits until the reader accepts it
+    muted: bool
+    may_remove: bool  # the reader can remove members
+    last_message: MessageView | None
+    updated_at: str
+
+
+def view_conversations(
+    node: ReadNode, rows: Reader, viewer: int, found: Sequence[Listed]
+) -> list[ConversationView]:
+    """All are visible to the viewer."""
+    users = {member.user for one in found for member in one.conversation.members}
+    shown = _shown(node, rows, viewer, users)
+    hide_receipts = _receipts_hidden(rows, viewer, users)
+    now = now_ms()
+    views = []
+    for one in found:
+        conversation, me = one.conversation, one.me
+        last = last_message(rows, one)
+        members = tuple(
+            ConversationMember(
+                shown[member.user],
+                None if hide_receipts(member.user) or member.standing != ACCEPTED else member.read,
+            )
+            for member in conversation.members
+            if member.user != viewer and member.user in shown
+        )
+        views.append(
+            ConversationView(
+                id=str(one.id),
+                is_group=conversation.is_group,
+                name=name_of(rows, one),
+                members=members,
+                unread=unread(conversation, me)
+                if any(unread_messages(rows, viewer, one, of_muted=True))
+                else 0,
+                request=me.standing == REQUESTED,
+                muted=me.muted_until_ms > now,
+                may_remove=conversation.is_group and conversation.members[0].user == viewer,
+                last_message=view_messages(node, rows, viewer, one.id, [last])[0] if last else None,
+                updated_at=rfc3339(time_of(last[0] if last else conversation.newest)),
+            )
+        )
+    return views
+
+
+def _shown(node: ReadNode, rows: Reader, viewer: int, users: Iterable[int]) -> dict[int, ShortUser]:
+    found = short_users(rows, users, node.avatar_url)
+    return {user: view for user, view in found.items() if user == viewer or not is_hidden(rows, viewer, user)}
+
+
+def _receipts_hidden(rows: Reader, viewer: int, users: Iterable[int]) -> Callable[[int], bool]:
+    """Whoever hides what they have read does not see that of others either."""
+    if messaging_of(rows, viewer).hides_receipts:
+        return lambda user: True
+    found = MESSAGING.get_many(rows, [MessagingKey(user) for user in users])
+    hiding = {key.user for key, one in found.items() if one.hides_receipts}
+    return hiding.__contains__
+
+
+def view_messages(
+    node: ReadNode, rows: Reader, viewer: int, conversation: int, found: Sequence[tuple[int, Message]]
+) -> list[MessageView]:
+    """Messages that the viewer sees, in the same order."""
+    users = {user for _, message in found for user in (message.sender, *message.about)}
+    shown = _shown(node, rows, viewer, users)
+    return [
+        _view_message(node, rows, viewer, conversation, message_id, message, shown)
+        for message_id, message in found
+    ]
+
+
+def _view_message(
+    node: ReadNode,
+    rows: Reader,
+    viewer: int,
+    conversation: int,
+    message_id: int,
+    message: Message,
+    shown: dict[int, ShortUser],
+) -> MessageView:
+    sender = shown.get(message.sender)
+    has_content = not message.gone and sender is not None
+    attached = message.attachment if has_content else None
+    return MessageView(
+        id=str(message_id),
+        conversation_id=str(conversation),
+        number=message.number,
+        user=sender,
+        text=message.text if has_content else "",
+        photos=view_photos(node, rows, viewer, message_id, message) if has_content else (),
+        attachment=view_attachment(node, rows, viewer, attached) if attached else None,
+        event=msgspec.convert(message.event, Event) if message.event else None,
+        about=tuple(shown[user] for user in message.about if user in shown),
+        deleted=bool(message.gone),
+        created_at=rfc3339(time_of(message_id)),
+    )
+
+
+def view_photos(
+    node: ReadNode, rows: Reader, viewer: int, message_id: int, message: Message
+) -> tuple[MessagePhoto, ...]:
+    """The photos of a message, with URLs that are signed for the viewer. Forbidden pictures are left out."""
+    if not message.photos:
+        return ()
+    found = MEDIA.get_many(rows, [MediaKey(message.sender, photo) for photo in message.photos])
+    media = {key.media: medium for key, medium in found.items()}
+    return tuple(
+        _view_photo(node, viewer, photo, media[photo])
+        for photo in message.photos
+        if photo in media
+        and message_of(media[photo]) in (0, message_id)  # 0: it was sent a moment ago
+        and not checked_media.mark_of(rows, photo)
+    )
+
+
+def _view_photo(node: ReadNode, viewer: int, photo: int, medium: Media) -> MessagePhoto:
+    """Devices keep no copy (`passing`), because the message may be deleted."""
+    small = large = None
+    if medium.state == READY and medium.variants:
+        small, large = (
+            node.get(Renderer).file_url(medium.variants[number].jpeg, "jpeg", viewer, True, now_ms())
+            + "&passing=1"
+            for number in (1, 3)
+        )
+    return MessagePhoto(str(photo), medium.alt, medium.width, medium.height, small, large)

@@ -1,0 +1,680 @@
+"""Decisions of moderators in the partition of the account that they concern.
+
+The command checks the account, and changes its posts at once; work does what does not fit into one apply. The
+account keeps a notice of each decision: the person can read the reason and appeal, and the decision can be
+undone. Messages inform the queue (`decision_log_commands.py`) and the partitions of comments
+(`posts/held_comment_commands.py`).
+
+Removed posts exist until the time for an appeal is over, because an appeal can only be granted as long as
+they exist. Then the leader of the partition proposes `DeleteRemoved` (`node/features/moderation/tasks.py`).
+"""
+
+from collections.abc import Callable, Iterable
+from itertools import islice
+from typing import Any, Final
+
+import msgspec
+
+from cluster.partition.apply import Apply
+from cluster.partition.commands import Refused
+from node.features.accounts import commands as accounts
+from node.features.accounts import held_text_rows as held_texts
+from node.features.accounts import session_commands as sessions
+from node.features.booking import event_commands as events
+from node.features.booking.rows import BOOKING_EVENTS, EventKey
+from node.features.moderation.decision_messages import (
+    OF_ACCOUNT,
+    Decision,
+    DecisionMade,
+    DecisionUndone,
+    Item,
+    ItemReleased,
+    Sentenced,
+    SetLimited,
+    Unsentenced,
+    check,
+)
+from node.features.moderation.message_report_commands import ModerateMessage
+from node.features.moderation.notices import MARKED, SUSPENDED, Notice, NoticeItem, Standing, hidden_by
+from node.features.posts.commands import begin_deletion
+from node.features.posts.held_comment_commands import CommentHeld, DropComment, HoldComment, ShowComment
+from node.features.topics.state.rows import OWN_TOPICS, OwnTopicKey
+from node.features.topics.state.topics import EndTopic
+from node.social import changes, guest_photos, media, story_rows
+from node.social import hiding as standing
+from node.social.conversation_rows import DELETED as MESSAGE_DELETED
+from node.social.feature_levels import Level
+from node.social.findings import (
+    APPEAL,
+    COMMENT,
+    DECISION,
+    EVENT,
+    GUEST_PHOTO,
+    MESSAGE,
+    POST,
+    TEXT_MAX,
+    TOPIC,
+    USER,
+    Finding,
+    send_finding,
+)
+from node.social.hiding import (
+    DELETE,
+    DISMISS,
+    HIDE,
+    LIMIT,
+    MODERATION,
+    REMOVE,
+    RESTORE,
+    REVIEW,
+    SENSITIVE,
+    SUSPEND,
+)
+from node.social.keys import SITE_PARTITION, USER_ROWS, PostKey, UserKey
+from node.social.media import RESERVED_ROWS, check_text, has_room
+from node.social.records import POSTS, USERS, Post, User
+from node.social.state_machine import encode
+from node.social.visibility import REMOVED, is_limited, story_of
+from storage.ids import partition_of
+from storage.keys import U16, U64, Descending, Id, Key
+from storage.records import Codec
+from storage.rows import PRESENT, Present, Reader, Table
+
+NOTICES_MAX: Final = 100  # stored per account; the oldest are deleted
+TEXTS_MAX: Final = 20  # items of a notice with the beginning of their text
+TEXT_KEPT: Final = 200  # characters of it, so that the author recognises a post
+APPEAL_MAX: Final = 2000  # characters
+WAITS_MS: Final = 24 * 3600 * 1000  # how long a removed post stays after its time while an appeal is open
+DUE_PER_COMMAND_MAX: Final = 20
+
+GRANTED: Final = "granted"
+REJECTED: Final = "rejected"
+
+replace = msgspec.structs.replace
+
+
+# --- rows ----------------------------------------------------------------------------------------------
+class NoticeKey(Key, kind=0x40, family=USER_ROWS):
+    """Decisions about an account, newest first."""
+
+    user: Id
+    decision: Descending
+
+
+class RemovedDueKey(Key, kind=0x55):
+    """When the posts and comments that a decision removed are deleted."""
+
+    partition: U16
+    at_ms: U64
+    user: U64
+    decision: U64
+
+
+NOTICES: Final = Table(NoticeKey, Codec(Notice))
+REMOVED_DUE: Final = Table(RemovedDueKey, Codec(Present))
+
+
+# --- commands, messages, work --------------------------------------------------------------------------
+class Decide(msgspec.Struct, array_like=True, frozen=True, tag=300):
+    """Sent to the user's partition, by a node that checked the moderator's role. Returns `Decided`. Refused
+    `not_found`, `forbidden`, `invalid_field`, `conflict`."""
+
+    user: int
+    content: Decision
+    as_admin: bool  # may decide about moderators and admins
+
+
+class Decided(msgspec.Struct, array_like=True, frozen=True):
+    decision: int
+
+
+class UndoDecision(msgspec.Struct, array_like=True, frozen=True, tag=301):
+    """Refused `not_found`, `forbidden`, `conflict`. Undoing twice changes nothing."""
+
+    user: int
+    decision: int
+    by: int
+    as_admin: bool
+
+
+class Appeal(msgspec.Struct, array_like=True, frozen=True, tag=302):
+    """Sent by the person, who may be suspended. Refused `not_found`, `conflict`, `invalid_field`."""
+
+    user: int
+    decision: int
+    text: str
+
+
+class DeleteRemoved(msgspec.Struct, array_like=True, frozen=True, tag=303):
+    """Deletes what was removed and cannot be appealed any more, up to DUE_PER_COMMAND_MAX decisions."""
+
+
+class CarryOut(msgspec.Struct, array_like=True, frozen=True, tag=301):
+    """Work: act on the items of a decision from `start` on."""
+
+    decision: int
+    user: int
+    content: Decision
+    start: int
+
+
+class Restore(msgspec.Struct, array_like=True, frozen=True, tag=302):
+    """Work: undo a decision."""
+
+    decision: int
+    user: int
+    start: int  # 0: with the account; n: from the n-th item on
+    grants: bool  # an appeal: also what a check held back is published
+
+
+class DeleteItems(msgspec.Struct, array_like=True, frozen=True, tag=303):
+    """Work: delete the removed ones of these posts and comments."""
+
+    user: int
+    items: tuple[Item, ...]
+
+
+class Sentence(msgspec.Struct, array_like=True, frozen=True, tag=304):
+    """Work: begin a decision about a member of a group."""
+
+    message: Sentenced
+
+
+class Limiting(msgspec.Struct, array_like=True, frozen=True, tag=305):
+    """Work: limit an account, or end its limit."""
+
+    message: SetLimited
+
+
+# --- deciding ------------------------------------------------------------------------------------------
+def require_level(apply: Apply) -> None:
+    if apply.level < Level.MODERATION:
+        raise Refused("conflict", "a node of this cluster runs an older version: upgrade all nodes first")
+
+
+def decide(apply: Apply, command: Decide) -> Decided:
+    require_level(apply)
+    content, user = command.content, command.user
+    check(content, apply.level)
+    account = accounts.require_account(apply, user)
+    check_rights(account, user, content.by, command.as_admin)
+    posts_and_events = [item for item in content.items if item.kind in (POST, EVENT)]
+    if any(partition_of(item.id) != apply.partition for item in posts_and_events):
+        raise Refused("not_found", "items: a post is not by this account")
+    decision = apply.mint()
+    rest = _begin(apply, decision, user, account, content)
+    if rest is not None:
+        apply.add_work(encode(rest))
+    apply.send(SITE_PARTITION, encode(DecisionMade(decision, user, content)))
+    return Decided(decision)
+
+
+def check_rights(account: User, user: int, by: int, as_admin: bool) -> None:
+    """Raises Refused `forbidden`."""
+    if by == user:
+        raise Refused("forbidden", "nobody decides about their own account")
+    if account.role != "user" and not as_admin:
+        raise Refused("forbidden", "only admins decide about moderators and admins")
+
+
+def _begin(apply: Apply, decision: int, user: int, account: User, content: Decision) -> CarryOut | None:
+    """Change the account, write the notice, and act on the first items."""
+    actions = content.actions
+    if _concerns(content):
+        can_appeal = content.appeal_ms and actions[0] not in (DISMISS, RESTORE) and actions != (DELETE,)
+        delete_at_ms = apply.now + content.appeal_ms if REMOVE in actions else 0
+        until_ms = apply.now + content.appeal_ms if can_appeal else 0
+        notice = Notice(
+            actions, content.reason, content.by, apply.now, (), account.state, is_limited(account),
+            delete_at_ms, until_ms, "", 0, "", 0,
+        )  # fmt: skip
+        _keep(apply, user, decision, notice)
+    after = standing.limited(account, True) if LIMIT in actions else account
+    if SUSPEND in actions:
+        sessions.end_all(apply, user)
+        after = replace(after, state="suspended")
+    accounts.put(apply, user, account, after)
+    return carry_out(apply, CarryOut(decision, user, content, 0))
+
+
+def _concerns(content: Decision) -> bool:
+    """Return whether the person reads the decision. Nobody is blamed for the photos of guests."""
+    if DISMISS in content.actions:
+        return any(item.kind == DECISION for item in content.items)
+    is_about_account = any(action in OF_ACCOUNT for action in content.actions)
+    return is_about_account or any(item.kind != GUEST_PHOTO for item in content.items)
+
+
+def _keep(apply: Apply, user: int, decision: int, notice: Notice) -> None:
+    known = list(NOTICES.scan(apply, user))
+    for key, old in known[NOTICES_MAX - 1 :]:
+        if old.delete_at_ms:
+            apply.add_work(encode(DeleteItems(user, tuple(Item(one.kind, one.id) for one in old.items))))
+        _put(apply, user, key.decision, old, None)
+    _put(apply, user, decision, None, notice)
+    changes.announce(apply, changes.Notified(user, decision))
+
+
+def _put(apply: Apply, user: int, decision: int, before: Notice | None, after: Notice | None) -> None:
+    """Write a notice, and when its removed posts are deleted; None: it does not exist."""
+    old, new = (one.delete_at_ms if one else 0 for one in (before, after))
+    if old != new:
+        if old:
+            REMOVED_DUE.delete(apply, RemovedDueKey(apply.partition, old, user, decision))
+        if new:
+            REMOVED_DUE.put(apply, RemovedDueKey(apply.partition, new, user, decision), PRESENT)
+    if after is None:
+        NOTICES.delete(apply, NoticeKey(user, decision))
+    else:
+        NOTICES.put(apply, NoticeKey(user, decision), after)
+
+
+def carry_out(apply: Apply, work: CarryOut) -> CarryOut | None:
+    items, done = work.content.items, []
+    rest: CarryOut | None = None
+    for number in range(work.start, len(items)):
+        if not has_room(apply):
+            rest = replace(work, start=number)
+            break
+        if (one := _act(apply, work, items[number])) is not None:
+            done.append(one)
+    notice = NOTICES.get(apply, NoticeKey(work.user, work.decision))
+    if notice is not None and done:
+        texts = max(0, TEXTS_MAX - len(notice.items))
+        kept = [one if n < texts or one.kind == USER else replace(one, text="") for n, one in enumerate(done)]
+        _put(apply, work.user, work.decision, notice, replace(notice, items=(*notice.items, *kept)))
+    return rest
+
+
+def _act(apply: Apply, work: CarryOut, item: Item) -> NoticeItem | None:
+    """Returns what the notice contains about an item; None if it is not by the person."""
+    actions, user = work.content.actions, work.user
+    text = before = ""
+    if item.kind == POST:
+        post = POSTS.get(apply, PostKey(item.id))
+        if post is not None and post.author == user and not post.deleting:
+            text, before = post.caption[:TEXT_KEPT], _change_post(apply, item.id, post, actions)
+    elif item.kind == GUEST_PHOTO:
+        guest_photos.decide(apply, user, item.id, actions)
+        return None
+    elif item.kind == COMMENT:
+        _change_comment(apply, work, item.id)
+    elif item.kind == MESSAGE:
+        if gone := MESSAGE_DELETED if DELETE in actions else hidden_by(actions, "") and REMOVED:
+            moderated = ModerateMessage(item.id, user, work.decision, gone)
+            apply.send(partition_of(item.id), encode(moderated))
+    elif item.kind == USER and {HIDE, REMOVE, DELETE} & set(actions):
+        text = _clear_profile(apply, user)
+    elif item.kind == USER and DISMISS in actions:
+        accounts.show_held(apply, user)
+    elif item.kind in (EVENT, TOPIC) and {HIDE, REMOVE, DELETE} & set(actions):
+        text = _end(apply, work, item)
+    elif item.kind == DECISION:
+        _answer_appeal(apply, user, item.id, GRANTED if RESTORE in actions else REJECTED)
+    return NoticeItem(item.kind, item.id, text, before)
+
+
+def _end(apply: Apply, work: CarryOut, item: Item) -> str:
+    """Delete an event or a topic of the person. Returns the title of the event; the partition of the topic
+    sends its name."""
+    if item.kind == TOPIC:
+        if OWN_TOPICS.has(apply, OwnTopicKey(work.user, item.id)):
+            apply.send(partition_of(item.id), encode(EndTopic(item.id, work.decision)))
+        return ""
+    event = BOOKING_EVENTS.get(apply, EventKey(item.id))
+    if event is None or event.organiser != work.user:
+        return ""
+    events.end(apply, item.id, event)
+    return event.terms.title[:TEXT_KEPT]
+
+
+def _change_post(apply: Apply, post_id: int, post: Post, actions: tuple[str, ...]) -> str:
+    """Do to a post what was decided. Returns how it was before."""
+    before, story = post.more.hidden if post.more else "", story_of(post)
+    if DISMISS in actions and story is not None and story.is_reported:  # it need not be kept as evidence
+        post = story_rows.with_story(post, is_reported=False)
+        POSTS.put(apply, PostKey(post_id), post)
+    if DELETE in actions or (DISMISS in actions and story is not None and story.is_evidence):
+        begin_deletion(apply, post_id, post)
+    elif SENSITIVE in actions:
+        marked = standing.mark_sensitive(apply, post_id, post, True)
+        if before == REVIEW:
+            standing.show_post(apply, post_id, marked)
+        return MARKED if marked == post else before
+    elif before == REVIEW and DISMISS in actions:
+        standing.show_post(apply, post_id, post)
+    elif (why := hidden_by(actions, before)) and before != REMOVED:
+        standing.hide_post(apply, post_id, post, why)
+    return before
+
+
+def _change_comment(apply: Apply, work: CarryOut, comment: int) -> None:
+    """Hide a comment in its partition, or show one that a check held back."""
+    actions, home = work.content.actions, partition_of(comment)
+    for action, why in ((HIDE, MODERATION), (REMOVE, REMOVED), (DELETE, DELETE)):
+        if action in actions:
+            apply.send(home, encode(HoldComment(comment, work.user, work.decision, why)))
+    if DISMISS in actions:
+        apply.send(home, encode(ShowComment(comment, work.user, REVIEW)))
+
+
+def comment_held(apply: Apply, _: int, message: CommentHeld) -> None:
+    """Add the text of a comment, or the name of a topic, to the notice, so that its author recognises it, and
+    how it was before."""
+    notice = NOTICES.get(apply, NoticeKey(message.author, message.decision))
+    if notice is None:
+        return
+    items = tuple(
+        replace(item, text=message.text if number < TEXTS_MAX else "", before=message.before)
+        if item.id == message.comment
+        else item
+        for number, item in enumerate(notice.items)
+    )
+    _put(apply, message.author, message.decision, notice, replace(notice, items=items))
+
+
+def _clear_profile(apply: Apply, user: int) -> str:
+    """Delete the name, the text and the picture of a profile, and texts that wait for a moderator. Returns
+    the name and the text that everybody saw, for undoing."""
+    held_texts.take_profile(apply, user)
+    account = USERS.get(apply, UserKey(user))
+    if account is None:
+        return ""
+    cleared = replace(account, display_name="", bio="", avatar=media.set_avatar(apply, user, 0))
+    accounts.put(apply, user, account, cleared)
+    return f"{account.display_name}\n{account.bio}"
+
+
+# --- undoing -------------------------------------------------------------------------------------------
+def undo_decision(apply: Apply, command: UndoDecision) -> None:
+    require_level(apply)
+    user, decision = command.user, command.decision
+    account = accounts.require_account(apply, user)
+    check_rights(account, user, command.by, command.as_admin)
+    notice = NOTICES.get(apply, NoticeKey(user, decision))
+    if notice is None:
+        raise Refused("not_found", f"there is no decision {decision}, or it is too old to be undone")
+    if notice.undone_ms:
+        return
+    if notice.actions in ((DELETE,), (RESTORE,)):
+        raise Refused("conflict", f"{notice.actions[0]} cannot be undone")
+    _undo(apply, user, decision, grants=False)
+    apply.send(SITE_PARTITION, encode(DecisionUndone(decision, command.by, True)))
+
+
+def _undo(apply: Apply, user: int, decision: int, *, grants: bool) -> None:
+    rest = restore(apply, Restore(decision, user, 0, grants))
+    if rest is not None:
+        apply.add_work(encode(rest))
+
+
+def restore(apply: Apply, work: Restore) -> Restore | None:
+    user = work.user
+    notice = NOTICES.get(apply, NoticeKey(user, work.decision))
+    if notice is None or (notice.undone_ms and not work.start):  # an appeal may have been granted before
+        return None
+    others = Standing((id, one) for id, one in notices(apply, user) if id != work.decision)
+    rest = None
+    if not work.start:
+        undone = replace(notice, undone_ms=apply.now, delete_at_ms=0)
+        _put(apply, user, work.decision, notice, undone)
+        _restore_account(apply, user, notice, others, work.grants)
+    for number in range(max(0, work.start - 1), len(notice.items)):
+        if not apply.has_room(RESERVED_ROWS + NOTICES_MAX):
+            rest = replace(work, start=number + 1)
+            break
+        _restore_item(apply, user, notice.actions, notice.items[number], others, work.grants)
+    for decision, before, after in others.changed():
+        _put(apply, user, decision, before, after)
+    return rest
+
+
+def _restore_account(apply: Apply, user: int, notice: Notice, others: Standing, grants: bool) -> None:
+    """End what the decision did to the account, unless another one stands that did the same. Whoever wins an
+    appeal is no part of a flood either."""
+    account = USERS.get(apply, UserKey(user))
+    if account is None or account.state == "deleted":
+        return
+    after = account
+    if LIMIT in notice.actions or grants:
+        was_limited = notice.limited_before and not grants
+        if not others.limits(was_limited):
+            after = standing.limited(after, was_limited)
+    if SUSPEND in notice.actions and notice.state_before:
+        stays = others.suspends(notice.state_before) or notice.state_before == SUSPENDED
+        if account.state == SUSPENDED and not stays:
+            after = replace(after, state=accounts.state_without_suspension(apply, user))
+    accounts.put(apply, user, account, after)
+
+
+def _restore_item(
+    apply: Apply, user: int, actions: tuple[str, ...], item: NoticeItem, others: Standing, grants: bool
+) -> None:
+    if item.kind == POST:
+        post = POSTS.get(apply, PostKey(item.id))
+        if post is None or post.author != user or post.deleting:
+            return
+        if SENSITIVE in actions and item.before != MARKED and not others.marks(item.id):
+            post = standing.mark_sensitive(apply, item.id, post, False)
+        why = others.why_hidden(actions, item, grants=grants)
+        if why:
+            standing.hide_post(apply, item.id, post, why)
+        elif why is not None:
+            standing.show_post(apply, item.id, post)
+    elif item.kind == COMMENT:
+        _restore_comment(apply, user, item.id, others.why_hidden(actions, item, grants=grants), grants)
+    elif item.kind == MESSAGE and others.why_hidden(actions, item, grants=grants) == "":
+        apply.send(partition_of(item.id), encode(ModerateMessage(item.id, user, 0, "")))
+    elif item.kind == DECISION:
+        _reopen_appeal(apply, user, item.id)
+    elif item.kind == USER and item.text:
+        account = USERS.get(apply, UserKey(user))
+        if account is not None and account.state != "deleted" and not (account.display_name or account.bio):
+            name, _, bio = item.text.partition("\n")
+            accounts.put(apply, user, account, replace(account, display_name=name, bio=bio))
+
+
+def _restore_comment(apply: Apply, user: int, comment: int, why: str | None, grants: bool) -> None:
+    home = partition_of(comment)
+    if why:
+        apply.send(home, encode(HoldComment(comment, user, 0, why)))
+    elif why is not None:
+        apply.send(home, encode(ShowComment(comment, user, "")))
+    elif grants:
+        apply.send(home, encode(ShowComment(comment, user, REVIEW)))
+
+
+def unsuspend(apply: Apply, command: accounts.Unsuspend) -> None:
+    """End a suspension, whoever decided it. What else these decisions did stays."""
+    user = command.user
+    accounts.unsuspend(apply, command)
+    for decision, notice in list(notices(apply, user)):
+        if SUSPEND in notice.actions and notice.state_before and not notice.undone_ms:
+            _put(apply, user, decision, notice, replace(notice, state_before=""))
+
+
+# --- appeals -------------------------------------------------------------------------------------------
+def appeal(apply: Apply, command: Appeal) -> None:
+    require_level(apply)
+    user, decision = command.user, command.decision
+    accounts.require_account(apply, user)
+    if not command.text.strip():
+        raise Refused("invalid_field", "text: empty; say why the decision is wrong")
+    check_text("text", command.text, APPEAL_MAX)
+    notice = NOTICES.get(apply, NoticeKey(user, decision))
+    if notice is None:
+        raise Refused("not_found", f"there is no decision {decision}")
+    if notice.appealed_ms or notice.undone_ms or notice.appeal_until_ms <= apply.now:
+        why = "was appealed already" if notice.appealed_ms else "was undone" if notice.undone_ms else ""
+        raise Refused("conflict", f"this decision {why or 'cannot be appealed any more'}")
+    appealed = replace(notice, appeal=command.text, appealed_ms=apply.now)
+    _put(apply, user, decision, notice, appealed)
+    text = command.text[:TEXT_MAX]
+    send_finding(apply, Finding(DECISION, decision, user, APPEAL, "appeal", text, user))
+
+
+def _answer_appeal(apply: Apply, user: int, decision: int, answer: str) -> None:
+    notice = NOTICES.get(apply, NoticeKey(user, decision))
+    if notice is None or notice.answer or not notice.appealed_ms:
+        return
+    delete_at_ms = min(notice.delete_at_ms, apply.now)  # nothing else can bring removed posts back
+    _put(apply, user, decision, notice, replace(notice, answer=answer, delete_at_ms=delete_at_ms))
+    if answer == GRANTED and not notice.undone_ms:
+        _undo(apply, user, decision, grants=True)
+        apply.send(SITE_PARTITION, encode(DecisionUndone(decision, 0, False)))
+
+
+def _reopen_appeal(apply: Apply, user: int, decision: int) -> None:
+    """Take back the rejection of an appeal. What was deleted since stays deleted."""
+    notice = NOTICES.get(apply, NoticeKey(user, decision))
+    if notice is not None and notice.answer == REJECTED and not notice.undone_ms:
+        delete_at_ms = apply.now + WAITS_MS if REMOVE in notice.actions else 0
+        _put(apply, user, decision, notice, replace(notice, answer="", delete_at_ms=delete_at_ms))
+
+
+# --- the end of removed posts --------------------------------------------------------------------------
+def delete_removed(apply: Apply, _: DeleteRemoved) -> None:
+    for key in removed_due(apply, apply.partition, apply.now):
+        notice = NOTICES.get(apply, NoticeKey(key.user, key.decision))
+        if notice is None:
+            raise AssertionError(f"decision {key.decision} removed something and has no notice")
+        is_open = notice.appealed_ms and not notice.answer
+        after = replace(notice, delete_at_ms=apply.now + WAITS_MS if is_open else 0)
+        _put(apply, key.user, key.decision, notice, after)
+        if not is_open:
+            items = tuple(Item(one.kind, one.id) for one in notice.items)
+            apply.add_work(encode(DeleteItems(key.user, items)))
+
+
+def removed_due(rows: Reader, partition: int, now: int) -> list[RemovedDueKey]:
+    """Decisions whose removed posts and comments are to be deleted now."""
+    first = islice(REMOVED_DUE.scan(rows, partition), DUE_PER_COMMAND_MAX)
+    return [key for key, _ in first if key.at_ms <= now]
+
+
+def next_removed_ms(rows: Reader, partition: int) -> int | None:
+    """The time at which `removed_due` finds the next decision; None if no removed content waits."""
+    return next((key.at_ms for key, _ in REMOVED_DUE.scan(rows, partition)), None)
+
+
+def delete_items(apply: Apply, work: DeleteItems) -> DeleteItems | None:
+    for number, item in enumerate(work.items):
+        if not has_room(apply):
+            return replace(work, items=work.items[number:])
+        if item.kind == COMMENT:
+            apply.send(partition_of(item.id), encode(DropComment(item.id, work.user)))
+        elif item.kind == MESSAGE:
+            dropped = ModerateMessage(item.id, work.user, 0, MESSAGE_DELETED)
+            apply.send(partition_of(item.id), encode(dropped))
+        elif item.kind == POST:
+            post = POSTS.get(apply, PostKey(item.id))
+            if post is not None and post.more and post.more.hidden == REMOVED and not post.deleting:
+                begin_deletion(apply, item.id, post)
+    return None
+
+
+# --- groups --------------------------------------------------------------------------------------------
+def sentenced(apply: Apply, _: int, message: Sentenced) -> None:
+    apply.add_work(encode(Sentence(message)))  # a message may change fewer rows than work
+
+
+def sentence(apply: Apply, work: Sentence) -> CarryOut | None:
+    decision, user, content = work.message.decision, work.message.user, work.message.content
+    account = USERS.get(apply, UserKey(user))
+    if account is None or account.state == "deleted" or content.by == user:
+        return None
+    if account.role != "user" and not work.message.as_admin:
+        return None
+    own = tuple(item for item in content.items if _is_by(apply, user, item))
+    return _begin(apply, decision, user, account, replace(content, items=own))
+
+
+def _is_by(apply: Apply, user: int, item: Item) -> bool:
+    """Return whether an item of a group is this account, or a post by it. Comments are in other
+    partitions."""
+    if item.kind != POST or partition_of(item.id) != apply.partition:
+        return item == Item(USER, user)
+    post = POSTS.get(apply, PostKey(item.id))
+    return post is not None and post.author == user
+
+
+def item_released(apply: Apply, _: int, message: ItemReleased) -> None:
+    """Publish what a check held back, because moderators have dismissed a flood."""
+    if message.kind == USER:
+        accounts.show_held(apply, message.id)
+    post = POSTS.get(apply, PostKey(message.id)) if message.kind == POST else None
+    if post is not None and not post.deleting and post.more and post.more.hidden == REVIEW:
+        standing.show_post(apply, message.id, post)
+
+
+def unsentenced(apply: Apply, _: int, message: Unsentenced) -> None:
+    apply.add_work(encode(Restore(message.decision, message.user, 0, False)))
+
+
+def set_limited(apply: Apply, _: int, message: SetLimited) -> None:
+    apply.add_work(encode(Limiting(message)))
+
+
+def limit_account(apply: Apply, work: Limiting) -> None:
+    """Limit an account of a flood, or end its limit. One that moderators limited themselves stays limited
+    until their decision is undone."""
+    user = work.message.user
+    account = USERS.get(apply, UserKey(user))
+    if account is None or account.state == "deleted" or account.role != "user":
+        return
+    is_limited = work.message.limited
+    limiting = [(id, one) for id, one in notices(apply, user) if LIMIT in one.actions and not one.undone_ms]
+    for decision, notice in limiting:
+        _put(apply, user, decision, notice, replace(notice, limited_before=is_limited))
+    if is_limited or not limiting:
+        accounts.put(apply, user, account, standing.limited(account, is_limited))
+
+
+# --- reads, and the end of an account ------------------------------------------------------------------
+def notices(rows: Reader, user: int) -> Iterable[tuple[int, Notice]]:
+    """Pairs (id, notice), newest first."""
+    for key, notice in NOTICES.scan(rows, user):
+        yield key.decision, notice
+
+
+def find_notice(rows: Reader, user: int, decision: int) -> Notice | None:
+    return NOTICES.get(rows, NoticeKey(user, decision))
+
+
+def removal_of(rows: Reader, author: int, subject: int) -> Notice | None:
+    """The decision that removed the author's post or comment, if it stands."""
+    for _, notice in notices(rows, author):
+        removes = not notice.undone_ms and {REMOVE, DELETE} & set(notice.actions)
+        if removes and any(item.id == subject for item in notice.items):
+            return notice
+    return None
+
+
+def clear(apply: Apply, user: int) -> None:
+    """Delete the notices of a deleted account."""
+    for key, notice in list(NOTICES.scan(apply, user)):
+        _put(apply, user, key.decision, notice, None)
+
+
+_Functions = dict[type, Callable[..., Any]]
+COMMANDS: Final[_Functions] = {
+    Decide: decide,
+    UndoDecision: undo_decision,
+    Appeal: appeal,
+    DeleteRemoved: delete_removed,
+    accounts.Unsuspend: unsuspend,
+}
+MESSAGES: Final[_Functions] = {
+    CommentHeld: comment_held,
+    ItemReleased: item_released,
+    Sentenced: sentenced,
+    Unsentenced: unsentenced,
+    SetLimited: set_limited,
+}
+WORK: Final[_Functions] = {
+    CarryOut: carry_out,
+    Restore: restore,
+    DeleteItems: delete_items,
+    Sentence: sentence,
+    Limiting: limit_account,
+}

@@ -1,0 +1,90 @@
+"""What archives contain of the rows of this feature."""
+
+from collections.abc import Iterator
+from typing import Any
+
+from node.features.moderation import case_commands as cases
+from node.features.moderation import decision_commands as decisions
+from node.features.moderation import removal_commands as removals
+from node.features.moderation import report_commands as made_reports
+from node.features.moderation.account_group_commands import FLOODS, RECENT_SIGN_UPS
+from node.features.moderation.case_commands import ACCUSED, CASE_COUNTS, CASE_MEMBERS, QUEUE, REPORTERS
+from node.features.moderation.decision_commands import REMOVED_DUE
+from node.features.moderation.decision_log_commands import LOGGED
+from node.features.moderation.legal_hold_commands import KEPT_ENTRIES, KEPT_REPORTS
+from node.social.findings import REPORT
+from node.social.keys import SITE_PARTITION
+from node.social.legal_rows import HELD, HOLD_USES, HOLDS, KEPT, KEPT_FILES
+from node.social.people import rfc3339
+from node.social.sections import exclude, section
+from storage.rows import Reader
+
+
+@section("removed", removals.REMOVALS, own=True)
+def removed(rows: Reader, user: int) -> Iterator[Any]:
+    """Posts and comments that moderators removed, with the reasons."""
+    for _, one in removals.REMOVALS.scan(rows, user):
+        yield {"kind": one.kind, "text": one.text, "reason": one.reason, "at": rfc3339(one.at_ms)}
+
+
+@section("decisions", decisions.NOTICES, own=True)
+def decisions_about(rows: Reader, user: int) -> Iterator[Any]:
+    """Decisions of moderators about the person, without the moderators' names."""
+    for _, one in decisions.NOTICES.scan(rows, user):
+        yield {
+            "actions": one.actions,
+            "reason": one.reason,
+            "texts": [item.text for item in one.items if item.text],
+            "at": rfc3339(one.at_ms),
+            "appeal": one.appeal,
+            "answer": one.answer,
+            "undone_at": rfc3339(one.undone_ms) if one.undone_ms else None,
+        }
+
+
+@section("reports_made", made_reports.REPORTS, made_reports.ANSWERS, own=True)
+def reports_made(rows: Reader, user: int) -> Iterator[Any]:
+    for key, one in made_reports.REPORTS.scan(rows, user):
+        answer = one.answer or "open"
+        subject = {"kind": one.kind, "subject": str(key.subject), "category": one.category}
+        yield {**subject, "answer": answer, "at": rfc3339(one.at_ms)}
+
+
+@section("reports", cases.CASES, cases.CASE_ITEMS, cases.CASE_REPORTS)
+def reports(rows: Reader, user: int) -> Iterator[Any]:
+    """Reports about the person, and those that the person made. Nobody else is named, and what others wrote
+    is left out, because it could reveal them."""
+    about = cases.case_of(rows, user)
+    for place, _ in cases.QUEUE.scan(rows, SITE_PARTITION):
+        for by in (user, None):
+            if by is None and place.case != about:
+                continue
+            scan = cases.CASE_REPORTS.scan(rows, place.case, *([] if by is None else [by]))
+            for key, report in scan:
+                if by is None and key.by == user:
+                    continue
+                yield {
+                    "direction": "about you" if by is None else "by you",
+                    "source": cases.SOURCE_NAMES.get(key.source, REPORT),
+                    "category": report.category,
+                    "subject": str(key.item),
+                    "text": "" if by is None else report.text,
+                    "at": rfc3339(report.at_ms),
+                }
+
+
+exclude("belongs to the site or a partition, not to a person", CASE_COUNTS, FLOODS)
+exclude("an index of accounts", RECENT_SIGN_UPS)
+exclude("an index of decisions, which are in the archive", LOGGED, REMOVED_DUE)
+exclude("an index of cases, whose reports are in the archive", QUEUE, ACCUSED, CASE_MEMBERS)
+exclude(
+    "kept for an investigation, which telling could endanger",
+    HOLDS,
+    HELD,
+    KEPT,
+    KEPT_FILES,
+    HOLD_USES,
+    KEPT_REPORTS,
+    KEPT_ENTRIES,
+)
+exclude("how often moderators agreed with a person's reports; telling would help to abuse them", REPORTERS)

@@ -1,0 +1,167 @@
+"""Pages for everybody: reporting something to the moderators, and their decisions about one's own account."""
+
+from typing import Final
+
+import msgspec
+
+from cluster.partition.commands import Refused
+from node.features.moderation import report_commands as report_rows
+from node.features.moderation import reports_api as reports
+from node.features.moderation.decision_commands import APPEAL_MAX
+from node.features.moderation.reports_api import Category, NewReport
+from node.http.request import Request, Response
+from node.http.request_checks import WEB
+from node.http.routes import Routes
+from node.runtime.node import Node
+from node.runtime.problems import Problem
+from node.social import findings
+from node.social.findings import APPEAL, FLOOD
+from node.web.lists import user_named
+from node.web.shell import Web, form_fields
+from storage.rows import Reader
+
+CATEGORIES: Final[tuple[str, ...]] = tuple(
+    name for name in findings.CATEGORIES if name not in (APPEAL, FLOOD)
+)
+OWN_DECISIONS: Final = "/settings/decisions"
+DONE: Final = "done"  # in the query after an appeal
+
+routes = Routes(WEB)
+
+
+# --- reporting -----------------------------------------------------------------------------------------
+@routes.add("GET", "/p/<id:post_id>/report", "Report a post or one of its comments: the form")
+def report_post_form(web: Web, request: Request, post_id: int) -> Response:
+    return report_page(web, request, f"/p/{post_id}")
+
+
+@routes.add("POST", "/p/<id:post_id>/report", "Report a post or one of its comments")
+async def report_post(node: Node, web: Web, request: Request, post_id: int) -> Response:
+    comment = request.query.get("comment")
+    kind, subject = ("comment", comment) if comment else ("post", str(post_id))
+    return await report(node, web, request, kind, subject, f"/p/{post_id}")
+
+
+@routes.add("GET", "/@<username>/report", "Report a user: the form")
+def report_user_form(web: Web, request: Request, username: str) -> Response:
+    return report_page(web, request, f"/@{username}")
+
+
+@routes.add("POST", "/@<username>/report", "Report a user")
+async def report_user(node: Node, web: Web, request: Request, username: str) -> Response:
+    with node.database.read() as rows:
+        user = user_named(node, rows, request.viewer, username)
+    return await report(node, web, request, "user", user.id, f"/@{user.username}")
+
+
+@routes.add("GET", "/messages/<id:conversation_id>/report", "Report a message: the form")
+def report_message_form(web: Web, request: Request, conversation_id: int) -> Response:
+    return report_page(web, request, f"/messages/{conversation_id}")
+
+
+@routes.add("POST", "/messages/<id:conversation_id>/report", "Report a message")
+async def report_message(node: Node, web: Web, request: Request, conversation_id: int) -> Response:
+    message, back = request.query.get("message", ""), f"/messages/{conversation_id}"
+    return await report(node, web, request, "message", message, back, str(conversation_id))
+
+
+@routes.add("GET", "/events/<id:event_id>/report", "Report an event: the form")
+def report_event_form(web: Web, request: Request, event_id: int) -> Response:
+    return report_page(web, request, f"/events/{event_id}")
+
+
+@routes.add("POST", "/events/<id:event_id>/report", "Report an event")
+async def report_event(node: Node, web: Web, request: Request, event_id: int) -> Response:
+    return await report(node, web, request, "event", str(event_id), f"/events/{event_id}")
+
+
+def report_page(
+    web: Web, request: Request, back: str, fields: dict[str, str] | None = None, error: str = ""
+) -> Response:
+    pages = {"/@": "user", "/messages/": "message", "/events/": "event"}
+    kind = next((one for start, one in pages.items() if back.startswith(start)), "post")
+    query = f"?message={request.query.get('message', '')}" if kind == "message" else ""
+    if kind == "post" and "comment" in request.query:
+        kind, query = "comment", f"?comment={request.query['comment']}"
+    return web.page(
+        request, "report.html", 422 if error else 200, kind=kind, categories=CATEGORIES, fields=fields or {},
+        error=error, back=back, query=query, text_max=report_rows.TEXT_MAX,
+    )  # fmt: skip
+
+
+async def report(
+    node: Node,
+    web: Web,
+    request: Request,
+    kind: str,
+    subject: str,
+    back: str,
+    conversation: str | None = None,
+) -> Response:
+    fields, t = await web.session_form(request, back, "go_back"), web.words(request)
+    text = fields.get("text", "").replace("\r\n", "\n").strip()
+    try:
+        category = msgspec.convert(fields.get("category"), Category)
+        about = {"kind": kind, "id": subject, "conversation_id": conversation}
+        wanted = msgspec.convert({**about, "category": category, "text": text}, NewReport)
+    except msgspec.ValidationError:
+        return report_page(web, request, back, fields, t("report_choose"))
+    await reports.make_report(node, request, request.viewer, wanted)
+    return web.message(request, t("report_sent"), t("report_sent_more"), back=back, action=t("go_back"))
+
+
+# --- decisions about one's own account -----------------------------------------------------------------
+@routes.add(
+    "GET",
+    OWN_DECISIONS,
+    "The moderators' decisions about your account, and your reports",
+    sign_in="optional",
+    for_visitors=True,
+)
+def show_own_decisions(node: Node, web: Web, request: Request, rows: Reader) -> Response:
+    return own_decisions_page(node, web, request, rows)
+
+
+def own_decisions_page(node: Node, web: Web, request: Request, rows: Reader, error: str = "") -> Response:
+    """`access` in the query is for people who are suspended and cannot sign in."""
+    access = request.query.get("access", "")
+    user = reports.owner_of(node, request.viewer, access)
+    found = reports.read_own_decisions(node, rows, user)
+    own = sorted(report_rows.reports_of(rows, user), key=lambda one: -one[1].at_ms)
+    return web.page(
+        request, "own_decisions.html", 422 if error else 200, rows=rows, decisions=found, access=access,
+        reports=[reports.view_report(subject, one) for subject, one in own], appeal_max=APPEAL_MAX,
+        done=DONE in request.query, error=error,
+    )  # fmt: skip
+
+
+@routes.add(
+    "POST", f"{OWN_DECISIONS}/<id:decision_id>", "Appeal a decision", sign_in="optional", for_visitors=True
+)
+async def appeal(node: Node, web: Web, request: Request, decision_id: int) -> Response:
+    access = request.query.get("access", "")
+    if access:  # a suspended person has no session, and so no CSRF token; nobody else knows this address
+        fields = await form_fields(request)
+    else:
+        fields = await web.session_form(request, OWN_DECISIONS, "own_decisions")
+    user = reports.owner_of(node, request.viewer, access)
+    text = fields.get("text", "").replace("\r\n", "\n").strip()
+    query = f"access={access}&" if access else ""
+    if not text or len(text) > APPEAL_MAX:
+        with node.database.read() as rows:
+            return own_decisions_page(node, web, request, rows, web.words(request)("appeal_missing"))
+    try:
+        await reports.appeal(node, request, user, decision_id, text)
+    except Refused as refusal:
+        raise Problem("conflict" if refusal.code == "conflict" else "not_found") from None
+    return web.redirect(f"{OWN_DECISIONS}?{query}{DONE}")
+
+
+@routes.add("GET", "/stories/<id:story_id>/report", "Report a story: the form")
+def story_report_form(web: Web, request: Request, story_id: int) -> Response:
+    return report_page(web, request, f"/stories/{story_id}")
+
+
+@routes.add("POST", "/stories/<id:story_id>/report", "Report a story")
+async def report_story(node: Node, web: Web, request: Request, story_id: int) -> Response:
+    return await report(node, web, request, "post", str(story_id), f"/stories/{story_id}")

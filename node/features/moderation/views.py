@@ -1,0 +1,484 @@
+"""Cases and decisions as the API shows them to moderators, and decisions to the people whom they concern.
+
+Moderators see the posts of private accounts, hidden and removed ones, with signed URLs.
+"""
+
+from itertools import islice
+from typing import Any, Final, Literal
+
+import msgspec
+
+from cluster.clock import now_ms
+from node.features.accounts.held_text_rows import HELD_PROFILES, HeldProfileKey
+from node.features.booking.rows import BOOKING_EVENTS, EventKey
+from node.features.guests.photos_api import GuestPhotoView, view_guest_photos
+from node.features.messages.views import MessagePhoto, view_photos
+from node.features.moderation import case_commands as cases
+from node.features.moderation import decision_commands as decisions
+from node.features.moderation import decision_log_commands as decision_log
+from node.features.moderation.case_commands import Case, CaseItem, CaseItemKey
+from node.features.moderation.decision_commands import TEXTS_MAX
+from node.features.moderation.decision_log_commands import Logged
+from node.features.moderation.notices import Notice, NoticeItem
+from node.features.posts.views import MediaView, PostView, Renderer
+from node.http.media_files import MODERATORS
+from node.http.withheld_files import is_evidence
+from node.runtime.node import ReadNode
+from node.social import people
+from node.social.audiences import CLOSE, ME, audience_of
+from node.social.conversation_rows import find_reported
+from node.social.findings import COMMENT, DECISION, EVENT, GUEST_PHOTO, MESSAGE, POST, USER
+from node.social.keys import (
+    CommentKey,
+    CommentPostKey,
+    HeldCommentKey,
+    MediaKey,
+    PostKey,
+    TimelineHeadKey,
+    UserKey,
+)
+from node.social.media import album_of
+from node.social.people import rfc3339
+from node.social.publication import is_draft
+from node.social.records import (
+    COMMENT_POSTS,
+    COMMENTS,
+    HELD_COMMENTS,
+    MEDIA,
+    POSTS,
+    TIMELINE_HEADS,
+    TIMELINES,
+    USERS,
+    Comment,
+    User,
+)
+from node.social.visibility import account_access, is_addressed, is_limited, story_of
+from storage.ids import time_of
+from storage.rows import Reader
+
+HISTORY_MAX: Final = 20  # earlier decisions that a case shows
+MEMBERS_MAX: Final = 100  # accounts of a group that a case shows
+LATEST_MAX: Final = 12  # posts of a reported person that a case shows
+
+Action = Literal["hide", "remove", "delete", "sensitive", "warn", "limit", "suspend", "dismiss", "restore"]
+State = Literal["open", "decided"]
+
+
+class Accused(msgspec.Struct, frozen=True):
+    """An account as moderators see it, whatever its state."""
+
+    id: str
+    username: str
+    display_name: str
+    bio: str
+    avatar_url: str | None
+    role: str
+    state: str  # "active" | "waiting" | "suspended"
+    limited: bool
+    private: bool
+    created_at: str
+    posts: int
+    followers: int
+    invited_by: str  # a username; empty without one
+
+
+class CaseSummary(msgspec.Struct, frozen=True):
+    """One entry of the queue: everything that was reported about an account, or about a group of accounts."""
+
+    id: str
+    kind: str  # "account"; of groups "flood" | "network" | "invited"
+    state: State
+    account: Accused | None  # None for a group
+    accounts: int  # 1, or those of the group
+    items: int  # that wait for a decision: posts, comments, the account itself, appeals
+    reports: int
+    reporters: int
+    categories: tuple[str, ...]  # the most serious first
+    opened_at: str
+    due_at: str  # by when it should be decided; the queue has this order
+    decided_at: str | None
+    may_decide: bool  # False for a moderator if it is about another one, or an admin
+
+
+class CaseReport(msgspec.Struct, frozen=True):
+    by: str  # a username; empty for a check, and for a deleted account
+    source: str  # "report" | "words" | "pictures" | "classifier" | "flood" | "appeal"
+    category: str
+    text: str
+    at: str
+
+
+class DecisionItem(msgspec.Struct, frozen=True):
+    # "post" | "comment" | "user" | "event" | "topic" | "decision" (whose appeal was answered)
+    kind: str
+    id: str
+    text: str  # the beginning of a caption or a comment; the title of an event, or the name of a topic
+    thumbnail_url: str | None  # of a post that still exists
+
+
+class DecisionNotice(msgspec.Struct, frozen=True):
+    """A decision as the person reads it whom it concerns."""
+
+    id: str
+    actions: tuple[Action, ...]
+    reason: str
+    at: str
+    items: tuple[DecisionItem, ...]  # the first ones
+    item_count: int
+    appeal_until: str | None  # None if it cannot be appealed, or not any more
+    appealed_at: str | None
+    appeal: str  # its text
+    answer: str  # to the appeal: "" while it is open | "granted" | "rejected"
+    undone_at: str | None
+
+
+class WaitingTexts(msgspec.Struct, frozen=True):
+    """Texts of a profile that nobody sees until moderators dismiss the finding; None: unchanged."""
+
+    display_name: str | None
+    bio: str | None
+
+
+class SeenMessage(msgspec.Struct, frozen=True):
+    """A reported message, or one of those around it, as it was at the time of the report."""
+
+    id: str
+    username: str  # empty for a deleted account
+    text: str
+    photos: tuple[MessagePhoto, ...]
+    at: str
+    reported: bool
+
+
+class SeenEvent(msgspec.Struct, frozen=True):
+    """A reported event that people can book."""
+
+    title: str
+    text: str
+    place: str
+    starts_at: str
+
+
+class ReportedItem(msgspec.Struct, frozen=True):
+    """What was reported, with all reports of it."""
+
+    # "post" | "comment" | "user" | "message" | "guest_photo" | "event" | "decision" (an appeal)
+    kind: str
+    id: str
+    decision_id: str | None  # that answered it; None while it is open
+    reports: tuple[CaseReport, ...]
+    # Or the post with the comment, or with the photo of a guest or an event; None if it does not exist any
+    # more.
+    post: PostView | None
+    comment: str | None  # the text of a comment
+    appeal: DecisionNotice | None  # the decision that is appealed
+    guest_photos: tuple[GuestPhotoView, ...] = ()  # of a post, also forbidden ones; or the reported one
+    waiting_texts: WaitingTexts | None = None  # of a profile
+    messages: tuple[SeenMessage, ...] = ()  # a reported message with those around it, the oldest first
+    event: SeenEvent | None = None  # None also if it does not exist any more
+
+
+class CaseView(msgspec.Struct, frozen=True):
+    case: CaseSummary
+    items: tuple[ReportedItem, ...]
+    next: str | None  # the `after` of the next page of items
+    accounts: tuple[Accused, ...]  # the first ones of a group
+    decisions: tuple[DecisionNotice, ...]  # earlier ones about the account, newest first
+    latest: tuple[PostView, ...] = ()  # the newest posts of the account, if the account itself was reported
+
+
+class LoggedDecision(msgspec.Struct, frozen=True):
+    """A decision in the log of the moderators."""
+
+    id: str
+    case_id: str | None
+    user_id: str | None  # None for a group
+    username: str  # empty for a group, and for a deleted account
+    accounts: int
+    actions: tuple[Action, ...]
+    items: int
+    reason: str
+    by: str  # a username; empty for the operator
+    at: str
+    undone_at: str | None
+    undone_by: str
+
+
+class Moderated:
+    """Reads cases for one moderator, from one snapshot."""
+
+    def __init__(self, node: ReadNode, rows: Reader, viewer: int, *, is_admin: bool) -> None:
+        self._node = node
+        self._rows = rows
+        self._viewer = viewer
+        self._is_admin = is_admin
+
+    # --- accounts and cases ----------------------------------------------------------------------------
+    def username(self, user: int) -> str:
+        account = USERS.get(self._rows, UserKey(user)) if user else None
+        return account.username if account else ""
+
+    def accused(self, user: int) -> Accused | None:
+        found = USERS.get(self._rows, UserKey(user))
+        if found is None or found.state == "deleted":
+            return None
+        numbers = people.counts(self._rows, user)
+        head = TIMELINE_HEADS.get(self._rows, TimelineHeadKey(user))
+        return Accused(
+            id=str(user),
+            username=found.username,
+            display_name=found.display_name,
+            bio=found.bio,
+            avatar_url=self._node.avatar_url(user, found.avatar) if found.avatar else None,
+            role=found.role,
+            state=found.state,
+            limited=is_limited(found),
+            private=found.private,
+            created_at=rfc3339(found.created_ms),
+            posts=people.post_count(head, numbers),
+            followers=numbers.followers,
+            invited_by=self.username(found.more.invited_by if found.more else 0),
+        )
+
+    def summary(self, case_id: int, case: Case) -> CaseSummary:
+        account = self.accused(case.account) if case.kind == cases.ACCOUNT else None
+        is_allowed = account is None or account.role == "user" or self._is_admin
+        return CaseSummary(
+            id=str(case_id),
+            kind=case.kind,
+            state="open" if case.state == cases.OPEN else "decided",
+            account=account,
+            accounts=max(1, case.members),
+            items=case.open_items,
+            reports=case.reports,
+            reporters=case.reporters,
+            categories=case.categories,
+            opened_at=rfc3339(case.opened_ms),
+            due_at=rfc3339(case.due_ms),
+            decided_at=rfc3339(case.decided_ms) if case.decided_ms else None,
+            may_decide=is_allowed and not (account and case.account == self._viewer),
+        )
+
+    def case(self, case_id: int, case: Case, after: int, limit: int) -> CaseView:
+        """The case with a page of its items, the open ones first."""
+        items = sorted(cases.items(self._rows, case_id), key=lambda one: (bool(one[1].decision), one[0]))
+        start = next((at + 1 for at, (item_id, _) in enumerate(items) if item_id == after), 0)
+        page = items[start : start + limit]
+        by_item = self._reports(case_id, {item_id for item_id, _ in page})
+        members = cases.members(self._rows, case_id, 0, MEMBERS_MAX)
+        history = islice(decisions.notices(self._rows, case.account), HISTORY_MAX) if case.account else ()
+        return CaseView(
+            case=self.summary(case_id, case),
+            items=tuple(self._item(case, id, item, by_item.get(id, [])) for id, item in page),
+            next=str(page[-1][0]) if start + limit < len(items) else None,
+            accounts=tuple(found for user in members if (found := self.accused(user)) is not None),
+            decisions=tuple(self.notice(case.account, id, notice) for id, notice in history),
+            latest=self._latest(case.account) if any(item.kind == USER for _, item in page) else (),
+        )
+
+    def _reports(self, case_id: int, wanted: set[int]) -> dict[int, list[tuple[int, CaseReport]]]:
+        """The reports of these items, each with its reporter."""
+        found: dict[int, list[tuple[int, CaseReport]]] = {}
+        for key, report in cases.reports(self._rows, case_id):
+            if key.item in wanted:
+                source, at = cases.SOURCE_NAMES[key.source], rfc3339(report.at_ms)
+                view = CaseReport(self.username(key.by), source, report.category, report.text, at)
+                found.setdefault(key.item, []).append((key.by, view))
+        return found
+
+    def _item(
+        self, case: Case, item_id: int, item: CaseItem, made: list[tuple[int, CaseReport]]
+    ) -> ReportedItem:
+        reporters, reports = [by for by, _ in made], [report for _, report in made]
+        post = comment = appeal = waiting = event = None
+        guest_photos: tuple[GuestPhotoView, ...] = ()
+        if item.kind == POST:
+            post, guest_photos = self.post(item_id), self._guest_photos(item_id)
+        elif item.kind == GUEST_PHOTO:
+            medium = MEDIA.get(self._rows, MediaKey(case.account, item_id))
+            post_id = album_of(medium) if medium else 0
+            post = self._related_post(post_id, reporters)
+            guest_photos = tuple(one for one in self._guest_photos(post_id) if one.id == str(item_id))
+        elif item.kind == USER:
+            held = HELD_PROFILES.get(self._rows, HeldProfileKey(item_id))
+            waiting = WaitingTexts(held.display_name, held.bio) if held else None
+        elif item.kind == COMMENT:
+            post_id, found = find_comment(self._rows, item_id)
+            post, comment = self._related_post(post_id, reporters), found.text if found else None
+        elif item.kind == EVENT:
+            booked = BOOKING_EVENTS.get(self._rows, EventKey(item_id))
+            if booked is not None:
+                terms = booked.terms
+                post = self._related_post(terms.post, reporters) if terms.post else None
+                event = SeenEvent(terms.title, terms.text, terms.place, rfc3339(terms.starts_ms))
+        elif item.kind == DECISION:
+            notice = decisions.find_notice(self._rows, case.account, item_id)
+            if notice is not None:
+                appeal = self.notice(case.account, item_id, notice)
+                posts = (one for one in notice.items if one.kind == POST and self._shows(item_id, one))
+                post = next((self.post(one.id) for one in posts), None)
+        return ReportedItem(
+            kind=item.kind,
+            id=str(item_id),
+            decision_id=str(item.decision) if item.decision else None,
+            reports=tuple(reports),
+            post=post,
+            comment=comment,
+            appeal=appeal,
+            guest_photos=guest_photos,
+            waiting_texts=waiting,
+            messages=self._messages(item_id) if item.kind == MESSAGE else (),
+            event=event,
+        )
+
+    def _messages(self, message_id: int) -> tuple[SeenMessage, ...]:
+        reported = find_reported(self._rows, message_id)
+        return tuple(
+            SeenMessage(
+                str(one_id),
+                self.username(one.sender),
+                one.text,
+                view_photos(self._node, self._rows, MODERATORS, one_id, one),
+                rfc3339(time_of(one_id)),
+                one_id == message_id,
+            )
+            for one_id, one in (reported.messages if reported else ())
+            if not one.event
+        )
+
+    # --- posts -----------------------------------------------------------------------------------------
+    def post(self, post_id: int) -> PostView | None:
+        """The post with signed URLs of the files that exist, whoever may see it; None if it is deleted."""
+        post = POSTS.get(self._rows, PostKey(post_id))
+        user = USERS.get(self._rows, UserKey(post.author)) if post else None
+        if post is None or user is None or post.deleting:
+            return None
+        view = self._node.get(Renderer).view(post_id, post, _closed(user), MODERATORS, False, now_ms())
+        return msgspec.structs.replace(view, media=tuple(_existing(medium) for medium in view.media))
+
+    def _related_post(self, post_id: int, reporters: list[int]) -> PostView | None:
+        """The post that belongs to something reported, if the moderator or a reporter may see it."""
+        return self.post(post_id) if self._is_for(post_id, [self._viewer, *reporters]) else None
+
+    def _is_for(self, post_id: int, viewers: list[int]) -> bool:
+        """Return whether the author shared the post with one of these people, whatever was decided since."""
+        post = POSTS.get(self._rows, PostKey(post_id))
+        author = USERS.get(self._rows, UserKey(post.author)) if post else None
+        if post is None or author is None or audience_of(post) == ME or is_draft(post):
+            return False
+        if not (author.private or audience_of(post) or story_of(post)):
+            return True
+        return any(
+            account_access(self._rows, post.author, viewer).posts and is_addressed(self._rows, post, viewer)
+            for viewer in viewers
+        )
+
+    def _latest(self, user: int) -> tuple[PostView, ...]:
+        """Without those for close friends or the author alone, which nobody has reported."""
+        ids = [entry.post for _, entry in islice(TIMELINES.scan(self._rows, user), LATEST_MAX)]
+        posts = POSTS.get_many(self._rows, [PostKey(post) for post in ids])
+        shown = [key.post for key, one in posts.items() if audience_of(one) not in (CLOSE, ME)]
+        return tuple(found for post in sorted(shown, key=ids.index) if (found := self.post(post)) is not None)
+
+    def _guest_photos(self, post_id: int) -> tuple[GuestPhotoView, ...]:
+        post = POSTS.get(self._rows, PostKey(post_id))
+        if post is None or post.deleting:
+            return ()
+        return view_guest_photos(self._node, self._rows, post_id, post.author, MODERATORS)
+
+    # --- decisions -------------------------------------------------------------------------------------
+    def notice(self, user: int, decision: int, notice: Notice) -> DecisionNotice:
+        view = view_notice(self._node, self._rows, user, decision, notice)
+        items = tuple(
+            _notice_item(self._node, self._rows, user, item, MODERATORS)
+            if self._shows(decision, item)
+            else DecisionItem(item.kind, str(item.id), "", None)
+            for item in notice.items[:TEXTS_MAX]
+        )
+        return msgspec.structs.replace(view, items=items)
+
+    def _shows(self, decision: int, item: NoticeItem) -> bool:
+        """Return whether the moderator sees the content of an item. A decision about an id that nobody
+        reported reveals nothing that was hidden from the moderator."""
+        logged = decision_log.find(self._rows, decision)
+        is_reported = logged is not None and cases.CASE_ITEMS.has(
+            self._rows, CaseItemKey(logged.case, item.id)
+        )
+        if is_reported or item.kind not in (POST, COMMENT, EVENT):
+            return True
+        post_id = find_comment(self._rows, item.id)[0] if item.kind == COMMENT else item.id
+        return item.kind != EVENT and self._is_for(post_id, [self._viewer])
+
+    def logged(self, decision: int, logged: Logged) -> LoggedDecision:
+        return LoggedDecision(
+            id=str(decision),
+            case_id=str(logged.case) if logged.case else None,
+            user_id=str(logged.user) if logged.user else None,
+            username=self.username(logged.user),
+            accounts=logged.accounts,
+            actions=_actions(logged.actions),
+            items=logged.items,
+            reason=logged.reason,
+            by=self.username(logged.by),
+            at=rfc3339(logged.at_ms),
+            undone_at=rfc3339(logged.undone_ms) if logged.undone_ms else None,
+            undone_by=self.username(logged.undone_by),
+        )
+
+
+def view_notice(node: ReadNode, rows: Reader, user: int, decision: int, notice: Notice) -> DecisionNotice:
+    now = now_ms()
+    can_appeal = notice.appeal_until_ms > now and not notice.appealed_ms and not notice.undone_ms
+    return DecisionNotice(
+        id=str(decision),
+        actions=_actions(notice.actions),
+        reason=notice.reason,
+        at=rfc3339(notice.at_ms),
+        items=tuple(_notice_item(node, rows, user, item, user) for item in notice.items[:TEXTS_MAX]),
+        item_count=len(notice.items),
+        appeal_until=rfc3339(notice.appeal_until_ms) if can_appeal else None,
+        appealed_at=rfc3339(notice.appealed_ms) if notice.appealed_ms else None,
+        appeal=notice.appeal,
+        answer=notice.answer,
+        undone_at=rfc3339(notice.undone_ms) if notice.undone_ms else None,
+    )
+
+
+def _notice_item(node: ReadNode, rows: Reader, user: int, item: NoticeItem, viewer: int) -> DecisionItem:
+    url = None
+    if item.kind == POST:
+        post = POSTS.get(rows, PostKey(item.id))
+        if post is not None and post.author == user and not post.deleting:
+            is_served = viewer == MODERATORS or not is_evidence(post)
+            url = node.get(Renderer).thumbnail_url(post, viewer, True, now_ms()) if is_served else None
+    return DecisionItem(item.kind, str(item.id), item.text, url)
+
+
+def _actions(names: tuple[str, ...]) -> tuple[Action, ...]:
+    return msgspec.convert(names, tuple[Action, ...])
+
+
+def find_comment(rows: Reader, comment: int) -> tuple[int, Comment | None]:
+    """The post of a comment, and the comment, even if it is hidden; (0, None) if it does not exist."""
+    of = COMMENT_POSTS.get(rows, CommentPostKey(comment))
+    if of is None:
+        return 0, None
+    held = HELD_COMMENTS.get(rows, HeldCommentKey(of.post, comment))
+    return of.post, held.comment if held else COMMENTS.get(rows, CommentKey(of.post, comment))
+
+
+def _closed(user: User) -> User:
+    """The account as if it were private: then all URLs are signed."""
+    return msgspec.structs.replace(user, private=True)
+
+
+def _existing(medium: MediaView) -> MediaView:
+    """Leave out the original, which can tell where a photo was taken, and sizes that do not exist yet."""
+    if medium.urls is None:
+        return medium
+    sizes: dict[str, Any] = {
+        name: msgspec.structs.replace(getattr(medium.urls, name), avif=None)
+        for name in ("thumbnail", "small", "medium", "large")
+    }
+    urls = msgspec.structs.replace(medium.urls, **sizes, xlarge=None, xxlarge=None, original=None)
+    return msgspec.structs.replace(medium, urls=urls)

@@ -1,0 +1,27 @@
+"""Installs the feature."""
+
+from node.features.installation import App, ReadApp
+from node.features.live_events.service import LiveEvents
+from node.features.notifications import api, events, pages, push_api
+from node.features.notifications.push_sender import PushSender
+from node.features.notifications.vapid import Vapid, contact_of
+from node.runtime.guarded_client import GuardedClient
+from node.runtime.tokens import derive
+
+
+def install_reads(app: ReadApp) -> None:
+    app.serve(api.routes)
+
+
+def install(app: App) -> None:
+    node, settings = app.node, app.node.settings
+    client = GuardedClient(settings.outgoing.allowed_hosts)  # its own: slow push services delay nothing else
+    vapid = Vapid(derive(app.secret, "push"), contact_of(settings.mail.sender, settings.http.public_url))
+    push = PushSender(node.database, client, vapid, node.site, node.avatar_url, app.partitions)
+    app.add(push)
+    node.get(LiveEvents).add_types(*events.EVENT_TYPES)
+    node.engine.on_rows(push.rows_changed)
+    node.engine.on_changes(push.changed)
+    app.run(push.run)
+    app.closers.append(push.aclose)
+    app.serve(pages.routes, push_api.routes)

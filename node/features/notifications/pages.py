@@ -1,0 +1,95 @@
+"""The page /settings/notifications: what users want to get on their devices. And the button that marks all
+notifications as read, if no script does it.
+
+The page works without scripts, apart from turning notifications on.
+"""
+
+from typing import Final, cast
+
+from node.features.notifications.push_api import (
+    From,
+    QuietHours,
+    SettingsChange,
+    change_settings,
+    view_push,
+    view_settings,
+)
+from node.features.notifications.push_sender import PushSender
+from node.features.notifications.read_mark_commands import ReadNotifications
+from node.features.notifications.setting_commands import TOPICS
+from node.http.problems import checked_id
+from node.http.request import Request, Response
+from node.http.request_checks import WEB
+from node.http.routes import Routes
+from node.runtime.node import Node
+from node.runtime.problems import Problem
+from node.social.visibility import account_access
+from node.web.shell import Web
+from storage.ids import partition_of
+
+LIST: Final = "/notifications"
+PATH: Final = "/settings/notifications"
+DONE: Final = "done"  # in the query after the form was saved
+FROM: Final = ("everyone", "following", "off")
+
+routes = Routes(WEB)
+
+
+@routes.add("GET", PATH, "Notifications on your devices")
+async def show_page(node: Node, web: Web, request: Request) -> Response:
+    await node.database.visible(partition_of(request.viewer))
+    return _page(node, web, request)
+
+
+def _page(node: Node, web: Web, request: Request, error: str = "", status: int = 200) -> Response:
+    with node.database.read() as rows:
+        push = view_push(rows, request.viewer, request.session.session)
+        chosen = view_settings(node, rows, request.viewer)
+        can_test = node.get(PushSender).can_send(rows)
+    return web.page(
+        request, "notification_settings.html", status, push=push, chosen=chosen, can_test=can_test,
+        error=error, done=DONE in request.query,
+    )  # fmt: skip
+
+
+@routes.add("POST", PATH, "Change what you get on your devices")
+async def save(node: Node, web: Web, request: Request) -> Response:
+    fields, t = await web.session_form(request, PATH, "push_title"), web.words(request)
+    people = [name.removeprefix("off_") for name in fields if name.startswith("off_")]
+    if name := fields.get("person", "").strip().removeprefix("@"):
+        with node.database.read() as rows:
+            found = node.find_user(rows, name)
+            is_visible = found is not None and account_access(rows, found, request.viewer).account
+        if not is_visible:
+            return _page(node, web, request, t("push_nobody", name=name), 422)
+        people.append(str(found))
+    change = SettingsChange(
+        topics={
+            topic: cast(From, fields[f"topic_{topic}"])
+            for topic in TOPICS
+            if fields.get(f"topic_{topic}") in FROM
+        },
+        quiet_hours=_quiet_hours(fields) if "quiet" in fields else None,
+        people_off=people,
+    )
+    try:
+        await change_settings(node, request, change)
+    except Problem as problem:
+        if problem.code != "invalid_field":
+            raise
+        return _page(node, web, request, t("push_wrong_time"), problem.status)
+    return web.redirect(f"{PATH}?{DONE}")
+
+
+@routes.add("POST", LIST, "Mark notifications as read")
+async def mark_read(node: Node, web: Web, request: Request, viewer: int) -> Response:
+    fields, home = await web.session_form(request, LIST, "notifications"), partition_of(viewer)
+    command = ReadNotifications(viewer, checked_id("up_to", fields.get("up_to", "")), 0)
+    await node.database.do(home, command, grows=False)
+    await node.database.visible(home)
+    return web.redirect(LIST)
+
+
+def _quiet_hours(fields: dict[str, str]) -> QuietHours:
+    zone = fields.get("time_zone", "").strip() or "UTC"
+    return QuietHours(start=fields.get("start", ""), end=fields.get("end", ""), time_zone=zone)

@@ -1,0 +1,163 @@
+"""Finds what is new for a device: what its user may see now, has not read, and has not been sent. Pure."""
+
+from collections.abc import Iterable, Iterator
+from typing import Final, NamedTuple
+
+from node.features.accounts.push_subscription_commands import MESSAGES_MAX, PushSubscription
+from node.features.messages.reads import conversations_of, is_visible, unread_messages
+from node.features.notifications.groups import entries, first_id, read_state
+from node.features.notifications.reads import Notification
+from node.features.notifications.setting_commands import NotificationSettings
+from node.features.posts.reads import visible_users
+from node.social.conversation_rows import ACCEPTED, unread
+from node.social.keys import FollowingKey
+from node.social.people import NOBODY
+from node.social.records import FOLLOW_REQUEST_LIST, FOLLOWING
+from storage.ids import ID_MAX, time_of
+from storage.rows import Reader
+
+NEWS_MAX: Final = 5  # messages to a device at once; the list has the rest
+REQUESTS_READ_MAX: Final = 20
+OLD_MS: Final = 24 * 3600 * 1000  # after an outage, nobody wants older news on the screen
+SOON_MS: Final = 1000  # so that several events at once are one message
+GATHER_MS: Final = 5000  # for likes, reactions, followers and requests, which often come together
+PATIENCE_MS: Final = 600_000  # between two messages that are only about these
+
+TOPIC_OF: Final = {
+    "message": "messages",
+    **dict.fromkeys(("mention", "share"), "mentions"),
+    **dict.fromkeys(("comment", "reply"), "comments"),
+    **dict.fromkeys(("follow", "request", "accepted"), "follows"),
+    **dict.fromkeys(("story_reaction", "story_reply"), "stories"),
+    "like": "likes",
+}
+SITE: Final = "site"  # the topic of everything else: decisions, archives
+CAN_WAIT: Final = frozenset({"like", "follow", "request", "story_reaction"})
+
+
+class News(NamedTuple):
+    kind: str  # as in `TOPIC_OF`, or another kind of notification
+    place: int  # the newest event; for messages, the id of the newest one
+    by: int
+    others: int = 0  # people besides `by`; for messages, the number of further ones
+    post: int = 0
+    text: str = ""
+    label: str = ""  # the key of the text for a message without one, such as a photo
+    conversation: int = 0
+    number: int = 0  # of the newest message
+    subject: int = 0  # the id of what it is about, such as an event with free seats
+
+    @property
+    def topic(self) -> str:
+        return TOPIC_OF.get(self.kind, SITE)
+
+    @property
+    def tag(self) -> str:
+        """News with the same tag replace earlier ones on the device."""
+        if self.conversation:
+            return f"message-{self.conversation}"
+        if self.kind == "comment":
+            return f"comment-{self.post}"
+        if self.kind == "like":
+            return f"like-{self.post}"
+        if self.kind == "story_reaction":
+            return f"story_reaction-{self.subject}-{self.by}"
+        if self.kind == "request":  # it may have been taken back and sent again
+            return f"request-{self.by}"
+        return "follow" if self.kind == "follow" else f"{self.kind}-{self.place}"
+
+
+def find_news(
+    rows: Reader, user: int, device: PushSubscription, settings: NotificationSettings, now_ms: int
+) -> list[News]:
+    """The oldest first, at most NEWS_MAX: the newest ones."""
+    since = first_id(now_ms - OLD_MS)
+    beyond = max(since, device.up_to, read_state(rows, user).up_to)
+    found = [*_notifications(rows, user, beyond), *_requests(rows, user, beyond)]
+    found += _messages(rows, user, device, now_ms)
+    wanted = [one for one in found if _is_wanted(rows, user, settings, one)]
+    return sorted(wanted, key=lambda one: one.place)[-NEWS_MAX:]
+
+
+def due_ms(device: PushSubscription, news: Iterable[News]) -> int:
+    """When a device should get this, if it is not claimed."""
+    times = []
+    for one in news:
+        at = time_of(one.place)
+        waits = one.kind in CAN_WAIT
+        times.append(max(at + GATHER_MS, device.sent_ms + PATIENCE_MS) if waits else at + SOON_MS)
+    return max(device.due_ms, min(times))
+
+
+def sent_messages(
+    rows: Reader, user: int, device: PushSubscription, sent: Iterable[News]
+) -> tuple[tuple[int, int], ...]:
+    """The new value of `PushSubscription.messages`: without conversations that were read since."""
+    numbers = {**dict(device.messages), **{one.conversation: one.number for one in sent if one.conversation}}
+    waiting = [one.id for one in conversations_of(rows, user) if unread(one.conversation, one.me)]
+    return tuple((one, numbers[one]) for one in waiting if one in numbers)[:MESSAGES_MAX]
+
+
+def _notifications(rows: Reader, user: int, beyond: int) -> Iterator[News]:
+    by_post: dict[int, tuple[Notification, set[int]]] = {}  # comments: the newest one, and who wrote them
+    for entry in entries(rows, user, ID_MAX, beyond=beyond):
+        newest = entry.newest
+        if not entry.is_unread or newest.place <= beyond:
+            continue
+        if newest.kind == "comment":
+            by_post.setdefault(newest.post, (newest, set()))[1].add(newest.user)
+        else:
+            kind, subject = newest.kind, newest.subject
+            yield News(
+                kind, newest.place, newest.user, entry.others, newest.post, newest.text, subject=subject
+            )
+    for post, (newest, people) in by_post.items():
+        yield News(newest.kind, newest.place, newest.user, len(people) - 1, post, newest.text)
+
+
+def _requests(rows: Reader, user: int, beyond: int) -> Iterator[News]:
+    """Requests to follow the user, which are in a list of their own."""
+    found: list[tuple[int, int]] = []
+    for key, end in FOLLOW_REQUEST_LIST.scan(rows, user):
+        if key.version <= beyond or len(found) == REQUESTS_READ_MAX:
+            break
+        found.append((key.version, end.user))
+    known = visible_users(rows, user, {by for _, by in found}) if found else set()
+    return (News("request", place, by) for place, by in found if by in known)
+
+
+def _messages(rows: Reader, user: int, device: PushSubscription, now_ms: int) -> Iterator[News]:
+    sent = dict(device.messages)
+    oldest_ms = max(device.made_ms, now_ms - OLD_MS)
+    waiting = [one for one in conversations_of(rows, user) if unread(one.conversation, one.me)]
+    for listed in waiting[:MESSAGES_MAX]:
+        me, conversation = listed.me, listed.conversation
+        known = sent.get(listed.id, 0)
+        if conversation.number <= known or time_of(conversation.newest) <= oldest_ms:
+            continue
+        if me.standing != ACCEPTED or me.muted_until_ms > now_ms or not is_visible(rows, user, conversation):
+            continue
+        new = [one for one in unread_messages(rows, user, listed) if not one[1].event]
+        if not new or new[0][1].number <= known:  # only the group has changed
+            continue
+        place, message = new[0]
+        yield News(
+            "message",
+            place,
+            message.sender,
+            others=len(new) - 1,
+            text=message.text,
+            label="messages_photo" if message.photos else "messages_attached",
+            conversation=listed.id,
+            number=conversation.number,
+        )
+
+
+def _is_wanted(rows: Reader, user: int, settings: NotificationSettings, one: News) -> bool:
+    topic = one.topic
+    if topic in settings.off or one.by in settings.people_off:
+        return False
+    if topic not in settings.followed_only or one.by == NOBODY:
+        return True
+    edge = FOLLOWING.get(rows, FollowingKey(user, one.by))
+    return edge is not None and edge.granted

@@ -1,0 +1,363 @@
+"""Sends push messages, on the node that leads the recipient's partition.
+
+Every node sees all changes. The leader of a user's partition remembers that there may be something new for
+the user, and looks a moment later. A new leader looks at all devices of the partition once. So nothing is
+lost with a node, and no command or row is needed per event. Before it sends, the node claims the device
+(`node/features/accounts/push_subscription_commands.py`), and then reads again what the user may see.
+"""
+
+import re
+from collections import Counter
+from collections.abc import Iterable
+from functools import cached_property
+from typing import Final
+from urllib.parse import urlsplit
+
+import msgspec
+import trio
+from blake3 import blake3
+
+from cluster.clock import now_ms
+from cluster.partition.change_stream import StreamRecord
+from cluster.partition.commands import Refused
+from cluster.replication.engine import Stopped
+from cluster.replication.waiters import Postponed
+from node.features.accounts import push_subscription_commands as push_subscriptions
+from node.features.accounts.push_subscription_commands import (
+    ClaimPush,
+    PushSubscription,
+    ReportPush,
+    SetPushKey,
+)
+from node.features.notifications import setting_commands as notification_settings
+from node.features.notifications.push_encryption import encrypt
+from node.features.notifications.push_news import News, due_ms, find_news, sent_messages
+from node.features.notifications.push_texts import URGENCY, Content, make_content
+from node.features.notifications.quiet_hours import quiet_until
+from node.features.notifications.vapid import Vapid, to_text
+from node.runtime import supervision
+from node.runtime.database import Database
+from node.runtime.guarded_client import GuardedClient, RequestFailed, UrlNotAllowed
+from node.runtime.logs import get_logger
+from node.runtime.site_settings import SiteReader
+from node.social import changes
+from node.social.conversation_rows import CONVERSATIONS, ConversationKey, MembershipKey
+from node.social.feature_levels import Level
+from node.social.keys import SITE_PARTITION, USER_ROWS, SessionKey, UserKey
+from node.social.people import AvatarUrl
+from node.social.records import SESSIONS, USERS
+from node.web.i18n import Catalogue
+from storage.ids import partition_of
+from storage.rows import Reader
+from storage.shard import DAMAGE
+
+_FAMILY_AT, _KIND_AT = 2, 11  # in the key of a row of a user
+_MEMBERSHIP: Final = bytes([MembershipKey.KIND])
+TICK_S: Final = 0.5
+USERS_MAX: Final = 50_000  # with something new; if there are more, all devices are looked at again later
+PARALLEL_MAX: Final = 16  # requests to push services at the same time, and users who are looked at
+PER_SERVICE_MAX: Final = 12  # of them at one push service, so that a slow one leaves room for others
+FULL_MS: Final = 1000  # before another attempt if that many are under way
+TIMEOUT_S: Final = 8.0  # of a request: all those of a claim fit into CLAIM_MS
+CLAIM_MS: Final = 60_000
+RETRY_MS: Final = 30_000  # before the second attempt; doubles with each further one
+RETRY_MS_MAX: Final = 2 * 3_600_000
+REFUSALS_MAX: Final = 10  # in a row, after which a push service will not change its mind
+TTL_S: Final = 24 * 3600  # how long a push service keeps a message for a device that is off
+GONE: Final = (404, 410)
+TOO_LARGE: Final = 413
+
+WRITE_ERRORS: Final = (Refused, Postponed, Stopped)
+log = get_logger("push")
+
+
+class Statistics(msgspec.Struct, frozen=True):
+    """Since the start."""
+
+    sent: int
+    postponed: int  # attempts that will be repeated
+    ended: int  # subscriptions that their push service does not know any more
+
+
+class Refusal(Exception):
+    """The push service did not accept a message."""
+
+    def __init__(self, reason: str, *, is_gone: bool = False, status: int = 0, retry_s: int = 0) -> None:
+        super().__init__(reason)
+        self.is_gone = is_gone
+        self.status = status
+        self.retry_s = retry_s
+
+
+class PushSender:
+    def __init__(
+        self,
+        database: Database,
+        client: GuardedClient,
+        vapid: Vapid,
+        site: SiteReader,
+        avatar_url: AvatarUrl,
+        partitions: Iterable[int],
+    ) -> None:
+        self._database = database
+        self._engine = database.router.engine
+        self._client = client
+        self._vapid = vapid
+        self._site = site
+        self._avatar_url = avatar_url
+        self._partitions = tuple(partitions)
+        self._led: set[int] = set()
+        self._waiting: dict[int, int] = {}  # user → when to look at their devices, Unix ms
+        self._spoken: set[int] = set()  # conversations with new messages
+        self._busy: set[int] = set()
+        self._node: Counter[str] = Counter()  # requests under way by push service
+        self._counts: Counter[str] = Counter()
+
+    def statistics(self) -> Statistics:
+        return Statistics(self._counts["sent"], self._counts["retry"], self._counts["gone"])
+
+    def check_endpoint(self, url: str) -> None:
+        """Raise UrlNotAllowed for an address that can never be called."""
+        self._client.check(url)
+
+    def can_send(self, rows: Reader) -> bool:
+        """Return whether this node has the site's key. Edge nodes do not: push services would refuse them."""
+        return push_subscriptions.public_key(rows) in (b"", self._vapid.public_key)
+
+    async def aclose(self) -> None:
+        await self._client.aclose()
+
+    @cached_property
+    def catalogue(self) -> Catalogue:
+        return Catalogue()
+
+    # --- who may have news -----------------------------------------------------------------------------
+    def changed(self, records: list[StreamRecord]) -> None:
+        """To be called with all new records of the change streams."""
+        now = now_ms()
+        for change in changes.decode_all(records):
+            match change:
+                case changes.Liked() | changes.Commented():
+                    self._wake(change.author, now)
+                case changes.Followed():
+                    self._wake(change.author, now)
+                case changes.Notified():
+                    self._wake(change.user, now)
+                case changes.MessageSent():
+                    if len(self._spoken) < USERS_MAX:
+                        self._spoken.add(change.conversation)
+
+    def rows_changed(self, keys: Iterable[bytes]) -> None:
+        """A conversation reaches the list of a new member later than its first message is announced."""
+        for key in keys:
+            if key[_FAMILY_AT] == USER_ROWS and key[_KIND_AT : _KIND_AT + 1] == _MEMBERSHIP:
+                self._wake(MembershipKey.decode(key).user, now_ms())
+
+    def _wake_members(self) -> None:
+        """Skips people who know a message already, such as its sender: they have nothing unread."""
+        if not self._spoken:
+            return
+        now, keys = now_ms(), [ConversationKey(one) for one in self._spoken]
+        self._spoken.clear()
+        with self._database.read() as rows:
+            for conversation in CONVERSATIONS.get_many(rows, keys).values():
+                for member in conversation.members:
+                    self._wake(member.user, now)
+
+    def _wake(self, user: int, at_ms: int) -> None:
+        if not self._engine.leads(partition_of(user)):
+            return
+        if len(self._waiting) < USERS_MAX or user in self._waiting:
+            self._waiting[user] = min(at_ms, self._waiting.get(user, at_ms))
+        else:
+            self._led.discard(partition_of(user))
+
+    def _look_at_new_partitions(self) -> None:
+        """Nobody knows what the previous leader has sent, so all devices are looked at."""
+        led = {partition for partition in self._partitions if self._engine.leads(partition)}
+        new, self._led = led - self._led, led
+        if not new:
+            return
+        now = now_ms()
+        with self._database.read() as rows:
+            for partition in new:
+                try:
+                    for user in push_subscriptions.subscribers(rows, partition):
+                        self._wake(user, now)
+                except DAMAGE as damage:  # `shard_watch` reports it, and has it repaired
+                    log.debug("subscriptions_unreadable", partition=partition, reason=str(damage))
+
+    # --- sending ---------------------------------------------------------------------------------------
+    async def run(self) -> None:
+        """Run until cancelled."""
+        async with trio.open_nursery() as nursery:
+            while True:
+                await trio.sleep(TICK_S)
+                if self._database.level < Level.CONVERSATIONS:
+                    self._waiting.clear()
+                    continue
+                try:
+                    await self._start_due(nursery)
+                except DAMAGE as damage:  # `shard_watch` reports it, and has it repaired
+                    log.debug("push_postponed", reason=str(damage))
+
+    async def _start_due(self, nursery: trio.Nursery) -> None:
+        """Look at the devices of those who may have news."""
+        self._wake_members()
+        self._look_at_new_partitions()
+        await self._store_key()
+        now = now_ms()
+        for user in [user for user, at_ms in self._waiting.items() if at_ms <= now]:
+            if len(self._busy) >= PARALLEL_MAX:
+                break
+            if user in self._busy:
+                continue
+            del self._waiting[user]
+            if found := self._sessions_of(user):
+                self._busy.add(user)
+                nursery.start_soon(self._push_to_user, user, found)
+                await trio.sleep(0)
+
+    async def _store_key(self) -> None:
+        """Edge nodes and reader processes cannot derive the public key."""
+        if not self._engine.leads(SITE_PARTITION):
+            return
+        with self._database.read() as rows:
+            if push_subscriptions.public_key(rows) == self._vapid.public_key:
+                return
+        try:
+            await self._database.do(SITE_PARTITION, SetPushKey(self._vapid.public_key), grows=False)
+            await self._database.visible(SITE_PARTITION)
+        except WRITE_ERRORS as error:
+            log.info("push_key_postponed", reason=str(error))
+
+    def _sessions_of(self, user: int) -> list[int]:
+        """The sessions with a subscription."""
+        with self._database.read() as rows:
+            return [key.session for key, _ in push_subscriptions.subscriptions_of(rows, user)]
+
+    async def _push_to_user(self, user: int, sessions: list[int]) -> None:
+        try:
+            async with trio.open_nursery() as devices:
+                for session in sessions:
+                    devices.start_soon(self._push_to_device, user, session)
+        finally:
+            self._busy.discard(user)
+
+    async def _push_to_device(self, user: int, session: int) -> None:
+        try:
+            await self._push_news(user, session)
+        except (*WRITE_ERRORS, *DAMAGE) as error:
+            log.info("push_postponed", reason=str(error))
+            self._wake(user, now_ms() + RETRY_MS)
+        except Exception as error:  # noqa: BLE001  # the other devices go on
+            supervision.report("push", error)
+
+    async def _push_news(self, user: int, session: int) -> None:
+        with self._database.read() as rows:
+            device = push_subscriptions.find(rows, user, session)
+            at_ms = self._when(rows, user, session, device) if device else 0
+        if device is None or not at_ms:
+            return
+        service = urlsplit(device.endpoint).netloc
+        if at_ms > now_ms():
+            self._wake(user, at_ms)
+            return
+        if self._node[service] >= PER_SERVICE_MAX or self._node.total() >= PARALLEL_MAX:
+            self._wake(user, now_ms() + FULL_MS)
+            return
+        home, claims = partition_of(user), device.claims
+        self._node[service] += 1
+        try:
+            claim = ClaimPush(user, session, claims, now_ms() + CLAIM_MS)
+            if not (await self._database.do(home, claim, bool, grows=False)).result:
+                self._wake(user, now_ms() + CLAIM_MS)  # another node sends; look whether it did
+                return
+            await self._database.visible(home)
+            report = await self._send_news(user, session, device)
+            await self._database.do(home, report, grows=False)
+            self._counts[report.outcome] += 1
+            await self._database.visible(home)
+            if report.due_ms:
+                self._wake(user, report.due_ms)
+        finally:
+            self._node[service] -= 1
+            if not self._node[service]:
+                del self._node[service]
+
+    def _when(self, rows: Reader, user: int, session: int, device: PushSubscription) -> int:
+        """When the device gets its next message; 0 if there is nothing new."""
+        now = now_ms()
+        if not _is_signed_in(rows, user, session, now):
+            return 0
+        settings = notification_settings.read(rows, user)
+        news = find_news(rows, user, device, settings, now)
+        return max(due_ms(device, news), quiet_until(settings, now)) if news else 0
+
+    async def _send_news(self, user: int, session: int, device: PushSubscription) -> ReportPush:
+        """Send what is new now, and return the report."""
+        words = self.catalogue.choose(device.language, None).named(self._site.view().name)
+        with self._database.read() as rows:
+            settings = notification_settings.read(rows, user)
+            news = find_news(rows, user, device, settings, now_ms())
+            contents = [make_content(rows, user, one, words, self._avatar_url) for one in news]
+        sent: list[News] = []
+        outcome, due = "sent" if news else "nothing", 0
+        for one, content in zip(news, contents, strict=True):
+            try:
+                if content is not None:
+                    urgency = URGENCY.get(one.kind) or URGENCY.get(one.topic, "normal")
+                    await self.send(device, content, urgency)
+            except Refusal as refusal:
+                is_hopeless = refusal.status in range(400, 429) and device.failures + 1 >= REFUSALS_MAX
+                outcome = "gone" if refusal.is_gone or is_hopeless else "retry"
+                wait_ms = min(RETRY_MS << min(device.failures, 20), RETRY_MS_MAX)
+                due = now_ms() + max(wait_ms, min(refusal.retry_s * 1000, RETRY_MS_MAX))
+                service = urlsplit(device.endpoint).netloc  # the rest of the address is a secret
+                log.info("push_not_sent", service=service, outcome=outcome, reason=str(refusal))
+                break
+            sent.append(one)
+        with self._database.read() as rows:
+            messages = sent_messages(rows, user, device, sent)
+        up_to = max((one.place for one in sent if not one.conversation), default=0)
+        return ReportPush(user, session, device.claims + 1, outcome, up_to, messages, due)
+
+    async def send(self, device: PushSubscription, content: Content, urgency: str) -> None:
+        """Send one message. Raises Refusal."""
+        body = encrypt(msgspec.json.encode(content), device.key, device.auth)
+        headers = {
+            "Authorization": self._vapid.authorization(device.endpoint, now_ms() // 1000),
+            "Content-Encoding": "aes128gcm",
+            "Content-Type": "application/octet-stream",
+            "TTL": str(TTL_S),
+            "Urgency": urgency,
+            # A newer message about the same thing replaces one that the device has not got yet.
+            "Topic": to_text(blake3(content.tag.encode(), key=_topic_key(device)).digest(length=24)),
+        }
+        try:
+            answer = await self._client.call(
+                "POST", device.endpoint, headers=headers, content=body, timeout_s=TIMEOUT_S
+            )
+        except UrlNotAllowed as error:
+            raise Refusal(str(error), is_gone=True) from error
+        except RequestFailed as error:
+            raise Refusal(str(error)) from error
+        if answer.status >= 300 and answer.status != TOO_LARGE:
+            retry = answer.headers.get("retry-after", "")
+            raise Refusal(
+                f"status {answer.status}",
+                is_gone=answer.status in GONE,
+                status=answer.status,
+                retry_s=int(retry) if re.fullmatch("[0-9]{1,6}", retry) else 0,
+            )
+
+
+def _topic_key(device: PushSubscription) -> bytes:
+    """So that the push service cannot tell from a topic what the message is about."""
+    return blake3(device.auth).digest()
+
+
+def _is_signed_in(rows: Reader, user: int, session: int, now: int) -> bool:
+    account, found = USERS.get(rows, UserKey(user)), SESSIONS.get(rows, SessionKey(user, session))
+    is_active = account is not None and account.state == "active"
+    return is_active and found is not None and found.expires_ms > now

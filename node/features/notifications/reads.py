@@ -1,0 +1,213 @@
+"""Notifications, newest first: new followers, likes and comments on one's photos, removals by admins,
+archives that are ready, and everything that `social/stored_notifications.py` stores. A pure read.
+
+Most notifications are merged like a feed, not stored. Their sources already lie in the user's own partition,
+in lists ordered by minted ids: the followers, and the likes and comments of each post. So a withdrawn like
+also withdraws its notification, and liking costs nothing more. Only the newest POSTS_MAX posts are included.
+"""
+
+import heapq
+from collections.abc import Callable, Iterable, Iterator
+from itertools import islice
+from typing import Any, Final, Literal, NamedTuple, TypeVar, cast, get_args
+
+from node.features.archives.commands import ARCHIVE_NEWS
+from node.features.moderation.decision_commands import NOTICES
+from node.features.moderation.notices import Notice
+from node.features.moderation.removal_commands import REMOVALS, Removal
+from node.features.moderation.report_commands import ANSWERS, Answer
+from node.features.posts.reads import visible_entries
+from node.social.findings import COMMENT, POST
+from node.social.hiding import DELETE, REMOVE
+from node.social.keys import CommentKey
+from node.social.people import NOBODY
+from node.social.records import (
+    COMMENTS,
+    FOLLOWER_LIST,
+    LIKE_LIST,
+    TIMELINES,
+    Comment,
+)
+from node.social.stored_notifications import (
+    ABOUT_EVENTS,
+    STORED_NOTIFICATIONS,
+    StoredKind,
+    StoredNotification,
+)
+from node.social.story_rows import STORY_VIEWS, StoryViewKey
+from node.social.visibility import find_post
+from storage.ids import ID_MAX
+from storage.rows import Reader, Table
+
+POSTS_MAX: Final = 200  # two lists each
+
+Kind = (
+    Literal["follow", "like", "comment", "removal", "archive", "decision", "report_upheld", "report_rejected"]
+    | StoredKind
+)
+STORED_KINDS: Final = frozenset(get_args(StoredKind))
+T = TypeVar("T")
+# All other kinds concern the reader alone.
+OF_OTHERS: Final = frozenset(("follow", "like", "comment", *STORED_KINDS)) - {*ABOUT_EVENTS}
+ABOUT_COMMENTS: Final = ("mention", "reply")  # if they have a subject
+REACTION: Final = "story_reaction"
+
+
+class Notification(NamedTuple):
+    place: int  # the minted id of the event, which also gives its time
+    kind: Kind
+    user: (
+        int  # the user who acted; for a removal, the author of the post or comment; of an archive, its owner
+    )
+    post: int  # 0 for a follow and an archive
+    text: str  # of a comment; of a removal, its reason
+    removal: Removal | None = None
+    subject: int = 0  # the comment, story or message
+
+
+class NotificationPage(NamedTuple):
+    notifications: tuple[Notification, ...]
+    after: int | None  # the last place passed; None at the end
+
+
+class EventList(NamedTuple):
+    """A list of events, newest first."""
+
+    kind: Kind
+    table: Table[Any, Any]
+    owner: int  # the user, or a post
+
+    def next(self, rows: Reader, before: int) -> tuple[int, bytes] | None:
+        """Pair (place, value) of the newest entry older than `before`. Only a few of hundreds of lists are
+        read further, so nothing is decoded here but the place, the last field of the key."""
+        key = self.table.key
+        start, stop = key(self.owner, before).encode() + b"\x00", key(self.owner, 0).encode()
+        for raw, value in rows.scan(start, stop):
+            return ID_MAX - int.from_bytes(raw[-8:], "big"), value
+        return None
+
+    def places(self, rows: Reader, first: int, beyond: int, most: int) -> list[int]:
+        """The places from `first` on and below `beyond`, newest first."""
+        key = self.table.key
+        start, stop = key(self.owner, beyond).encode() + b"\x00", key(self.owner, first).encode() + b"\x00"
+        return [ID_MAX - int.from_bytes(raw[-8:], "big") for raw, _ in islice(rows.scan(start, stop), most)]
+
+    def read(self, rows: Reader, place: int) -> Notification:
+        """The event at a place of the list."""
+        value = rows.get(self.table.key(self.owner, place).encode())
+        assert value is not None
+        return self.decode(place, value)
+
+    def decode(self, place: int, value: bytes) -> Notification:
+        row = self.table.codec.decode(self.table.key(self.owner, place).encode(), value)
+        if isinstance(row, Comment):
+            return Notification(place, self.kind, row.author, self.owner, row.text, subject=place)
+        if isinstance(row, StoredNotification):
+            kind = cast(Kind, row.kind)
+            return Notification(place, kind, row.by or self.owner, row.post, row.text, subject=row.subject)
+        if isinstance(row, Removal):
+            return Notification(place, self.kind, self.owner, row.post, row.reason, row)
+        if isinstance(row, Notice):
+            return _decision(place, self.owner, row)
+        if isinstance(row, Answer):
+            kind = "report_upheld" if row.answer == "upheld" else "report_rejected"
+            return Notification(place, kind, self.owner, 0, "")
+        if self.kind == "archive":
+            return Notification(place, self.kind, self.owner, 0, "")
+        return Notification(place, self.kind, row.user, self.owner if self.kind == "like" else 0, "")
+
+
+def _decision(place: int, user: int, notice: Notice) -> Notification:
+    """A decision of moderators. The removal of one post or comment looks as it did before there were
+    others."""
+    subject = notice.items[0] if len(notice.items) == 1 else None
+    if subject is None or subject.kind not in (POST, COMMENT) or not {REMOVE, DELETE} & set(notice.actions):
+        return Notification(place, "decision", user, 0, notice.reason)
+    post = subject.id if subject.kind == POST else 0
+    removal = Removal(subject.kind, subject.id, post, subject.text, notice.reason, notice.by, notice.at_ms)
+    return Notification(place, "removal", user, post, notice.reason, removal)
+
+
+def notifications_page(rows: Reader, user: int, after: int | None, limit: int) -> NotificationPage:
+    """Events caused by others, without users who are hidden from the reader. A page may end short, with a
+    cursor: the reader's own comments are skipped, too."""
+    merged = _happened(rows, user, ID_MAX if after is None else after)
+    happened = (
+        shown for one in without_repeated(merged, lambda one: one) if (shown := is_shown(rows, user, one))
+    )
+    # What concerns the reader alone may not be hidden by anything.
+    entries = ((one.place, one.user if one.kind in OF_OTHERS else NOBODY, one) for one in happened)
+    found, last = visible_entries(rows, user, entries, limit, but=user)
+    return NotificationPage(tuple([one for _, _, one in found]), last)
+
+
+def without_repeated(found: Iterable[T], notification: Callable[[T], Notification]) -> Iterator[T]:
+    """Only the newest reaction of each person to a story: it may have been taken back and given again."""
+    reactions: set[tuple[int, int]] = set()
+    for entry in found:
+        one = notification(entry)
+        if one.kind == REACTION:
+            if (one.user, one.subject) in reactions:
+                continue
+            reactions.add((one.user, one.subject))
+        yield entry
+
+
+def is_shown(rows: Reader, user: int, one: Notification) -> Notification | None:
+    """The notification with its present text; None if the reader may not see its post or comment any more.
+    The caller has checked the user who acted."""
+    if one.kind in ABOUT_COMMENTS and one.subject:
+        comment = COMMENTS.get(rows, CommentKey(one.post, one.subject))
+        if comment is None:
+            return None
+        one = one._replace(text=comment.text)
+    if one.kind == REACTION:  # it may have been taken back, or changed
+        view = STORY_VIEWS.get(rows, StoryViewKey(one.subject, one.user))
+        if view is None or not view.reaction:
+            return None
+        one = one._replace(text=view.reaction)
+    if one.kind in STORED_KINDS and one.post and find_post(rows, one.post, user) is None:
+        return None
+    return one
+
+
+def event_lists(rows: Reader, user: int) -> list[EventList]:
+    posts = [entry.post for _, entry in islice(TIMELINES.scan(rows, user), POSTS_MAX)]
+    lists = [EventList("follow", FOLLOWER_LIST, user), *_own_rows(user)]
+    for post in posts:
+        lists += (EventList("like", LIKE_LIST, post), EventList("comment", COMMENTS, post))
+    return lists
+
+
+def _own_rows(user: int) -> list[EventList]:
+    """The lists whose entries are only notifications."""
+    return [
+        EventList("removal", REMOVALS, user), EventList("archive", ARCHIVE_NEWS, user),
+        EventList("accepted", STORED_NOTIFICATIONS, user), EventList("decision", NOTICES, user),
+        EventList("report_upheld", ANSWERS, user),
+    ]  # fmt: skip
+
+
+def find_notified(rows: Reader, user: int, place: int) -> Notification | None:
+    """What a record `changes.Notified` is about; None if it is gone, or if the user may not see it."""
+    for one in _own_rows(user):
+        value = rows.get(one.table.key(user, place).encode())
+        if value is not None:
+            return is_shown(rows, user, one.decode(place, value))
+    return None
+
+
+def _happened(rows: Reader, user: int, before: int) -> Iterator[Notification]:
+    """Merge the newest entries of all lists with a heap. Each one is a short scan, so no LMDB cursor stays
+    open."""
+    lists = event_lists(rows, user)
+    heads = [(-found[0], found[1], one) for one in lists if (found := one.next(rows, before))]
+    heapq.heapify(heads)
+    while heads:
+        negative, value, newest = heads[0]
+        yield newest.decode(-negative, value)
+        following = newest.next(rows, -negative)
+        if following is None:
+            heapq.heappop(heads)
+        else:
+            heapq.heapreplace(heads, (-following[0], following[1], newest))

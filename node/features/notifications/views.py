@@ -1,0 +1,72 @@
+"""Notifications as the API and the pages show them."""
+
+from collections.abc import Sequence
+from typing import Final
+
+import msgspec
+
+from cluster.clock import now_ms
+from node.features.notifications.groups import Entry, entries_page
+from node.features.notifications.reads import Kind
+from node.features.posts.views import Renderer
+from node.social.keys import PostKey, UserKey
+from node.social.people import ShortUser, rfc3339, short_users
+from node.social.records import POSTS, USERS
+from node.social.visibility import is_closed
+from storage.ids import time_of
+from storage.rows import Reader
+
+LIST: Final = "notifications"  # for cursors
+
+
+class NotificationView(msgspec.Struct, frozen=True):
+    """The `notification` of the API."""
+
+    id: str  # grows with time
+    type: Kind
+    user: ShortUser  # who did it
+    post_id: str | None  # None for a follow
+    thumbnail_url: str | None  # of the post's first photo
+    text: str | None  # of a comment; the reason of a removal or another decision
+    created_at: str
+    removed: str | None = None  # the beginning of the caption or comment that an admin removed
+    subject_id: str | None = None  # the comment or story that it is about
+    others: int = 0  # in a grouped list: people besides `user`, at most 1000
+    unread: bool = False  # only in a grouped list
+
+
+def find_entries(
+    rows: Reader, renderer: Renderer, user: int, after: int | None, limit: int
+) -> tuple[tuple[NotificationView, ...], int | None]:
+    """A page of the grouped list, like `find_notifications`."""
+    page = entries_page(rows, user, after, limit)
+    return _views(rows, renderer, user, page.entries), page.after
+
+
+def _views(
+    rows: Reader, renderer: Renderer, user: int, entries: Sequence[Entry]
+) -> tuple[NotificationView, ...]:
+    found = [entry.newest for entry in entries]
+    users = short_users(rows, [one.user for one in found], renderer.avatar_url)
+    posts = POSTS.get_many(rows, {PostKey(one.post) for one in found if one.post and not one.removal})
+    authors, now = USERS.get_many(rows, {UserKey(post.author) for post in posts.values()}), now_ms()
+    thumbnails = {
+        key.post: renderer.thumbnail_url(post, user, is_closed(authors[UserKey(post.author)]), now)
+        for key, post in posts.items()
+    }
+    return tuple(
+        NotificationView(
+            id=str(one.place),
+            type=one.kind,
+            user=users[one.user],
+            post_id=str(one.post) if one.post else None,
+            thumbnail_url=thumbnails.get(one.post),
+            text=one.text or None,
+            created_at=rfc3339(time_of(one.place)),
+            removed=one.removal.text if one.removal else None,
+            subject_id=str(one.subject) if one.subject else None,
+            others=others,
+            unread=is_unread,
+        )
+        for one, others, is_unread in entries
+    )

@@ -1,0 +1,372 @@
+"""Posts: created in three ways, edited and deleted, all in the author's partition.
+
+    PromisePost   for a photo that is uploaded afterwards; the post is `pending` until then
+    CreatePost    for an album of media, which may still be uploaded or processed
+    CreatePhoto   for a stored photo; creates post, medium and job in one command
+
+Any of them can be a draft, which its author or its time publishes (`draft_commands.py`).
+
+The command itself hides a deleted post; work then deletes its likes and comments, and finally its row.
+"""
+
+from collections.abc import Callable
+from itertools import islice
+from typing import Any, Final
+
+import msgspec
+
+from cluster.partition.apply import Apply
+from cluster.partition.commands import Refused
+from node.features.media.upload_commands import UPLOAD_PROMISE_MS, Promised, promise, store
+from node.features.posts.choices import Choices, changed_more, new_more
+from node.features.posts.comment_commands import end_comments
+from node.features.posts.draft_commands import plan, planned
+from node.features.posts.like_commands import end_likes
+from node.social import changes, grids, guest_links, guest_photos, legal_copies, mentions, story_rows
+from node.social import findings as checks
+from node.social import media as media_rows
+from node.social.audiences import audience_of
+from node.social.findings import Review
+from node.social.hashtags import HASHTAG_MAX, HASHTAGS_MAX
+from node.social.keys import PostKey
+from node.social.legal_rows import CHANGED, DELETED
+from node.social.media import (
+    ALT_MAX,
+    FAILED,
+    MEDIA_PER_PIECE,
+    POSTS_PER_MEDIUM_MAX,
+    READY,
+    UNFINISHED_POSTS_PER_MEDIUM_MAX,
+    check_text,
+    has_room,
+    remove_post_from_media,
+    replace,
+)
+from node.social.publication import (
+    NO_POST_MORE,
+    PENDING,
+    Album,
+    add_post,
+    change_audience,
+    change_media,
+    is_draft,
+    withdraw,
+    write_media,
+)
+from node.social.records import DRAFTS, IMPORTS, POSTS, TIMELINES, UNFINISHED, Post
+from node.social.state_machine import encode
+from node.social.visibility import require_active_user, require_own_post, story_of
+
+CAPTION_MAX: Final = 2200  # characters
+LOCATION_MAX: Final = 100
+ALBUM_MAX: Final = 10  # media of a post
+OBJECTS_PER_PIECE: Final = 200  # likes or comments that one piece of work deletes
+
+
+class PromisePost(msgspec.Struct, array_like=True, frozen=True, tag=100):
+    """Returns `Promised` with the post's id."""
+
+    author: int
+    caption: str
+    location: str
+    hashtags: tuple[str, ...]  # of the caption: `hashtags.hashtags`
+    alt: str
+    mime: str  # type, declared
+    size: int  # bytes, declared
+    lives_ms: int = UPLOAD_PROMISE_MS  # how long the promise is valid
+    choices: Choices | None = None  # only from CHOICES_LEVEL on, as in the commands below
+    review: Review | None = None  # why a moderator must see it first; only from `Level.MODERATION` on
+
+
+class CreatePost(msgspec.Struct, array_like=True, frozen=True, tag=101):
+    """Returns `Created`. Refused `invalid_field` for media that are not the author's or are listed twice,
+    `conflict` for failed ones."""
+
+    author: int
+    caption: str
+    location: str
+    hashtags: tuple[str, ...]
+    media: tuple[int, ...]  # 1 to ALBUM_MAX, in order
+    choices: Choices | None = None
+    review: Review | None = None
+
+
+class CreatePhoto(msgspec.Struct, array_like=True, frozen=True, tag=102):
+    """Creates a post from bytes that are stored, and `Reference`d under a provisional number. Returns
+    `Created`."""
+
+    author: int
+    caption: str
+    location: str
+    hashtags: tuple[str, ...]
+    alt: str
+    hash: bytes
+    mime: str  # type, detected from the content
+    size: int
+    provisional: int
+    choices: Choices | None = None
+    review: Review | None = None
+
+
+class Created(msgspec.Struct, array_like=True, frozen=True):
+    post: int
+    media: tuple[int, ...]
+    status: str
+
+
+class EditPost(msgspec.Struct, array_like=True, frozen=True, tag=103):
+    """Changes a post; None leaves a field unchanged. Refused `not_found`, `forbidden`, `invalid_field`, and
+    `conflict` for new media that are not ready, and for the schedule of a post that is not a draft."""
+
+    actor: int
+    post: int
+    caption: str | None
+    hashtags: tuple[str, ...]  # of the new caption
+    location: str | None
+    alts: tuple[tuple[int, str], ...]  # (medium, its alt in this post)
+    media: tuple[int, ...] | None = None  # all of them, in order; only from CHOICES_LEVEL on, like `choices`
+    choices: Choices | None = None
+    review: Review | None = None
+
+
+class DeletePost(msgspec.Struct, array_like=True, frozen=True, tag=104):
+    """Refused `not_found`, `forbidden`."""
+
+    actor: int
+    post: int
+
+
+class EndPost(msgspec.Struct, array_like=True, frozen=True, tag=100):
+    """Work: delete the likes, comments and guests' photos of a deleted post, then its row."""
+
+    post: int
+
+
+# --- creating ------------------------------------------------------------------------------------------
+def _new(
+    apply: Apply, author: int, caption: str, location: str, hashtags: tuple[str, ...], choices: Choices | None
+) -> Post:
+    check_text("caption", caption, CAPTION_MAX)
+    check_text("location", location, LOCATION_MAX)
+    _check_hashtags(hashtags)
+    more = new_more(apply, author, choices)
+    if choices is not None:
+        more = planned(apply, more, choices, is_new=True)
+    return Post(
+        author, caption, location, hashtags, (), PENDING, "", 0, 0, apply.now, 0, 0, False,
+        None if more == NO_POST_MORE else more,
+    )  # fmt: skip
+
+
+def _check_hashtags(tags: tuple[str, ...]) -> None:
+    if tags and (len(tags) > HASHTAGS_MAX or any(len(tag) > 3 * HASHTAG_MAX for tag in tags)):
+        raise Refused("invalid_field", "hashtags: not such as the rule makes of a caption")
+
+
+def _make(
+    apply: Apply, new: Post, album: Album, review: Review | None, choices: Choices | None
+) -> tuple[int, Post]:
+    user = require_active_user(apply, new.author)
+    grids.start(apply)
+    post_id = apply.mint()
+    why = checks.reasons(apply, review, album)
+    if choices is not None and choices.mentions:
+        mentions.set_mentions(apply, post_id, choices.mentions)
+    if not is_draft(new) and story_of(new) is None:
+        changes.announce(apply, changes.Posted(new.author, post_id))
+    post = add_post(apply, user, post_id, checks.in_review(new) if why else new, album)
+    checks.hold_post(apply, post_id, why)
+    return post_id, post
+
+
+def promise_post(apply: Apply, command: PromisePost) -> Promised:
+    author = command.author
+    new = _new(apply, author, command.caption, command.location, command.hashtags, command.choices)
+    lives_ms = command.lives_ms
+    media_id, medium = promise(apply, author, command.mime, command.size, command.alt, lives_ms)
+    album: Album = {media_id: (None, medium)}
+    post_id, _ = _make(apply, new, album, command.review, command.choices)
+    write_media(apply, author, album)
+    return Promised(media_id, medium.expires_ms, post_id)
+
+
+def create_photo(apply: Apply, command: CreatePhoto) -> Created:
+    author = command.author
+    new = _new(apply, author, command.caption, command.location, command.hashtags, command.choices)
+    media_id, medium = store(apply, author, command.hash, command.mime, command.size, command.alt)
+    album: Album = {media_id: (None, medium)}
+    post_id, post = _make(apply, new, album, command.review, command.choices)
+    write_media(apply, author, album, command.provisional)
+    return Created(post_id, (media_id,), post.status)
+
+
+def create_post(apply: Apply, command: CreatePost) -> Created:
+    author = command.author
+    new = _new(apply, author, command.caption, command.location, command.hashtags, command.choices)
+    post_id, post = make_post(apply, new, command.media, command.review, command.choices)
+    return Created(post_id, command.media, post.status)
+
+
+def make_post(
+    apply: Apply,
+    new: Post,
+    media: tuple[int, ...],
+    review: Review | None,
+    choices: Choices | None = None,
+) -> tuple[int, Post]:
+    """Create a post from media of its author. Raises Refused `invalid_field`, `conflict`."""
+    album = _album(apply, new.author, media, None)
+    post_id, post = _make(apply, new, album, review, choices)
+    write_media(apply, new.author, album)
+    return post_id, post
+
+
+def _album(apply: Apply, author: int, media_ids: tuple[int, ...], post: Post | None) -> Album:
+    """The media of a new post, or the new media of a post. Raises Refused `invalid_field`, `conflict`."""
+    if not 1 <= len(media_ids) <= ALBUM_MAX:
+        raise Refused("invalid_field", f"media_ids: {len(media_ids)}, want 1 to {ALBUM_MAX}")
+    present = [entry.media for entry in post.media] if post else []
+    album: Album = {}
+    for media_id in media_ids:
+        medium = media_rows.get(apply, author, media_id)
+        if medium is None or media_id in album or media_rows.is_apart(medium):
+            why = "comes twice" if media_id in album else "is not one of yours"
+            raise Refused("invalid_field", f"media_ids: {media_id} {why}")
+        album[media_id] = (medium, medium)
+        if media_id in present:
+            continue
+        if medium.state == FAILED:
+            raise Refused("conflict", f"medium {media_id} failed: {medium.failure}")
+        if post is not None and post.published and medium.state != READY:
+            raise Refused("conflict", f"medium {media_id} is {medium.state}; wait until it is ready")
+        most = POSTS_PER_MEDIUM_MAX if medium.state == READY else UNFINISHED_POSTS_PER_MEDIUM_MAX
+        if len(medium.posts) >= most:
+            raise Refused("conflict", f"medium {media_id} is {medium.state} and in {most} posts already")
+    return album
+
+
+# --- changing ------------------------------------------------------------------------------------------
+def edit_post(apply: Apply, command: EditPost) -> None:
+    post = require_own_post(apply, command.post, command.actor)
+    edited = post
+    if command.caption is not None:
+        check_text("caption", command.caption, CAPTION_MAX)
+        _check_hashtags(command.hashtags)
+        edited = replace(edited, caption=command.caption, hashtags=command.hashtags)
+    if command.location is not None:
+        check_text("location", command.location, LOCATION_MAX)
+        edited = replace(edited, location=command.location)
+    if command.alts:
+        alts = dict(command.alts)
+        for media_id, alt in command.alts:
+            check_text("alt", alt, ALT_MAX)
+            if media_id not in (command.media or [entry.media for entry in post.media]):
+                raise Refused("invalid_field", f"alts: post {command.post} does not show medium {media_id}")
+        entries = tuple(replace(entry, alt=alts.get(entry.media, entry.alt)) for entry in post.media)
+        edited = replace(edited, media=entries)
+    if command.choices is not None:
+        more = changed_more(post.more or NO_POST_MORE, command.choices)
+        edited = replace(edited, more=None if more == NO_POST_MORE else more)
+    media_ids = tuple(entry.media for entry in post.media)
+    wanted = media_ids if command.media is None else command.media
+    if edited != post or wanted != media_ids:
+        legal_copies.keep_post(apply, command.post, post, CHANGED)
+        edited = replace(edited, edited_ms=0 if is_draft(post) else apply.now)
+        if not is_draft(post):
+            grids.move(apply, command.post, post, edited)
+        POSTS.put(apply, PostKey(command.post), edited)
+    if post.published and audience_of(edited) != audience_of(post):
+        change_audience(apply, command.post, post, edited)
+    if wanted != media_ids or _shows(edited) != _shows(post):
+        user = require_active_user(apply, post.author)
+        album = _album(apply, post.author, wanted, post)
+        for media_id, alt in command.alts:  # of new media; the others have theirs already
+            if media_id not in media_ids:
+                album[media_id] = (album[media_id][0], replace(album[media_id][1], alt=alt))
+        edited = change_media(apply, user, command.post, edited, album)
+    added = [media_id for media_id in wanted if media_id not in media_ids]
+    if why := checks.reasons(apply, command.review, added):
+        checks.hold_post(apply, command.post, why)
+        edited = POSTS.get(apply, PostKey(command.post)) or edited
+    elif post.published and edited != post:
+        changes.announce(apply, changes.Edited(post.author, command.post))
+    if command.choices is not None:
+        plan(apply, command.post, edited, command.choices)
+        if command.choices.mentions is not None:
+            mentions.set_mentions(apply, command.post, command.choices.mentions)
+        mentions.notify_mentioned(apply, command.post, post.author)
+
+
+def _shows(post: Post) -> tuple[str, ...]:
+    return post.more.shows if post.more else ()
+
+
+def delete_post(apply: Apply, command: DeletePost) -> None:
+    post = require_own_post(apply, command.post, command.actor)
+    begin_deletion(apply, command.post, post)
+
+
+def begin_deletion(apply: Apply, post_id: int, post: Post) -> None:
+    """Hide the post from everybody and release its media; work deletes likes, comments and the row itself."""
+    legal_copies.keep_post(apply, post_id, post, DELETED)
+    POSTS.put(apply, PostKey(post_id), replace(post, deleting=True))
+    withdraw(apply, post_id, post)
+    story_rows.release(apply, post_id, post)
+    remove_post_from_media(apply, post.author, post_id, [entry.media for entry in post.media])
+    guest_links.forget_post(apply, post.author, post_id)
+    apply.add_work(encode(EndPost(post_id)))
+
+
+def end_post(apply: Apply, work: EndPost) -> EndPost | None:
+    post = POSTS.get(apply, PostKey(work.post))
+    if post is not None and not guest_photos.end_photos(apply, work.post, post.author):
+        return work
+    room = end_likes(apply, work.post, OBJECTS_PER_PIECE)
+    if room and end_comments(apply, work.post, room) and mentions.forget_post(apply, work.post):
+        POSTS.delete(apply, PostKey(work.post))
+        return None
+    return work
+
+
+# --- the end of an account -----------------------------------------------------------------------------
+def delete_posts_piece(apply: Apply, owner: int, most: int) -> bool:
+    """Delete posts of a deleted account, oldest first, up to `most` and MEDIA_PER_PIECE media in all; True
+    when none is left."""
+    room = MEDIA_PER_PIECE
+    found: list[int] = []
+    for _, entry in TIMELINES.scan(apply, owner, reverse=True):
+        found.append(entry.post)
+        if len(found) == most:
+            break
+    if len(found) < most:
+        for key, _present in UNFINISHED.scan(apply, owner, reverse=True):
+            found.append(key.post)
+            if len(found) == most:
+                break
+    if len(found) < most:
+        found += [key.post for key, _ in islice(DRAFTS.scan(apply, owner), most - len(found))]
+    if not found:  # what is left was imported, or is a story, and is in none of these lists
+        found = [of.post for _, of in islice(IMPORTS.scan(apply, owner), most)]
+        found = found or list(islice(story_rows.all_stories(apply, owner), most))
+    for number, post_id in enumerate(found):
+        post = POSTS.get(apply, PostKey(post_id))
+        if post is None:
+            raise AssertionError(f"post {post_id} of author {owner} has a place and no row")
+        if (number and len(post.media) > room) or not has_room(apply):
+            return False
+        room -= len(post.media)
+        begin_deletion(apply, post_id, post)
+    if len(found) == most or next(IMPORTS.scan(apply, owner), None) is not None:
+        return False
+    return next(story_rows.all_stories(apply, owner), None) is None
+
+
+_Functions = dict[type, Callable[..., Any]]
+COMMANDS: Final[_Functions] = {
+    PromisePost: promise_post,
+    CreatePost: create_post,
+    CreatePhoto: create_photo,
+    EditPost: edit_post,
+    DeletePost: delete_post,
+}
+WORK: Final[_Functions] = {EndPost: end_post}

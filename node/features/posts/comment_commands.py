@@ -1,0 +1,249 @@
+"""Comments: stored and counted in the post's partition; their author's partition keeps a row for each.
+
+The post's partition mints a comment's id, so the partition follows from the id. The author's partition is
+notified with `CommentMade` and `CommentGone`; if the author was deleted, it answers with `TakeBackComment`.
+"""
+
+from collections.abc import Callable
+from itertools import islice
+from typing import Any, Final
+
+import msgspec
+
+from cluster.partition.apply import Apply
+from cluster.partition.commands import Refused
+from node.social import changes, legal_copies, mentions
+from node.social.feature_levels import Level
+from node.social.findings import COMMENT, Review, report
+from node.social.hiding import REVIEW
+from node.social.keys import (
+    CommentKey,
+    CommentMadeKey,
+    CommentPostKey,
+    CountsKey,
+    HeldCommentKey,
+    PostKey,
+)
+from node.social.media import check_text
+from node.social.records import (
+    COMMENT_POSTS,
+    COMMENTS,
+    COMMENTS_MADE,
+    COUNTS,
+    HELD_COMMENTS,
+    POSTS,
+    Comment,
+    HeldComment,
+    Post,
+    PostOf,
+)
+from node.social.state_machine import encode
+from node.social.visibility import REMOVED, find_post, require_published_post
+from storage.ids import partition_of
+
+COMMENT_MAX: Final = 2200  # characters
+HELD_PER_PIECE: Final = 60  # comments that a piece deletes if legal holds may need copies
+# Changes that the deletion of one may make: its rows, a copy for each legal hold, and messages.
+ROWS_PER_COMMENT: Final = 30 + mentions.ROWS_PER_COMMENT
+
+
+class AddComment(msgspec.Struct, array_like=True, frozen=True, tag=170):
+    """Sent to the post's partition. Returns `Added`. Refused `not_found`, `conflict`, `invalid_field`."""
+
+    author: int
+    post: int
+    text: str
+    review: Review | None = None  # why a moderator must read it first; only from `checks.LEVEL` on
+    answers: int = 0  # the comment that it answers; only from `Level.CONVERSATIONS` on, like `mentions`
+    mentions: tuple[int, ...] = ()
+
+
+class Added(msgspec.Struct, array_like=True, frozen=True):
+    comment: int
+    created_ms: int
+    first: int = 0  # the comment below which it is shown
+
+
+class DeleteComment(msgspec.Struct, array_like=True, frozen=True, tag=171):
+    """Sent to the comment's partition by the author of the comment or the post. Refused `not_found`,
+    `forbidden`."""
+
+    actor: int
+    comment: int
+
+
+class CommentMade(msgspec.Struct, array_like=True, frozen=True, tag=170):
+    author: int
+    comment: int
+    post: int
+
+
+class CommentGone(msgspec.Struct, array_like=True, frozen=True, tag=171):
+    author: int
+    comment: int
+
+
+class TakeBackComment(msgspec.Struct, array_like=True, frozen=True, tag=172):
+    """Sent by the partition of a deleted author: deletes the comment."""
+
+    post: int
+    comment: int
+
+
+def add_comment(apply: Apply, command: AddComment) -> Added | tuple[int, int]:
+    """Below `Level.CONVERSATIONS`, the result has no third field, as in the rows of older nodes."""
+    author, post_id = command.author, command.post
+    post = require_published_post(apply, post_id, author)
+    if not command.text:
+        raise Refused("invalid_field", f"text: empty, want 1 to {COMMENT_MAX} characters")
+    check_text("text", command.text, COMMENT_MAX)
+    if command.answers and not COMMENTS.has(apply, CommentKey(post_id, command.answers)):
+        raise Refused("not_found", f"there is no comment {command.answers} under this post")
+    comment_id = apply.mint()
+    comment = Comment(author, command.text, apply.now)
+    COMMENT_POSTS.put(apply, CommentPostKey(comment_id), PostOf(post_id))
+    first = mentions.link_comment(apply, post_id, comment_id, command.answers, command.mentions)
+    if command.review is None:
+        COMMENTS.put(apply, CommentKey(post_id, comment_id), comment)
+        POSTS.put(apply, PostKey(post_id), msgspec.structs.replace(post, comments=post.comments + 1))
+        changes.announce(apply, changes.Commented(post.author, post_id, comment_id, author))
+        mentions.notify_about_comment(apply, post_id, post.author, comment_id, author)
+    else:
+        HELD_COMMENTS.put(apply, HeldCommentKey(post_id, comment_id), HeldComment(comment, REVIEW))
+        report(apply, COMMENT, comment_id, author, command.review)
+    apply.send(partition_of(author), encode(CommentMade(author, comment_id, post_id)))
+    made = Added(comment_id, apply.now, first)
+    return made if apply.level >= Level.CONVERSATIONS else (made.comment, made.created_ms)
+
+
+def delete_comment(apply: Apply, command: DeleteComment) -> None:
+    """Delete a comment. Its author may do so even if the post is hidden from them by now, or if moderators
+    hide the comment."""
+    absent = Refused("not_found", f"there is no comment {command.comment}")
+    of = COMMENT_POSTS.get(apply, CommentPostKey(command.comment))
+    if of is None:
+        raise absent
+    comment = COMMENTS.get(apply, CommentKey(of.post, command.comment))
+    post = POSTS.get(apply, PostKey(of.post))
+    if post is None or post.deleting:
+        raise absent
+    if comment is None:
+        held = HELD_COMMENTS.get(apply, HeldCommentKey(of.post, command.comment))
+        if held is None or held.comment.author != command.actor or held.why == REMOVED:
+            raise absent
+        drop_held(apply, of.post, post.author, command.comment, held.comment)
+        return
+    if command.actor not in (comment.author, post.author):
+        if find_post(apply, of.post, command.actor) is None:
+            raise absent
+        raise Refused("forbidden", f"comment {command.comment} is neither yours nor under a post of yours")
+    delete_and_notify(apply, of.post, post, command.comment, comment)
+
+
+def delete_and_notify(apply: Apply, post_id: int, post: Post, comment_id: int, comment: Comment) -> None:
+    """Delete a comment from its post, and notify its author's partition."""
+    legal_copies.keep_comment(apply, post_id, post.author, comment_id, comment)
+    _remove(apply, post_id, post.author, comment_id, comment.author)
+    POSTS.put(apply, PostKey(post_id), msgspec.structs.replace(post, comments=post.comments - 1))
+    apply.send(partition_of(comment.author), encode(CommentGone(comment.author, comment_id)))
+    changes.announce(apply, changes.CommentWithdrawn(post.author, post_id, comment_id, comment.author))
+
+
+def drop_held(apply: Apply, post_id: int, post_author: int, comment_id: int, comment: Comment) -> None:
+    """Delete a comment that is held, and notify its author's partition."""
+    legal_copies.keep_comment(apply, post_id, post_author, comment_id, comment)
+    _remove_held(apply, post_id, post_author, comment_id, comment.author)
+    apply.send(partition_of(comment.author), encode(CommentGone(comment.author, comment_id)))
+
+
+def _remove(apply: Apply, post_id: int, post_author: int, comment_id: int, author: int) -> None:
+    COMMENTS.delete(apply, CommentKey(post_id, comment_id))
+    COMMENT_POSTS.delete(apply, CommentPostKey(comment_id))
+    mentions.forget_comment(apply, post_id, post_author, comment_id, author)
+
+
+def _remove_held(apply: Apply, post_id: int, post_author: int, comment_id: int, author: int) -> None:
+    HELD_COMMENTS.delete(apply, HeldCommentKey(post_id, comment_id))
+    COMMENT_POSTS.delete(apply, CommentPostKey(comment_id))
+    mentions.forget_comment(apply, post_id, post_author, comment_id, author)
+
+
+# --- the author's end ----------------------------------------------------------------------------------
+def comment_made(apply: Apply, _: int, message: CommentMade) -> None:
+    author = message.author
+    if COUNTS.has(apply, CountsKey(author)):
+        COMMENTS_MADE.put(apply, CommentMadeKey(author, message.comment), PostOf(message.post))
+    else:
+        take_back = TakeBackComment(message.post, message.comment)
+        apply.send(partition_of(message.post), encode(take_back))
+
+
+def comment_gone(apply: Apply, _: int, message: CommentGone) -> None:
+    COMMENTS_MADE.delete(apply, CommentMadeKey(message.author, message.comment))
+
+
+def take_back_comment(apply: Apply, _: int, message: TakeBackComment) -> None:
+    post = POSTS.get(apply, PostKey(message.post))
+    held_key = HeldCommentKey(message.post, message.comment)
+    held = HELD_COMMENTS.get(apply, held_key)
+    comment = held.comment if held else COMMENTS.get(apply, CommentKey(message.post, message.comment))
+    if comment is not None:
+        post_author = post.author if post else 0
+        legal_copies.keep_comment(apply, message.post, post_author, message.comment, comment)
+    if held is not None:
+        author = post.author if post else 0
+        _remove_held(apply, message.post, author, message.comment, held.comment.author)
+    elif post is not None and comment is not None:
+        _remove(apply, message.post, post.author, message.comment, comment.author)
+        post = msgspec.structs.replace(post, comments=post.comments - 1)
+        POSTS.put(apply, PostKey(message.post), post)
+        gone = changes.CommentWithdrawn(post.author, message.post, message.comment, comment.author)
+        changes.announce(apply, gone)
+
+
+# --- the end of a post, and of an account --------------------------------------------------------------
+def end_comments(apply: Apply, post_id: int, most: int) -> bool:
+    """Delete up to `most` comments of a post that is being deleted; True when none is left."""
+    post = POSTS.get(apply, PostKey(post_id))
+    author = post.author if post else 0
+    if legal_copies.has_held(apply):
+        most = min(most, HELD_PER_PIECE)
+    found = [row for _, row in zip(range(most), COMMENTS.scan(apply, post_id), strict=False)]
+    for key, comment in found:
+        if not _has_room(apply):
+            return False
+        legal_copies.keep_comment(apply, post_id, author, key.comment, comment)
+        _remove(apply, post_id, author, key.comment, comment.author)
+        apply.send(partition_of(comment.author), encode(CommentGone(comment.author, key.comment)))
+    held = list(islice(HELD_COMMENTS.scan(apply, post_id), most - len(found)))
+    for held_key, one in held:
+        if not _has_room(apply):
+            return False
+        legal_copies.keep_comment(apply, post_id, author, held_key.comment, one.comment)
+        _remove_held(apply, post_id, author, held_key.comment, one.comment.author)
+        gone = CommentGone(one.comment.author, held_key.comment)
+        apply.send(partition_of(one.comment.author), encode(gone))
+    return len(found) + len(held) < most
+
+
+def _has_room(apply: Apply) -> bool:
+    """Return whether one more comment can be deleted. Older versions do not check it."""
+    return apply.level < Level.CONVERSATIONS or apply.has_room(ROWS_PER_COMMENT)
+
+
+def delete_comments_piece(apply: Apply, author: int, most: int) -> bool:
+    """Withdraw up to `most` comments of a deleted account; True when none is left."""
+    found = [row for _, row in zip(range(most), COMMENTS_MADE.scan(apply, author), strict=False)]
+    for key, of in found:
+        COMMENTS_MADE.delete(apply, key)
+        apply.send(partition_of(of.post), encode(TakeBackComment(of.post, key.comment)))
+    return len(found) < most
+
+
+_Functions = dict[type, Callable[..., Any]]
+COMMANDS: Final[_Functions] = {AddComment: add_comment, DeleteComment: delete_comment}
+MESSAGES: Final[_Functions] = {
+    CommentMade: comment_made,
+    CommentGone: comment_gone,
+    TakeBackComment: take_back_comment,
+}

@@ -1,0 +1,106 @@
+"""Photos by post, size and format: URLs of files that may not exist yet.
+
+They redirect to the file, which is named by its hash (`media/files_api.py`). The first request has the file
+made (`media/derived_files.py`). Until it exists, the URL redirects to the next smaller size, and no cache may
+keep that. Who may see the post is checked first, so nobody else can cause any work.
+"""
+
+from typing import Final
+
+from cluster.clock import now_ms
+from node.features.media.derived_files import DerivedFiles
+from node.features.media.derived_queue import Photo
+from node.features.media.originals_api import original_file
+from node.features.posts.views import Renderer
+from node.http.media_files import PRIVATE, ViewQuery, viewer_of
+from node.http.request import Request, Response
+from node.http.routes import Routes
+from node.runtime.node import Node
+from node.runtime.problems import Problem
+from node.social import photo_sizes, visibility
+from node.social.keys import UserKey
+from node.social.media import ORIGINAL
+from node.social.records import USERS, VARIANTS, Post, PostMedia
+from node.social.visibility import GUESTS, find_post, find_story
+from storage.ids import partition_of
+
+# How long browsers may keep a redirect to an existing file. Shorter than the day for which a replaced file
+# still exists.
+REDIRECT: Final = "public, max-age=3600"
+UNCACHED: Final = "no-store"
+MADE_WITHIN_S: Final = 2.0  # larger sizes are worth waiting for, because readers see a smaller one meanwhile
+
+routes = Routes("media")
+
+
+class FileQuery(ViewQuery, frozen=True):
+    again: int = 0  # any number: browsers request a URL again only if it differs
+
+
+@routes.add(
+    "GET", "/media/<id:post_id>/<id:media_id>/<name>",
+    "Redirects to the file of a photo in a size and format, which is made if it does not exist. "
+    "`original` is the original without private data, if the post offers it",
+    query=FileQuery, answers={302: None, 200: "image/*", 206: "image/*", 304: None}, sign_in="optional",
+    limit="none", problems=("not_found", "unavailable", "range_not_satisfiable"),
+)  # fmt: skip
+async def photo_file(
+    node: Node, request: Request, query: FileQuery, post_id: int, media_id: int, name: str
+) -> Response:
+    size, _, form = name.partition(".")
+    is_size = size in photo_sizes.EDGES and form in photo_sizes.FORMATS
+    if not is_size and name != ORIGINAL:
+        raise Problem("not_found")
+    viewer = viewer_of(node, request, query, f"{post_id}/{media_id}")
+    post, entry, is_public = await _find(node, post_id, media_id, viewer)
+    if name == ORIGINAL:
+        if viewer == GUESTS:  # they download the whole post, if their link allows it
+            raise Problem("not_found")
+        return await original_file(node, request, post_id, post, entry)
+    size = photo_sizes.exact_size(size, entry.width, entry.height)
+    wanted = f"{size}.{form}"
+    files = _files(post, entry)
+    caching = REDIRECT if is_public else PRIVATE
+    if wanted not in files:
+        photo = Photo(post.author, media_id)
+        is_coming = node.get(DerivedFiles).request(photo, wanted)
+        if is_coming and size in photo_sizes.LARGER:
+            await node.get(DerivedFiles).wait(photo, wanted, MADE_WITHIN_S)
+            post, entry, is_public = await _find(node, post_id, media_id, viewer)
+            files = _files(post, entry)
+        if wanted not in files:
+            wanted, caching = photo_sizes.next_best(size, form, files), UNCACHED
+    form = wanted.partition(".")[2]
+    url = node.get(Renderer).file_url(files[wanted], form, viewer, not is_public, now_ms())
+    return Response(302, b"", [("Location", url), ("Cache-Control", caching)])
+
+
+async def _find(node: Node, post_id: int, media_id: int, viewer: int) -> tuple[Post, PostMedia, bool]:
+    """The post, its photo, and whether everybody may see it. Raises Problem not_found if the reader may not.
+    Another node may have published the post a moment ago."""
+    found = _look(node, post_id, media_id, viewer)
+    if found is None and not node.database.is_single_node:
+        await node.database.require_current(partition_of(post_id))
+        found = _look(node, post_id, media_id, viewer)
+    if found is None:
+        raise Problem("not_found")
+    return found
+
+
+def _look(node: Node, post_id: int, media_id: int, viewer: int) -> tuple[Post, PostMedia, bool] | None:
+    with node.database.read() as rows:
+        post = find_post(rows, post_id, viewer) or find_story(rows, post_id, viewer, now_ms())
+        author = USERS.get(rows, UserKey(post.author)) if post else None
+    if post is None or author is None:
+        return None
+    is_public = visibility.is_public(post, author)
+    for entry in post.media:
+        if entry.media == media_id and len(entry.variants) == len(VARIANTS):
+            return post, entry, is_public
+    return None
+
+
+def _files(post: Post, entry: PostMedia) -> dict[str, bytes]:
+    shown = post.more.media if post.more else ()
+    derived = shown[post.media.index(entry)].derived if shown else ()
+    return photo_sizes.files_of(entry.variants, derived)

@@ -1,0 +1,30 @@
+"""Installs the feature."""
+
+from functools import partial
+from typing import Final
+
+from node.features.installation import App, ReadApp
+from node.features.posts import api, derived_api, options_api, pages, reactions_api, replies_pages
+from node.features.posts.draft_commands import PublishScheduled, next_scheduled_ms
+from node.features.posts.html import PostHtml
+from node.features.posts.views import Renderer
+from node.http.media_files import sign_view
+
+CHECK_INTERVAL_S: Final = 2.0
+
+
+def install_reads(app: ReadApp) -> None:
+    node = app.node
+    app.add(Renderer(partial(sign_view, node.signer), node.settings.http.public_url), PostHtml(app.web.pages))
+    app.serve(api.routes, reactions_api.routes)
+
+
+def install(app: App) -> None:
+    app.when_due(
+        next_scheduled_ms,
+        PublishScheduled(),
+        every_s=CHECK_INTERVAL_S,
+        event="scheduled_posts_published",
+        grows=True,
+    )
+    app.serve(derived_api.routes, options_api.routes, pages.routes, replies_pages.routes)

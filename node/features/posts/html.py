@@ -1,0 +1,53 @@
+"""Renders posts as HTML.
+
+A post comes as the JSON of the API (`views.py`). Its HTML is cached under exactly these bytes, so it is never
+stale: a like, a new name or another viewer's signature changes the bytes. A feed page is then little more
+than a join.
+"""
+
+from collections.abc import Iterable
+from functools import cached_property
+from typing import Any, Final
+
+from node.features.posts import pictures, videos
+from node.features.posts.choices import FACTS, LICENSES
+from node.features.posts.photo_details import fact_lines
+from node.features.posts.views import decode_post
+from node.web.i18n import Words
+from node.web.packing import Piece
+from node.web.rendering import ENTRY_BYTES, Pages
+
+# The width of photos on the page; `style.css` must agree.
+COLUMN_SIZES: Final = "(min-width: 40rem) 37.5rem, 100vw"
+STAGE_SIZES: Final = "(min-width: 72rem) 45rem, (min-width: 40rem) 37.5rem, 100vw"
+
+
+class PostHtml:
+    def __init__(self, pages: Pages) -> None:
+        self._kept, self._environment = pages.kept, pages.environment
+        self._environment.filters.update(
+            srcset=pictures.srcset, sources=pictures.sources, placeholder=pictures.placeholder,
+            is_tall=pictures.is_tall, tile_sizes=pictures.tile_sizes, fact_lines=fact_lines,
+            length_text=videos.length_text, album_text=videos.album_text, video_json=videos.video_json,
+        )  # fmt: skip
+        self._environment.globals.update(
+            column_sizes=COLUMN_SIZES, stage_sizes=STAGE_SIZES, licenses=LICENSES, fact_names=FACTS
+        )
+
+    @cached_property
+    def _post(self) -> Any:
+        return self._environment.get_template("macros.html").module.post  # type: ignore[attr-defined]
+
+    def post(self, raw: bytes, words: Words, *, first: bool = False, whole: bool = False) -> Piece:
+        """A post (its JSON) as HTML. The photo of the `first` post is loaded with priority; a `whole` post is
+        on its own page."""
+        place = b"%d%d" % (first, whole) + words.language.encode() + b"\0" + raw
+        kept = self._kept.find(place)
+        if kept is None:
+            sizes = STAGE_SIZES if whole else COLUMN_SIZES
+            kept = Piece(self._post(decode_post(raw), first, sizes, whole, words).encode())
+            self._kept.keep(place, kept, ENTRY_BYTES + len(place) + 2 * len(kept.plain))
+        return kept
+
+    def posts(self, raws: Iterable[bytes], words: Words) -> list[Piece]:
+        return [self.post(raw, words, first=number == 0) for number, raw in enumerate(raws)]

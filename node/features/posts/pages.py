@@ -1,0 +1,65 @@
+"""The pages on which authors write, change and keep their posts."""
+
+from typing import Any
+
+from node.features.posts import reads as post_pages
+from node.features.posts.choices import ALL_RIGHTS_RESERVED, usual_choices
+from node.features.posts.viewing import view_post, view_posts
+from node.features.posts.views import PostView
+from node.features.video import support as video_support
+from node.http.pagination import PAGE_LIMIT
+from node.http.request import Request, Response
+from node.http.request_checks import WEB
+from node.http.routes import Routes
+from node.runtime.node import ReadNode
+from node.runtime.problems import Problem
+from node.web.lists import list_of
+from node.web.shell import Web
+from storage.rows import Reader
+
+routes = Routes(WEB)
+
+
+def _choices_of(post: PostView) -> dict[str, Any]:
+    return {
+        "license": post.license.id if post.license else ALL_RIGHTS_RESERVED,
+        "show_facts": post.show_facts,
+        "original_download": post.original_download,
+        "audience": post.audience,
+        "date": post.date,
+    }
+
+
+@routes.add("GET", "/new", "The form for a new post")
+def new_page(node: ReadNode, web: Web, request: Request, rows: Reader, viewer: int) -> Response:
+    if accept := web.accept_page(request):  # before people choose photos that they could not post
+        return web.redirect(accept)
+    chosen = usual_choices(rows, viewer)
+    return web.page(request, "new.html", rows=rows, chosen=chosen, **bytes_max(node))
+
+
+@routes.add("GET", "/p/<id:post_id>/edit", "The form to change a post or a draft")
+def edit_page(
+    node: ReadNode, web: Web, request: Request, rows: Reader, viewer: int, post_id: int
+) -> Response:
+    seen = post_pages.post_page(rows, post_id, viewer)
+    if seen.post.author != viewer:
+        raise Problem("not_found")
+    view = view_post(node, rows, viewer, seen)
+    chosen = _choices_of(view)
+    return web.page(request, "edit.html", rows=rows, view=view, chosen=chosen, **bytes_max(node))
+
+
+@routes.add("GET", "/drafts", "The user's drafts and scheduled posts")
+def drafts_page(node: ReadNode, web: Web, request: Request, rows: Reader, viewer: int) -> Response:
+    cursors, after = list_of(node, request, "drafts", int)
+    page = post_pages.drafts_page(rows, viewer, after, PAGE_LIMIT)
+    views = list(view_posts(node, rows, viewer, page.posts))
+    return web.page(request, "drafts.html", rows=rows, drafts=views, cursor=cursors.next(page.after))
+
+
+def bytes_max(node: ReadNode) -> dict[str, Any]:
+    """The sizes of the largest photo and video that can be selected; 0 if the node accepts no videos."""
+    media = node.settings.media
+    video = 0 if video_support.missing() else media.video_bytes_max
+    return {"photo_bytes_max": media.photo_bytes_max, "video_bytes_max": video}

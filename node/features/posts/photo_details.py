@@ -1,0 +1,32 @@
+"""The details of photos as lines of text."""
+
+from collections.abc import Sequence
+
+from node.features.media.views import FactsView
+from node.features.posts.views import MediaView
+
+
+def fact_lines(media: Sequence[MediaView]) -> list[tuple[int, str]]:
+    """Lines such as "Canon EOS R5 · 50 mm · f/1.8 · 1/250 s · ISO 400 · 2024-05-17 18:30", each with the
+    number of its photo. What all photos of an album have in common comes first, once, with the number 0."""
+    found = {number: _parts(medium.facts) for number, medium in enumerate(media, 1) if medium.facts}
+    shared: list[str] = []
+    if len(found) > 1:
+        shared = [
+            part for part in next(iter(found.values())) if all(part in parts for parts in found.values())
+        ]
+    lines = [(0, shared)]
+    lines += [(number, [part for part in parts if part not in shared]) for number, parts in found.items()]
+    return [(number, " · ".join(parts)) for number, parts in lines if parts]
+
+
+def _parts(facts: FactsView) -> list[str]:
+    parts = (
+        facts.camera,
+        facts.lens,
+        facts.aperture and f"f/{facts.aperture:g}",
+        facts.shutter_speed and f"{facts.shutter_speed} s",
+        facts.iso and f"ISO {facts.iso}",
+        facts.taken and facts.taken.replace("T", " ")[:16],
+    )
+    return [part for part in parts if part]

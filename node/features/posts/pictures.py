@@ -1,0 +1,102 @@
+"""What a page contains for a photo before it is loaded: `srcset`, proportions and a placeholder; pure.
+
+The placeholder is a few coloured squares in SVG, blurred by the style sheet. It needs neither a `style`
+attribute nor a `data:` URL, which the content security policy forbids. Scripts draw the same
+(`static/pictures.js`); a test compares them.
+"""
+
+import re
+from collections.abc import Sequence
+from functools import lru_cache
+from typing import Final
+
+from blurhash import decode as blur_of
+from msgspec import structs
+
+from node.features.posts.views import MediaView
+from node.social.photo_sizes import EDGES as ALL_EDGES
+from node.social.photo_sizes import LARGER, THUMBNAIL
+
+SQUARES_LONG: Final = 4  # along the longer edge, as many as our BlurHashes have components
+SQUARES_SHORT: Final = 3
+PLACEHOLDERS_KEPT: Final = 8192  # about 500 bytes each; decoding one takes 0.1 ms
+TALLEST: Final = 1.25  # height / width of the tallest photo in the feed; taller ones are cropped
+WIDEST: Final = 4.0  # width / height; wider photos do not fill a tile anyway
+# The width of a tile; `style.css` must agree.
+TILE_REM: Final = 19.0  # from 60rem on
+TILE_VW: Final = 33.34
+EDGES: Final = {size: edge for size, edge in ALL_EDGES.items() if size != THUMBNAIL}
+_EXISTING: Final = re.compile(r"/media/[0-9a-f]{64}\.")  # a file, not a URL that has one made
+
+
+def widths(medium: MediaView) -> dict[str, int]:
+    """The width in pixels of each scaled size, as `images/variants.py` makes them."""
+    longest = max(medium.width, medium.height, 1)
+    return {
+        name: medium.width if edge >= longest else max(1, round(medium.width * edge / longest))
+        for name, edge in EDGES.items()
+    }
+
+
+def heights(medium: MediaView) -> dict[str, int]:
+    """The height in pixels of each scaled size."""
+    return widths(structs.replace(medium, width=medium.height, height=medium.width))
+
+
+def tile_sizes(medium: MediaView) -> str:
+    """The `sizes` of a photo in a grid. A wide photo is cropped by its tile, so it is wider than the tile."""
+    wider = min(WIDEST, max(1.0, medium.width / max(medium.height, 1)))
+    rem, vw = (round(10 * length * wider) / 10 for length in (TILE_REM, TILE_VW))
+    return f"(min-width: 60rem) {rem:g}rem, {vw:g}vw"
+
+
+def srcset(medium: MediaView, form: str) -> str:
+    """The `srcset` of a medium in one format. Of equally wide sizes, only the first is listed."""
+    if medium.urls is None:
+        return ""
+    places: dict[int, str] = {}
+    for name, width in widths(medium).items():
+        if (urls := getattr(medium.urls, name)) is not None:
+            places.setdefault(width, f"{getattr(urls, form)} {width}w")
+    return ", ".join(places.values())
+
+
+def sources(medium: MediaView, asks: bool) -> list[tuple[str, str]]:
+    """The formats that browsers should prefer to JPEG, best first, each with its `srcset`.
+
+    AVIF files are made on request. Lists of posts name them only when they exist, because a redirect takes
+    longer than it saves; the page of a post `asks` for them.
+    """
+    can_ask = asks and medium.type.startswith("image/")  # the poster of a video has no AVIF file
+    forms = ["avif", "webp"] if can_ask or _has_avif(medium) else ["webp"]
+    return [(form, srcset(medium, form)) for form in forms]
+
+
+def _has_avif(medium: MediaView) -> bool:
+    """Whether the sizes that lists show exist as AVIF."""
+    urls = medium.urls
+    return urls is not None and all(
+        _EXISTING.search(getattr(urls, size).avif or "") for size in EDGES if size not in LARGER
+    )
+
+
+def is_tall(medium: MediaView) -> bool:
+    return medium.height > TALLEST * medium.width
+
+
+@lru_cache(PLACEHOLDERS_KEPT)
+def placeholder(blurhash: str | None, wide: bool) -> tuple[tuple[int, int, str], ...]:
+    """Squares (x, y, colour), row by row; none if the BlurHash is absent or malformed."""
+    columns, rows = (SQUARES_LONG, SQUARES_SHORT) if wide else (SQUARES_SHORT, SQUARES_LONG)
+    if not blurhash:
+        return ()
+    try:
+        pixels = blur_of(blurhash, columns, rows)
+    except (ValueError, IndexError, KeyError):
+        return ()
+    return tuple((x, y, _colour(pixel)) for y, row in enumerate(pixels) for x, pixel in enumerate(row))
+
+
+def _colour(pixel: Sequence[float]) -> str:
+    """Four bits per channel are enough for a blurred placeholder."""
+    return "#" + "".join(f"{min(15, max(0, int(value)) >> 4):x}" for value in pixel)

@@ -1,0 +1,235 @@
+"""Pages around a post: the post itself, a user's grid, its likes, its comments. Pure reads.
+
+Each page checks access in the partition of its object. Its cursor names the last place it passed, so an entry
+that stays in a list appears exactly once while new ones are added above.
+"""
+
+from collections.abc import Iterable, Iterator
+from itertools import islice
+from typing import Final, NamedTuple, TypeVar
+
+import msgspec
+
+from node.features.posts import draft_commands as drafts
+from node.social import grids
+from node.social.audiences import audience_of
+from node.social.keys import (
+    BlockKey,
+    CommentKey,
+    LikeKey,
+    LikeListKey,
+    PostKey,
+    UserKey,
+)
+from node.social.mentions import first_comments
+from node.social.people import NOBODY, AvatarUrl, PeoplePage, ShortUser, rfc3339, short_users, user_views
+from node.social.records import (
+    BLOCKS,
+    COMMENTS,
+    LIKE_LIST,
+    LIKES,
+    POSTS,
+    USERS,
+    Comment,
+    Post,
+)
+from node.social.validation import id_ms
+from node.social.visibility import (
+    audiences,
+    is_gone,
+    listed,
+    muted,
+    require_access,
+    require_visible_post,
+)
+from storage.rows import Reader
+
+LIMIT_MAX: Final = 100  # things in a page
+ENTRIES_READ_MAX: Final = 1000  # entries read for one page; then it ends short, with a cursor
+_TOP: Final = (1 << 64) - 1
+
+T = TypeVar("T")
+
+
+class SeenPost(NamedTuple):
+    id: int
+    post: Post
+    liked: bool  # by the viewer
+
+
+class GridCursor(msgspec.Struct, array_like=True, frozen=True):
+    """The place of the last post seen. Nodes below `Level.VIDEOS` only know the first two fields."""
+
+    anchor: int
+    place: int
+    at_ms: int | None = None
+
+
+class GridPage(NamedTuple):
+    posts: tuple[SeenPost, ...]
+    after: GridCursor | None  # None at the end
+
+
+class DraftsPage(NamedTuple):
+    posts: tuple[SeenPost, ...]
+    after: int | None  # id of the last draft; None at the end
+
+
+class CommentView(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The `comment` of the API."""
+
+    id: str
+    post_id: str
+    user: ShortUser
+    text: str
+    created_at: str
+    in_review: bool = False  # only its author knows it, until a moderator has read it
+    reply_to: str | None = None  # the comment below which it is shown
+
+
+class CommentPage(NamedTuple):
+    comments: tuple[CommentView, ...]
+    after: int | None  # id of the last comment passed; None at the end
+
+
+# --- posts ---------------------------------------------------------------------------------------------
+def post_page(rows: Reader, post_id: int, viewer: int) -> SeenPost:
+    """Raises Refused `not_found` for a post that is absent or hidden from the viewer (0: nobody)."""
+    post = require_visible_post(rows, post_id, viewer)
+    liked = viewer != NOBODY and LIKES.has(rows, LikeKey(post_id, viewer))
+    return SeenPost(post_id, post, liked)
+
+
+def grid_page(rows: Reader, author: int, viewer: int, after: GridCursor | None, limit: int) -> GridPage:
+    """The author's published posts, the latest first by their own dates; for the author also the unfinished
+    ones. Raises Refused `not_found` or `forbidden` like `visibility.require_access`."""
+    require_access(rows, author, viewer)
+    limit = max(1, min(limit, LIMIT_MAX))
+    places = grids.places(rows, author, _place(after), own=viewer == author)
+    shown = audiences(rows, author, viewer)
+    found: list[SeenPost] = []
+    last = grids.TOP
+    for _ in range(0, ENTRIES_READ_MAX, limit):
+        batch = list(islice(places, limit + 1))  # one extra place shows whether there are more
+        posts = {seen.id: seen for seen in load_posts(rows, [post for _, post in batch], viewer)}
+        for place, post in batch:
+            if len(found) == limit:
+                return GridPage(tuple(found), GridCursor(_TOP, last.id, last.at_ms))
+            last = place
+            if post in posts and audience_of(posts[post].post) in shown:
+                found.append(posts[post])
+        if len(batch) <= limit:
+            return GridPage(tuple(found), None)
+    return GridPage(tuple(found), GridCursor(_TOP, last.id, last.at_ms))
+
+
+def _place(cursor: GridCursor | None) -> grids.Place:
+    if cursor is None:
+        return grids.TOP
+    return grids.Place(id_ms(cursor.place) if cursor.at_ms is None else cursor.at_ms, cursor.place)
+
+
+def drafts_page(rows: Reader, author: int, after: int | None, limit: int) -> DraftsPage:
+    """The author's drafts and scheduled posts, newest first."""
+    limit = max(1, min(limit, LIMIT_MAX))
+    found = drafts.drafts(rows, author, after, limit + 1)
+    following = found[limit - 1] if len(found) > limit else None
+    return DraftsPage(load_posts(rows, found[:limit], author), following)
+
+
+def load_posts(rows: Reader, posts: Iterable[int], viewer: int) -> tuple[SeenPost, ...]:
+    """The posts in the given order with the viewer's relation to them; deleted ones are left out. The caller
+    has checked that the viewer may see them."""
+    wanted = [PostKey(post) for post in posts]
+    found = POSTS.get_many(rows, wanted)
+    likes = [LikeKey(key.post, viewer) for key in wanted] if viewer != NOBODY else []
+    liked = {key.post for key in LIKES.get_many(rows, likes)}
+    return tuple(
+        SeenPost(key.post, found[key], key.post in liked)
+        for key in wanted
+        if key in found and not is_gone(found[key])
+    )
+
+
+# --- likes and comments --------------------------------------------------------------------------------
+def likes_page(
+    rows: Reader, post_id: int, viewer: int, after: int | None, limit: int, avatar_url: AvatarUrl
+) -> PeoplePage:
+    """Users who like the post, newest first, without those who are hidden from the viewer. Raises Refused
+    `not_found`."""
+    author = require_visible_post(rows, post_id, viewer).author
+    beyond = None if after is None else LikeListKey(post_id, after)
+    entries = ((key.version, end.user, end) for key, end in LIKE_LIST.scan(rows, post_id, beyond=beyond))
+    page, last = visible_entries(rows, viewer, entries, limit, author=author)
+    users = user_views(rows, [user for _, user, _ in page], viewer, avatar_url)
+    return PeoplePage(tuple(users), last)
+
+
+def comments_page(
+    rows: Reader, post_id: int, viewer: int, after: int | None, limit: int, avatar_url: AvatarUrl
+) -> CommentPage:
+    """The post's comments, newest first, without those of users who are hidden from the viewer. Raises
+    Refused `not_found`."""
+    author = require_visible_post(rows, post_id, viewer).author
+    beyond = None if after is None else CommentKey(post_id, after)
+    entries = ((key.comment, c.author, c) for key, c in COMMENTS.scan(rows, post_id, beyond=beyond))
+    page, last = visible_entries(rows, viewer, entries, limit, author=author)
+    users = short_users(rows, [user for _, user, _ in page], avatar_url)
+    firsts = first_comments(rows, post_id, [place for place, _, _ in page])
+    comments = [
+        comment_view(place, post_id, comment, users[user], firsts.get(place, 0))
+        for place, user, comment in page
+    ]
+    return CommentPage(tuple(comments), last)
+
+
+def comment_view(
+    comment_id: int, post_id: int, comment: Comment, user: ShortUser, first: int = 0
+) -> CommentView:
+    """`first`: the comment below which it is shown."""
+    at, reply_to = rfc3339(comment.created_ms), str(first) if first else None
+    return CommentView(str(comment_id), str(post_id), user, comment.text, at, reply_to=reply_to)
+
+
+def visible_entries(
+    rows: Reader,
+    viewer: int,
+    entries: Iterator[tuple[int, int, T]],
+    limit: int,
+    but: int = NOBODY,
+    author: int = NOBODY,
+) -> tuple[list[tuple[int, int, T]], int | None]:
+    """Up to `limit` entries (place, user, content) of users who are visible to the viewer and not muted, and
+    the last place passed, or None if the list ended. Entries of the user `but` are skipped, too; entries of
+    NOBODY are for everybody.
+
+    `author`: of the post to which the entries belong. What the author wrote is there even if the author is
+    muted, and authors see what everybody wrote, because they may have to delete it."""
+    limit = max(1, min(limit, LIMIT_MAX))
+    found: list[tuple[int, int, T]] = []
+    entries_read, last = 0, 0
+    while entries_read < ENTRIES_READ_MAX:
+        batch = list(islice(entries, limit))
+        others = {user for _, user, _ in batch} - {but, NOBODY}
+        known = {*visible_users(rows, viewer, others, author), NOBODY}
+        for entry in batch:
+            if len(found) == limit:
+                return found, last
+            last = entry[0]
+            if entry[1] in known:
+                found.append(entry)
+        if len(batch) < limit:
+            return found, None
+        entries_read += len(batch)
+    return found, last
+
+
+def visible_users(rows: Reader, viewer: int, users: set[int], author: int = NOBODY) -> set[int]:
+    """The active users without those that the viewer blocks or is blocked by, and without limited and muted
+    ones. `author` as in `visible_entries`."""
+    accounts = USERS.get_many(rows, [UserKey(user) for user in users])
+    known = listed(rows, {key.user: account for key, account in accounts.items()}, viewer)
+    if viewer == NOBODY:
+        return known
+    known -= {key.user for key in BLOCKS.get_many(rows, [BlockKey(user, viewer) for user in known])}
+    return known if viewer == author else known - muted(rows, viewer, known - {author})

@@ -1,0 +1,42 @@
+"""What users do with their saved posts. Each action returns when its result can be read, and raises
+Refused."""
+
+from typing import Any
+
+import msgspec
+
+from node.features.saved.commands import DeleteCollection, PutCollection, SavePost, UnsavePost
+from node.runtime.caller import Caller
+from node.social.visibility import require_published_post
+
+
+async def save_post(caller: Caller, post: int, collection: int) -> None:
+    """Save a post that the caller can see, or move it to another collection."""
+    with caller.node.database.read() as rows:
+        require_published_post(rows, post, caller.user)
+    await _change(caller, SavePost(caller.user, post, collection), grows=True)
+
+
+async def unsave_post(caller: Caller, post: int) -> None:
+    await _change(caller, UnsavePost(caller.user, post), grows=False)
+
+
+async def create_collection(caller: Caller, name: str) -> int:
+    """Create a collection and return its id."""
+    collection: int = await _change(caller, PutCollection(caller.user, name), grows=True)
+    return collection
+
+
+async def rename_collection(caller: Caller, collection: int, name: str) -> None:
+    await _change(caller, PutCollection(caller.user, name, collection), grows=True)
+
+
+async def delete_collection(caller: Caller, collection: int) -> None:
+    """Delete a collection. Its posts stay saved."""
+    await _change(caller, DeleteCollection(caller.user, collection), grows=False)
+
+
+async def _change(caller: Caller, command: msgspec.Struct, *, grows: bool) -> Any:
+    result = await caller.do(caller.home, command, Any, grows=grows)
+    await caller.node.database.visible(caller.home)
+    return result

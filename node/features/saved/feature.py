@@ -1,0 +1,8 @@
+"""Installs the feature."""
+
+from node.features.installation import App
+from node.features.saved import api, pages
+
+
+def install(app: App) -> None:
+    app.serve(api.routes, pages.routes)

@@ -1,0 +1,8 @@
+"""Installs the feature."""
+
+from node.features.installation import App
+from node.features.scores import pages
+
+
+def install(app: App) -> None:
+    app.serve(pages.routes)

@@ -1,0 +1,67 @@
+"""The admins' page for sign-in: links for people who cannot sign in, the second factor of admins, and
+mails."""
+
+from typing import Any, Final
+
+from node.features.sign_in.admin_api import mail_status
+from node.features.sign_in.recovery_actions import AccountRecovery
+from node.http.admin_factor import is_required, require
+from node.http.admin_routes import log_action
+from node.http.request import Request, Response
+from node.http.request_checks import WEB
+from node.http.routes import Routes
+from node.runtime.caller import AuditNote
+from node.runtime.node import Node
+from node.runtime.problems import Problem
+from node.web.admin_shell import DONE, STALE, admin_page
+from node.web.shell import Web
+
+PATH: Final = "/admin/sign-in"
+
+routes = Routes(WEB)
+
+
+@routes.add("GET", PATH, "Sign-in, for admins", admins_only=True)
+def show(node: Node, web: Web, request: Request) -> Response:
+    return sign_in_page(node, web, request)
+
+
+def sign_in_page(
+    node: Node, web: Web, request: Request, error: str = "", username: str = "", **values: Any
+) -> Response:
+    with node.database.read() as rows:
+        mail, required = mail_status(node, rows), is_required(rows)
+    return admin_page(
+        web, request, "admin_sign_in.html", error, mail=mail, required=required, username=username,
+        link=values.get("link", ""),
+    )  # fmt: skip
+
+
+@routes.add("POST", PATH, "Whether admins need a second factor", admins_only=True)
+async def change_rules(node: Node, web: Web, request: Request) -> Response:
+    fields = await web.session_form(request, *STALE)
+    is_on = "required" in fields
+    try:
+        await require(node, request.signed, is_on=is_on)
+    except Problem as problem:
+        if problem.code != "admin_second_factor":
+            raise
+        return sign_in_page(node, web, request, web.words(request)("admin_factor_self"))
+    await log_action(
+        node, request, "change_rules", AuditNote("admin_second_factor", "on" if is_on else "off")
+    )
+    return web.redirect(f"{PATH}?{DONE}")
+
+
+@routes.add("POST", f"{PATH}/link", "Make a link for somebody who cannot sign in", admins_only=True)
+async def make_link(node: Node, web: Web, request: Request, recovery: AccountRecovery) -> Response:
+    fields = await web.session_form(request, *STALE)
+    username, removes_factors = fields.get("username", "").strip().removeprefix("@"), "factors" in fields
+    with node.database.read() as rows:
+        user = node.find_user(rows, username)
+    if user is None:
+        return sign_in_page(node, web, request, web.words(request)("not_found"), username)
+    path, _ = await recovery.make_link(user, removes_factors=removes_factors)
+    note = AuditNote(username, "removes the second factor" if removes_factors else "")
+    await log_action(node, request, "make_recovery_link", note)
+    return sign_in_page(node, web, request, "", username, link=web.base(request) + path)

@@ -1,0 +1,47 @@
+"""What archives contain of the rows of this feature."""
+
+from collections.abc import Iterator
+from typing import Any
+
+from node.features.accounts import second_factor_commands as second_factors
+from node.features.sign_in.recovery_commands import RECOVERIES
+from node.social import api_keys, records, session_details
+from node.social.people import rfc3339
+from node.social.sections import exclude, section
+from storage.rows import Reader
+
+
+@section("sign_in", second_factors.FACTORS, second_factors.PASSKEYS)
+def sign_in(rows: Reader, user: int) -> Iterator[Any]:
+    """Without secrets and keys."""
+    factors = second_factors.read(rows, user)
+    yield {
+        "authenticator_app": bool(factors.app),
+        "recovery_codes": len(factors.codes),
+        "passkeys": [
+            {"name": one.name, "added_at": rfc3339(one.made_ms)}
+            for one in second_factors.passkeys(rows, user).values()
+        ],
+    }
+
+
+@section("sessions", records.SESSIONS, records.KNOWN_ADDRESSES, session_details.SESSION_DETAILS)
+def sessions(rows: Reader, user: int) -> Iterator[Any]:
+    """Without tokens. Of the addresses from which somebody signed in, only keyed digests are stored."""
+    for key, one in records.SESSIONS.scan(rows, user):
+        yield {
+            "id": str(key.session),
+            "device": session_details.read(rows, user, key.session).device,
+            "opened_at": rfc3339(one.opened_ms),
+            "last_used_at": rfc3339(one.rotated_ms),
+            "expires_at": rfc3339(one.expires_ms),
+        }
+
+
+@section("api_keys", api_keys.API_KEYS, own=True)
+def keys_of_programs(rows: Reader, user: int) -> Iterator[Any]:
+    for one in api_keys.keys_of(rows, user).values():
+        yield {"name": one.name, "scope": one.scope, "created_at": rfc3339(one.made_ms)}
+
+
+exclude("mails and links that end soon", RECOVERIES)

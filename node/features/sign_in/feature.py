@@ -1,0 +1,41 @@
+"""Installs the feature."""
+
+from node.features.installation import App
+from node.features.mail.mailer import Mailer
+from node.features.sign_in import (
+    admin_api,
+    admin_pages,
+    api,
+    api_keys_api,
+    api_keys_pages,
+    pages,
+    recovery_pages,
+    security_api,
+    security_pages,
+)
+from node.features.sign_in.forgotten_passwords import ForgottenPasswords
+from node.features.sign_in.passwords import Passwords
+from node.features.sign_in.recovery_actions import AccountRecovery
+from node.features.sign_in.second_step_actions import SecondSteps
+from node.features.sign_in.security_actions import AccountSecurity
+from node.features.sign_in.session_actions import Sessions
+
+
+def install(app: App) -> None:
+    node = app.node
+    sessions = app.web.cookies.sessions = Sessions(node)
+    forgotten = ForgottenPasswords(node.get(Mailer), node.database, node.name_key, node.partitions)
+    app.add(sessions, forgotten, Passwords(node.settings.accounts))
+    app.add(SecondSteps(node, sessions), AccountRecovery(node), AccountSecurity(node))
+    app.run(forgotten.run)
+    app.serve(
+        admin_api.routes,
+        admin_pages.routes,
+        api.routes,
+        api_keys_api.routes,
+        api_keys_pages.routes,
+        pages.routes,
+        recovery_pages.routes,
+        security_api.routes,
+        security_pages.routes,
+    )

@@ -1,0 +1,90 @@
+"""Mails links for new passwords to people who name their account or their address.
+
+The response to such a request comes before anything is looked up. So neither its content nor its time reveals
+whether there is an account or an address.
+"""
+
+from typing import Final
+
+import trio
+
+from cluster.partition.commands import Refused
+from cluster.replication.engine import Stopped
+from cluster.replication.waiters import Postponed
+from node.features.mail import address_commands as mail_addresses
+from node.features.mail.mailer import LINK, Mailer
+from node.features.sign_in.recovery_commands import MailRecoveryLink
+from node.runtime.cluster_secret import partition_of_name
+from node.runtime.database import Behind, Database
+from node.runtime.logs import get_logger
+from node.social import people, validation
+from storage.ids import partition_of
+
+WAITING_MAX: Final = 100  # requests
+BEHIND_RETRIES_MAX: Final = 5
+BEHIND_PAUSE_S: Final = 1.0
+
+log = get_logger("mail")
+
+
+class ForgottenPasswords:
+    def __init__(self, mailer: Mailer, database: Database, name_key: bytes, partitions: int) -> None:
+        self._mailer = mailer
+        self._database = database
+        self._name_key = name_key
+        self._partitions = partitions
+        self._requests, self._waiting = trio.open_memory_channel[str](WAITING_MAX)
+
+    def request(self, account: str) -> bool:
+        """Mail links to the accounts with this username or address. Returns False if too many requests
+        wait."""
+        try:
+            self._requests.send_nowait(account)
+        except trio.WouldBlock:
+            return False
+        return True
+
+    async def run(self) -> None:
+        """Run until cancelled."""
+        async for account in self._waiting:
+            try:
+                for user in await self._find_when_current(account):
+                    await self._mail(user)
+            except (Postponed, Stopped) as error:
+                log.warning("recovery_not_mailed", reason=str(error))
+
+    async def _find_when_current(self, account: str) -> list[int]:
+        """Wait for an election, because the client was told that a mail will come."""
+        for _ in range(BEHIND_RETRIES_MAX):
+            try:
+                return await self._find(account)
+            except Behind:
+                await trio.sleep(BEHIND_PAUSE_S)
+        return await self._find(account)
+
+    async def _find(self, account: str) -> list[int]:
+        address = self._mailer.find_address(account)
+        if address is not None:
+            await self._database.require_current(address.home)
+            with self._database.read() as rows:
+                return mail_addresses.owners(rows, address.home, address.digest)
+        try:
+            validation.check_username(account)
+        except Refused:
+            return []
+        home = partition_of_name(account, self._name_key, self._partitions)
+        await self._database.require_current(home)
+        with self._database.read() as rows:
+            user = people.user_named(rows, home, account)
+        return [user] if user else []
+
+    async def _mail(self, user: int) -> None:
+        with self._database.read() as rows:
+            language = mail_addresses.read(rows, user).language
+        letter = self._mailer.letter(language, "recovery", user, link=LINK)
+        try:
+            await self._database.do(partition_of(user), MailRecoveryLink(user, letter), grows=False)
+        except Refused as refusal:
+            log.info("recovery_not_mailed", reason=refusal.code)
+            return
+        self._mailer.hurry()

@@ -1,0 +1,117 @@
+"""New passwords with a link or a recovery code, and the confirmation of mail addresses."""
+
+from node.features.mail import address_commands as mail_addresses
+from node.features.mail.address_commands import CONFIRM, RECOVER, ConfirmAddress
+from node.features.mail.mailer import Mailer, link_path
+from node.features.sign_in import recovery_codes
+from node.features.sign_in import recovery_commands as recovery
+from node.features.sign_in.forgotten_passwords import ForgottenPasswords
+from node.features.sign_in.new_passwords import check_length, check_password
+from node.features.sign_in.passwords import Passwords
+from node.features.sign_in.recovery_commands import Made, MakeRecoveryLink, UseRecoveryCode, UseRecoveryLink
+from node.http.attempts import Attempts
+from node.http.consistency import add_token
+from node.http.request import Request
+from node.runtime.account_links import read_token
+from node.runtime.database import ALL_DESTINATIONS
+from node.runtime.node import Node
+from node.runtime.problems import Problem
+from node.runtime.rate_limits import refused
+from node.runtime.tokens import TokenError
+from node.social.feature_levels import Level
+from node.social.keys import UserKey
+from node.social.records import USERS
+from node.social.validation import folded
+from storage.ids import partition_of
+
+
+def check_level(node: Node) -> None:
+    """Raises Problem conflict while a node of the cluster has a version without this feature."""
+    if node.engine.level < Level.MODERATION:
+        raise Problem("conflict", "all nodes must be upgraded first")
+
+
+class AccountRecovery:
+    def __init__(self, node: Node) -> None:
+        self._node = node
+
+    async def _count(self, request: Request, *keys: str) -> None:
+        """Count an attempt for the client's address and for what it tries to guess. Raises Problem
+        rate_limited."""
+        for key in (f"{request.address}:recovery", *keys):
+            verdict = await self._node.get(Attempts).take("sign_in", key)
+            if not verdict.allowed:
+                raise refused("sign_in", verdict)
+            request.answer_headers.update(verdict.headers())
+
+    async def mail_link(self, request: Request, account: str) -> None:
+        """Mail a link to the accounts with this username or address. The response never says whether there is
+        one. Raises Problem conflict, rate_limited."""
+        if not self._node.get(Mailer).is_configured:
+            raise Problem("conflict", "this site sends no mails; ask an admin for a link")
+        await self._count(request)
+        if not self._node.get(ForgottenPasswords).request(account.strip()):
+            raise Problem("unavailable", "too many people have forgotten their passwords; try again later")
+
+    async def make_link(self, user: int, *, removes_factors: bool) -> tuple[str, int]:
+        """A link for an admin: its path on this site, and the time at which it ends. Raises Refused
+        not_found."""
+        check_level(self._node)
+        command = MakeRecoveryLink(user, removes_factors)
+        made = (await self._node.database.do(partition_of(user), command, Made, grows=False)).result
+        return link_path(self._node.signer, RECOVER, user, made.link), made.until_ms
+
+    def find_link(self, purpose: str, link: str) -> tuple[int, int]:
+        """The user and number of a link. Raises Problem link_ended."""
+        try:
+            return read_token(self._node.signer, purpose, link)
+        except TokenError:
+            raise Problem("link_ended", "this link is not complete, or is from another site") from None
+
+    async def use_link(self, request: Request, link: str, password: str) -> None:
+        """Raises Problem invalid_password, link_ended."""
+        user, number = self.find_link(RECOVER, link)
+        await self._count(request, f"user:{user}:recovery")
+        await self._check_password(user, password)
+        password_hash = await self._node.get(Passwords).hash(password)
+        await self._change(request, user, UseRecoveryLink(user, number, password_hash))
+
+    async def use_code(self, request: Request, username: str, code: str, password: str) -> None:
+        """Raises Problem invalid_password, wrong_code, second_factor_needed."""
+        check_level(self._node)
+        check_length(password)
+        await self._count(request, f"name:{folded(username)}:recovery")
+        home = self._node.partition_of_name(username)
+        await self._node.database.require_current(home)
+        with self._node.database.read() as rows:
+            user = self._node.find_user(rows, username) or 0
+        await self._check_password(user, password)
+        # All of this takes as long for a username that does not exist.
+        password_hash = await self._node.get(Passwords).hash(password)
+        digest = recovery_codes.digest(self._node.signer, user, code)
+        await self._change(request, user, UseRecoveryCode(user, digest, password_hash))
+
+    async def _check_password(self, user: int, password: str) -> None:
+        with self._node.database.read() as rows:
+            account = USERS.get(rows, UserKey(user))
+        names = (account.username, account.display_name) if account else ()
+        await check_password(password, *names, self._node.site.view().name)
+
+    async def _change(
+        self, request: Request, user: int, command: recovery.UseRecoveryLink | recovery.UseRecoveryCode
+    ) -> None:
+        add_token(request, await self._node.database.do(partition_of(user), command, grows=False))
+        await self._node.get(Mailer).notify(user, "password_reset")
+
+    async def confirm_address(self, request: Request, link: str) -> None:
+        """Raises Problem link_ended."""
+        node = self._node
+        user, number = self.find_link(CONFIRM, link)
+        with node.database.read() as rows:
+            language = mail_addresses.read(rows, user).language
+        notice = node.get(Mailer).letter(language, "address_changed", user)
+        command = ConfirmAddress(user, number, notice)
+        # The account can be found by its address only after the message to that partition.
+        done = await node.database.do(partition_of(user), command, grows=False, delivered_to=ALL_DESTINATIONS)
+        add_token(request, done)
+        node.get(Mailer).hurry()

@@ -1,0 +1,181 @@
+"""Signing in with a code or a passkey: the second step after the password, or a passkey alone."""
+
+from os import urandom
+from typing import Annotated, Final
+
+import msgspec
+from blake3 import blake3
+from msgspec import Meta
+
+from cluster.clock import now_s
+from node.features.accounts import second_factor_commands as second_factors
+from node.features.accounts.second_factor_commands import UsedChallenge
+from node.features.mail.mailer import Mailer
+from node.features.sign_in import recovery_codes, totp
+from node.features.sign_in.passkeys import (
+    SIGN_IN,
+    Assertion,
+    BadPasskey,
+    RelyingParty,
+    can_have_passkeys,
+    check_assertion,
+    credential_id,
+    from_text,
+    make_challenge,
+)
+from node.features.sign_in.second_factor_needed import FirstStep, read_token
+from node.features.sign_in.second_step_commands import OpenWithApp, OpenWithPasskey, OpenWithRecoveryCode
+from node.features.sign_in.session_actions import Entering, Sessions
+from node.http.attempts import Attempts
+from node.http.forwarded import is_over_tls
+from node.http.problems import Body
+from node.http.request import Request
+from node.runtime.node import Node, ReadNode
+from node.runtime.problems import Problem
+from node.runtime.rate_limits import refused
+from node.runtime.refresh_tokens import SECRET_BYTES, RefreshToken
+from node.social.keys import UserKey
+from node.social.records import USERS
+from storage.ids import partition_of
+
+TEXT_MAX: Final = 4096  # characters of a value from an authenticator
+ID_BYTES: Final = 8  # of a user's id in a passkey
+
+Base64 = Annotated[str, Meta(max_length=TEXT_MAX)]
+
+
+class PasskeyAnswer(Body, frozen=True):
+    """The `response` of `navigator.credentials.get()`, with each value in base64url."""
+
+    id: Base64
+    client_data: Base64
+    authenticator_data: Base64
+    signature: Base64
+    user: Base64 = ""  # the `userHandle`; required without a password
+
+
+class PasskeyRequest(msgspec.Struct, frozen=True):
+    """The options for `navigator.credentials.get()`."""
+
+    challenge: str
+    rp_id: str
+
+
+def relying_party(node: ReadNode, request: Request) -> RelyingParty:
+    """This site, as the browser sees it. Raises Problem conflict."""
+    http = node.settings.http
+    origin = http.public_url.removesuffix(http.path).rstrip("/")
+    if not origin:
+        is_secure = bool(http.tls_cert) or is_over_tls(node, request)
+        origin = f"{'https' if is_secure else request.scheme}://{request.host}"
+    host = origin.partition("://")[2]
+    name = host if host.endswith("]") else host.rpartition(":")[0] or host
+    if not can_have_passkeys(name):
+        raise Problem("conflict", "passkeys need a site with a name, not with an address such as 127.0.0.1")
+    return RelyingParty(name, origin)
+
+
+class SecondSteps:
+    def __init__(self, node: Node, sessions: Sessions) -> None:
+        self._node = node
+        self._sessions = sessions
+
+    async def _count(self, request: Request, limit: str, key: str) -> None:
+        """Count an attempt on all nodes together. Raises Problem rate_limited."""
+        verdict = await self._node.get(Attempts).take(limit, key)
+        if not verdict.allowed:
+            raise refused(limit, verdict)
+        request.answer_headers.update(verdict.headers())
+
+    # --- codes -----------------------------------------------------------------------------------------
+    async def sign_in_with_code(self, request: Request, token: str, code: str) -> RefreshToken:
+        """`code` is one of the authenticator app, or a recovery code. Raises Problem unauthenticated,
+        wrong_code, rate_limited."""
+        node, first = self._node, read_token(self._node.signer, token)
+        user = first.user
+        await self._count(request, "sign_in", f"user:{user}:second_step")
+        await node.database.require_current(partition_of(user))
+        secret = urandom(SECRET_BYTES)
+        end = (blake3(secret).digest(), self._sessions.expires_ms())
+        command: OpenWithApp | OpenWithRecoveryCode
+        if recovery_codes.is_recovery_code(code):
+            digest = recovery_codes.digest(node.signer, user, code)
+            command = OpenWithRecoveryCode(user, first.changed_ms, digest, *end)
+        else:
+            with node.database.read() as rows:
+                number = second_factors.read(rows, user).app
+            app = totp.secret_of(node.signer, user, number)
+            step = totp.find_step(app, code, now_s()) if number else 0
+            command = OpenWithApp(user, first.changed_ms, step, *end)
+        opened = await self._open(request, user, command, secret)
+        if isinstance(command, OpenWithRecoveryCode):
+            await node.get(Mailer).notify(user, "recovery_code_used")
+        return opened
+
+    async def _open(self, request: Request, user: int, command: Entering, secret: bytes) -> RefreshToken:
+        """The command also checks suspended accounts, so that the limits on wrong codes apply to them. With
+        the right one, a suspended person may read why."""
+        with self._node.database.read() as rows:
+            account = USERS.get(rows, UserKey(user))
+        username = account.username if account else ""
+        try:
+            return await self._sessions.enter(request, user, username, command, secret)
+        except Problem as problem:
+            self._sessions.log_failure(request, username, problem.code)
+            raise
+
+    # --- passkeys --------------------------------------------------------------------------------------
+    def ask_for_passkey(self, request: Request) -> PasskeyRequest:
+        """Raises Problem conflict."""
+        site = relying_party(self._node, request)
+        return PasskeyRequest(make_challenge(self._node.signer, SIGN_IN, now_s()), site.id)
+
+    async def sign_in_with_passkey(
+        self, request: Request, answer: PasskeyAnswer, token: str = ""
+    ) -> RefreshToken:
+        """With a `token`, the passkey is the second factor. Raises Problem unauthenticated, wrong_code,
+        rate_limited."""
+        node = self._node
+        if token:
+            first = read_token(node.signer, token)
+            await self._count(request, "sign_in", f"user:{first.user}:second_step")
+        else:
+            await self._count(request, "sign_in_wide", f"{request.address}:passkey")
+        try:
+            if not token:
+                first = FirstStep(int.from_bytes(from_text(answer.user)[:ID_BYTES], "big"), 0)
+            return await self._check_passkey(request, first, answer)
+        except BadPasskey as error:
+            raise Problem("wrong_code", str(error)) from None
+
+    async def _check_passkey(self, request: Request, first: FirstStep, answer: PasskeyAnswer) -> RefreshToken:
+        node, user = self._node, first.user
+        given = Assertion(
+            from_text(answer.id), from_text(answer.client_data), from_text(answer.authenticator_data),
+            from_text(answer.signature),
+        )  # fmt: skip
+        home = partition_of(user)
+        if home >= node.partitions:
+            raise BadPasskey("this passkey belongs to no account")
+        await node.database.require_current(home)
+        with node.database.read() as rows:
+            known = second_factors.passkeys(rows, user)
+        found = next(
+            (id for id, one in known.items() if credential_id(one.credential) == given.credential_id), 0
+        )
+        if not found:
+            raise BadPasskey("this passkey belongs to no account")
+        site, is_alone = relying_party(node, request), not first.changed_ms
+        proof = check_assertion(node.signer, site, known[found].credential, given, now_s(), verified=is_alone)
+        secret = urandom(SECRET_BYTES)
+        used = UsedChallenge(proof.challenge.number, proof.challenge.until_ms)
+        command = OpenWithPasskey(
+            user,
+            first.changed_ms,
+            found,
+            proof.count,
+            used,
+            blake3(secret).digest(),
+            self._sessions.expires_ms(),
+        )
+        return await self._open(request, user, command, secret)

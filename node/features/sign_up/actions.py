@@ -1,0 +1,298 @@
+"""Sign-up: creates accounts, for everybody, with an invitation or with the approval of a moderator, as the
+site's settings say.
+
+All checks come before the password is hashed, because a hash is expensive. Sign-ups without an invitation
+count against the limits of their address. Those with a valid invitation count against a limit of the
+invitation, so that all members of a club can sign up in the same Wi-Fi.
+"""
+
+from collections.abc import Awaitable, Callable
+from os import urandom
+from typing import Annotated, Final
+
+import msgspec
+from blake3 import blake3
+from msgspec import Meta
+
+from cluster.clock import now_ms, now_s
+from cluster.partition.commands import Refused
+from node.features.accounts import session_commands as sessions
+from node.features.accounts.commands import SignedUp, SignUp
+from node.features.accounts.waiting_account_commands import ANSWER_MAX, EMAIL_MAX
+from node.features.checks.publishing import screen_text
+from node.features.mail.mailer import Mailer
+from node.features.sign_in.new_passwords import check_length, check_password
+from node.features.sign_in.passwords import Passwords
+from node.features.sign_in.session_actions import Sessions
+from node.features.sign_up import invitation_commands as invitations
+from node.features.sign_up.imported_account_commands import ClaimAccount
+from node.features.sign_up.invitation_commands import Held
+from node.features.sign_up.invited import FoundInvitation, partition_of_link, read_invitation
+from node.features.sign_up.new_account_commands import Application, CreateAccount, Invited
+from node.http.consistency import add_token
+from node.http.forwarded import readable_address
+from node.http.problems import Body
+from node.http.request import Request
+from node.runtime.database import CommandResult, Retry
+from node.runtime.node import Node
+from node.runtime.problems import Problem
+from node.runtime.rate_limits import site_key
+from node.runtime.refresh_tokens import RefreshToken, new_secret
+from node.runtime.site_settings import APPROVAL, CLOSED, INVITATION, SiteView
+from node.social import people, validation
+from node.social.feature_levels import Level
+from node.social.keys import SessionKey, UserKey
+from node.social.records import SESSIONS, USERS
+from node.social.validation import folded
+from node.web.shell import LANGUAGE
+from storage.ids import partition_of
+
+ATTEMPT_BYTES: Final = 16
+# Partitions store results for retries of sign-ups under this id, which no user has.
+SIGN_UP_SCOPE: Final = 1 << 23
+
+
+class NewUser(Body, frozen=True):
+    username: str
+    password: str
+    display_name: str = ""
+    invitation: str = ""  # a link, or its last part
+    # The `texts_version` of the site whose texts the user has read and accepted.
+    accepted_texts: Annotated[int, Meta(ge=0)] = 0
+    # The answer to the site's `question`, if moderators approve new accounts.
+    answer: Annotated[str, Meta(max_length=ANSWER_MAX)] | None = None
+    email: Annotated[str, Meta(max_length=EMAIL_MAX)] = ""  # for the moderators' decision
+
+
+class Requested(msgspec.Struct, frozen=True):
+    """An account that moderators must approve before anybody can sign in to it."""
+
+    username: str
+    state: str  # "waiting"
+
+
+class Checked(msgspec.Struct, frozen=True):
+    """A sign-up that is allowed."""
+
+    password_hash: str
+    accepted_texts: int
+    invitation: FoundInvitation | None
+    is_application: bool
+
+
+class SignUps:
+    def __init__(self, node: Node, sessions: Sessions) -> None:
+        self._node = node
+        self._sessions = sessions
+        self.watchers: list[Callable[[int], Awaitable[None]]] = []  # get each account that nobody invited
+
+    async def check(self, request: Request, wanted: NewUser) -> Checked:
+        """Check everything that can be checked before the account is created, and hash the password. Raises
+        Problem."""
+        node = self._node
+        check_length(wanted.password)
+        _check_texts(wanted, node.engine.level)
+        if screen_text(node, wanted.username, wanted.display_name):  # an account needs a name at once
+            raise Problem("text_not_allowed", "this name is not allowed on this site; choose another one")
+        site = await node.site.current_view()
+        invitation = await self._check_invitation(request, site, wanted)
+        is_application = site.sign_up == APPROVAL and invitation is None
+        if is_application and wanted.answer is None:
+            asked = f": {site.question}" if site.question else ""
+            raise Problem("answer_needed", f"moderators approve new accounts; send an `answer`{asked}")
+        if wanted.accepted_texts < site.accepted_version_min:
+            raise Problem("texts_not_accepted", TEXTS_NOT_ACCEPTED)
+        # An attempt with a weak password does not count as a sign-up, but checking the password takes time.
+        node.limits.take("writes", [request.address], now_s())
+        await check_password(wanted.password, wanted.username, wanted.display_name, site.name)
+        if invitation is not None and not invitation.ended:
+            key = f"invitation:{invitation.id or invitation.account}"
+            node.limits.take("sign_in_wide", [key], now_s())
+        else:
+            self._count_address(request)
+        password_hash = await node.get(Passwords).hash(wanted.password)
+        accepted = min(wanted.accepted_texts, site.texts_version)
+        return Checked(password_hash, accepted, invitation, is_application)
+
+    async def _check_invitation(
+        self, request: Request, site: SiteView, wanted: NewUser
+    ) -> FoundInvitation | None:
+        """The invitation, which may have ended: then only a retry can succeed, because it finds the account
+        that it has created. Only invalid links count against the rate limit. Raises Problem sign_up_closed,
+        invitation_needed, invitation_unknown, invalid_field, rate_limited."""
+        node, found = self._node, None
+        if wanted.invitation:
+            partition = partition_of_link(wanted.invitation)
+            if partition is not None and partition < node.partitions:
+                await node.database.require_current(partition)
+            with node.database.read() as rows:
+                found = read_invitation(node, rows, wanted.invitation)
+                account = USERS.get(rows, UserKey(found.account)) if found.account else None
+            if not found.id and not found.account:
+                self._count_address(request)
+                raise Problem("invitation_unknown", "this is not an invitation to this site")
+            if account is not None:
+                if folded(account.username) != folded(wanted.username):
+                    raise Problem("invalid_field", f"username: this link is for {account.username}")
+                return found  # its account exists, whoever may sign up
+        if site.sign_up == CLOSED and not (found and found.is_for_first_admin):
+            raise Problem("sign_up_closed", "only the admins of this site can make accounts")
+        if site.sign_up == INVITATION and found is None:
+            raise Problem("invitation_needed", "ask a member of this site for an invitation link")
+        if found is None or found.ended:
+            for limit, key in _address_limits(request):
+                node.limits.check(limit, [key], now_s())
+        return found
+
+    def _count_address(self, request: Request) -> None:
+        limits = self._node.limits
+        for limit, key in _address_limits(request):
+            limits.check(limit, [key], now_s())
+        for limit, key in _address_limits(request):
+            verdict = limits.take(limit, [key], now_s())
+            if limit == "sign_up":
+                request.answer_headers.update(verdict.headers())
+
+    async def sign_up(
+        self,
+        request: Request,
+        wanted: NewUser,
+        checked: Checked,
+        retry: Retry | None,
+        reuse_s: float | None = None,
+    ) -> RefreshToken | None:
+        """Create an account and open its first session; None if a moderator must approve the account. A retry
+        gets the same session. Raises Refused, Problem username_taken."""
+        secret = new_secret(retry)
+        command = SignUp(
+            wanted.username, wanted.display_name, checked.password_hash, blake3(secret).digest(),
+            self._sessions.expires_ms(),
+        )  # fmt: skip
+        application = self._application(request, wanted) if checked.is_application else None
+        done = await self._create(request, command, checked, application, retry)
+        add_token(request, done)
+        if application is not None:
+            return None
+        token = RefreshToken(done.result.user, done.result.session, secret)
+        if retry is not None:
+            await self._check_unchanged(token, reuse_s or self._node.settings.accounts.refresh_reuse_s)
+        await self._sessions.remember_first(request, token, wanted.username)
+        return token
+
+    def _application(self, request: Request, wanted: NewUser) -> Application:
+        mail = self._node.get(Mailer)
+        address = mail.find_address(wanted.email) if wanted.email else None
+        if wanted.email and address is None:
+            raise Problem("invalid_field", "email: this is not a mail address")
+        language = mail.language(request.cookies.get(LANGUAGE), request.header("accept-language"))
+        return Application(wanted.answer or "", address.text if address else "", language)
+
+    async def _create(
+        self,
+        request: Request,
+        command: SignUp,
+        checked: Checked,
+        application: Application | None,
+        retry: Retry | None,
+    ) -> CommandResult[SignedUp]:
+        node, invitation = self._node, checked.invitation
+        home = node.partition_of_name(command.username)
+        if invitation is not None and invitation.account:
+            done = await self._claim(invitation.account, command, checked, retry)
+        elif invitation is not None:
+            done = await self._create_invited(home, command, checked, invitation, retry)
+        elif node.engine.level >= Level.MODERATION:
+            create = CreateAccount(command, checked.accepted_texts, None, application)
+            done = await node.database.do(
+                home, create, SignedUp, by=SIGN_UP_SCOPE, retry=retry, step=SignUp.__name__
+            )
+        else:
+            done = await node.database.do(home, command, SignedUp, by=SIGN_UP_SCOPE, retry=retry)
+        node.audit.note(
+            "sign_ups", "apply" if application else "sign_up", actor=done.result.user,
+            subject=command.username, address=readable_address(request),
+            detail=str(invitation.id or "") if invitation else "",
+        )  # fmt: skip
+        if invitation is None and application is None:
+            for watch in self.watchers:
+                await watch(done.result.user)
+        return done
+
+    async def _claim(
+        self, account: int, command: SignUp, checked: Checked, retry: Retry | None
+    ) -> CommandResult[SignedUp]:
+        """Give the account of an imported list its first password."""
+        claim = ClaimAccount(
+            account, command.password_hash, checked.accepted_texts, command.refresh_hash, command.expires_ms
+        )
+        return await self._node.database.do(
+            partition_of(account), claim, SignedUp, by=SIGN_UP_SCOPE, retry=retry
+        )
+
+    async def _create_invited(
+        self,
+        home: int,
+        command: SignUp,
+        checked: Checked,
+        found: FoundInvitation,
+        retry: Retry | None,
+    ) -> CommandResult[SignedUp]:
+        """Create an account with an invitation. The two may be in different partitions, so one use of the
+        invitation is reserved first."""
+        database, id = self._node.database, found.id
+        place = partition_of(id)
+        self._node.site.check_level()
+        attempt = retry.command_id("invitation") if retry else urandom(ATTEMPT_BYTES)
+        held = (await database.do(place, invitations.HoldInvitation(id, attempt), Held)).result
+        create: CreateAccount | invitations.SignUpInvited
+        if database.level >= Level.MODERATION:
+            by = found.row.by if found.row else 0
+            invited = Invited(id, attempt, held.until_ms, held.role, by)
+            create = CreateAccount(command, checked.accepted_texts, invited, None)
+        else:
+            create = invitations.SignUpInvited(command, id, attempt, held)
+        step = invitations.SignUpInvited.__name__
+        try:
+            return await database.do(home, create, SignedUp, by=SIGN_UP_SCOPE, retry=retry, step=step)
+        except Refused:
+            await database.do(place, invitations.ReleaseInvitation(id, attempt), grows=False)
+            raise
+
+    async def _check_unchanged(self, token: RefreshToken, reuse_s: float) -> None:
+        """Reject a retry of a sign-up if the account has changed since.
+
+        The stored result names a session, but the client may have lost the right to it: the password may have
+        been changed, or the session may have ended. Raises Problem username_taken.
+        """
+        await self._node.database.require_visible(partition_of(token.user))
+        with self._node.database.read() as rows:
+            credential = people.credential(rows, token.user)
+            session = SESSIONS.get(rows, SessionKey(token.user, token.session))
+        reuse_ms = int(reuse_s * 1000)
+        if (
+            not session
+            or not credential
+            or credential.changed_ms != session.opened_ms  # the password was set with this session
+            or not sessions.accepts_token(session, token.hash, reuse_ms, now_ms())
+        ):
+            raise Problem("username_taken", "this account already exists; sign in with its current password")
+
+
+TEXTS_NOT_ACCEPTED: Final = (
+    "this site asks everybody to accept its texts: GET /v1/site names them, and the `texts_version` to accept"
+)
+
+
+def _address_limits(request: Request) -> list[tuple[str, str]]:
+    """(limit, key) of the client's address, and for IPv6 also of the site's network around it."""
+    wide = site_key(request.address)
+    return [("sign_up", request.address), *([("sign_up_wide", wide)] if wide else [])]
+
+
+def _check_texts(wanted: NewUser, level: int) -> None:
+    """Raises Problem invalid_field."""
+    try:
+        validation.check_new_username(wanted.username, level)
+        validation.check_display_name(wanted.display_name)
+    except Refused as refusal:
+        raise Problem("invalid_field", refusal.detail) from None

@@ -1,0 +1,66 @@
+"""The pages on which moderators approve and reject sign-ups, several at once, and see who invited whom."""
+
+from typing import Final
+
+from cluster.partition.commands import Refused
+from node.features.accounts.waiting_account_commands import REASON_MAX
+from node.features.sign_up import applications_api as applications
+from node.features.sign_up import origins_api as account_origins
+from node.features.sign_up.applications_api import ApplicationsQuery
+from node.http.admin_routes import log_action
+from node.http.request import Request, Response
+from node.http.request_checks import WEB
+from node.http.routes import Routes
+from node.runtime.node import Node
+from node.runtime.problems import Problem
+from node.web.admin_shell import DONE, admin_page, error_text
+from node.web.shell import Web
+from storage.rows import Reader
+
+APPLICATIONS: Final = "/admin/applications"
+CHOSEN: Final = "user-"  # and an id: the name of a checkbox
+
+routes = Routes(WEB)
+
+
+@routes.add("GET", APPLICATIONS, "Sign-ups that wait for approval", moderators_only=True)
+def show_applications(node: Node, web: Web, request: Request) -> Response:
+    return applications_page(node, web, request)
+
+
+def applications_page(node: Node, web: Web, request: Request, error: str = "") -> Response:
+    with node.database.read() as rows:
+        query = ApplicationsQuery(after=request.query.get("after", ""))
+        found = applications.read_applications(node, rows, query)
+    site = node.site.view()
+    return admin_page(
+        web, request, "admin_applications.html", error, found=found, reason_max=REASON_MAX,
+        question=site.question or web.words(request)("application_question"), mode=site.sign_up,
+    )  # fmt: skip
+
+
+@routes.add("POST", APPLICATIONS, "Approve or reject sign-ups", moderators_only=True)
+async def decide_applications(node: Node, web: Web, request: Request) -> Response:
+    fields = await web.session_form(request, APPLICATIONS, "admin_applications")
+    users = tuple(name.removeprefix(CHOSEN) for name in fields if name.startswith(CHOSEN))
+    approve = fields.get("do") == "approve"
+    reason = fields.get("reason", "").replace("\r\n", "\n").strip()
+    if not users:
+        return applications_page(node, web, request, web.words(request)("applications_choose"))
+    try:
+        await applications.decide(node, request, users, approve=approve, reason=reason)
+    except Refused as refusal:
+        return applications_page(node, web, request, error_text(web, request, refusal))
+    event = "approve_applications" if approve else "reject_applications"
+    await log_action(node, request, event, request.note)
+    return web.redirect(f"{APPLICATIONS}?{DONE}")
+
+
+@routes.add(
+    "GET", "/admin/origin/<username>", "Who invited a user, and whom the user invited", moderators_only=True
+)
+def show_origin(node: Node, web: Web, request: Request, rows: Reader, username: str) -> Response:
+    user = node.find_user(rows, username)
+    if user is None:
+        raise Problem("not_found")
+    return admin_page(web, request, "admin_origin.html", origin=account_origins.read_origin(rows, user))

@@ -1,0 +1,32 @@
+"""What archives contain of the rows of this feature."""
+
+from collections.abc import Iterator
+from typing import Any
+
+from node.features.accounts import waiting_account_commands as waiting_accounts
+from node.features.sign_up import imported_account_commands as imported_accounts
+from node.features.sign_up import invitation_commands as invitations
+from node.social import records
+from node.social.people import rfc3339
+from node.social.sections import section
+from storage.ids import time_of
+from storage.rows import Reader
+
+
+@section(
+    "invitations", invitations.SIGN_UP_INVITATIONS, invitations.INVITATION_USES, invitations.OWN_INVITATIONS
+)
+def invitations_made(rows: Reader, user: int) -> Iterator[Any]:
+    of_site = [(id, one) for id, one in invitations.list_all(rows) if one.by == user]
+    for id, one in (*invitations.made_by(rows, user), *of_site):
+        yield {"note": one.note, "uses": one.uses, "used": one.used, "made_at": rfc3339(time_of(id))}
+
+
+@section("application", records.WAITING, imported_accounts.IMPORTED)
+def application(rows: Reader, user: int) -> Iterator[Any]:
+    """The answer of somebody who waits for approval, and the group in an imported list."""
+    waiting, imported = waiting_accounts.find(rows, user), imported_accounts.find(rows, user)
+    if waiting is not None:
+        yield {"answer": waiting.answer, "email": waiting.email, "reason": waiting.reason}
+    if imported is not None:
+        yield {"group": imported.group}

@@ -1,0 +1,140 @@
+"""Accounts that an admin creates for the people of a list, such as a school's classes.
+
+Such an account waits until its owner chooses a password, with a personal link or a one-time password. Both
+are computed from the cluster's secret, so nothing is stored or hashed for them, and 2,000 accounts cost 2,000
+small commands.
+
+The account keeps a digest of the person's line in the list. When the same list is imported again, the person
+is recognised, and no second account is created.
+"""
+
+from collections.abc import Callable
+from typing import Any, Final
+
+import msgspec
+
+from cluster.partition.apply import Apply
+from cluster.partition.commands import Refused
+from node.features.accounts import commands as accounts
+from node.features.accounts import session_commands as sessions
+from node.features.accounts import waiting_account_commands as waiting_accounts
+from node.features.accounts.commands import SignedUp, SignUp
+from node.social import site_texts, validation
+from node.social.keys import USER_ROWS, CredentialKey, NameKey
+from node.social.media import check_text
+from node.social.records import CREDENTIALS, NAMES, Credential, UserMore, Waiting
+from storage.keys import Id, Key
+from storage.records import Codec
+from storage.rows import Reader, Table
+
+PERSON_BYTES: Final = 16
+GROUP_MAX: Final = 60  # characters
+LIFE_MS_MAX: Final = 366 * 24 * 3600 * 1000  # as for invitations
+
+NEW: Final = "new"
+WAITING: Final = "waiting"  # known from an earlier import; has not signed in yet
+JOINED: Final = "joined"
+
+
+class ImportedKey(Key, kind=0x52, family=USER_ROWS):
+    user: Id
+
+
+class Imported(msgspec.Struct, array_like=True, frozen=True):
+    person: bytes  # a keyed digest of what identifies the person in the list
+    group: str  # such as a class
+
+
+IMPORTED: Final = Table(ImportedKey, Codec(Imported))
+
+
+class ImportAccount(msgspec.Struct, array_like=True, frozen=True, tag=375):
+    """Sent to the partition of the name's keyed hash. Returns `ImportedAccount`. Refused `username_taken` if
+    the name belongs to another person, `invalid_field`."""
+
+    username: str
+    display_name: str
+    person: bytes
+    group: str
+    by: int  # the admin; 0: the operator
+    until_ms: int  # the account is deleted then, unless its owner has chosen a password
+
+
+class ImportedAccount(msgspec.Struct, array_like=True, frozen=True):
+    user: int
+    state: str  # NEW | WAITING | JOINED
+
+
+class ClaimAccount(msgspec.Struct, array_like=True, frozen=True, tag=376):
+    """Sent when the owner has chosen a password. Returns `SignedUp`. Refused `invitation_used`,
+    `invitation_expired`."""
+
+    user: int
+    password_hash: str
+    accepted_texts: int
+    refresh_hash: bytes  # of the first session's token
+    expires_ms: int
+
+
+def import_account(apply: Apply, command: ImportAccount) -> ImportedAccount:
+    check_text("group", command.group, GROUP_MAX)
+    if len(command.person) != PERSON_BYTES:
+        raise Refused("invalid_field", f"person: want {PERSON_BYTES} bytes")
+    if not apply.now < command.until_ms <= apply.now + LIFE_MS_MAX:
+        raise Refused("invalid_field", "an invitation ends in the future, and within a year")
+    record = Imported(command.person, command.group)
+    name = NAMES.get(apply, NameKey(apply.partition, validation.folded(command.username)))
+    if name is not None and not name.rests_until_ms:
+        known = IMPORTED.get(apply, ImportedKey(name.user))
+        if known is not None and known.person == command.person:
+            if known != record:
+                IMPORTED.put(apply, ImportedKey(name.user), record)
+            return ImportedAccount(name.user, _extend(apply, name.user, command.until_ms))
+    more = UserMore(invited_by=command.by) if command.by else None
+    sign_up = SignUp(command.username, command.display_name, "", b"", 0)
+    user = accounts.sign_up(apply, sign_up, more, "waiting").user
+    IMPORTED.put(apply, ImportedKey(user), record)
+    waiting_accounts.begin(apply, user, Waiting(waiting_accounts.IMPORTED, apply.now, command.until_ms))
+    return ImportedAccount(user, NEW)
+
+
+def _extend(apply: Apply, user: int, until_ms: int) -> str:
+    """Let an account from an earlier import wait longer. Returns its state."""
+    waiting = waiting_accounts.find(apply, user)
+    if waiting is None:
+        return JOINED
+    if until_ms > waiting.until_ms:
+        waiting_accounts.end(apply, user)
+        waiting_accounts.begin(apply, user, msgspec.structs.replace(waiting, until_ms=until_ms))
+    return WAITING
+
+
+def claim_account(apply: Apply, command: ClaimAccount) -> SignedUp:
+    user = command.user
+    waiting = waiting_accounts.find(apply, user)
+    if waiting is None or waiting.kind != waiting_accounts.IMPORTED:
+        raise Refused("invitation_used", "this account has a password already")
+    account = accounts.require_account(apply, user)
+    if account.state != "waiting" or waiting.until_ms <= apply.now:
+        raise Refused("invitation_expired", "this invitation has expired")
+    waiting_accounts.end(apply, user)
+    CREDENTIALS.put(apply, CredentialKey(user), Credential(command.password_hash, apply.now))
+    more = msgspec.structs.replace(account.more or UserMore(), accepted_terms=command.accepted_texts)
+    active = msgspec.structs.replace(account, state="active", more=more if more != UserMore() else None)
+    accounts.put(apply, user, account, active)
+    site_texts.note_acceptance(apply, user, command.accepted_texts)
+    return SignedUp(user, sessions.begin(apply, user, command.refresh_hash, command.expires_ms))
+
+
+def forget(apply: Apply, user: int) -> None:
+    """Delete the row of a deleted account."""
+    if IMPORTED.has(apply, ImportedKey(user)):
+        IMPORTED.delete(apply, ImportedKey(user))
+
+
+def find(rows: Reader, user: int) -> Imported | None:
+    return IMPORTED.get(rows, ImportedKey(user))
+
+
+_Functions = dict[type, Callable[..., Any]]
+COMMANDS: Final[_Functions] = {ImportAccount: import_account, ClaimAccount: claim_account}

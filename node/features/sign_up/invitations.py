@@ -1,0 +1,91 @@
+"""Invitations to sign up that admins make.
+
+Their links are not stored: they are signatures, so every node can compute them again. A new site also has an
+invitation for its first admin, whose link is shown only to the operator.
+"""
+
+from typing import Final
+
+from cluster.clock import now_ms
+from cluster.partition.commands import Refused
+from node.features.sign_up import invitation_commands as invitations
+from node.features.sign_up.invitation_commands import SignUpInvitation
+from node.runtime.account_links import last_part
+from node.runtime.node import Node
+from node.runtime.site_settings import DAY_MS
+from node.runtime.tokens import TokenError
+from node.social.keys import SITE_PARTITION
+from storage.ids import time_of
+
+_PURPOSE: Final = "sign-up invitation"
+# A token begins with the invitation's id in hexadecimal, of this length. The signature follows.
+_ID_CHARACTERS: Final = 16
+
+
+class SiteInvitations:
+    def __init__(self, node: Node) -> None:
+        self._database, self._signer, self._site = node.database, node.signer, node.site
+
+    def first_admin_invitation(self) -> int | None:
+        """The id of the invitation for the first admin; None if it has been used or revoked."""
+        now = now_ms()
+        with self._database.read() as rows:
+            for id, row in invitations.list_all(rows):
+                if row.role == "admin" and not invitations.why_ended(row, now):
+                    return id
+        return None
+
+    def find_invitation(self, token: str) -> int:
+        """The id of the invitation that a token or a link stands for. Raises Refused `invitation_unknown`."""
+        token = last_part(token)
+        id, signature = token[:_ID_CHARACTERS], token[_ID_CHARACTERS:]
+        try:
+            self._signer.verify(_PURPOSE, (id,), 0, signature, -1, time_of(int(id, 16)))
+            return int(id, 16)
+        except (TokenError, ValueError):
+            raise Refused("invitation_unknown", "this is not an invitation to this site") from None
+
+    def token(self, invitation: int) -> str:
+        """The last part of an invitation's link."""
+        id = f"{invitation:0{_ID_CHARACTERS}x}"
+        return id + self._signer.sign(_PURPOSE, (id,), 0, time_of(int(id, 16)))
+
+    async def invite(self, by: int, uses: int, days: float, note: str) -> int:
+        """Create an invitation and return its id. Raises Refused `invalid_field`, `conflict`."""
+        return await self._invite(by, uses, now_ms() + int(days * DAY_MS), note, "user")
+
+    async def _invite(self, by: int, uses: int, expires_ms: int, note: str, role: str) -> int:
+        command = invitations.MakeInvitation(by, uses, expires_ms, note, role)
+        # On a full disk, users cannot be invited. The first admin can, because a new node must start.
+        grows = role == "user"
+        made = await self._database.do(SITE_PARTITION, command, invitations.Made, grows=grows)
+        await self._database.visible(SITE_PARTITION)
+        return made.result.invitation
+
+    async def revoke(self, invitation: int) -> None:
+        """Raises Refused `not_found`."""
+        command = invitations.RevokeInvitation(invitation)
+        await self._database.do(SITE_PARTITION, command, grows=False)
+        await self._database.visible(SITE_PARTITION)
+
+    def invitations(self) -> list[tuple[int, SignUpInvitation]]:
+        """All invitations except the one for the first admin, newest first."""
+        with self._database.read() as rows:
+            return [(id, row) for id, row in invitations.list_all(rows) if row.role == "user"]
+
+    # --- the first admin -------------------------------------------------------------------------------
+    async def prepare_setup(self) -> int | None:
+        """The id of the invitation for the first admin; None if the site has been set up. A single node
+        creates the invitation if no account exists yet."""
+        found = self.first_admin_invitation()
+        if found is not None or not self._database.is_single_node or self._site.has_accounts():
+            return found
+        with self._database.read() as rows:
+            if invitations.list_all(rows):
+                return None  # the site was set up, and all its accounts have been deleted
+        return await self._invite(0, 1, 0, "", "admin")
+
+    async def end_setup(self) -> None:
+        """Revoke the invitation for the first admin, so that nobody else can become admin with its link."""
+        if (found := self.first_admin_invitation()) is not None:
+            await self.revoke(found)

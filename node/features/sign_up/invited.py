@@ -1,0 +1,79 @@
+"""What the link of an invitation stands for: an invitation to sign up, or the account of somebody in an
+imported list, who must choose a password.
+
+The personal links and the one-time passwords of such accounts are computed from the cluster's secret, so
+nothing is stored for them. They work until the account has a password.
+"""
+
+from typing import Final
+
+import msgspec
+
+from cluster.clock import now_ms
+from cluster.partition.commands import Refused
+from node.features.sign_in.waiting_accounts import ID_CHARACTERS, LINK, created, why_claimed
+from node.features.sign_up import invitation_commands as invitations
+from node.features.sign_up.invitation_commands import SignUpInvitation
+from node.features.sign_up.invitations import SiteInvitations
+from node.runtime.account_links import last_part
+from node.runtime.node import ReadNode
+from node.runtime.tokens import TokenError
+from node.social.keys import UserKey
+from node.social.records import USERS
+from storage.ids import partition_of, time_of
+from storage.rows import Reader
+
+
+class FoundInvitation(msgspec.Struct, frozen=True):
+    """An invitation that belongs to this site. `ended` is the problem code that says why it cannot be used;
+    empty if it can."""
+
+    ended: str
+    id: int = 0  # of an ordinary invitation
+    row: SignUpInvitation | None = None
+    account: int = 0  # of a personal link
+
+    @property
+    def is_for_first_admin(self) -> bool:
+        return self.row is not None and self.row.role == "admin"
+
+
+UNKNOWN: Final = FoundInvitation("invitation_unknown")
+
+
+def partition_of_link(link: str) -> int | None:
+    """The partition with the rows of an invitation; None if this is no link."""
+    try:
+        return partition_of(int(last_part(link)[:ID_CHARACTERS], 16))
+    except ValueError:
+        return None
+
+
+def read_invitation(node: ReadNode, rows: Reader, link: str) -> FoundInvitation:
+    if account := _account_of(node, rows, last_part(link)):
+        return FoundInvitation(why_claimed(rows, account), account=account)
+    try:
+        id = node.get(SiteInvitations).find_invitation(link)
+    except Refused:
+        return UNKNOWN
+    row = invitations.find(rows, id)
+    if row is None:
+        return msgspec.structs.replace(UNKNOWN, id=id)
+    maker = USERS.get(rows, UserKey(row.by)) if row.by else None
+    is_suspended = maker is not None and maker.state == "suspended"
+    ended = invitations.why_ended(row, now_ms()) or (UNKNOWN.ended if is_suspended else "")
+    return FoundInvitation(ended, id, row)
+
+
+# --- people of an imported list ------------------------------------------------------------------------
+
+
+def _account_of(node: ReadNode, rows: Reader, token: str) -> int:
+    """The account of a personal link; 0 for any other text."""
+    id, signature = token[:ID_CHARACTERS], token[ID_CHARACTERS:]
+    try:
+        account = int(id, 16)
+        node.signer.verify(LINK, (id, created(rows, account)), 0, signature, -1, time_of(account))
+    except (TokenError, ValueError):
+        return 0
+    return account

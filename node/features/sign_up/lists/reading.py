@@ -1,0 +1,325 @@
+"""Finds the people in a table: the character set, the separator, the headings and the lines that count.
+
+Nothing is guessed silently. Each line that gives no account is reported with the reason, and the result names
+the character set and the meaning of each column.
+"""
+
+import csv
+import re
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from typing import Final
+from unicodedata import normalize
+
+import msgspec
+
+from cluster.partition.commands import Refused
+from node.features.sign_up.imported_account_commands import GROUP_MAX
+from node.features.sign_up.lists import columns
+from node.features.sign_up.lists.columns import Columns, columns_of
+from node.features.sign_up.lists.decoding import decode_table
+from node.features.sign_up.lists.errors import Finding, NotAList
+from node.features.sign_up.lists.writing import unguarded
+from node.social import validation
+from node.social.feature_levels import Level
+from node.social.validation import DISPLAY_NAME_MAX
+
+BYTES_MAX: Final = 2 << 20  # of a file
+PEOPLE_MAX: Final = 5000  # in a file: more than any school has
+HEADING_ROWS: Final = 20  # the headings are among the first rows; titles may precede them
+SAMPLE_ROWS: Final = 60  # that decide about the separator
+CELL_MAX: Final = 1000  # characters; more are a quotation mark that is not closed
+DELIMITERS: Final = (";", ",", "\t", "|")
+DECLARED: Final = re.compile(r"sep=(.)\n")  # Excel's own first line
+FORMULA_TEXT: Final = re.compile(r'="([^"]*)"')  # how some programs keep the zeros of a number
+LOST: Final = re.compile("[?\ufffd]")  # in place of letters that a program could not save
+# How spreadsheets write a number again: with separators, with decimals, or without its last digits.
+GROUPED: Final = re.compile(r"[0-9]{1,3}(?:([.,'’ ])[0-9]{3})(?:\1[0-9]{3})*")
+WITH_DECIMALS: Final = re.compile(r"([0-9]+)[.,]0+")
+ROUNDED: Final = re.compile(r"[0-9](?:[.,][0-9]+)?E\+?[0-9]+", re.IGNORECASE)
+# Words with which family names begin, such as "von der Heide".
+PARTICLES: Final = (
+    *(
+        "von",
+        "van",
+        "vom",
+        "zu",
+        "zum",
+        "zur",
+        "der",
+        "den",
+        "ten",
+        "ter",
+        "de",
+        "del",
+        "della",
+        "di",
+        "da",
+        "do",
+    ),
+    *(
+        "dos",
+        "das",
+        "du",
+        "la",
+        "le",
+        "las",
+        "los",
+        "af",
+        "av",
+        "al",
+        "el",
+        "ben",
+        "bin",
+        "ibn",
+        "abu",
+        "mac",
+        "san",
+    ),
+)
+LETTER: Final = re.compile(r"[^\W\d_]")
+NAME: Final = re.compile(r"[^\d@]+")  # no date, number or address
+INVISIBLE: Final = re.compile("[\u00ad\u200b\u200e\u200f\u2028-\u202e\u2060\ufeff]")
+
+
+class Person(msgspec.Struct, frozen=True):
+    line: int
+    first: str
+    last: str
+    display_name: str
+    username: str  # empty if the list has none
+    group: str
+    identity: str  # what the same person has in the next list
+    other_identities: tuple[str, ...] = ()  # what earlier lists may have had, with other columns
+
+
+class PeopleList(msgspec.Struct, frozen=True):
+    text: str
+    encoding: str
+    headings: tuple[tuple[str, str], ...]  # each with its meaning; empty for columns that are not used
+    people: tuple[Person, ...]
+    findings: tuple[Finding, ...]  # in the order of the lines
+
+
+class _Row(msgspec.Struct, frozen=True):
+    line: int
+    cells: list[str]  # without empty ones at the end
+    width: int  # with them
+
+
+def read_people(data: bytes) -> PeopleList:
+    """Raises NotAList."""
+    reading = decode_table(data)
+    text = reading.text.replace("\r\n", "\n").replace("\r", "\n")
+    if not text.strip():
+        raise NotAList("empty")
+    rows, found, at = _best_table(text)
+    people: list[Person] = []
+    findings: list[Finding] = []
+    if reading.doubt:
+        word, other = reading.doubt
+        line = text.count("\n", 0, max(0, text.find(word))) + 1
+        findings.append(Finding(line, "doubtful_letters", {"name": word, "other": other}))
+    headings = tuple(zip(rows[at].cells, found.meanings, strict=True))
+    findings += _check_whole_names(rows[at], rows[at + 1 : at + SAMPLE_ROWS], found)
+    for row in rows[at + 1 :]:
+        if row.cells == rows[at].cells:
+            continue  # the headings again, after a page break
+        one = _person(row, found, rows[at].width)
+        if isinstance(one, Person):
+            people.append(one)
+            if LOST.search(one.display_name):
+                findings.append(Finding(one.line, "lost_letters", {"name": one.display_name}))
+            if ROUNDED.fullmatch(number := found.cell(row.cells, columns.ID)):
+                findings.append(
+                    Finding(one.line, "lost_digits", {"name": one.display_name, "number": number})
+                )
+        else:
+            findings.append(one)
+    if len(people) > PEOPLE_MAX:
+        raise NotAList("too_many", people[PEOPLE_MAX].line, count=str(PEOPLE_MAX))
+    people, doubles = _distinct(people)
+    if not people and not findings:
+        raise NotAList("nobody")
+    return PeopleList(
+        reading.text, reading.encoding, headings, tuple(people),
+        tuple(sorted((*findings, *doubles), key=lambda finding: finding.line)),
+    )  # fmt: skip
+
+
+# --- rows ------------------------------------------------------------------------------------------------
+def _best_table(text: str) -> tuple[list[_Row], Columns, int]:
+    """The rows as the best separator gives them, the columns, and the number of the row with the headings."""
+    first_line, declared = 1, DECLARED.match(text)
+    if declared:
+        text, first_line = text[declared.end() :], 2
+    best: tuple[tuple[int, int], str] = (0, 0), ""
+    for delimiter in (declared[1],) if declared else DELIMITERS:
+        sample = list(_rows(text, delimiter, first_line, SAMPLE_ROWS))
+        found, at = _find_headings(sample)
+        longer = sum(len(row.cells) > sample[at].width for row in sample[at:])
+        if found.has_people and ((found.known, -longer) > best[0] or not best[1]):
+            best = (found.known, -longer), delimiter
+    if not best[1]:
+        start = next(_rows(text, ";", first_line, 1), _Row(1, [], 0))
+        raise NotAList("no_headings", start.line, found=", ".join(filter(None, start.cells))[:100])
+    rows = list(_rows(text, best[1], first_line))
+    found, at = _find_headings(rows[:SAMPLE_ROWS])
+    return rows, found, at
+
+
+def _rows(text: str, delimiter: str, line: int, most: int | None = None) -> Iterator[_Row]:
+    """The rows that are not empty, with the number of their first line. Raises NotAList for a quotation mark
+    that is not closed."""
+    lines = re.findall("[^\n]*\n|[^\n]+$", text)
+    reader = csv.reader(lines, delimiter=delimiter)
+    count, before = 0, 0
+    try:
+        for cells in reader:
+            start, before = before, reader.line_num
+            if any(len(cell) > CELL_MAX for cell in cells):
+                raise NotAList("open_quote", start + line)
+            if before == len(lines) and before - start > 1 and "".join(lines[start:]).count('"') % 2:
+                raise NotAList("open_quote", start + line)
+            clean = [_clean(cell) for cell in cells]
+            while clean and not clean[-1]:
+                clean.pop()
+            if clean:
+                yield _Row(start + line, clean, len(cells))
+                count += 1
+                if count == most:
+                    return
+    except csv.Error:  # a cell above 128 KiB, or a NUL
+        raise NotAList("open_quote", before + line) from None
+
+
+def _clean(cell: str) -> str:
+    if quoted := FORMULA_TEXT.fullmatch(cell.strip()):
+        cell = quoted[1]
+    return unguarded(" ".join(INVISIBLE.sub("", normalize("NFC", cell)).split()))
+
+
+def _find_headings(rows: Sequence[_Row]) -> tuple[Columns, int]:
+    """The columns, and the row that names most of them."""
+    candidates = [(columns_of(row.cells), at) for at, row in enumerate(rows[:HEADING_ROWS])]
+    with_people = [one for one in candidates if one[0].has_people]
+    return max(with_people, key=lambda one: (one[0].known, -one[1]), default=(Columns(()), 0))
+
+
+# --- people ----------------------------------------------------------------------------------------------
+def _check_whole_names(headings: _Row, rows: Sequence[_Row], found: Columns) -> list[Finding]:
+    """Warn if an unknown column may have the other half of the names. Raises NotAList if usernames would be
+    made of one half."""
+    unknown = [
+        heading
+        for at, (heading, meaning) in enumerate(zip(headings.cells, found.meanings, strict=True))
+        if heading
+        and not meaning
+        and any(NAME.fullmatch(cell) for row in rows for cell in row.cells[at : at + 1])
+    ]
+    if not unknown or found.has_full_names:
+        return []
+    names = ", ".join(unknown)[:100]
+    if found.has_half_names and columns.USERNAME not in found.meanings:
+        raise NotAList("half_names", headings.line, found=names)
+    full_names = [name for row in rows for name in found.cells(row.cells, columns.FULL)]
+    are_single = 2 * sum(name.isalpha() for name in full_names) > len(full_names)
+    return (
+        [Finding(headings.line, "half_names", {"found": names})] if found.has_half_names or are_single else []
+    )
+
+
+def _person(row: _Row, found: Columns, width: int) -> Person | Finding:
+    """Return the person of a row, or why it has none. `width`: cells of the row with the headings."""
+    line, cells = row.line, row.cells
+    if len(cells) > width:
+        return Finding(line, "too_many_cells", {"cell": cells[-1][:40]}, is_skipped=True)
+    first, last = found.cell(cells, columns.FIRST), found.last_name(cells)
+    full, username = found.cell(cells, columns.FULL), found.cell(cells, columns.USERNAME)
+    email = found.cell(cells, columns.EMAIL)
+    if "@" in username:  # as other services name their users
+        email, username = email or username, ""
+    if full and not (first and last):
+        family, comma, given = full.partition(",")  # "Müller, Anna"
+        first, last = (given.strip(), family.strip()) if comma else _split(full, found.is_last_first)
+    elif not (first or last or username) or (found.has_full_names and bool(first) != bool(last)):
+        return Finding(line, "no_name", {"found": (first or last)[:40]}, is_skipped=True)
+    name = " ".join(filter(None, (first, last))) or username
+    if not username and (not LETTER.search(name) or (found.known > 1 and _is_remark(cells))):
+        return Finding(line, "no_name", {"found": name[:40]}, is_skipped=True)
+    if len(name) > DISPLAY_NAME_MAX or validation.has_control(name):
+        return Finding(line, "long_name", {"name": name[:40]}, is_skipped=True)
+    if username:
+        try:
+            validation.check_new_username(username, Level.SITE)
+        except Refused:
+            return Finding(line, "bad_username", {"name": username[:40]}, is_skipped=True)
+    group = ", ".join(dict.fromkeys(found.cells(cells, columns.GROUP)))[:GROUP_MAX]
+    identity, *others = _identities(found.cell(cells, columns.ID), username, email, name, group)
+    return Person(line, first, last, name, username, group, identity, tuple(others))
+
+
+def _identities(number: str, username: str, email: str, name: str, group: str) -> list[str]:
+    """The identities of a person, the most exact one first. The next list may have other columns."""
+    words = " ".join(re.findall(r"\w+", name)).casefold()  # programs change the apostrophe of O'Neil
+    by_name = f"{columns.FULL}:{words}"
+    found = [by_name, f"{by_name}\n{group}"]
+    if email:  # brothers and sisters may share the address of their parents
+        found.insert(0, f"{columns.EMAIL}:{email.casefold()}\n{words}")
+    if username:
+        found.insert(0, f"{columns.USERNAME}:{username.casefold()}")
+    if number and not ROUNDED.fullmatch(number):  # many people may have the same rounded one
+        found[:0] = (f"{columns.ID}:{one.casefold()}" for one in (_same_number(number), number))
+    return list(dict.fromkeys(found))
+
+
+def _split(full: str, is_last_first: bool) -> tuple[str, str]:
+    """First and last name of a full one; a single name is the first."""
+    words = full.split()
+    if not is_last_first or len(words) == 1:
+        return words[0], " ".join(words[1:])
+    end = next((at for at, word in enumerate(words[:-1]) if word.casefold() not in PARTICLES), 0) + 1
+    return " ".join(words[end:]), " ".join(words[:end])
+
+
+def _is_remark(cells: Sequence[str]) -> bool:
+    """Return whether a row is a line such as "Total: 28" below or between the people."""
+    filled = [cell for cell in cells if cell]
+    return len(filled) == 1 and any(letter.isdigit() for letter in filled[0])
+
+
+def _same_number(text: str) -> str:
+    """A number in one spelling, whatever a spreadsheet made of it: 0042, 42.0 and 42 are the same."""
+    plain = normalize("NFKC", text)
+    if GROUPED.fullmatch(plain):
+        plain = re.sub("[^0-9]", "", plain)
+    elif decimal := WITH_DECIMALS.fullmatch(plain):
+        plain = decimal[1]
+    return (plain.lstrip("0") or "0") if plain.isascii() and plain.isdecimal() else text
+
+
+def _distinct(people: list[Person]) -> tuple[list[Person], list[Finding]]:
+    """Leave out lines that repeat a person. People who only share their name are told apart by their groups,
+    and a family that shares a number by its names."""
+    groups: dict[str, set[str]] = {}
+    names = Counter(one.display_name.casefold() for one in people)
+    for one in people:
+        groups.setdefault(one.identity, set()).add(one.group)
+    kept: dict[tuple[str, str], Person] = {}
+    usernames: set[str] = set()
+    findings: list[Finding] = []
+    for one in people:
+        if one.identity.startswith(f"{columns.FULL}:") and len(groups[one.identity]) > 1:
+            one = msgspec.structs.replace(one, identity=f"{one.identity}\n{one.group}")
+        if names[one.display_name.casefold()] > 1:  # a name alone would mix them up
+            by_id = tuple(other for other in one.other_identities if other.startswith(f"{columns.ID}:"))
+            one = msgspec.structs.replace(one, other_identities=by_id)
+        key = one.identity, one.display_name.casefold() if one.identity.startswith(f"{columns.ID}:") else ""
+        if (before := kept.setdefault(key, one)) is not one:
+            values = {"name": one.display_name, "line": str(before.line)}
+            findings.append(Finding(one.line, "repeated", values, is_skipped=True))
+        elif one.username and validation.folded(one.username) in usernames:
+            del kept[key]
+            findings.append(Finding(one.line, "name_taken", {"name": one.username}, is_skipped=True))
+        usernames.add(validation.folded(one.username))
+    return list(kept.values()), findings

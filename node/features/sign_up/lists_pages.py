@@ -1,0 +1,108 @@
+"""The pages that create accounts for the people of a list, and print their links.
+
+The server keeps nothing between the preview and the import: the preview's form contains the list.
+"""
+
+from typing import Final
+
+import trio
+
+from node.features.sign_up import lists_api as account_import
+from node.features.sign_up.imported_account_commands import JOINED, NEW
+from node.features.sign_up.lists.errors import Finding, NotAList
+from node.features.sign_up.lists.reading import BYTES_MAX
+from node.features.sign_up.lists.writing import write_table
+from node.features.sign_up.lists_api import DAYS, explain, findings_of
+from node.http.admin_routes import log_action
+from node.http.request import Request, Response
+from node.http.request_checks import WEB
+from node.http.routes import Routes
+from node.runtime.node import Node
+from node.runtime.public_urls import is_on_this_machine
+from node.web.admin_shell import STALE, admin_page
+from node.web.file_forms import session_upload
+from node.web.qr_code import QrCode, qr_code
+from node.web.shell import Web
+
+IMPORT: Final = "/admin/import"
+LINKS: Final = "/admin/import/links"
+CODES_MAX: Final = 60  # QR codes on a page: each takes some 10 ms of CPU time
+FORM_BYTES_MAX: Final = 2 * BYTES_MAX  # an older character set may become longer as UTF-8
+EXAMPLE: Final = (("Vorname", "Nachname", "Klasse"), ("Anna", "Müller", "7a"), ("Emre", "Öztürk", "7b"))
+
+routes = Routes(WEB)
+
+
+@routes.add("GET", IMPORT, "Create accounts for the people of a list: choose a file", admins_only=True)
+def choose_list(node: Node, web: Web, request: Request) -> Response:
+    return choice_page(node, web, request)
+
+
+def choice_page(node: Node, web: Web, request: Request, wrong: Finding | None = None) -> Response:
+    with node.database.read() as rows:
+        waiting = len(account_import.users_not_joined(node, rows))
+    t, error = web.words(request), ""
+    if wrong is not None:
+        where = t("import_line", line=wrong.line) + " " if wrong.line else ""
+        error = where + explain(wrong, t)
+    return admin_page(web, request, "admin_import.html", error, waiting=waiting, days=DAYS, example=EXAMPLE)
+
+
+@routes.add("POST", IMPORT, "Check a list, or create the accounts", admins_only=True)
+async def import_list(node: Node, web: Web, request: Request) -> Response:
+    fields, files = await session_upload(
+        web, request, *STALE, files=("list",), bytes_max=FORM_BYTES_MAX + BYTES_MAX
+    )
+    data = files.get("list", b"")
+    try:
+        listed = await account_import.read_list(data)
+    except NotAList as error:
+        return choice_page(node, web, request, error.finding)
+    planned = await account_import.plan(node, listed)
+    if fields.get("do") == "create":
+        await account_import.create(node, request, planned, DAYS)
+        await log_action(node, request, "import_accounts", request.note)
+        return web.redirect(LINKS)
+    t = web.words(request)
+    findings = findings_of(listed, planned)
+    found = [one for one in planned if one.username]
+    return admin_page(
+        web, request, "admin_import_preview.html", people=found, headings=listed.headings,
+        encoding=fields.get("encoding", listed.encoding), text=listed.text,
+        left_out=[(one.line, explain(one, t)) for one in findings if one.is_skipped],
+        remarks=[(one.line, explain(one, t)) for one in findings if not one.is_skipped],
+        new=sum(one.state == NEW for one in found), joined=sum(one.state == JOINED for one in found),
+    )  # fmt: skip
+
+
+@routes.add("GET", LINKS, "The links of people who have not signed in yet, to print", admins_only=True)
+async def show_links(node: Node, web: Web, request: Request) -> Response:
+    base = web.base(request)
+    found = await account_import.not_joined(node, base)
+    names, group = list(dict.fromkeys(person.group for person in found)), request.query.get("group")
+    groups: dict[str, list[account_import.ImportedPerson]] = {}
+    for person in found:
+        if group in (None, person.group):
+            groups.setdefault(person.group, []).append(person)
+    links = [person.url for people in groups.values() for person in people]
+    codes = await trio.to_thread.run_sync(qr_codes, links) if len(links) <= CODES_MAX else {}
+    return admin_page(
+        web, request, "admin_import_links.html", groups=groups, count=len(found), base=base, names=names,
+        group=group, codes=codes, only_here=is_on_this_machine(base),
+    )  # fmt: skip
+
+
+def qr_codes(links: list[str]) -> dict[str, QrCode]:
+    return {link: qr_code(link) for link in links}
+
+
+@routes.add("GET", f"{LINKS}.csv", "The same list as a table", admins_only=True)
+async def links_table(node: Node, web: Web, request: Request) -> Response:
+    t = web.words(request)
+    found = await account_import.not_joined(node, web.base(request))
+    heads = ("display_name", "import_group", "username", "import_password", "import_url")
+    table = [tuple(t(head) for head in heads)]
+    table += [(one.display_name, one.group, one.username, one.password, one.url) for one in found]
+    response = Response(200, write_table(table), [("Content-Type", "text/csv; charset=utf-8")])
+    response.add("Content-Disposition", 'attachment; filename="accounts.csv"')
+    return response.add("Cache-Control", "no-store")

@@ -1,0 +1,165 @@
+"""Signing up with forms that work without scripts: for everybody, with an invitation, by application, with a
+personal link, and as the first admin of a new site."""
+
+from typing import Any
+
+from blake3 import blake3
+
+from node.features.accounts.waiting_account_commands import ANSWER_MAX
+from node.features.mail.mailer import Mailer
+from node.features.sign_in.pages import enter
+from node.features.sign_in.session_actions import BROWSER_REUSE_S, Sessions
+from node.features.sign_up.actions import NewUser, SignUps
+from node.features.sign_up.invitations import SiteInvitations
+from node.features.sign_up.invited import FoundInvitation, read_invitation
+from node.http.idempotency import FINGERPRINT_BYTES
+from node.http.request import Request, Response
+from node.http.request_checks import WEB
+from node.http.routes import Routes
+from node.runtime.database import Retry
+from node.runtime.node import Node
+from node.runtime.problems import Problem
+from node.runtime.refresh_tokens import RefreshToken
+from node.runtime.site_settings import (
+    APPROVAL,
+    CLOSED,
+    EVERYONE,
+    INVITATION,
+    MODES,
+    OPEN,
+    SiteChanges,
+    SiteView,
+    check_site_name,
+    check_site_rules,
+)
+from node.social.keys import UserKey
+from node.social.records import USERS
+from node.social.site_texts import ACCEPTED
+from node.web.shell import Web, safe_path, version_in
+
+routes = Routes(WEB)
+
+
+@routes.add("GET", "/sign-up", "The sign-up form", sign_in="ignored")
+def sign_up_page(web: Web, request: Request) -> Response:
+    return sign_up_form(web, request, {"next": request.query.get("next", "/")})
+
+
+@routes.add("GET", "/join/<token>", "The sign-up form for an invitation", sign_in="ignored")
+def join_page(web: Web, request: Request, token: str) -> Response:
+    return sign_up_form(web, request, {"invitation": token})
+
+
+@routes.add("GET", "/setup/<token>", "The form that sets up a new site", sign_in="ignored")
+def setup_page(web: Web, request: Request, token: str) -> Response:
+    return sign_up_form(web, request, {"invitation": token, "setup": "1"})
+
+
+@routes.add("POST", "/sign-up", "Sign up", sign_in="ignored", limit="sign_up")
+async def sign_up(node: Node, web: Web, request: Request, sessions: Sessions, sign_ups: SignUps) -> Response:
+    async def open_session(fields: dict[str, str]) -> RefreshToken | Response:
+        make = set_up_site if "setup" in fields else make_account
+        token = await make(node, request, sign_ups, fields)
+        if token is not None:
+            return token
+        t = web.words(request)
+        return web.message(request, t("applied"), t("applied_more", name=fields.get("username", "")))
+
+    return await enter(web, request, sessions, open_session, sign_up_form)
+
+
+async def make_account(
+    node: Node, request: Request, sign_ups: SignUps, fields: dict[str, str]
+) -> RefreshToken | None:
+    """Create an account; None if a moderator must approve it. If a form is sent twice, after a double click
+    or a lost response, it creates only one."""
+    wanted = NewUser(
+        username=fields.get("username", ""), password=fields.get("password", ""),
+        display_name=fields.get("display_name", "").strip(), invitation=fields.get("invitation", ""),
+        accepted_texts=version_in(fields),
+        answer=fields.get("answer", "").replace("\r\n", "\n").strip()[:ANSWER_MAX] or None,
+        email=fields.get("email", "").strip(),
+    )  # fmt: skip
+    checked = await sign_ups.check(request, wanted)
+    # Each page has a CSRF token of its own, so the token identifies the form.
+    form = "\0".join((fields["csrf"], wanted.username, wanted.password, wanted.display_name))
+    key = blake3(form.encode(), key=node.retry_key).digest()
+    retry = Retry(key, key[:FINGERPRINT_BYTES])
+    return await sign_ups.sign_up(request, wanted, checked, retry, BROWSER_REUSE_S)
+
+
+async def set_up_site(
+    node: Node, request: Request, sign_ups: SignUps, fields: dict[str, str]
+) -> RefreshToken | None:
+    """Create the account of the first admin, then save the site's settings from the form."""
+    site = node.site
+    name, rules = check_site_name(fields.get("site_name", "")), check_site_rules(fields.get("site_rules", ""))
+    invitations = node.get(SiteInvitations)
+    if invitations.first_admin_invitation() != invitations.find_invitation(fields.get("invitation", "")):
+        raise Problem("invitation_used", "this site has already been set up")
+    token = await make_account(node, request, sign_ups, fields)
+    by = token.user if token else 0
+    sign_up, readers = fields.get("site_sign_up", OPEN), fields.get("site_readers", EVERYONE)
+    await site.change(SiteChanges(name=name, rules=rules, sign_up=sign_up, readers=readers), by)
+    return token
+
+
+def sign_up_form(
+    web: Web, request: Request, fields: dict[str, str], error: str = "", status: int = 200, csrf: str = ""
+) -> Response:
+    """The form for signing up. `error` says what was wrong with the last attempt; with its `csrf` token, the
+    form counts as the same one."""
+    subject, set_cookie = web.cookies.visit(request)
+    site, link, t = web.node.site.view(), fields.get("invitation", ""), web.words(request)
+    found, username, display_name = None, fields.get("username", ""), fields.get("display_name", "")
+    if link:
+        with web.node.database.read() as rows:
+            found = read_invitation(web.node, rows, link)
+            account = USERS.get(rows, UserKey(found.account)) if found.account else None
+        if account is not None:
+            username, display_name = account.username, account.display_name
+    heading, closed = why_closed(web, request, site, found)
+    is_setup = "setup" in fields and not closed
+    if found and not heading:
+        heading = t("setup" if is_setup else "invited")
+    is_application = site.sign_up == APPROVAL and found is None
+    values: dict[str, Any] = {
+        "csrf": csrf or web.cookies.token(subject),
+        "next": safe_path(fields.get("next", "/")),
+        "error": "" if closed else error,
+        "username": username,
+        "display_name": display_name,
+        "heading": heading,
+        "closed": closed,
+        "invitation": link,
+        "personal": found is not None and found.account != 0,
+        "question": (site.question or t("application_question")) if is_application else "",
+        "answer": fields.get("answer", ""),
+        "email": fields.get("email", ""),
+        "sends_mail": isinstance(web.node, Node) and web.node.get(Mailer).is_configured,
+        "answer_max": ANSWER_MAX,
+        "accepted": [name for name in ACCEPTED if name in site.texts],
+        "setup": is_setup,
+        "modes": MODES,
+        "site_name": fields.get("site_name", site.name),
+        "site_rules": fields.get("site_rules", site.rules),
+        "site_sign_up": fields.get("site_sign_up", site.sign_up),
+        "site_readers": fields.get("site_readers", site.readers),
+    }
+    response = web.page(request, "sign_up.html", 403 if closed else status, **values)
+    return response.add("Set-Cookie", set_cookie) if set_cookie else response
+
+
+def why_closed(web: Web, request: Request, site: SiteView, found: FoundInvitation | None) -> tuple[str, str]:
+    """Why nobody can sign up with this invitation (or without one), and what to do; empty if it is
+    possible."""
+    t = web.words(request)
+    if found is not None and found.ended and found.is_for_first_admin:
+        return t("setup_used"), t("setup_used_more")
+    if found is not None and found.ended:
+        return t(found.ended), t("invitation_ended_more")
+    if site.sign_up == CLOSED and not (found and (found.is_for_first_admin or found.account)):
+        return t("sign_up_closed"), t("sign_up_closed_more")
+    if site.sign_up == INVITATION and found is None:
+        return t("invitation_needed"), t("invitation_needed_more")
+    return "", ""

@@ -1,0 +1,199 @@
+"""The pages for admins: the site, invitations, removal of posts and comments, the audit log.
+
+They are plain forms that work without scripts. The admin API makes and checks the changes.
+"""
+
+from typing import Final
+
+from cluster.partition.commands import Refused
+from node.features.moderation import removal_commands as removals
+from node.features.sign_up import invitation_commands as invitations
+from node.features.sign_up.invitations import SiteInvitations
+from node.features.site import admin_api as admin_site
+from node.features.site.admin_api import LogQuery, LogStream
+from node.http.admin_routes import log_action
+from node.http.request import Request, Response
+from node.http.request_checks import WEB
+from node.http.routes import Routes
+from node.runtime.caller import AuditNote
+from node.runtime.node import Node
+from node.runtime.problems import Problem
+from node.runtime.public_urls import is_on_this_machine
+from node.runtime.site_settings import MODES, NAME_MAX, QUESTION_MAX, READERS, SiteChanges
+from node.social import visibility
+from node.social.keys import CommentKey, CommentPostKey
+from node.social.records import COMMENT_POSTS, COMMENTS
+from node.social.validation import INVITATIONS_EACH_MAX
+from node.web.admin_shell import DONE, SITE, STALE, admin_page, error_text
+from node.web.shell import Web
+
+INVITATIONS: Final = "/admin/invitations"
+LOG: Final = "/admin/log"
+DAYS: Final = (1, 7, 30, 365)  # validities of an invitation that the form offers
+STREAMS: Final[tuple[LogStream, ...]] = ("", "admin", "sign_ups", "failures")
+STALE_REMOVAL: Final = ("/admin/queue", "queue")  # the same for moderators
+
+routes = Routes(WEB)
+
+
+# --- the site ------------------------------------------------------------------------------------------
+@routes.add("GET", "/admin", "The first page for admins", admins_only=True)
+def admin_home(web: Web) -> Response:
+    return web.redirect(SITE)
+
+
+@routes.add("GET", SITE, "The site's name and rules, and who may sign up", admins_only=True)
+def show_site(node: Node, web: Web, request: Request) -> Response:
+    return site_page(web, request, {})
+
+
+def site_page(web: Web, request: Request, fields: dict[str, str], error: str = "") -> Response:
+    """The form, with `fields` that could not be saved."""
+    site = web.node.site.view()
+    present = {
+        "name": site.name, "sign_up": site.sign_up, "question": site.question,
+        "invitations_each": site.invitations_each, "readers": site.readers,
+    }  # fmt: skip
+    return admin_page(
+        web, request, "admin_site.html", error, fields={**present, **fields}, modes=MODES, name_max=NAME_MAX,
+        readers=READERS, question_max=QUESTION_MAX, each_max=INVITATIONS_EACH_MAX,
+    )  # fmt: skip
+
+
+@routes.add("POST", SITE, "Change the site", admins_only=True)
+async def save_site(node: Node, web: Web, request: Request) -> Response:
+    fields = await web.session_form(request, *STALE)
+    each = fields.get("invitations_each", "")
+    changes = SiteChanges(
+        name=fields.get("name"), rules=fields.get("rules"), sign_up=fields.get("sign_up"),
+        question=fields.get("question"), readers=fields.get("readers"),
+        invitations_each=int(each) if each.isascii() and each.isdecimal() and len(each) < 4 else None,
+    )  # fmt: skip
+    try:
+        await node.site.change(changes, request.viewer)
+    except Refused as refusal:
+        return site_page(web, request, fields, error_text(web, request, refusal))
+    note = AuditNote(", ".join(changes.names()), changes.sign_up or "")
+    await log_action(node, request, "change_site", note)
+    return web.redirect(f"{SITE}?{DONE}")
+
+
+# --- invitations ---------------------------------------------------------------------------------------
+@routes.add("GET", INVITATIONS, "Invitations to sign up", admins_only=True)
+def show_invitations(node: Node, web: Web, request: Request) -> Response:
+    return invitations_page(node, web, request, {})
+
+
+def invitations_page(
+    node: Node, web: Web, request: Request, fields: dict[str, str], error: str = ""
+) -> Response:
+    views = admin_site.invitation_views(node, web.base(request))
+    return admin_page(
+        web, request, "admin_invitations.html", error, invitations=views, fields=fields, days=DAYS,
+        uses_max=invitations.USES_MAX, note_max=invitations.NOTE_MAX, sign_up=node.site.view().sign_up,
+        only_here=is_on_this_machine(web.base(request)),
+    )  # fmt: skip
+
+
+@routes.add("POST", INVITATIONS, "Make an invitation", admins_only=True)
+async def make_invitation(node: Node, web: Web, request: Request) -> Response:
+    fields = await web.session_form(request, *STALE)
+    uses, days, note = fields.get("uses", ""), fields.get("days", ""), fields.get("note", "").strip()
+    try:
+        if not (uses.isascii() and uses.isdecimal() and len(uses) < 5) or days not in map(str, DAYS):
+            raise Refused("invalid_field", "uses and days are numbers that the form offers")
+        made = await node.get(SiteInvitations).invite(request.viewer, int(uses), int(days), note)
+    except Refused as refusal:
+        return invitations_page(node, web, request, fields, error_text(web, request, refusal))
+    await log_action(node, request, "invite", AuditNote(str(made), note))
+    return web.redirect(f"{INVITATIONS}?{DONE}")
+
+
+@routes.add("POST", f"{INVITATIONS}/<id:invitation_id>/revoke", "Revoke an invitation", admins_only=True)
+async def end_invitation(node: Node, web: Web, request: Request, invitation_id: int) -> Response:
+    await web.session_form(request, *STALE)
+    await node.get(SiteInvitations).revoke(invitation_id)
+    await log_action(node, request, "revoke_invitation", AuditNote(str(invitation_id)))
+    return web.redirect(INVITATIONS)
+
+
+# --- removals ------------------------------------------------------------------------------------------
+@routes.add("GET", "/admin/remove/post/<id:post_id>", "Remove a post: the form", moderators_only=True)
+def post_removal_form(node: Node, web: Web, request: Request, post_id: int) -> Response:
+    return removal_page(node, web, request, removals.POST, post_id)
+
+
+@routes.add("POST", "/admin/remove/post/<id:post_id>", "Remove a post", moderators_only=True)
+async def remove_post(node: Node, web: Web, request: Request, post_id: int) -> Response:
+    return await remove(node, web, request, removals.POST, post_id)
+
+
+@routes.add(
+    "GET", "/admin/remove/comment/<id:comment_id>", "Remove a comment: the form", moderators_only=True
+)
+def comment_removal_form(node: Node, web: Web, request: Request, comment_id: int) -> Response:
+    return removal_page(node, web, request, removals.COMMENT, comment_id)
+
+
+@routes.add("POST", "/admin/remove/comment/<id:comment_id>", "Remove a comment", moderators_only=True)
+async def remove_comment(node: Node, web: Web, request: Request, comment_id: int) -> Response:
+    return await remove(node, web, request, removals.COMMENT, comment_id)
+
+
+def removal_page(
+    node: Node, web: Web, request: Request, kind: str, subject: int, reason: str = "", error: str = ""
+) -> Response:
+    with node.database.read() as rows:
+        author = admin_site.author_of(rows, kind, subject)
+    if not author:
+        raise Problem("not_found")
+    return admin_page(
+        web, request, "admin_remove.html", error, kind=kind, author=author, reason=reason,
+        text=visible_text(node, request.viewer, kind, subject), reason_max=removals.REASON_MAX,
+    )  # fmt: skip
+
+
+def visible_text(node: Node, viewer: int, kind: str, subject: int) -> str:
+    """The caption or comment, if this admin may see it: admins do not see private posts."""
+    with node.database.read() as rows:
+        if kind == removals.POST:
+            post = visibility.find_post(rows, subject, viewer)
+            return post.caption if post else ""
+        of = COMMENT_POSTS.get(rows, CommentPostKey(subject))
+        if of is None or visibility.find_post(rows, of.post, viewer) is None:
+            return ""
+        comment = COMMENTS.get(rows, CommentKey(of.post, subject))
+        return comment.text if comment else ""
+
+
+async def remove(node: Node, web: Web, request: Request, kind: str, subject: int) -> Response:
+    fields = await web.session_form(request, *STALE_REMOVAL)
+    reason = fields.get("reason", "").replace("\r\n", "\n").strip()
+    try:
+        removed = await admin_site.remove(node, request, kind, subject, reason)
+    except Refused as refusal:
+        if refusal.code == "not_found":
+            raise
+        error = (
+            web.words(request)("decide_not_you")
+            if refusal.code == "forbidden"
+            else error_text(web, request, refusal)
+        )
+        return removal_page(node, web, request, kind, subject, reason, error)
+    await log_action(node, request, f"remove_{kind}", AuditNote(removed, reason))
+    t = web.words(request)
+    return web.message(request, t("admin_removed"), t("admin_removed_more"))
+
+
+# --- the audit log -------------------------------------------------------------------------------------
+@routes.add("GET", LOG, "The audit log: sign-ups, failed sign-ins and admin actions", admins_only=True)
+def show_log(node: Node, web: Web, request: Request) -> Response:
+    stream = next((one for one in STREAMS if one == request.query.get("stream")), STREAMS[0])
+    found = admin_site.log_page(node, LogQuery(stream=stream, after=request.query.get("after", "")))
+    t = web.words(request)
+    events = {entry.event for entry in found.entries}
+    names = {event: t(f"log_{event}") if f"log_{event}" in t.texts else event for event in events}
+    return admin_page(
+        web, request, "admin_log.html", entries=found.entries, following=found.next, stream=stream,
+        streams=STREAMS, names=names,
+    )  # fmt: skip

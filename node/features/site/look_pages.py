@@ -1,0 +1,100 @@
+"""The page on which admins change how the site looks, with a preview of the front page.
+
+Nothing is saved before an admin has seen it: the preview's form contains the new settings. Only an uploaded
+logo is stored at once, in a version that no page shows yet.
+"""
+
+import re
+from typing import Any, Final
+
+import msgspec
+
+from cluster.partition.commands import Refused
+from node.features.site.logo_api import BYTES_MAX, read_picture, store_logo
+from node.features.site.welcome import NewestAuthors, chosen_posts, welcome
+from node.http.admin_routes import log_action
+from node.http.request import Request, Response
+from node.http.request_checks import WEB
+from node.http.routes import Routes
+from node.runtime.caller import AuditNote
+from node.runtime.node import Node
+from node.runtime.problems import Problem
+from node.runtime.site_settings import (
+    COLOURS,
+    FRONT_PAGES,
+    NAME_MAX,
+    SHOWN_MAX,
+    WELCOME_MAX,
+    SiteChanges,
+    SiteView,
+    checked_settings,
+)
+from node.social.photo_sizes import LOGO_NAMES
+from node.web.admin_shell import DONE, STALE, admin_page, error_text
+from node.web.file_forms import session_upload
+from node.web.shell import Web
+
+LOOK: Final = "/admin/look"
+TEXT_BYTES_MAX: Final = 64 * 1024  # of the form without its file
+POST_ID: Final = re.compile(r"(?:^|/p/|\s)([0-9]{1,19})(?=[\s/?#,;]|$)")  # in a link, or by itself
+
+routes = Routes(WEB)
+
+
+@routes.add("GET", LOOK, "How the site looks", admins_only=True)
+def show_look(node: Node, web: Web, request: Request) -> Response:
+    return look_page(web, request, node.site.view())
+
+
+def look_page(web: Web, request: Request, site: SiteView, error: str = "") -> Response:
+    links = "\n".join(f"{web.base(request)}/p/{post}" for post in site.posts)
+    return admin_page(
+        web, request, "admin_look.html", error, wanted=site, post_links=links, palettes=COLOURS,
+        front_pages=FRONT_PAGES, name_max=NAME_MAX, welcome_max=WELCOME_MAX, posts_max=SHOWN_MAX,
+    )  # fmt: skip
+
+
+@routes.add("POST", LOOK, "Show a preview of the site's look, or save it", admins_only=True)
+async def change_look(node: Node, web: Web, request: Request, newest_authors: NewestAuthors) -> Response:
+    fields, files = await session_upload(
+        web, request, *STALE, files=("picture",), bytes_max=BYTES_MAX + TEXT_BYTES_MAX
+    )
+    t, site = web.words(request), node.site.view()
+    posts = tuple(dict.fromkeys(POST_ID.findall(fields.get("posts", ""))))
+    wanted: dict[str, Any] = {
+        "name": fields.get("name", site.name).strip(),
+        "colours": fields.get("colours", site.colours),
+        "welcome": fields.get("welcome", site.welcome).replace("\r\n", "\n").strip(),
+        "front_page": fields.get("front_page", site.front_page),
+        "posts": posts,
+        "logo": "" if "no_logo" in fields else known_logo(node, fields.get("logo", site.logo)),
+    }
+    try:
+        checked_settings(SiteChanges(**wanted))
+        if files.get("picture"):
+            wanted["logo"] = await store_logo(node, files["picture"])
+    except Refused as refusal:
+        return look_page(
+            web, request, msgspec.structs.replace(site, **wanted), error_text(web, request, refusal)
+        )
+    except Problem as problem:
+        if problem.code not in ("invalid_media", "unsupported_media"):
+            raise
+        return look_page(web, request, msgspec.structs.replace(site, **wanted), t("look_no_picture"))
+    changed = msgspec.structs.replace(site, **wanted)
+    if fields.get("do") == "save":
+        await node.site.change(SiteChanges(**wanted), request.viewer)
+        await log_action(node, request, "change_site", AuditNote(", ".join(wanted)))
+        return web.redirect(f"{LOOK}?{DONE}")
+    if fields.get("do") == "edit":
+        return look_page(web, request, changed)
+    unsaved = {**wanted, "posts": " ".join(posts)}
+    with node.database.read() as rows:
+        hidden = len(posts) - len(chosen_posts(node, web, rows, posts))
+        return welcome(node, web, request, rows, newest_authors, changed, unsaved=unsaved, hidden=hidden)
+
+
+def known_logo(node: Node, version: str) -> str:
+    """The version, if it is stored: the form may be old."""
+    with node.database.read() as rows:
+        return version if version and read_picture(rows, version, LOGO_NAMES[0]) else ""

@@ -1,0 +1,109 @@
+"""The pages of the site's texts: for everybody, for users who must accept them, and for admins."""
+
+from typing import Final
+
+from cluster.partition.commands import Refused
+from node.features.site import texts_api as site_texts
+from node.features.site.texts_api import SiteTextView
+from node.http.admin_routes import log_action
+from node.http.request import Request, Response
+from node.http.request_checks import WEB
+from node.http.routes import Routes
+from node.runtime.node import Node, ReadNode
+from node.runtime.problems import Problem
+from node.runtime.site_settings import SiteView
+from node.social.people import rfc3339
+from node.social.site_texts import ACCEPTED, AGE_MAX, MINIMUM_AGE, NAMES, PAGES, RULES, TEXT_MAX
+from node.web.admin_shell import DONE, STALE, admin_page, error_text
+from node.web.shell import ACCEPT, Web, safe_path, version_in
+from storage.rows import Reader
+
+TEXTS: Final = "/admin/texts"
+FORM_BYTES_MAX: Final = 12 * TEXT_MAX  # a letter such as ü has six characters in a form, an emoji twelve
+VERSIONS_SHOWN: Final = 50
+
+routes = Routes(WEB)
+
+
+@routes.add(
+    "GET", "/docs/site/<name>", "A text of the site, such as its rules", sign_in="optional", for_visitors=True
+)
+def show_text(node: ReadNode, web: Web, request: Request, rows: Reader, name: str) -> Response:
+    found = find_text(rows, node.site.view(), name)
+    return web.page(request, "site_text.html", rows=rows, texts=[found], accepting=False, next="/")
+
+
+def find_text(rows: Reader, site: SiteView, name: str) -> SiteTextView:
+    """Raises Problem not_found."""
+    if name not in site.texts:
+        raise Problem("not_found")
+    if name == RULES and not site.texts_version:  # from a version that kept only the present rules
+        return SiteTextView(RULES, site.rules, 0, rfc3339(0))
+    return site_texts.read_text(rows, name)
+
+
+# --- accepting -----------------------------------------------------------------------------------------
+@routes.add("GET", ACCEPT, "The texts that users accept")
+def accept_page(node: ReadNode, web: Web, request: Request, rows: Reader) -> Response:
+    site = node.site.view()
+    found = [find_text(rows, site, name) for name in ACCEPTED if name in site.texts]
+    following = safe_path(request.query.get("next", "/"))
+    return web.page(
+        request, "site_text.html", rows=rows, texts=found, accepting=web.must_accept(request), next=following
+    )
+
+
+@routes.add("POST", ACCEPT, "Accept the site's texts")
+async def accept_texts(node: Node, web: Web, request: Request) -> Response:
+    fields = await web.session_form(request, ACCEPT, "texts_read")
+    if version := version_in(fields):
+        await site_texts.accept(node, request, version)
+    return web.redirect(safe_path(fields.get("next", "/")))
+
+
+# --- for admins ----------------------------------------------------------------------------------------
+@routes.add("GET", TEXTS, "The site's texts", admins_only=True)
+def list_texts(node: Node, web: Web, request: Request, rows: Reader) -> Response:
+    newest: dict[str, site_texts.TextVersion] = {}
+    for version in site_texts.version_views(rows):
+        newest.setdefault(version.name, version)
+    return admin_page(
+        web, request, "admin_texts.html", names=NAMES, pages=PAGES, newest=newest,
+        age=node.site.view().minimum_age, has_rules=bool(node.site.view().rules),
+    )  # fmt: skip
+
+
+@routes.add("GET", f"{TEXTS}/<name>", "Edit a text of the site", admins_only=True)
+def edit_text(node: Node, web: Web, request: Request, name: str) -> Response:
+    return text_form(node, web, request, name)
+
+
+def text_form(
+    node: Node, web: Web, request: Request, name: str, text: str | None = None, error: str = ""
+) -> Response:
+    """The form, with `text` if it could not be saved."""
+    if name not in NAMES:
+        raise Problem("not_found")
+    site = node.site.view()
+    with node.database.read() as rows:
+        versions = [one for one in site_texts.version_views(rows) if one.name == name][:VERSIONS_SHOWN]
+        if text is None and name == MINIMUM_AGE:
+            text = str(site.minimum_age or "")
+        elif text is None:
+            text = find_text(rows, site, name).text if name in site.texts else ""
+    return admin_page(
+        web, request, "admin_text.html", error, name=name, text=text, versions=versions, text_max=TEXT_MAX,
+        is_age=name == MINIMUM_AGE, age_max=AGE_MAX,
+    )  # fmt: skip
+
+
+@routes.add("POST", f"{TEXTS}/<name>", "Publish a new version of a text", admins_only=True)
+async def save_text(node: Node, web: Web, request: Request, name: str) -> Response:
+    fields = await web.session_form(request, *STALE, bytes_max=FORM_BYTES_MAX)
+    text, important = fields.get("text", ""), "important" in fields
+    try:
+        await site_texts.publish(node, request, name, text, important=important)
+    except Refused as refusal:
+        return text_form(node, web, request, name, text, error_text(web, request, refusal))
+    await log_action(node, request, "publish_text", request.note)
+    return web.redirect(f"{TEXTS}?{DONE}")

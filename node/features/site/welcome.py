@@ -1,0 +1,91 @@
+"""The front page for visitors: what the admins wrote, and photos that everybody may see."""
+
+from time import monotonic
+from typing import Any, Final
+
+from cluster.clock import now_ms
+from node.features.feeds.reader import Feeds
+from node.features.follows import reads as listings
+from node.features.posts import reads as post_pages
+from node.features.posts.views import PostView, decode_post
+from node.features.sign_up.invitations import SiteInvitations
+from node.http.request import Request, Response
+from node.runtime.node import ReadNode
+from node.runtime.site_settings import CHOSEN, MEMBERS, SiteView
+from node.social import visibility
+from node.social.people import NOBODY
+from node.web.rendering import OpenGraph, shortened
+from node.web.shell import Web
+from storage.rows import Reader
+
+NEWEST_EACH: Final = 3  # photos per author
+NEWEST_SHOWN: Final = 9
+KEPT_TIMES: Final = 50  # the newest authors are cached for this many times the duration of reading them
+GOODBYE: Final = "goodbye"  # in the query of the home page after an account was deleted
+
+
+class NewestAuthors:
+    """The authors of the newest posts. Finding them reads one row of each account's timeline, so the result
+    is cached for a while."""
+
+    def __init__(self, partitions: int) -> None:
+        self._partitions = partitions
+        self._found: list[int] = []
+        self._until = 0.0
+
+    def read(self, rows: Reader) -> list[int]:
+        began = monotonic()
+        if began >= self._until:
+            self._found = listings.latest_authors(rows, self._partitions, NEWEST_SHOWN)
+            ended = monotonic()
+            self._until = ended + (ended - began) * KEPT_TIMES
+        return self._found
+
+
+def welcome(
+    node: ReadNode,
+    web: Web,
+    request: Request,
+    rows: Reader,
+    newest_authors: NewestAuthors,
+    site: SiteView | None = None,
+    **values: Any,
+) -> Response:
+    """Render the page, with the settings `site` if they are not saved yet."""
+    is_preview = site is not None
+    site = site or node.site.view()
+    if site.front_page == CHOSEN:
+        found = chosen_posts(node, web, rows, site.posts)
+    elif site.readers == MEMBERS:
+        found = []
+    else:
+        found = newest_posts(node, web, rows, newest_authors)
+    t = web.words(request, site.name)
+    graph = OpenGraph(
+        "website", t("name"), shortened(site.welcome or t("welcome_more")), web.base(request) + "/"
+    )
+    is_empty = not found and not is_preview and not node.site.has_accounts()
+    is_new = is_empty and node.get(SiteInvitations).first_admin_invitation() is not None
+    return web.page(
+        request, "welcome.html", tiles=found, og=graph, goodbye=GOODBYE in request.query, site=site,
+        is_new=is_new, preview=is_preview, **values,
+    )  # fmt: skip
+
+
+def newest_posts(node: ReadNode, web: Web, rows: Reader, newest_authors: NewestAuthors) -> list[PostView]:
+    found: list[PostView] = []
+    for author in newest_authors.read(rows):
+        if visibility.account_access(rows, author, NOBODY).posts:
+            grid = post_pages.grid_page(rows, author, NOBODY, None, NEWEST_EACH)
+            found += _posts(node, web, rows, [seen.id for seen in grid.posts])
+    found.sort(key=lambda post: post.published_at or "", reverse=True)
+    return found[:NEWEST_SHOWN]
+
+
+def chosen_posts(node: ReadNode, web: Web, rows: Reader, ids: tuple[str, ...]) -> list[PostView]:
+    """The chosen posts that everybody may see now, in their order."""
+    return _posts(node, web, rows, [id for id in map(int, ids) if visibility.find_post(rows, id, NOBODY)])
+
+
+def _posts(node: ReadNode, web: Web, rows: Reader, ids: list[int]) -> list[PostView]:
+    return [decode_post(raw) for raw in node.get(Feeds).render(rows, NOBODY, ids, now_ms())]

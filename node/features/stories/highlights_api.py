@@ -1,0 +1,135 @@
+"""Highlights: stories that stay on a profile."""
+
+from typing import Annotated, Final
+
+import msgspec
+import trio
+
+from cluster.clock import now_ms
+from node.features.stories import highlight_commands as highlights
+from node.features.stories.api import Stories
+from node.features.stories.views import HighlightView, view_highlights, view_stories
+from node.http.consistency import add_token
+from node.http.idempotency import IdempotencyKeys
+from node.http.problems import Body, checked_id
+from node.http.request import Request, Response, empty, render
+from node.http.routes import Routes
+from node.runtime.node import Node, ReadNode
+from node.runtime.problems import Problem
+from node.social.story_rows import HIGHLIGHTS, HighlightKey
+from node.social.visibility import published_stories, require_access
+from storage.ids import partition_of
+from storage.rows import Reader
+
+PATH: Final = "/v1/highlights/<id:highlight_id>"
+
+Title = Annotated[str, msgspec.Meta(min_length=1, max_length=highlights.TITLE_MAX)]
+StoryIds = Annotated[list[str], msgspec.Meta(min_length=1, max_length=highlights.STORIES_MAX)]
+routes = Routes("stories")
+
+
+class NewHighlight(Body, frozen=True):
+    title: Title
+    story_ids: StoryIds  # all of them, in their order
+    cover_id: str | None = None  # one of them; the first, if left out
+
+
+class HighlightOrder(Body, frozen=True):
+    highlight_ids: Annotated[list[str], msgspec.Meta(max_length=highlights.HIGHLIGHTS_MAX)]
+
+
+class MadeHighlight(msgspec.Struct, frozen=True):
+    id: str
+
+
+class Highlights(msgspec.Struct, frozen=True):
+    highlights: tuple[HighlightView, ...]  # in the author's order
+
+
+@routes.add(
+    "GET", "/v1/users/<id:user_id>/highlights", "A user's highlights, in the order on the profile",
+    answers={200: Highlights}, problems=("not_found", "forbidden"),
+)  # fmt: skip
+async def highlights_of_user(node: ReadNode, viewer: int, user_id: int) -> Response:
+    with node.database.read() as rows:
+        require_access(rows, user_id, viewer)
+        covers = view_highlights(node, rows, user_id, viewer, now_ms())
+    views = []
+    for view in covers:
+        await trio.lowlevel.checkpoint()  # other requests get their turn after each highlight
+        with node.database.read() as rows:
+            row = HIGHLIGHTS.get(rows, HighlightKey(user_id, int(view.id)))
+            shown = published_stories(rows, user_id, row.stories if row else (), viewer, now_ms())
+            if story_ids := tuple(str(story_id) for story_id, _ in shown):
+                views.append(msgspec.structs.replace(view, story_ids=story_ids))
+    return render(Highlights(tuple(views)))
+
+
+@routes.add(
+    "GET", "/v1/users/<id:user_id>/highlights/<id:highlight_id>", "The stories of a highlight, in its order",
+    answers={200: Stories}, problems=("not_found", "forbidden"),
+)  # fmt: skip
+def highlight(node: ReadNode, rows: Reader, viewer: int, user_id: int, highlight_id: int) -> Response:
+    require_access(rows, user_id, viewer)
+    found = HIGHLIGHTS.get(rows, HighlightKey(user_id, highlight_id))
+    views = view_stories(node, rows, found.stories, viewer, now_ms()) if found else ()
+    if not views:
+        raise Problem("not_found")
+    return render(Stories(views))
+
+
+@routes.add(
+    "POST", "/v1/highlights", "Keep stories on your profile, beyond their 24 hours", body=NewHighlight,
+    answers={201: MadeHighlight}, problems=("invalid_field", "conflict"), idempotent_by_key=True,
+    publishes=True,
+)  # fmt: skip
+async def add_highlight(
+    node: Node, request: Request, idempotency: IdempotencyKeys, viewer: int, body: NewHighlight
+) -> Response:
+    async with idempotency.once(request, msgspec.json.encode(body)) as retry:
+        command = _command(viewer, 0, body)
+        done = await node.database.do(partition_of(viewer), command, int, by=viewer, retry=retry)
+    add_token(request, done)
+    return render(MadeHighlight(str(done.result)), 201)
+
+
+@routes.add(
+    "PUT", PATH, "Change the title, the cover or the stories of a highlight", body=NewHighlight,
+    answers={204: None}, problems=("not_found", "invalid_field"), publishes=True,
+)  # fmt: skip
+async def change_highlight(
+    node: Node, request: Request, viewer: int, body: NewHighlight, highlight_id: int
+) -> Response:
+    if not highlight_id:
+        raise Problem("not_found")
+    command = _command(viewer, highlight_id, body)
+    add_token(request, await node.database.do(partition_of(viewer), command, int))
+    return empty()
+
+
+@routes.add(
+    "DELETE", PATH, "Delete a highlight, and those of its stories that are over", answers={204: None},
+    problems=("not_found",),
+)  # fmt: skip
+async def delete_highlight(node: Node, request: Request, viewer: int, highlight_id: int) -> Response:
+    command = highlights.DeleteHighlight(viewer, highlight_id)
+    add_token(request, await node.database.do(partition_of(viewer), command, grows=False))
+    return empty()
+
+
+@routes.add(
+    "PUT", "/v1/highlights", "Sort your highlights: these come first", body=HighlightOrder,
+    answers={204: None}, problems=("not_found", "invalid_field"),
+)  # fmt: skip
+async def order_highlights(node: Node, request: Request, viewer: int, body: HighlightOrder) -> Response:
+    order = tuple(checked_id("highlight_ids", text) for text in body.highlight_ids)
+    add_token(
+        request, await node.database.do(partition_of(viewer), highlights.OrderHighlights(viewer, order))
+    )
+    return empty()
+
+
+def _command(author: int, highlight_id: int, body: NewHighlight) -> highlights.SetHighlight:
+    stories = tuple(checked_id("story_ids", text) for text in body.story_ids)
+    cover = checked_id("cover_id", body.cover_id) if body.cover_id is not None else 0
+    return highlights.SetHighlight(author, highlight_id, body.title, cover, stories)

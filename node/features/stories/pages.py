@@ -1,0 +1,102 @@
+"""The pages of stories: a person's stories, a highlight, who has seen a story, and the form for a new one."""
+
+from typing import Any
+
+from cluster.clock import now_ms
+from node.features.posts.pages import bytes_max
+from node.features.stories.api import find_viewers
+from node.features.stories.commands import CAPTION_MAX, REACTIONS, is_running
+from node.features.stories.tray import find_authors
+from node.features.stories.views import StoryView, view_authors, view_highlights, view_stories
+from node.http.pagination import PAGE_LIMIT
+from node.http.request import Request, Response
+from node.http.request_checks import WEB
+from node.http.routes import Routes
+from node.runtime.node import ReadNode
+from node.runtime.problems import Problem
+from node.social.keys import UserKey
+from node.social.people import UserView
+from node.social.records import USERS
+from node.social.story_rows import HIGHLIGHTS, HighlightKey, highlights_of, stories_of
+from node.social.visibility import find_story
+from node.web.lists import list_of, user_named
+from node.web.shell import Web
+from storage.rows import Reader
+
+routes = Routes(WEB)
+
+
+@routes.add("GET", "/@<username>/stories", "A user's stories of the last 24 hours")
+def stories_page(
+    node: ReadNode, web: Web, request: Request, rows: Reader, viewer: int, username: str
+) -> Response:
+    now, user = now_ms(), user_named(node, rows, viewer, username)
+    author = int(user.id)
+    found = view_stories(node, rows, stories_of(rows, author), viewer, now)
+    others = [
+        one for one in find_authors(rows, viewer, now) if one.user not in (author, viewer) and not one.is_seen
+    ]
+    following = next(iter(view_authors(node, rows, others[:1])), None)
+    own: dict[str, Any] = {"highlights": ()}
+    if author == viewer:
+        own["highlights"] = view_highlights(node, rows, author, viewer, now)
+    return _page(web, request, rows, user, found, following=following, highlight=None, **own)
+
+
+@routes.add("GET", "/@<username>/highlights/<id:highlight_id>", "Stories that a user keeps on the profile")
+def highlight_page(
+    node: ReadNode,
+    web: Web,
+    request: Request,
+    rows: Reader,
+    viewer: int,
+    username: str,
+    highlight_id: int,
+) -> Response:
+    user = user_named(node, rows, viewer, username)
+    highlight = HIGHLIGHTS.get(rows, HighlightKey(int(user.id), highlight_id))
+    found = view_stories(node, rows, highlight.stories, viewer, now_ms()) if highlight else ()
+    if highlight is None or not found:
+        raise Problem("not_found")
+    shown = {"id": str(highlight_id), "title": highlight.title}
+    return _page(web, request, rows, user, found, following=None, highlight=shown, highlights=())
+
+
+def _page(
+    web: Web, request: Request, rows: Reader, user: UserView, found: tuple[StoryView, ...], **values: Any
+) -> Response:
+    return web.page(
+        request, "stories.html", rows=rows, user=user, stories=found, reactions=REACTIONS, **values
+    )
+
+
+@routes.add("GET", "/stories/<id:story_id>", "Leads to a story, among the others of its author")
+def story_page(
+    node: ReadNode, web: Web, request: Request, rows: Reader, viewer: int, story_id: int
+) -> Response:
+    now = now_ms()
+    post = find_story(rows, story_id, viewer, now)
+    author = USERS.get(rows, UserKey(post.author)) if post else None
+    if post is None or author is None:
+        return web.message(request, web.words(request)("story_over"), "", 404, rows=rows)
+    place = "stories"
+    if not is_running(post, now):
+        kept = [id for id, one in highlights_of(rows, post.author) if story_id in one.stories]
+        place = f"highlights/{kept[0]}" if kept else place
+    return web.redirect(f"/@{author.username}/{place}#story-{story_id}")
+
+
+@routes.add("GET", "/stories/<id:story_id>/viewers", "Who has seen your story")
+def viewers_page(
+    node: ReadNode, web: Web, request: Request, rows: Reader, viewer: int, story_id: int
+) -> Response:
+    cursors, after = list_of(node, request, f"stories/{story_id}", int)
+    found, last = find_viewers(node, rows, viewer, story_id, after, PAGE_LIMIT)
+    return web.page(request, "story_viewers.html", rows=rows, viewers=found, cursor=cursors.next(last))
+
+
+@routes.add("GET", "/stories/new", "The form for a new story")
+def new_story_page(node: ReadNode, web: Web, request: Request, rows: Reader, viewer: int) -> Response:
+    if accept := web.accept_page(request):  # before people choose photos that they could not post
+        return web.redirect(accept)
+    return web.page(request, "new_story.html", rows=rows, caption_max=CAPTION_MAX, **bytes_max(node))

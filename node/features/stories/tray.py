@@ -1,0 +1,58 @@
+"""The people whose stories a reader can see now: the row above the feed, and the rings around avatars; pure.
+
+Of the followed authors, only those with a running story have a row that says so. For these, the newest story
+that the reader may see decides about the place and the ring.
+"""
+
+from typing import Final, NamedTuple
+
+from node.features.feeds.merge import authors_in, head_keys, pack_keys
+from node.features.stories.commands import view_of
+from node.social.keys import CountsKey
+from node.social.records import COUNTS
+from node.social.story_rows import STORY_HEADS, StoryHeadKey, stories_of
+from node.social.visibility import find_story, muted
+from storage.rows import Reader
+
+AUTHORS_MAX: Final = 30  # in the row: more than anybody looks through
+CONSIDERED_MAX: Final = 60  # authors whose stories are read, the newest first
+
+_KIND: Final = bytes((StoryHeadKey.KIND,))
+_AUTHOR: Final = slice(3, 11)  # of a StoryHeadKey
+
+
+class StoryAuthor(NamedTuple):
+    user: int
+    is_seen: bool  # the reader has seen the newest one
+    newest: int  # `Post.published` of it
+
+
+def find_authors(rows: Reader, viewer: int, now_ms: int) -> list[StoryAuthor]:
+    """The reader first, then those with something new, each group by their newest stories."""
+    counts = COUNTS.get(rows, CountsKey(viewer))
+    if counts is None:
+        return []
+    followed = authors_in(rows.get_many(pack_keys(viewer, counts.following)))
+    keys = head_keys(followed + viewer.to_bytes(8, "big"))
+    heads = rows.get_many([key[:2] + _KIND + key[3:] for key in keys])
+    if not heads:
+        return []
+    newest = sorted(((STORY_HEADS.codec.decode(key, row).published, key) for key, row in heads.items()))
+    authors = [int.from_bytes(key[_AUTHOR], "big") for _, key in newest[: -CONSIDERED_MAX - 1 : -1]]
+    hidden = muted(rows, viewer, authors)
+    found = [
+        one
+        for author in authors
+        if author not in hidden and (one := find_author(rows, author, viewer, now_ms))
+    ]
+    return sorted(found, key=lambda one: (one.user != viewer, one.is_seen, -one.newest))[:AUTHORS_MAX]
+
+
+def find_author(rows: Reader, author: int, viewer: int, now_ms: int) -> StoryAuthor | None:
+    """Return None if the viewer sees no running story of the author."""
+    for story_id in reversed(stories_of(rows, author)):
+        post = find_story(rows, story_id, viewer, now_ms)
+        if post is not None and post.published:
+            is_seen = author == viewer or view_of(rows, story_id, viewer) is not None
+            return StoryAuthor(author, is_seen, post.published)
+    return None

@@ -1,0 +1,135 @@
+"""Stories as the API and the web app show them.
+
+The files of a story are never public. Their URLs work until it ends, and tell devices to keep no copy."""
+
+from collections.abc import Iterable
+from itertools import islice
+
+import msgspec
+
+from cluster.clock import now_ms
+from node.features.posts.views import MediaView, Renderer
+from node.features.stories.commands import is_running, view_count, view_of
+from node.features.stories.tray import StoryAuthor, find_authors
+from node.http.media_files import sign_view
+from node.runtime.node import ReadNode
+from node.social.audiences import NAMES, AudienceName, audience_of
+from node.social.keys import UserKey
+from node.social.people import ShortUser, rfc3339, short_users
+from node.social.records import USERS, Post
+from node.social.story_rows import highlights_of
+from node.social.visibility import find_story, published_stories, story_of
+from storage.ids import time_of
+from storage.rows import Reader
+
+
+class StoryView(msgspec.Struct, frozen=True):
+    """The `story` of the API."""
+
+    id: str
+    user: ShortUser
+    media: MediaView
+    caption: str
+    audience: AudienceName
+    upload_status: str  # as that of a post; others only get stories that are "complete"
+    failure: str | None
+    created_at: str
+    published_at: str | None
+    expires_at: str | None  # None if only a highlight shows it
+    seen: bool  # by the reader
+    reaction: str | None  # of the reader
+    view_count: int | None  # None for others than the author
+
+
+class StoryAuthorView(msgspec.Struct, frozen=True):
+    """Somebody with stories that the reader can see."""
+
+    user: ShortUser
+    seen: bool  # the reader has seen the newest one
+    latest_at: str
+
+
+class HighlightView(msgspec.Struct, frozen=True):
+    id: str
+    title: str
+    cover_url: str | None
+    story_ids: tuple[str, ...]  # those that the reader may see
+
+
+def view_story(
+    node: ReadNode, rows: Reader, story_id: int, post: Post, viewer: int, now_ms: int
+) -> StoryView:
+    """A story that the viewer may see."""
+    story, author = story_of(post), USERS.get(rows, UserKey(post.author))
+    assert story is not None and author is not None
+    is_over = bool(post.published) and not is_running(post, now_ms)
+    view = None if is_over else view_of(rows, story_id, viewer)
+    rendered = story_renderer(node, post).view(story_id, post, author, viewer, False, now_ms)
+    is_own = post.author == viewer
+    return StoryView(
+        id=str(story_id),
+        user=rendered.user,
+        media=rendered.media[0],
+        caption=post.caption,
+        audience=NAMES[audience_of(post)],
+        upload_status=post.status,
+        failure=post.failure or None,
+        created_at=rfc3339(post.created_ms),
+        published_at=rfc3339(time_of(post.published)) if post.published else None,
+        expires_at=None if is_over else rfc3339(story.ends_ms),
+        seen=is_own or view is not None,
+        reaction=(view.reaction or None) if view else None,
+        view_count=view_count(rows, story_id) if is_own and not is_over else None,
+    )
+
+
+def story_renderer(node: ReadNode, post: Post) -> Renderer:
+    """A renderer whose signatures end with the story."""
+    story = story_of(post)
+    assert story is not None
+    ends_s = 0 if story.highlights else story.ends_ms // 1000
+
+    def sign(viewer: int, name: str, until_s: int) -> str:
+        return f"{sign_view(node.signer, viewer, name, min(until_s, ends_s or until_s))}&passing=1"
+
+    return Renderer(sign, node.settings.http.public_url)
+
+
+def view_stories(
+    node: ReadNode, rows: Reader, stories: Iterable[int], viewer: int, now_ms: int
+) -> tuple[StoryView, ...]:
+    """Those of the stories that the viewer may see, in the given order, without unfinished ones."""
+    found = ((story_id, find_story(rows, story_id, viewer, now_ms)) for story_id in stories)
+    return tuple(
+        view_story(node, rows, story_id, post, viewer, now_ms)
+        for story_id, post in found
+        if post is not None and post.published
+    )
+
+
+def find_author_views(node: ReadNode, rows: Reader, viewer: int) -> tuple[StoryAuthorView, ...]:
+    """The people whose stories the viewer can see: the viewer, then those with something new."""
+    return view_authors(node, rows, find_authors(rows, viewer, now_ms()))
+
+
+def view_authors(node: ReadNode, rows: Reader, found: list[StoryAuthor]) -> tuple[StoryAuthorView, ...]:
+    users = short_users(rows, [one.user for one in found], node.avatar_url)
+    return tuple(
+        StoryAuthorView(users[one.user], one.is_seen, rfc3339(time_of(one.newest)))
+        for one in found
+        if one.user in users
+    )
+
+
+def view_highlights(
+    node: ReadNode, rows: Reader, author: int, viewer: int, now_ms: int
+) -> tuple[HighlightView, ...]:
+    """The highlights with at least one story that the viewer may see, without `story_ids`: a profile page
+    would have to read up to 5,000 stories for them."""
+    views = []
+    for highlight_id, highlight in highlights_of(rows, author):
+        shown = published_stories(rows, author, (highlight.cover, *highlight.stories), viewer, now_ms)
+        for _, cover in islice(shown, 1):
+            url = story_renderer(node, cover).thumbnail_url(cover, viewer, True, now_ms)
+            views.append(HighlightView(str(highlight_id), highlight.title, url, ()))
+    return tuple(views)

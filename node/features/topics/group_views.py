@@ -1,0 +1,111 @@
+"""Groups of a topic as the API shows them, with their lag: the records that they have not confirmed yet."""
+
+from collections.abc import Iterator, Mapping
+from itertools import chain, islice
+from typing import Final
+
+import msgspec
+
+from node.features.topics.group_lag import KINDS
+from node.features.topics.group_reader import id_of
+from node.features.topics.kafka_assignments import partitions_of
+from node.features.topics.service import TopicInfo, Topics
+from node.features.topics.state import groups, kafka_groups, queues
+from node.features.topics.state.offsets import Group, groups_of, offsets_of
+from node.social.people import ShortUser, rfc3339
+from storage.rows import Reader
+
+OTHERS_MAX: Final = 200  # groups of other people that the owner of a topic sees
+
+
+class GroupPartition(msgspec.Struct, frozen=True):
+    partition: int
+    next: int  # the group is done with all records before this offset; a queue has handed them out
+    lag: int  # records from there on
+    member: str | None  # who has the partition
+    committed_at: (
+        str | None
+    )  # when the group confirmed records of it last; for a queue, when it handed out some
+
+
+class GroupMember(msgspec.Struct, frozen=True):
+    member: str
+    name: str
+
+
+class GroupView(msgspec.Struct, frozen=True):
+    name: str
+    kind: str  # consumers, queue or kafka
+    owner: ShortUser | None
+    created_at: str
+    lag: int | None  # of all partitions together; null for topics of the site
+    partitions: tuple[GroupPartition, ...]
+    members: tuple[GroupMember, ...]
+    unfinished: int  # records of a queue that workers have, or that wait for a retry
+    given_up: int  # records of a queue that became dead letters
+
+
+def member_text(group: int, number: int) -> str:
+    """The id of a member. It contains that of the group, so it is not valid after a reset."""
+    return f"{group}-{number}"
+
+
+def groups_seen(
+    rows: Reader, topic: TopicInfo, viewer: int, own: int, partitions: int
+) -> Iterator[tuple[int, Group]]:
+    """The viewer's groups, which are in the partition `own`. The owner of the topic sees up to OTHERS_MAX of
+    others, too."""
+    yield from (one for one in groups_of(rows, own, id_of(topic)) if one[1].owner == viewer)
+    if topic.owner == viewer:
+        found = chain.from_iterable(groups_of(rows, number, id_of(topic)) for number in range(partitions))
+        yield from islice((one for one in found if one[1].owner != viewer), OTHERS_MAX)
+
+
+def view_group(
+    rows: Reader, topics: Topics, topic: TopicInfo, group_id: int, group: Group, owner: ShortUser | None
+) -> GroupView:
+    queue = queues.read(rows, group_id)
+    members, holders = _members(rows, topic, group_id, group)
+    partitions = () if topic.built_in else tuple(_partitions(rows, topics, topic, group_id, group, holders))
+    return GroupView(
+        name=group.name,
+        kind=KINDS.get(group.kind, group.kind),
+        owner=owner,
+        created_at=rfc3339(group.created_ms),
+        lag=None if topic.built_in else sum(one.lag for one in partitions),
+        partitions=partitions,
+        members=members,
+        unfinished=queue.unfinished,
+        given_up=queue.given_up,
+    )
+
+
+def _members(
+    rows: Reader, topic: TopicInfo, group_id: int, group: Group
+) -> tuple[tuple[GroupMember, ...], dict[int, str]]:
+    """The members, and who has each partition."""
+    if group.kind == kafka_groups.KIND:
+        known = kafka_groups.members_of(rows, group_id)
+        assigned = {
+            log: name for name, one in known.items() for log in partitions_of(one.assignment, topic.name)
+        }
+        return tuple(GroupMember(name, one.client) for name, one in known.items()), assigned
+    found = groups.read(rows, group_id)
+    if found is None:
+        return (), {}
+    members = tuple(GroupMember(member_text(group_id, one.number), one.name) for one in found.members)
+    holders = {log: one.member for log, one in enumerate(found.shares) if one.member}
+    return members, {log: member_text(group_id, number) for log, number in holders.items()}
+
+
+def _partitions(
+    rows: Reader, topics: Topics, topic: TopicInfo, group_id: int, group: Group, holders: Mapping[int, str]
+) -> Iterator[GroupPartition]:
+    """Kafka's groups may read only some of them, from where they like."""
+    committed = offsets_of(rows, group_id, id_of(topic))
+    for log, (first, after) in topics.all_bounds(rows, topic).items():
+        if group.topic or log in committed:
+            offset = committed.get(log)
+            at = max(first, offset.next if offset else 0)
+            committed_at = rfc3339(offset.at_ms) if offset else None
+            yield GroupPartition(log, at, max(0, after - at), holders.get(log), committed_at)

@@ -1,0 +1,99 @@
+"""The pages of webhooks, for people who do not use the command line. They work without scripts."""
+
+from typing import Final
+
+import msgspec
+
+from cluster.partition.commands import Refused
+from node.features.topics.state.rows import NETWORK
+from node.features.webhooks.api import (
+    NewWebhook,
+    WebhookTest,
+    add_webhook,
+    own_webhooks,
+    pause_webhook,
+    remove_webhook,
+    send_test,
+    webhook_with_attempts,
+    webhook_with_secret,
+)
+from node.http.request import Request, Response
+from node.http.request_checks import WEB
+from node.http.routes import Routes
+from node.runtime.node import Node
+from node.runtime.problems import Problem
+from node.web.shell import Web, private_page
+
+PAGE: Final = "/settings/webhooks"
+STALE: Final = (PAGE, "webhooks")  # where a stale form leads
+PROBLEMS: Final = {"conflict": "webhooks_full", "not_found": "webhook_no_topic"}  # texts
+STATES: Final = {  # why a webhook is paused → its text
+    None: "webhook_active",
+    "owner": "webhook_paused",
+    "failing": "webhook_paused_failing",
+    "gone": "webhook_paused_gone",
+}
+OUTCOMES: Final = {"delivered": "webhook_delivered", "retry": "webhook_retry", "given_up": "webhook_given_up"}
+
+routes = Routes(WEB)
+
+
+@routes.add("GET", PAGE, "Your webhooks")
+def webhooks_page(node: Node, web: Web, request: Request) -> Response:
+    return _list(node, web, request, {})
+
+
+def _list(node: Node, web: Web, request: Request, fields: dict[str, str], error: str = "") -> Response:
+    with node.database.read() as rows:
+        found = own_webhooks(rows, request.viewer)
+    return web.page(
+        request, "webhooks.html", 422 if error else 200, found=found, fields=fields, error=error,
+        states=STATES, topic=NETWORK,
+    )  # fmt: skip
+
+
+@routes.add("POST", PAGE, "Make a webhook")
+async def make_webhook(node: Node, web: Web, request: Request) -> Response:
+    fields, t = await web.session_form(request, *STALE), web.words(request)
+    wanted = {
+        "url": fields.get("url", "").strip(),
+        "topic": fields.get("topic", "").strip() or NETWORK,
+        "types": [name.strip() for name in fields.get("types", "").split(",") if name.strip()],
+    }
+    try:
+        hook = await add_webhook(node, request, msgspec.convert(wanted, NewWebhook))
+    except (msgspec.ValidationError, Problem):
+        return _list(node, web, request, fields, t("webhook_wrong"))
+    except Refused as refusal:
+        if refusal.code not in PROBLEMS:
+            raise
+        return _list(node, web, request, fields, t(PROBLEMS[refusal.code]))
+    made = webhook_with_secret(node, request.viewer, hook)
+    return private_page(web, request, "webhook_secret.html", made=made)
+
+
+@routes.add("GET", f"{PAGE}/<id:webhook_id>", "A webhook with the latest attempts")
+def webhook_page(node: Node, web: Web, request: Request, webhook_id: int) -> Response:
+    return _one(node, web, request, webhook_id)
+
+
+def _one(node: Node, web: Web, request: Request, hook: int, tested: WebhookTest | None = None) -> Response:
+    """Raises Problem not_found."""
+    with node.database.read() as rows:
+        found = webhook_with_attempts(rows, request.viewer, hook)
+    return web.page(request, "webhook.html", one=found, tested=tested, states=STATES, outcomes=OUTCOMES)
+
+
+@routes.add("POST", f"{PAGE}/<id:webhook_id>", "Test, pause, resume or delete a webhook")
+async def use_webhook(node: Node, web: Web, request: Request, webhook_id: int) -> Response:
+    fields = await web.session_form(request, *STALE)
+    match fields.get("do"):
+        case "test":
+            tested = await send_test(node, request.viewer, webhook_id)
+            return _one(node, web, request, webhook_id, tested)
+        case "pause" | "resume" as what:
+            await pause_webhook(node, request, webhook_id, what == "pause")
+        case "delete":
+            await remove_webhook(node, request, webhook_id)
+            return web.redirect(PAGE)
+    return web.redirect(f"{PAGE}/{webhook_id}")

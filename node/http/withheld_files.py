@@ -1,0 +1,52 @@
+"""Files that are kept after their post, story or message was hidden or deleted. Pure reads.
+
+Signed URLs that readers got before are still valid, so the rows decide whether such a file is served.
+"""
+
+from node.social import media
+from node.social.blob_references import OF_HOLDS, PROVISIONAL, blob_partition, is_only_held
+from node.social.conversation_rows import MESSAGES_SENT, MessageKey, find_reported
+from node.social.keys import PostKey
+from node.social.records import BLOB_REFERENCES, POSTS, Media, Post
+from node.social.visibility import story_of
+from storage.rows import Reader
+
+
+def is_withheld(rows: Reader, blob_hash: bytes, viewer: int, *, is_moderator: bool) -> bool:
+    """Return whether a blob is kept only for others than the viewer: for legal holds, for moderators, or for
+    the author of a hidden post."""
+    if is_moderator:
+        return is_only_held(rows, blob_hash)
+    for key, reference in BLOB_REFERENCES.scan(rows, blob_partition(blob_hash), blob_hash):
+        if reference.owner == OF_HOLDS:
+            continue
+        if key.media & PROVISIONAL:
+            return False
+        medium = media.get(rows, reference.owner, key.media)
+        if medium is None or _is_shown(rows, medium, is_owner=viewer == reference.owner):
+            return False
+    return True
+
+
+def _is_shown(rows: Reader, medium: Media, *, is_owner: bool) -> bool:
+    if message_id := media.message_of(medium):
+        reported = find_reported(rows, message_id)
+        if reported is None:  # other photos are deleted with their message
+            return True
+        message = MESSAGES_SENT.get(rows, MessageKey(reported.conversation, message_id))
+        return message is not None and not message.gone
+    if medium.avatar or not medium.posts:
+        return True
+    for post_id in medium.posts:
+        post = POSTS.get(rows, PostKey(post_id))
+        if post is None or post.deleting or is_evidence(post):
+            continue
+        if is_owner or not (post.more and post.more.hidden):
+            return True
+    return False
+
+
+def is_evidence(post: Post) -> bool:
+    """Return whether the post is a story that has ended, and is kept only for moderators."""
+    story = story_of(post)
+    return story is not None and story.is_evidence

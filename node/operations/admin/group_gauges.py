@@ -1,0 +1,34 @@
+"""The metrics of groups that read topics: how many there are, and how far behind the slowest one is.
+
+Accounts name their groups and topics, so these names are no labels: `heliograph topic groups` shows them.
+"""
+
+from collections.abc import Iterator
+
+from prometheus_client.core import GaugeMetricFamily, Metric
+
+from node.features.topics.group_lag import measure_kinds
+from node.runtime.node import Node
+
+
+class GroupCollector:
+    """A collector for prometheus-client's registry."""
+
+    def __init__(self, node: Node) -> None:
+        self._node = node
+
+    def collect(self) -> Iterator[Metric]:
+        groups = GaugeMetricFamily(
+            "heliograph_topic_groups", "Groups that read topics, by kind", labels=["kind"]
+        )
+        lag = GaugeMetricFamily(
+            "heliograph_topic_group_lag_records",
+            "Records that the slowest group has not confirmed yet, by kind",
+            labels=["kind"],
+        )
+        with self._node.database.read() as rows:
+            for kind, found in measure_kinds(rows, self._node.partitions).items():
+                groups.add_metric([kind], found.groups)
+                lag.add_metric([kind], found.lag_max)
+        yield groups
+        yield lag

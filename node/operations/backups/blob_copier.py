@@ -1,0 +1,232 @@
+"""Copies blobs to a backup's destination: from this node, or streamed from the nodes that store them.
+
+Streamed blobs are encrypted and written as they arrive, so they need no space on this node. Their bytes are
+hashed on the way. If a node fails in the middle, the next one sends the blob again. Blobs that no reachable
+node could send are tried once more at the end, because a node may have been restarted meanwhile.
+"""
+
+import os
+import threading
+from collections.abc import Iterable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from io import FileIO
+from itertools import islice
+from pathlib import Path
+from typing import Final, NamedTuple
+
+import trio
+
+from cluster.blob_replication.fetching import BLOB_IDLE_TIMEOUT_S, Fetching
+from cluster.blob_replication.throttle import Throttle
+from cluster.peers.errors import PeerRefused, PeerSilent, PeerUnreachable
+from cluster.peers.messages import FetchBlob
+from node.operations.backups.backup_format import CHUNK_BYTES, NAME_LIST
+from node.operations.backups.destination import Destination, NewBlob, private
+from node.operations.backups.encrypted_files import encrypted_size
+from node.operations.backups.parallel import STREAMS, Items
+from node.runtime.logs import get_logger
+from node.social.blob_references import blob_partition
+from storage.blobs import BlobDamaged, BlobMismatch, BlobMissing, Blobs
+from storage.directory import sync_directory
+
+log = get_logger("backups")
+
+PORTION: Final = 16  # blobs per call of a thread: most exist in the destination, or are small
+POSTPONED_MAX: Final = 100_000  # blobs remembered for a second attempt: 15 MB
+MISSING_LISTED_MAX: Final = 1000  # hashes of missing blobs in the manifest; more are only counted
+
+
+class ListedBlob(NamedTuple):
+    digest: bytes
+    size: int
+
+
+Portion = list[ListedBlob]  # checked and copied by one call of a thread
+
+
+class BlobCopier:
+    """Copies blobs that the destination does not have yet, and counts them."""
+
+    def __init__(
+        self,
+        target: Destination,
+        folder: Path,
+        blobs: Blobs,
+        fetching: Fetching,
+        throttle: Throttle,
+        listed: Iterable[tuple[bytes, int]],
+    ) -> None:
+        """`listed`: hash and size of each blob."""
+        self.items: Items[Portion | ListedBlob] = Items(_portions(listed))
+        self._target = target
+        self._blobs = blobs
+        self._fetching = fetching
+        self._throttle = throttle
+        self._names = open(folder / NAME_LIST, "x", encoding="ascii", opener=private)  # noqa: SIM115
+        self._folders: set[Path] = set()  # folders to sync; at most 65,793
+        self._lock = threading.Lock()  # protects the fields above and below
+        self.count = self.bytes = self.new = self.bytes_new = self.streamed = self.missing_count = 0
+        self.missing: list[bytes] = []  # at most MISSING_LISTED_MAX
+        self._postponed: list[ListedBlob] = []  # at most POSTPONED_MAX
+
+    def close(self) -> None:
+        self._names.close()
+
+    async def copy(self, item: Portion | ListedBlob) -> None:
+        """Copy a portion from this node, or a blob from another one. Raises OSError if the destination
+        fails."""
+        if not isinstance(item, ListedBlob):
+            absent, copied_bytes = await trio.to_thread.run_sync(self._copy_own, item)
+            self.items.add(absent)
+            await self._throttle.use(copied_bytes)
+        elif await self._stream(item):
+            await self._throttle.use(item.size)
+        elif len(self._postponed) < POSTPONED_MAX:
+            self._postponed.append(item)
+        else:
+            self._add_missing(item)
+
+    @property
+    def postponed(self) -> list[bytes]:
+        """The hashes of the blobs that no reachable node could send."""
+        return [blob.digest for blob in self._postponed]
+
+    def take_postponed(self) -> Items[ListedBlob]:
+        """Return the postponed blobs for `copy_again`."""
+        postponed, self._postponed = self._postponed, []
+        return Items(postponed)
+
+    async def copy_again(self, blob: ListedBlob) -> None:
+        absent, _ = await trio.to_thread.run_sync(self._copy_own, [blob])
+        if absent and not await self._stream(blob):
+            self._add_missing(blob)
+
+    def sync(self) -> None:
+        self._names.flush()
+        os.fsync(self._names.fileno())
+        with ThreadPoolExecutor(STREAMS) as threads:
+            list(threads.map(sync_directory, sorted(self._folders)))
+
+    # --- this node's blobs -----------------------------------------------------------------------------
+    def _copy_own(self, portion: Iterable[ListedBlob]) -> tuple[list[ListedBlob], int]:
+        """Copy blobs that this node has. Returns those that are missing or damaged here, and the size of the
+        copied ones."""
+        absent: list[ListedBlob] = []
+        finished: list[tuple[ListedBlob, NewBlob]] = []
+        try:
+            for blob in portion:
+                if _is_copied(self._target.path_of(blob.digest), encrypted_size(blob.size)):
+                    self._add(blob, is_new=False)
+                    continue
+                try:
+                    finished.append((blob, self._read(blob.digest)))
+                except (BlobMissing, BlobDamaged):
+                    absent.append(blob)
+            for blob, new in finished:
+                self._note_folders(new.place())
+                self._add(blob, is_new=True)
+        finally:
+            for _, new in finished:
+                new.abandon()
+        return absent, sum(blob.size for blob, _ in finished)
+
+    def _read(self, digest: bytes) -> NewBlob:
+        """Copy a blob of this node to a file that is not placed yet."""
+        with self._blobs.open(digest) as source:
+            new = NewBlob(self._target, digest)
+            try:
+                for chunk in read_chunks(source):
+                    new.write(chunk)
+                new.finish()
+            except BlobMismatch as error:
+                new.abandon()
+                raise BlobDamaged(f"blob {digest.hex()} changed while it was read") from error
+            except BaseException:
+                new.abandon()
+                raise
+        return new
+
+    # --- blobs of other nodes --------------------------------------------------------------------------
+    async def _stream(self, blob: ListedBlob) -> bool:
+        """Copy a blob from another node. Returns whether one had it."""
+        links = self._fetching.links
+        for node in self._fetching.others(blob_partition(blob.digest)):
+            if links is None or not links.reachable(node):
+                continue
+            try:
+                await self._stream_from(node, blob)
+            except (PeerUnreachable, PeerSilent, PeerRefused, BlobMismatch) as error:
+                log.info("blob_not_streamed", blob=blob.digest.hex(), peer=node.hex(), reason=str(error))
+            else:
+                self._add(blob, is_new=True)
+                self.streamed += 1
+                return True
+        return False
+
+    async def _stream_from(self, node: bytes, blob: ListedBlob) -> None:
+        links = self._fetching.links
+        assert links is not None
+        new: NewBlob | None = None
+        buffer = bytearray()
+        try:
+            async with links.stream(node, FetchBlob(blob.digest), idle_s=BLOB_IDLE_TIMEOUT_S) as chunks:
+                async for chunk in chunks:
+                    buffer += chunk
+                    if len(buffer) >= CHUNK_BYTES:
+                        new = await trio.to_thread.run_sync(self._write, new, blob.digest, buffer)
+                        buffer = bytearray()
+            new = await trio.to_thread.run_sync(self._write, new, blob.digest, buffer)
+            await trio.to_thread.run_sync(new.finish)
+            self._note_folders(await trio.to_thread.run_sync(new.place))
+        finally:
+            if new is not None:
+                with trio.CancelScope(shield=True):
+                    await trio.to_thread.run_sync(new.abandon)
+
+    def _write(self, new: NewBlob | None, digest: bytes, data: bytearray) -> NewBlob:
+        new = new or NewBlob(self._target, digest)
+        try:
+            new.write(data)
+        except BaseException:
+            new.abandon()
+            raise
+        return new
+
+    # --- results ---------------------------------------------------------------------------------------
+    def _add(self, blob: ListedBlob, is_new: bool) -> None:
+        with self._lock:
+            self._names.write(self._target.key.name_of(blob.digest) + "\n")
+            self.bytes += blob.size
+            self.count += 1
+            if is_new:
+                self.new += 1
+                self.bytes_new += encrypted_size(blob.size)
+
+    def _add_missing(self, blob: ListedBlob) -> None:
+        self.missing_count += 1
+        if len(self.missing) < MISSING_LISTED_MAX:
+            self.missing.append(blob.digest)
+
+    def _note_folders(self, path: Path) -> None:
+        with self._lock:
+            self._folders |= {path.parent, path.parent.parent, self._target.blobs}
+
+
+def _portions(pairs: Iterable[tuple[bytes, int]]) -> Iterator[Portion]:
+    pairs = iter(pairs)
+    while portion := [ListedBlob(digest, size) for digest, size in islice(pairs, PORTION)]:
+        yield portion
+
+
+def read_chunks(file: FileIO) -> Iterator[bytes]:
+    while chunk := file.read(CHUNK_BYTES):
+        yield chunk
+
+
+def _is_copied(path: Path, size: int) -> bool:
+    """Whether an earlier backup has copied the blob. A blob gets its final name only after its bytes are
+    synced. `restore.verify` detects later damage."""
+    try:
+        return path.stat().st_size == size
+    except FileNotFoundError:
+        return False

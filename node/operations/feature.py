@@ -1,0 +1,119 @@
+"""Installs what operators need, and the services with which nodes work together."""
+
+from functools import partial
+
+from node.blobs.services import BlobServices
+from node.features.installation import App, Attached
+from node.membership.copy_restorer import CopyRestorer
+from node.membership.departure import Departure
+from node.membership.member import ClusterMember, PeerListener
+from node.membership.reachability import Reachability
+from node.membership.rebalancer import Rebalancer
+from node.membership.snapshot_sender import SnapshotSender
+from node.operations.admin import (
+    cluster_api,
+    cluster_pages,
+    dead_letters_api,
+    doctor_api,
+    health_api,
+    layout_api,
+    status_api,
+)
+from node.operations.admin.cluster_admin import REPAIR, SCRUB, ClusterAdmin
+from node.operations.admin.cluster_gauges import ClusterCollector
+from node.operations.admin.gauges import NodeCollector
+from node.operations.admin.group_gauges import GroupCollector
+from node.operations.admin.layout_admin import LayoutAdmin
+from node.operations.admin.majority_recovery import MajorityRecovery
+from node.operations.admin.move_admin import MoveAdmin
+from node.operations.admin.node_report import complete_report
+from node.operations.admin.post_tracer import PostTracer
+from node.operations.admin.topic_gauges import TopicCollector
+from node.operations.maintenance.replica_comparison import ReplicaComparison
+from node.operations.maintenance.shard_repair import StartCheck
+from node.operations.maintenance.shard_watch import ShardWatch
+from node.operations.readers.supervisor import Readers
+from node.runtime.node import Node
+
+
+def install(app: App, listening: PeerListener | None, start_check: StartCheck) -> None:
+    """Call it after all features, whose services it connects to the peers."""
+    node, shards = app.node, app.shards
+    directory, engine, database, blobs = node.directory, node.engine, node.database, node.blobs
+    blob_cache, disk_space = node.blob_cache, node.disk_space
+    storing, reachability = node.get(BlobServices), node.get(Reachability)
+    me, router, partitions = directory.node_id, database.router, directory.identity.partition_count
+    rebalancer = Rebalancer(me, engine, router, partitions, reachability.round_trip_ms)
+    snapshot_sender = SnapshotSender(me, engine, shards, directory.staging, storing.throttle)
+    paths = [shard.path for shard in shards]
+    shard_watch = ShardWatch(paths, start_check, lambda: bool(engine.peers))
+    comparison = ReplicaComparison(me, shard_watch, paths, lambda: engine.peers)
+    departure = Departure(me, engine, storing.owners, storing.surplus)
+    post_tracer = PostTracer(me, engine, database.read, blobs, storing.owners)
+    cluster_admin = ClusterAdmin(
+        directory,
+        engine,
+        router,
+        rebalancer,
+        partial(
+            complete_report,
+            *(engine, storing, blobs, blob_cache, disk_space, shard_watch, comparison, departure),
+        ),
+        {REPAIR: storing.repair.run_round, SCRUB: storing.scrub.run_round},
+        shard_watch,
+        reachability.description,
+    )
+    copy_restorer = CopyRestorer(me, engine, router, cluster_admin.report)
+    majority_recovery = MajorityRecovery(engine, router, cluster_admin, storing.index, blobs)
+    readers = Readers(
+        directory, node.settings, engine, database, node.limits, node.metrics.observe, blob_cache.note_reads
+    )
+    peers: list[Attached] = [router, storing, snapshot_sender, cluster_admin, post_tracer, comparison]
+    peers += [reachability, copy_restorer, rebalancer, majority_recovery, *app.peers, readers]
+    member = ClusterMember(
+        directory, node.settings.cluster, engine, router, app.secret, [service.attach for service in peers],
+        node.keyring.public_keys, listening,
+    )  # fmt: skip
+    app.add(member, rebalancer, copy_restorer, snapshot_sender, cluster_admin, majority_recovery, post_tracer)
+    app.add(departure, shard_watch, comparison, readers, MoveAdmin(router, cluster_admin, storing.throttle))
+    app.add(LayoutAdmin(router, cluster_admin, storing.index, partitions))
+    node.urls.others = cluster_admin.other_urls
+    _connect(node)
+    app.starts[:0] = snapshot_sender.run, cluster_admin.run, member.run  # features need their peers
+    app.tasks += rebalancer.run, copy_restorer.run, reachability.run, shard_watch.run, comparison.run
+    app.tasks.append(partial(departure.run, member.leave, router.confirm_everywhere))
+    app.serve(
+        cluster_api.routes,
+        cluster_pages.routes,
+        dead_letters_api.routes,
+        doctor_api.routes,
+        doctor_api.admin_routes,
+        health_api.routes,
+        layout_api.routes,
+        status_api.routes,
+    )
+    for collector in (NodeCollector, ClusterCollector, GroupCollector, TopicCollector):
+        node.metrics.registry.register(collector(node))
+
+
+def _connect(node: Node) -> None:
+    engine, router, disk_space, rebalancer = (
+        node.engine,
+        node.database.router,
+        node.disk_space,
+        node.get(Rebalancer),
+    )
+    engine.on_damage(node.get(ShardWatch).damage_read)
+    engine.deliver_with(router.deliver)
+    router.on_hand_over(rebalancer.hands_over, rebalancer.others_can_lead)
+    rebalancer.on_hindrance(disk_space.hindrance)
+    disk_space.on_change(rebalancer.hurry)
+    disk_space.on_change(lambda: engine.save_space(disk_space.is_short()))
+    for members_changed in (
+        node.get(BlobServices).owners.refresh,
+        rebalancer.hurry,
+        node.get(CopyRestorer).hurry,
+        node.get(MoveAdmin).refresh,
+        node.get(Reachability).members_changed,
+    ):
+        node.get(ClusterMember).on_members(members_changed)

@@ -1,0 +1,251 @@
+"""Finds what commonly goes wrong in a small installation, and says what to do about it; pure.
+
+Each check is given what it needs as values, and returns a finding. A check that does not apply returns None.
+"""
+
+from collections.abc import Iterable
+from ipaddress import ip_address
+from typing import Final, Literal
+from urllib.parse import urlsplit
+
+import msgspec
+from cryptography import x509
+
+from storage.file_system_type import NETWORK_TYPES
+
+DAY_MS: Final = 24 * 3600 * 1000
+BACKUP_DAYS_MAX: Final = 7  # a week of photos is the most that people forgive
+CERTIFICATE_DAYS_MIN: Final = 14  # Let's Encrypt's certificates are renewed 30 days before they expire
+SPARE_FILES: Final = 200  # open files of a node besides its connections
+VOLATILE_TYPES: Final = ("tmpfs", "ramfs")
+CONTAINER_TYPES: Final = ("overlay", "aufs")
+# USB disks as they are sold, and folders that a virtual machine shares with its host.
+FOREIGN_TYPES: Final = (
+    *("vfat", "exfat", "ntfs", "ntfs3", "fuseblk"),
+    *("9p", "drvfs", "vboxsf", "fuse.vmhgfs-fuse", "prl_fs"),
+)
+FREE_BYTES_MIN: Final = 1 << 30  # with less, a stopped node may be unable to start
+
+
+class Finding(msgspec.Struct, frozen=True):
+    """The result of one check."""
+
+    check: str  # "backup", "clock", …
+    ok: bool
+    found: str  # the evidence
+    advice: str = ""  # what to do; empty if the check succeeded
+
+
+# Whether X-Forwarded-* headers were used; "ignored": their sender is not a trusted proxy.
+Forwarded = Literal["used", "ignored", "absent"]
+
+
+class Connection(msgspec.Struct, frozen=True):
+    """How the node sees the request."""
+
+    address: str  # the client's; of an IPv6 address its network
+    https: bool
+    forwarded: Forwarded
+
+
+class Diagnosis(msgspec.Struct, frozen=True):
+    findings: tuple[Finding, ...]
+    public_url: str
+    photo_bytes_max: int
+
+
+def fine(check: str, found: str) -> Finding:
+    return Finding(check, True, found)
+
+
+def problem(check: str, found: str, advice: str) -> Finding:
+    return Finding(check, False, found, advice)
+
+
+def check_proxy(unlisted: str, trusted: Iterable[str]) -> Finding | None:
+    """`unlisted`: an address that sends X-Forwarded-* headers, but is not trusted. A client on the internet
+    can send them as well, so only addresses of the own network count."""
+    if unlisted and _is_local(unlisted):
+        return problem(
+            "proxy",
+            f"the proxy at {unlisted} is not in http.trusted_proxies, so all people share one rate limit",
+            f"set http.trusted_proxies to {unlisted} and restart the node",
+        )
+    listed = ", ".join(trusted)
+    return fine("proxy", f"trusted: {listed}") if listed else None
+
+
+def _is_local(address: str) -> bool:
+    try:
+        return ip_address(address).is_private
+    except ValueError:
+        return False
+
+
+def check_public_url(url: str, *, is_public: bool) -> Finding | None:
+    """`is_public`: the node serves others than this machine."""
+    if not url:
+        if not is_public:
+            return None
+        return problem(
+            "public URL",
+            "http.public_url is not set, so links in invitations may not work for others",
+            "set http.public_url to the address that people type",
+        )
+    parts = urlsplit(url)
+    if parts.scheme == "http" and not _is_own_host(parts.hostname or ""):
+        return problem(
+            "public URL",
+            f"{url} is not encrypted, so anybody in the same Wi-Fi can read passwords",
+            "use a reverse proxy with a certificate, such as Caddy, and an https:// address (docs/proxy.md)",
+        )
+    return fine("public URL", url)
+
+
+def _is_own_host(host: str) -> bool:
+    return host == "localhost" or host.endswith(".localhost") or (host[:1].isdigit() and _is_local(host))
+
+
+def check_clock(trouble: str | None, *, is_synchronised: bool) -> Finding:
+    """`trouble`: as `node.membership.clock_check` describes it."""
+    if trouble:
+        return problem("clock", trouble, "set the clock, and install chrony so that it stays right")
+    if not is_synchronised:
+        return problem("clock", "nothing keeps this machine's clock right", "install and start chrony")
+    return fine("clock", "synchronised")
+
+
+def check_disk(full: str, warning: str, free_bytes: int) -> Finding:
+    if full:
+        return problem("disk", f"uploads are rejected: {full}", "delete something, or use a larger disk")
+    if warning:
+        return problem("disk", f"space is running out: {warning}", "free some space, or use a larger disk")
+    return fine("disk", f"{free_bytes / 2**30:,.1f} GiB free")
+
+
+def check_free_space(free_bytes: int) -> Finding:
+    """The same for a node that is stopped."""
+    few = free_bytes < FREE_BYTES_MIN
+    return check_disk("", f"{free_bytes >> 20} MiB are free" if few else "", free_bytes)
+
+
+def check_file_system(kind: str) -> Finding:
+    if kind in NETWORK_TYPES:
+        return problem(
+            "file system",
+            f"the data is on a network file system ({kind}), which damages it when the connection breaks",
+            "stop the node and move its data to a disk of this machine",
+        )
+    if kind in VOLATILE_TYPES:
+        return problem(
+            "file system",
+            f"the data is in memory ({kind}) and is lost when the machine restarts",
+            "stop the node and move its data to a disk",
+        )
+    if kind in CONTAINER_TYPES:
+        return problem(
+            "file system",
+            f"the data is inside of a container ({kind}) and is deleted with it",
+            "mount a volume at the data directory, and copy the data there first",
+        )
+    if kind in FOREIGN_TYPES:
+        return problem(
+            "file system",
+            f"the data is on a file system ({kind}) that lacks permissions, or does not sync reliably",
+            "stop the node and move its data to a disk with ext4, XFS or Btrfs",
+        )
+    return fine("file system", kind or "unknown")
+
+
+def check_backup(last_ms: int, created_ms: int, now_ms: int, *, has_posts: bool) -> Finding | None:
+    """`last_ms`: when the last backup succeeded, 0 if none did; `created_ms`: when the node was made."""
+    if not has_posts:
+        return None
+    days = (now_ms - (last_ms or created_ms)) // DAY_MS
+    if days <= BACKUP_DAYS_MAX:
+        return fine("backup", f"{days} days old") if last_ms else None
+    found = f"the last backup is {days} days old" if last_ms else f"no backup was made in {days} days"
+    return problem("backup", found, "run `heliograph backup create FOLDER` from a timer, on another disk")
+
+
+def check_certificate(pem: bytes, host: str, now_ms: int) -> Finding:
+    """The certificate of `http.tls_cert`. `host`: that of the public URL; empty if there is none."""
+    try:
+        certificate = x509.load_pem_x509_certificate(pem)
+    except ValueError as error:
+        return problem("certificate", f"http.tls_cert cannot be read: {error}", "use a PEM file")
+    days = (int(certificate.not_valid_after_utc.timestamp() * 1000) - now_ms) // DAY_MS
+    if host and not _covers(certificate, host):
+        return problem("certificate", f"it is not valid for {host}", f"get a certificate for {host}")
+    return certificate_age(days)
+
+
+def unreadable_certificate(path: str, reason: str) -> Finding:
+    """`path`: http.tls_cert. The node has read it at its start, and fails at the next one."""
+    found = f"http.tls_cert, {path}, cannot be read any more: {reason}"
+    return problem("certificate", found, "restore the file, or let the node's user read it")
+
+
+def certificate_age(days: int) -> Finding:
+    """`days` until the certificate expires."""
+    if days < CERTIFICATE_DAYS_MIN:
+        found = f"it expires in {days} days" if days >= 0 else "it has expired, so browsers warn people"
+        return problem("certificate", found, "renew it, and find out why that does not happen by itself")
+    return fine("certificate", f"valid for {days} days")
+
+
+def _covers(certificate: x509.Certificate, host: str) -> bool:
+    try:
+        names = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
+    except x509.ExtensionNotFound:
+        return False
+    known = names.get_values_for_type(x509.DNSName)
+    addresses = [str(address) for address in names.get_values_for_type(x509.IPAddress)]
+    return host in known or host in addresses or f"*.{host.partition('.')[2]}" in known
+
+
+def check_open_files(limit: int, connections_max: int) -> Finding:
+    """`limit`: the open files that the operating system allows the node. `connections_max` includes the
+    streams of live events."""
+    needed = connections_max + SPARE_FILES
+    if limit < needed:
+        return problem(
+            "open files",
+            f"the node may open {limit} files, and needs {needed} for http.connections_max and "
+            "http.event_streams_max",
+            f"set LimitNOFILE={needed} in the service, or lower one of them",
+        )
+    return fine("open files", f"{limit} allowed")
+
+
+def check_admin(setup_url: str) -> Finding | None:
+    """`setup_url`: the link for the first admin; empty if there is one."""
+    if not setup_url:
+        return None
+    return problem("admin", "nobody administers this site yet", f"open {setup_url}")
+
+
+def check_mail(host: str, trouble: str) -> Finding | None:
+    """`trouble`: why the last mail could not be sent; empty if it was, or if there was none."""
+    if not host:
+        return None
+    if not trouble:
+        return fine("mail", f"sent through {host}")
+    advice = "check the settings under `mail`, then run `heliograph mail test` with your address"
+    return problem("mail", f"{host} did not accept the last mail: {trouble}", advice)
+
+
+def check_search(state: str, *, is_late: bool) -> Finding:
+    """`state`: of the search index, in words."""
+    if not is_late:
+        return fine("search", f"the index is {state}")
+    advice = "free some disk space; if it stays behind, run `heliograph node reindex` and look into the log"
+    return problem("search", f"new posts cannot be found: the index is {state}", advice)
+
+
+def check_videos(*, is_supported: bool) -> Finding:
+    if is_supported:
+        return fine("videos", "supported")
+    return problem(
+        "videos", "videos are rejected", "run `pip install 'heliograph[video]'` and restart the node"
+    )

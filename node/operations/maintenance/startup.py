@@ -1,0 +1,52 @@
+"""Prepares the node's data at a start: checks the shards and repairs damaged ones, before they are opened."""
+
+from typing import Final
+
+import trio
+
+from node.operations.maintenance.crash_log import has_crashed
+from node.operations.maintenance.shard_repair import StartCheck, check_and_repair
+from node.runtime.key_files import admin_token
+from node.runtime.logs import get_logger
+from node.runtime.settings import Settings
+from node.server.repair_notice import repair_notice
+from storage.directory import DataDirectory
+from storage.file_system_type import NETWORK_TYPES, file_system_type
+
+log = get_logger("node")
+
+MOVE: Final = "stop the node and move its data to a disk of this machine"
+
+
+class StoppedEarly(Exception):
+    """The node was stopped before it served."""
+
+
+async def prepare(directory: DataDirectory, settings: Settings, stop: trio.Event) -> StartCheck:
+    """Check and repair the data until `stop` is set. Raises StoppedEarly, and the exceptions of
+    `check_and_repair`."""
+    warn_of_network_file_system(directory)
+    found: StartCheck | None = None
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(_cancel_after, stop, nursery.cancel_scope)
+        async with repair_notice(settings, admin_token(directory.keys)) as report:
+            is_suspect = has_crashed(directory.path)
+            found = await check_and_repair(directory, settings, is_suspect=is_suspect, report=report)
+        nursery.cancel_scope.cancel()
+    if found is None:
+        raise StoppedEarly("the node was stopped while it repaired its data; the next start continues")
+    return found
+
+
+def warn_of_network_file_system(directory: DataDirectory) -> None:
+    """Log a warning if the data is on a network file system. New data directories are rejected there, but an
+    existing one may have been moved."""
+    kind = file_system_type(directory.path)
+    if kind in NETWORK_TYPES:
+        reason = f"{kind} loses locks and mapped pages, and data with them, when its connection breaks"
+        log.warning("data_on_network_file_system", path=str(directory.path), reason=reason, advice=MOVE)
+
+
+async def _cancel_after(stop: trio.Event, scope: trio.CancelScope) -> None:
+    await stop.wait()
+    scope.cancel()

@@ -1,0 +1,131 @@
+"""The user on whose behalf an action runs, whichever protocol the request came by."""
+
+from collections.abc import Callable
+from typing import Any, TypedDict, TypeVar, Unpack, overload
+
+import msgspec
+
+from node.runtime.database import Retry, join_tokens
+from node.runtime.node import Node, ReadNode
+from node.runtime.problems import Problem
+from node.social.people import NOBODY, Signed
+from storage.ids import partition_of
+
+T = TypeVar("T")
+
+
+class AuditNote(msgspec.Struct):
+    """What the audit log will say about an admin's request. Handlers may correct it."""
+
+    subject: str = ""  # the account, post or setting that was changed
+    detail: str = ""
+    is_change: bool = True  # False: nothing was changed, so there is nothing to log
+
+
+class Options(TypedDict, total=False):
+    by: int
+    retry: Retry | None
+    step: str
+    grows: bool
+    delivered_to: int | None
+
+
+class Caller:
+    """Sends commands for one request, and remembers the writes that its client must be able to read."""
+
+    __slots__ = ("_on_write", "_token", "address", "address_key", "node", "note", "retry", "signed", "user")
+
+    def __init__(
+        self,
+        node: Node,
+        signed: Signed | None = None,
+        *,
+        retry: Retry | None = None,
+        address: str = "",
+        address_key: str = "",
+        note: AuditNote | None = None,
+        on_write: Callable[[str], None] = lambda _: None,
+    ) -> None:
+        """`on_write` gets the `Heliograph-Token` of all writes so far, after each of them."""
+        self.node = node
+        self.signed = signed  # the session or API key; None for visitors and for the node's operator
+        self.user = signed.user if signed else NOBODY
+        self.retry = retry  # set if the client may send the request again
+        self.address = address  # of the client, for the audit log
+        self.address_key = address_key  # the same, as a key of rate limits
+        self.note = note or AuditNote()
+        self._on_write = on_write
+        self._token = ""
+
+    @property
+    def session(self) -> Signed:
+        """The session, for actions that require one."""
+        assert self.signed is not None
+        return self.signed
+
+    @property
+    def home(self) -> int:
+        """The partition of the user."""
+        return partition_of(self.user)
+
+    @overload
+    async def do(
+        self, partition: int, command: msgspec.Struct, result: type[T], **options: Unpack[Options]
+    ) -> T: ...
+
+    @overload
+    async def do(
+        self, partition: int, command: msgspec.Struct, result: Any = None, **options: Unpack[Options]
+    ) -> Any: ...
+
+    async def do(
+        self, partition: int, command: msgspec.Struct, result: Any = None, **options: Unpack[Options]
+    ) -> Any:
+        """Execute a command and return its result. The options and errors are those of `Database.do`.
+
+        A repeated request gets the first result, unless the command is sent with `retry=None`. Two commands
+        of one type in one request need different `step`s.
+        """
+        options.setdefault("retry", self.retry)
+        options.setdefault("by", self.user)
+        executed = await self.node.database.do(partition, command, result, **options)
+        self.wrote(executed.token)
+        return executed.result
+
+    def wrote(self, token: str) -> None:
+        """Remember a write that a service has made for the caller."""
+        self._token = join_tokens(token, self._token) if self._token else token
+        self._on_write(self._token)
+
+    def require_accepted_texts(self) -> None:
+        """Let nobody publish before they have accepted the site's present texts. Raises Problem."""
+        check_accepted(self.node, self.signed)
+
+    async def audit(self, event: str, subject: str = "", detail: str = "") -> None:
+        """Write an action of an admin or a moderator to the audit log."""
+        self.node.audit.note(
+            "admin", event, actor=self.user, subject=subject, detail=detail, address=self.address
+        )
+        self.note.is_change = False  # the route need not log it again
+        await self.node.audit.flush()
+
+
+def check_accepted(node: ReadNode, signed: Signed | None) -> None:
+    """Let nobody publish before they have accepted the site's present texts. Reading and deleting go on, so
+    that old clients keep working. Raises Problem texts_not_accepted."""
+    site = node.site.view()
+    if signed is not None and signed.accepted_texts < site.accepted_version_min:
+        raise Problem(
+            "texts_not_accepted",
+            f"the texts of this site have changed: read them (GET /v1/site names them), then accept them "
+            f"with PUT /v1/site/accepted and texts_version {site.texts_version}",
+        )
+
+
+def is_admin(signed: Signed | None) -> bool:
+    return signed is not None and signed.role == "admin"
+
+
+def is_moderator(signed: Signed | None) -> bool:
+    """Return whether the user may decide cases, as a moderator or an admin."""
+    return signed is not None and signed.role in ("moderator", "admin")

@@ -1,0 +1,105 @@
+"""The two forms of work that the leader of a partition does in the background.
+
+`propose_when_due` sends a command when its time has come. A `LeaderTask` wakes when rows of one kind change.
+"""
+
+from collections.abc import Callable, Iterable
+from typing import ClassVar
+
+import msgspec
+import trio
+
+from cluster.clock import now_ms
+from cluster.partition.commands import Refused
+from cluster.raft.ready import LeaderStatus
+from cluster.raft.roles import Role
+from cluster.replication.waiters import Postponed
+from node.runtime.database import Database
+from node.runtime.logs import get_logger
+from node.social.feature_levels import level_of
+from storage.rows import Reader
+from storage.shard import DAMAGE
+
+log = get_logger("partitions")
+
+NextTime = Callable[[Reader, int], int | None]  # reads it from the rows of a partition; None: nothing waits
+
+
+class DueTimes:
+    """When something is due in each partition that this node leads. Only partitions that have changed since
+    are read again, so it can be asked every second."""
+
+    def __init__(self, database: Database, partitions: Iterable[int], next_ms: NextTime) -> None:
+        self._database = database
+        self._partitions = tuple(partitions)
+        self._next_ms = next_ms
+        self._known: dict[int, tuple[int, int | None]] = {}  # by partition: its version, and the time
+
+    def due(self) -> list[int]:
+        """The partitions whose time has come."""
+        database, known, now = self._database, self._known, now_ms()
+        leads, version = database.router.engine.leads, database.version
+        led = [partition for partition in self._partitions if leads(partition)]
+        changed = [one for one in led if one not in known or known[one][0] != version(one)]
+        if changed:
+            with database.read() as rows:
+                for partition in changed:
+                    before = version(partition)  # before the rows, which may be newer
+                    try:
+                        known[partition] = before, self._next_ms(rows, partition)
+                    except DAMAGE as damage:  # `shard_watch` reports it, and has it repaired
+                        known.pop(partition, None)
+                        log.debug("due_time_unreadable", partition=partition, reason=str(damage))
+        times = ((partition, known[partition][1]) for partition in led if partition in known)
+        return [partition for partition, at_ms in times if at_ms is not None and at_ms <= now]
+
+
+async def propose_when_due(
+    database: Database,
+    times: DueTimes,
+    command: msgspec.Struct,
+    *,
+    interval_s: float,
+    grows: bool = False,
+    done: str,
+) -> None:
+    """Propose a command in each partition whose time has come, until cancelled. If a node stops, the next
+    leader does it. `done` is the event in the log."""
+    while True:
+        await trio.sleep(interval_s)
+        if database.level < level_of("command", type(command)):
+            continue
+        for partition in times.due():
+            try:
+                result = (await database.do(partition, command, int | None, grows=grows)).result
+                log.info(done, partition=partition, count=result)
+                await database.visible(partition)
+            except (Refused, Postponed) as error:
+                log.info(
+                    "command_postponed",
+                    command=type(command).__name__,
+                    partition=partition,
+                    reason=str(error),
+                )  # until the next check
+
+
+def due_partitions(database: Database, partitions: Iterable[int], next_ms: NextTime) -> list[int]:
+    """Return the partitions whose time has come. Reads all of them."""
+    return DueTimes(database, partitions, next_ms).due()
+
+
+class LeaderTask:
+    """Wakes `run` through `_woken` when rows of the kind WAKING_KIND change, or this node becomes a
+    leader."""
+
+    WAKING_KIND: ClassVar[int]
+    _woken: trio.Event
+
+    def rows_changed(self, keys: Iterable[bytes]) -> None:
+        kind = self.WAKING_KIND
+        if any(key[2] == kind for key in keys):
+            self._woken.set()
+
+    def leader_changed(self, _partition: int, status: LeaderStatus) -> None:
+        if status.role is Role.LEADER:  # the death of a node changes many other leaders, too
+            self._woken.set()

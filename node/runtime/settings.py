@@ -1,0 +1,684 @@
+"""Settings: everything that an operator can change, parsed and checked once into frozen sections.
+
+A value comes from the first of these that has it: `--set SECTION.KEY=VALUE`, the environment variable
+`HELIOGRAPH_SECTION_KEY`, the TOML file of `--config`, the default. Each component of the node receives only
+its section. `heliograph config show` prints the description next to each value, so the unit is in the name or
+in the description.
+"""
+
+import os
+import re
+import tomllib
+from collections.abc import Iterable, Mapping
+from pathlib import Path
+from typing import Annotated, Any, Literal, get_args, get_origin, get_type_hints
+
+import msgspec
+from msgspec import Meta, Struct
+
+from node.runtime.text_input import NotText, decode
+
+ENVIRONMENT_PREFIX = "HELIOGRAPH_"
+KIB, MIB, GIB = 2**10, 2**20, 2**30
+# The first segments of this node's own paths. `public_url` must not begin with one of them: requests would be
+# ambiguous, because a proxy may or may not have removed that path.
+OWN_PATHS = (
+    *(".well-known", "admin", "assets", "blocks", "docs", "drafts", "favicon.ico", "healthz"),
+    "manifest.webmanifest",
+    *("media", "new", "notifications", "offline", "openapi.json", "p", "people", "preferences", "readyz"),
+    *("join", "reels", "requests", "settings", "setup", "sign-in", "sign-out", "sign-up", "sw.js", "v1"),
+)
+# Paths that came later, when sites could have been below them. For such a site, a request for `/stories`
+# means the site, so a proxy must not remove that path.
+LATER_PATHS = ("events", "explore", "live", "messages", "saved", "stories", "tags")
+
+# Variables with the prefix that are not settings: the command line finds the node and the session with them.
+# The password of the mail server must not be shown with the settings.
+NOT_SETTINGS = frozenset(
+    {
+        *("HELIOGRAPH_URL", "HELIOGRAPH_HOME", "HELIOGRAPH_TOKEN", "HELIOGRAPH_DATA"),
+        "HELIOGRAPH_MAIL_PASSWORD",
+    }
+)
+
+
+class SettingsError(Exception):
+    """A setting is invalid. The message names the setting, its source, the problem and a valid value."""
+
+
+def _note(description: str, **bounds: Any) -> Meta:
+    return Meta(description=description, **bounds)
+
+
+Port = Annotated[int, Meta(ge=0, le=65535)]
+Seconds = Annotated[float, Meta(gt=0, le=86400 * 365)]
+Count = Annotated[int, Meta(ge=1)]
+Bytes = Annotated[int, Meta(ge=1)]
+
+
+class Http(Struct, frozen=True, forbid_unknown_fields=True):
+    """The public listener."""
+
+    host: Annotated[str, _note("address to listen on; 127.0.0.1 accepts only this machine")] = "127.0.0.1"
+    port: Annotated[Port, _note("TCP port; 0 selects a free one")] = 8000
+    public_url: Annotated[
+        str, _note("URL at which clients reach this node, with its path; empty: the host of each request")
+    ] = ""
+    tls_cert: Annotated[str, _note("file with the TLS certificate chain (PEM); empty: plain HTTP")] = ""
+    tls_key: Annotated[str, _note("file with the private key of the certificate (PEM)")] = ""
+    cors_origins: Annotated[
+        tuple[str, ...], _note("origins whose scripts may call the API (CORS), or * for all; comma-separated")
+    ] = ()
+    trusted_proxies: Annotated[
+        tuple[str, ...],
+        _note(
+            "addresses or networks of proxies whose X-Forwarded-For and -Proto are trusted; comma-separated"
+        ),
+    ] = ()
+    processes: Annotated[
+        int, _note("processes that serve requests, at most; 0: one per processor core", ge=0, le=256)
+    ] = 0
+    connections_max: Annotated[Count, _note("open connections; further ones get 503 and are closed")] = 10_000
+    connections_per_address_max: Annotated[
+        int, _note("open connections per address (IPv6: per /64), except trusted proxies; 0: no limit", ge=0)
+    ] = 0
+    event_streams_max: Annotated[
+        Count, _note("clients that get live events, besides connections_max; further ones get 503")
+    ] = 10_000
+    header_bytes_max: Annotated[
+        int, _note("bytes of a request's headers; larger ones get 431", ge=1024, le=MIB)
+    ] = 32 * KIB
+    json_bytes_max: Annotated[Bytes, _note("bytes of a JSON body; larger ones get 413")] = MIB
+    header_s: Annotated[
+        Seconds, _note("seconds until all headers of a request must have arrived, from its first byte")
+    ] = 10.0
+    idle_s: Annotated[Seconds, _note("seconds that a connection may be idle between requests")] = 60.0
+    handshake_s: Annotated[Seconds, _note("seconds for a TLS handshake")] = 10.0
+    body_stall_s: Annotated[
+        Seconds, _note("seconds in which body_stall_bytes of a body must arrive; otherwise 408")
+    ] = 10.0
+    body_stall_bytes: Annotated[
+        Bytes, _note("bytes of a body that must arrive every body_stall_s seconds")
+    ] = 8 * KIB
+    send_stall_s: Annotated[
+        Seconds, _note("seconds in which a client must receive 64 KiB of a response, or it is disconnected")
+    ] = 30.0
+    ready_delay_s: Annotated[
+        float,
+        _note("seconds at shutdown from the first 503 of /readyz until the listener closes", ge=0, le=600),
+    ] = 0.0
+    graceful_s: Annotated[Seconds, _note("seconds that running requests may take to finish at shutdown")] = (
+        30.0
+    )
+
+    @property
+    def path(self) -> str:
+        """The path of `public_url`, such as `/photos`; empty if it has none."""
+        _, _, after = self.public_url.partition("://")
+        _, slash, path = after.partition("/")
+        return (slash + path).rstrip("/")
+
+    def within(self, path: str) -> str:
+        """Return a request's path without that of `public_url`, which some proxies remove and others do
+        not."""
+        return path[len(self.path) :] if self.path and path.startswith(self.path + "/") else path
+
+
+class Admin(Struct, frozen=True, forbid_unknown_fields=True):
+    """The admin listener, for metrics and the operator's commands."""
+
+    host: Annotated[
+        str, _note("address to listen on; only a token protects it otherwise, so keep it local")
+    ] = "127.0.0.1"
+    port: Annotated[Port, _note("TCP port; 0 selects a free one")] = 8001
+
+
+class Cluster(Struct, frozen=True, forbid_unknown_fields=True):
+    """The peer listener, for the other nodes of a cluster. A single node does not open it."""
+
+    host: Annotated[str, _note("address to listen on for other nodes")] = "127.0.0.1"
+    port: Annotated[Port, _note("TCP port for other nodes; 0 selects a free one at each start")] = 8002
+    advertise: Annotated[
+        str, _note("HOST:PORT at which other nodes reach this one; empty: cluster.host and cluster.port")
+    ] = ""
+    zone: Annotated[
+        str,
+        _note("name for what fails as a whole, such as a rack or a building; voters are spread over zones"),
+    ] = ""
+    edge: Annotated[
+        bool,
+        _note("join as an edge node, which serves readers but has no votes and only a cache of photos"),
+    ] = False
+    weight: Annotated[
+        int,
+        _note("this node's share of voters and leaders, relative to the weights of others", ge=1, le=10_000),
+    ] = 100
+
+
+class Kafka(Struct, frozen=True, forbid_unknown_fields=True):
+    """The listener for clients of Apache Kafka, which read and write topics."""
+
+    enabled: Annotated[bool, _note("accept clients that speak Kafka's protocol")] = False
+    host: Annotated[str, _note("address to listen on; 127.0.0.1 accepts only this machine")] = "127.0.0.1"
+    port: Annotated[Port, _note("TCP port; 0 selects a free one")] = 9092
+    advertise: Annotated[
+        str, _note("HOST:PORT at which clients reach this node; empty: kafka.host and kafka.port")
+    ] = ""
+    tls_cert: Annotated[str, _note("file with the TLS certificate chain (PEM); empty: no TLS")] = ""
+    tls_key: Annotated[str, _note("file with the private key of the certificate (PEM)")] = ""
+    connections_max: Annotated[
+        Count, _note("open connections, half of them from one address; further ones are closed")
+    ] = 1000
+
+
+class Storage(Struct, frozen=True, forbid_unknown_fields=True):
+    """The data directory."""
+
+    shards: Annotated[
+        int, _note("LMDB environments, a power of two; fixed when the data directory is created", ge=1, le=64)
+    ] = 2
+    map_bytes: Annotated[
+        int, _note("bytes that a shard may grow to; this reserves address space, not disk space", ge=16 * MIB)
+    ] = 64 * GIB
+    quota_bytes: Annotated[
+        int, _note("bytes of data at which writes get 507; 0: no quota, only the reserve applies", ge=0)
+    ] = 0
+    reserve_bytes: Annotated[
+        int, _note("bytes to leave free on the disk, so that deletes work when it is full", ge=0)
+    ] = 512 * MIB
+    segment_bytes: Annotated[
+        int, _note("bytes of a journal segment; a larger batch of writes gets a larger one", ge=MIB)
+    ] = 64 * MIB
+    commit_delay_ms: Annotated[
+        int,
+        _note("milliseconds that a transaction may stay open under load before it commits", ge=0, le=1000),
+    ] = 50
+    commit_rows: Annotated[Count, _note("rows after which a transaction commits at once")] = 20_000
+    cache_bytes: Annotated[
+        int,
+        _note("bytes of photos cached from other nodes; 0: a tenth of the disk, half on an edge node", ge=0),
+    ] = 0
+
+
+class Media(Struct, frozen=True, forbid_unknown_fields=True):
+    """Photos: limits on their size and on the cost of decoding them."""
+
+    photo_bytes_max: Annotated[
+        Bytes, _note("bytes of an uploaded photo; photos above 64 MiB are never decoded")
+    ] = 64 * MIB
+    video_bytes_max: Annotated[Bytes, _note("bytes of an uploaded video; at most 8 GiB can be stored")] = (
+        4 * GIB
+    )
+    account_bytes_max: Annotated[
+        int, _note("bytes of the photos, videos and unfinished uploads of an account; 0: no limit", ge=0)
+    ] = 0
+    unfinished_uploads_max: Annotated[
+        Count, _note("unfinished resumable uploads of an account; they expire after a day")
+    ] = 100
+    workers: Annotated[
+        int, _note("worker processes that decode photos; 0: one per CPU core", ge=0, le=256)
+    ] = 0
+    job_memory_bytes: Annotated[int, _note("bytes of address space of a worker process", ge=256 * MIB)] = (
+        5 * GIB // 2
+    )
+    job_cpu_s: Annotated[Seconds, _note("seconds of CPU time for a job")] = 20.0
+    job_still_s: Annotated[Seconds, _note("seconds without any CPU time after which a worker is killed")] = (
+        60.0
+    )
+    job_attempts_max: Annotated[
+        int, _note("attempts at a job before it becomes a dead letter", ge=1, le=20)
+    ] = 3
+    job_backoff_s: Annotated[
+        Seconds, _note("seconds before the second attempt at a job; doubles with each further one")
+    ] = 10.0
+    upload_expiry_s: Annotated[Seconds, _note("seconds that an upload URL is valid")] = 900.0
+    photo_wait_s: Annotated[Seconds, _note("seconds that POST /v1/photos waits for the variants")] = 1.5
+
+
+class Feed(Struct, frozen=True, forbid_unknown_fields=True):
+    """The feed cache."""
+
+    cache_bytes: Annotated[int, _note("bytes of memory for merged feeds; 0 disables the cache", ge=0)] = (
+        64 * MIB
+    )
+    rows_bytes: Annotated[
+        int, _note("bytes of memory for rows that feed pages read often; 0 disables this cache", ge=0)
+    ] = 48 * MIB
+    pull_above: Annotated[Count, _note("has no effect, and is accepted so that old settings still work")] = (
+        1000
+    )
+
+
+class Accounts(Struct, frozen=True, forbid_unknown_fields=True):
+    """Sessions and passwords."""
+
+    access_token_s: Annotated[Seconds, _note("seconds that an access token is valid")] = 900.0
+    refresh_token_s: Annotated[Seconds, _note("seconds that an unused refresh token is valid")] = 30 * 86400.0
+    refresh_reuse_s: Annotated[
+        Seconds, _note("seconds in which a used refresh token works a second time")
+    ] = 30.0
+    admin_session_s: Annotated[
+        Seconds, _note("seconds after signing in during which /v1/admin may be used")
+    ] = 3600.0
+    argon2_memory_kib: Annotated[
+        int, _note("KiB of memory for hashing a password (RFC 9106); existing hashes keep their value", ge=64)
+    ] = 65_536
+    argon2_passes: Annotated[int, _note("passes over the memory of a password hash", ge=1, le=100)] = 3
+    argon2_lanes: Annotated[
+        int, _note("lanes of a password hash, which could be computed in parallel", ge=1, le=8)
+    ] = 4
+    argon2_parallel_max: Annotated[
+        Count, _note("password hashes computed at once; each takes 64 MiB and 0.1 s of CPU time")
+    ] = 2
+    argon2_queue_max: Annotated[Count, _note("sign-ins that may wait for a hash; further ones get 503")] = 64
+    token_cache_entries: Annotated[
+        Count, _note("verified access tokens kept in memory, to save signature checks")
+    ] = 50_000
+
+
+class Mail(Struct, frozen=True, forbid_unknown_fields=True):
+    """The mail server (SMTP) that delivers the site's mails. The password is in a file, or in the environment
+    variable HELIOGRAPH_MAIL_PASSWORD."""
+
+    host: Annotated[str, _note("name or address of the mail server; empty: the site sends no mails")] = ""
+    port: Annotated[int, _note("TCP port of the mail server", ge=1, le=65535)] = 587
+    security: Annotated[
+        Literal["starttls", "tls", "none"],
+        _note("starttls (usual on port 587), tls (port 465), or none for a server in your own network"),
+    ] = "starttls"
+    user: Annotated[str, _note("user name at the mail server; empty: no sign-in")] = ""
+    password_file: Annotated[str, _note("file whose first line is the password of mail.user")] = ""
+    sender: Annotated[str, _note("address from which the mails come; bounces are sent to it")] = ""
+
+
+class Limits(Struct, frozen=True, forbid_unknown_fields=True):
+    """Rate limits: a number of requests in a window of seconds, per user and per address (IPv6: per /64)."""
+
+    sign_up_count: Annotated[
+        Count,
+        _note("accounts created per address in sign_up_window_s; a school or club may share an address"),
+    ] = 60
+    sign_up_window_s: Annotated[Seconds, _note("seconds in the window of sign_up_count")] = 3600.0
+    sign_in_count: Annotated[Count, _note("sign-ins per name and address in sign_in_window_s")] = 10
+    sign_in_window_s: Annotated[Seconds, _note("seconds in the window of sign_in_count")] = 60.0
+    writes_count: Annotated[Count, _note("writes in writes_window_s")] = 300
+    writes_window_s: Annotated[Seconds, _note("seconds in the window of writes_count")] = 300.0
+    uploads_count: Annotated[Count, _note("uploads in uploads_window_s")] = 100
+    uploads_window_s: Annotated[Seconds, _note("seconds in the window of uploads_count")] = 3600.0
+    imports_count: Annotated[Count, _note("requests with imported files or posts in imports_window_s")] = (
+        50_000
+    )
+    imports_window_s: Annotated[Seconds, _note("seconds in the window of imports_count")] = 86400.0
+    reads_count: Annotated[Count, _note("reads in reads_window_s")] = 3000
+    reads_window_s: Annotated[Seconds, _note("seconds in the window of reads_count")] = 300.0
+    topic_writes_count: Annotated[
+        Count, _note("requests that write records to topics, in topic_writes_window_s")
+    ] = 6000
+    topic_writes_window_s: Annotated[Seconds, _note("seconds in the window of topic_writes_count")] = 60.0
+    topic_reads_count: Annotated[
+        Count, _note("requests that read records of topics, in topic_reads_window_s")
+    ] = 6000
+    topic_reads_window_s: Annotated[Seconds, _note("seconds in the window of topic_reads_count")] = 60.0
+    entries_max: Annotated[
+        Count, _note("users and addresses kept in memory; the least recently seen are dropped")
+    ] = 100_000
+
+
+class Moderation(Struct, frozen=True, forbid_unknown_fields=True):
+    """Decisions of moderators, floods of sign-ups, limits for new accounts, and the classifier."""
+
+    appeal_days: Annotated[
+        float,
+        _note("days in which a decision can be appealed; removed posts are deleted afterwards", ge=0, le=365),
+    ] = 30.0
+    flood_accounts: Annotated[
+        int,
+        _note(
+            "sign-ups without an invitation in flood_window_s above which all are limited; 0: no limit",
+            ge=0, le=300,
+        ),
+    ] = 250  # fmt: skip
+    flood_window_s: Annotated[Seconds, _note("seconds in the window of flood_accounts")] = 600.0
+    new_account_days: Annotated[
+        float,
+        _note("days in which accounts made without an invitation have limits; 0: none", ge=0, le=365),
+    ] = 0.0
+    new_account_posts: Annotated[int, _note("posts of a new account in a day", ge=0)] = 50
+    new_account_comments: Annotated[int, _note("comments of a new account in a day", ge=0)] = 50
+    new_account_follows: Annotated[int, _note("accounts that a new one can follow in a day", ge=0)] = 100
+    new_account_links: Annotated[int, _note("links in the texts of a new account in a day", ge=0)] = 5
+    classifier_url: Annotated[
+        str,
+        _note("URL of your own program that looks at new photos; empty: none", pattern=r"^(https?://\S+)?$"),
+    ] = ""
+    classifier_timeout_s: Annotated[Seconds, _note("seconds in which that program must respond")] = 10.0
+    classifier_model: Annotated[str, _note("file of a local model (ONNX) that looks at new photos")] = ""
+    classifier_labels: Annotated[
+        tuple[Annotated[str, Meta(pattern=r"^[^=/]+(=(0|1|[01]\.[0-9]+)(/[a-z_]+)?)?$")], ...],
+        _note("the model's results in their order, as NAME or NAME=THRESHOLD/CATEGORY; comma-separated"),
+    ] = ()
+    classifier_size: Annotated[int, _note("pixels of the square that the model gets", ge=8, le=2048)] = 224
+    classifier_values: Annotated[
+        Literal["0..1", "-1..1", "0..255"], _note("what black and white are for the model")
+    ] = "0..1"
+
+    @property
+    def has_classifier(self) -> bool:
+        return bool(self.classifier_url or self.classifier_model)
+
+
+class Outgoing(Struct, frozen=True, forbid_unknown_fields=True):
+    """Requests to servers that users name. They may only have public addresses, and must use HTTPS."""
+
+    allowed_hosts: Annotated[
+        tuple[Annotated[str, Meta(pattern=r"^[^\s/@]+$")], ...],
+        _note("HOST or HOST:PORT that may be in your own network, and without HTTPS; comma-separated"),
+    ] = ()
+    fetch_photos: Annotated[
+        bool, _note("fetch photos for people who import an archive that only links to them (Pixelfed)")
+    ] = True
+    webhooks_per_account: Annotated[
+        int, _note("webhooks that a user may have; admins may always have 100", ge=0, le=100)
+    ] = 10
+
+
+class Topics(Struct, frozen=True, forbid_unknown_fields=True):
+    """Topics, the event log for programs."""
+
+    creators: Annotated[Literal["everyone", "moderators", "admins"], _note("who may create topics")] = (
+        "everyone"
+    )
+    topics_per_account_max: Annotated[int, _note("topics of an account", ge=0)] = 20
+    topic_bytes_max: Annotated[
+        int, _note("bytes of records that all topics of an account may keep together", ge=MIB)
+    ] = 4 * GIB
+
+
+class Logs(Struct, frozen=True, forbid_unknown_fields=True):
+    """Logs, which are written to stderr."""
+
+    format: Annotated[Literal["json", "console"], _note("json for programs, console for people")] = "json"
+    level: Annotated[Literal["debug", "info", "warning", "error"], _note("lowest level that is written")] = (
+        "info"
+    )
+
+
+class Settings(Struct, frozen=True):
+    """All sections."""
+
+    http: Http = Http()
+    admin: Admin = Admin()
+    cluster: Cluster = Cluster()
+    kafka: Kafka = Kafka()
+    storage: Storage = Storage()
+    media: Media = Media()
+    feed: Feed = Feed()
+    accounts: Accounts = Accounts()
+    mail: Mail = Mail()
+    limits: Limits = Limits()
+    moderation: Moderation = Moderation()
+    outgoing: Outgoing = Outgoing()
+    topics: Topics = Topics()
+    logs: Logs = Logs()
+    sources: dict[str, str] = {}  # key such as `http.port` → source of its value; defaults are absent
+
+
+class Row(Struct, frozen=True):
+    """One line of `heliograph config show`."""
+
+    key: str
+    value: Any
+    source: str
+    default: Any
+    meaning: str
+
+
+SECTIONS: dict[str, type[Struct]] = {
+    name: kind
+    for name, kind in get_type_hints(Settings).items()
+    if isinstance(kind, type) and name != "sources"
+}
+HINTS: dict[str, Any] = {
+    f"{section}.{key}": hint
+    for section, kind in SECTIONS.items()
+    for key, hint in get_type_hints(kind, include_extras=True).items()
+}
+DEFAULTS: dict[str, Any] = {
+    key: getattr(SECTIONS[key.partition(".")[0]](), key.partition(".")[2]) for key in HINTS
+}
+
+
+def load(
+    *, flags: Iterable[str] = (), environment: Mapping[str, str] | None = None, config: Path | None = None
+) -> Settings:
+    """Load the settings from `KEY=VALUE` flags, environment variables (by default those of the process) and a
+    TOML file.
+
+    Raises SettingsError for the first invalid value.
+    """
+    found: dict[str, tuple[Any, str]] = {}
+    if config is not None:
+        found.update(_from_file(config))
+    found.update(_from_environment(os.environ if environment is None else environment))
+    found.update(_from_flags(flags))
+    values: dict[str, dict[str, Any]] = {section: {} for section in SECTIONS}
+    for key, (value, source) in found.items():
+        section, _, name = key.partition(".")
+        values[section][name] = _checked(key, value, source)
+    if public_url := values["http"].get("public_url"):
+        values["http"]["public_url"] = _as_browsers_write(public_url)
+    sections: dict[str, Any] = {section: kind(**values[section]) for section, kind in SECTIONS.items()}
+    settings = Settings(**sections, sources={key: source for key, (_, source) in found.items()})
+    _check_together(settings)
+    return settings
+
+
+def describe(settings: Settings) -> list[Row]:
+    """Return all settings with value, source, default and description, in the order of this module."""
+    rows = []
+    for key, hint in HINTS.items():
+        section, _, name = key.partition(".")
+        value = getattr(getattr(settings, section), name)
+        rows.append(Row(key, value, settings.sources.get(key, "default"), DEFAULTS[key], _meaning(hint)))
+    return rows
+
+
+def variable(key: str) -> str:
+    """Return the environment variable of a setting: `http.port` → `HELIOGRAPH_HTTP_PORT`."""
+    return ENVIRONMENT_PREFIX + key.replace(".", "_").upper()
+
+
+def _from_file(path: Path) -> dict[str, tuple[Any, str]]:
+    try:
+        tables = tomllib.loads(decode(path.read_bytes()))
+    except OSError as error:
+        raise SettingsError(f"--config {path}: cannot be read: {error.strerror}") from error
+    except (tomllib.TOMLDecodeError, NotText) as error:
+        raise SettingsError(f"--config {path}: not TOML: {error}") from error
+    found = {}
+    for section, table in tables.items():
+        if section not in SECTIONS or not isinstance(table, dict):
+            raise SettingsError(f"{path}: [{section}] is not a section; there are {', '.join(SECTIONS)}")
+        for name, value in table.items():
+            key = f"{section}.{name}"
+            _known(key, str(path))
+            found[key] = (value, str(path))
+    return found
+
+
+def _from_environment(environment: Mapping[str, str]) -> dict[str, tuple[Any, str]]:
+    keys = {variable(key): key for key in HINTS}
+    found: dict[str, tuple[Any, str]] = {}
+    for name, value in environment.items():
+        if not name.startswith(ENVIRONMENT_PREFIX) or name in NOT_SETTINGS:
+            continue
+        if name not in keys:
+            raise SettingsError(f"{name}: no such setting{_nearest(name, keys)}")
+        found[keys[name]] = (value, name)
+    return found
+
+
+def _from_flags(flags: Iterable[str]) -> dict[str, tuple[Any, str]]:
+    found: dict[str, tuple[Any, str]] = {}
+    for flag in flags:
+        key, equals, value = flag.partition("=")
+        if not equals:
+            raise SettingsError(f"--set {flag}: write it as SECTION.KEY=VALUE, for example http.port=8000")
+        _known(key.strip(), f"--set {flag}")
+        found[key.strip()] = (value, "--set")
+    return found
+
+
+def _known(key: str, source: str) -> None:
+    if key not in HINTS:
+        raise SettingsError(f"{source}: {key}: no such setting{_nearest(key, HINTS)}")
+
+
+def _nearest(wrong: str, right: Iterable[str]) -> str:
+    # Imported here because only errors need it.
+    from difflib import get_close_matches
+
+    close = get_close_matches(wrong, list(right), n=1)
+    return f"; did you mean {close[0]}?" if close else "; `heliograph config show` lists them"
+
+
+def _checked(key: str, value: Any, source: str) -> Any:
+    """Convert `value` to the type of `key`. A list may be text with commas."""
+    hint = HINTS[key]
+    kind = _plain(hint)
+    if get_origin(kind) is tuple and isinstance(value, str):
+        value = [item.strip() for item in value.split(",") if item.strip()]
+    try:
+        if kind is float and isinstance(value, str):
+            value = float(value)
+        return msgspec.convert(value, hint, strict=not isinstance(value, str))
+    except (msgspec.ValidationError, ValueError) as error:
+        reason = str(error).removesuffix(" - at `$`")
+        raise SettingsError(
+            f"{key}: {value!r} (from {source}) is not allowed: {reason}; "
+            f"it is {_meaning(hint)} (default {DEFAULTS[key]!r})"
+        ) from error
+
+
+def _check_together(settings: Settings) -> None:
+    """Check values that depend on each other, and those whose type does not say enough."""
+    http = settings.http
+    if bool(http.tls_cert) != bool(http.tls_key):
+        given, lacking = ("tls_cert", "tls_key") if http.tls_cert else ("tls_key", "tls_cert")
+        source = settings.sources.get(f"http.{given}", "default")
+        raise SettingsError(
+            f"http.{given} (from {source}) is set without http.{lacking}; TLS needs both files"
+        )
+    if http.public_url:
+        _check_public_url(http, settings.sources.get("http.public_url", "default"))
+    shards = settings.storage.shards
+    if shards & (shards - 1):
+        source = settings.sources.get("storage.shards", "default")
+        raise SettingsError(
+            f"storage.shards: {shards} (from {source}) is not a power of two such as 2, 4 or 8"
+        )
+    _check_advertised(settings, "cluster.advertise", settings.cluster.advertise, "a.example:8002")
+    _check_kafka(settings)
+    _check_networks(settings)
+    _check_mail(settings)
+
+
+def _check_advertised(settings: Settings, key: str, address: str, example: str) -> None:
+    host, colon, port = address.rpartition(":")
+    if address and not (
+        host and colon and port.isascii() and port.isdecimal() and len(port) < 6 and 0 < int(port) < 2**16
+    ):
+        source = settings.sources.get(key, "default")
+        raise SettingsError(f"{key}: {address!r} (from {source}) is not HOST:PORT, such as {example}")
+
+
+def _check_kafka(settings: Settings) -> None:
+    kafka = settings.kafka
+    _check_advertised(settings, "kafka.advertise", kafka.advertise, "a.example:9092")
+    if bool(kafka.tls_cert) != bool(kafka.tls_key):
+        raise SettingsError("kafka.tls_cert and kafka.tls_key: TLS needs both files")
+    if kafka.enabled and not kafka.advertise and kafka.host in ("0.0.0.0", "::"):
+        raise SettingsError(
+            f"kafka.host: clients cannot connect to {kafka.host}; set kafka.advertise to the HOST:PORT at "
+            "which they reach this node"
+        )
+
+
+def _check_mail(settings: Settings) -> None:
+    """Mails contain links, which must not depend on the `Host` that a client sends."""
+    mail, source = settings.mail, settings.sources.get("mail.host", "default")
+    if not mail.host:
+        return
+    if not re.fullmatch(r"[^@\s<>]+@[^@\s<>]+", mail.sender, re.ASCII):
+        raise SettingsError(
+            f"mail.host (from {source}) is set, but mail.sender is {mail.sender!r} and not an address "
+            "such as photos@example.org"
+        )
+    if not settings.http.public_url:
+        raise SettingsError(
+            f"mail.host (from {source}) is set without http.public_url, which links in mails begin with"
+        )
+
+
+def _as_browsers_write(url: str) -> str:
+    """The URL with its scheme and host in lower case and ASCII, and without the usual port. Cookies, forms
+    and the content security policy depend on this form."""
+    scheme, separator, rest = url.strip().partition("://")
+    authority, slash, path = rest.partition("/")
+    scheme = scheme.lower()
+    authority = authority.lower().removesuffix({"http": ":80", "https": ":443"}.get(scheme, ""))
+    if not authority.isascii():
+        # Imported here because few hosts need it.
+        import idna
+
+        host, colon, port = authority.partition(":")
+        try:
+            authority = idna.encode(host, uts46=True).decode() + colon + port
+        except idna.IDNAError:
+            return url  # is rejected
+    return scheme + separator + authority + slash + path
+
+
+def _check_public_url(http: Http, source: str) -> None:
+    from urllib.parse import urlsplit
+
+    wrong = f"http.public_url: {http.public_url!r} (from {source})"
+    try:
+        parts = urlsplit(http.public_url)
+        whole = parts.scheme in ("http", "https") and parts.hostname and parts.port != 0
+    except ValueError:
+        whole = False
+    if not whole or not parts.netloc.isascii() or parts.username is not None or parts.query or parts.fragment:
+        raise SettingsError(
+            f"{wrong} is not a URL such as https://photos.example or https://example.org/photos"
+        )
+    if not re.fullmatch(r"(/[\w.~-]*[\w~-][\w.~-]*)*", http.path, re.ASCII):
+        raise SettingsError(f"{wrong}: the path may only contain letters, digits and . _ ~ - between slashes")
+    first = http.path.split("/")[1:2]
+    if first and first[0] in OWN_PATHS:
+        raise SettingsError(f"{wrong}: Heliograph itself uses /{first[0]}; choose another path")
+
+
+def _check_networks(settings: Settings) -> None:
+    from ipaddress import ip_network
+
+    for proxy in settings.http.trusted_proxies:
+        try:
+            ip_network(proxy, strict=False)
+        except ValueError as error:
+            source = settings.sources.get("http.trusted_proxies", "default")
+            raise SettingsError(
+                f"http.trusted_proxies: {proxy!r} (from {source}) is not an address or a network (10.0.0.0/8)"
+            ) from error
+
+
+def _plain(hint: Any) -> Any:
+    while get_origin(hint) is Annotated:
+        hint = get_args(hint)[0]
+    return hint
+
+
+def _meaning(hint: Any) -> str:
+    return next(
+        note.description for note in get_args(hint)[1:] if isinstance(note, Meta) and note.description
+    )

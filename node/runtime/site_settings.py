@@ -1,0 +1,315 @@
+"""The site's settings: its name, its texts, who may sign up, and how it looks.
+
+Short settings are cluster settings, stored by the meta group. The texts and the logo are rows of
+SITE_PARTITION (`node.social.site_texts`, `site_logo`); a cluster setting names their newest version, so that
+all caches notice a change.
+"""
+
+from functools import partial
+from typing import Final, Literal
+
+import msgspec
+
+from cluster.members import meta
+from cluster.members.meta_rows import SETTINGS, SettingKey
+from cluster.partition.commands import Refused
+from cluster.partition.keys import META_PARTITION
+from node.runtime.database import Database, Reads
+from node.social import audit, site_texts, validation
+from node.social.audit import Periods
+from node.social.feature_levels import Level
+from node.social.keys import SITE_PARTITION
+from node.social.records import NAMES
+from node.social.validation import INVITATIONS_EACH_MAX
+from storage.ids import IdError, parse_id
+from storage.rows import Reader
+
+NAME_MAX: Final = 60  # characters
+RULES_MAX: Final = 4000  # characters of rules that are sent with the other settings
+QUESTION_MAX: Final = 500
+WELCOME_MAX: Final = 2000
+SHOWN_MAX: Final = 12  # posts on the front page
+DAY_MS: Final = 24 * 3600 * 1000
+ADDRESSES_DAYS: Final = audit.ADDRESSES_KEPT_MS // DAY_MS  # unless an admin has changed it
+KEPT_DAYS_MAX: Final = 3650
+
+SignUpMode = Literal["open", "invitation", "approval", "closed"]
+OPEN: Final = "open"
+INVITATION: Final = "invitation"
+APPROVAL: Final = "approval"
+CLOSED: Final = "closed"
+MODES: Final[tuple[SignUpMode, ...]] = (OPEN, INVITATION, APPROVAL, CLOSED)
+
+Colours = Literal["sun", "sea", "wood"]
+COLOURS: Final[tuple[Colours, ...]] = ("sun", "sea", "wood")  # `style.css` has a palette for each
+
+FrontPage = Literal["newest", "chosen"]
+NEWEST: Final = "newest"
+CHOSEN: Final = "chosen"
+FRONT_PAGES: Final = (NEWEST, CHOSEN)
+
+Readers = Literal["everyone", "members"]
+EVERYONE: Final = "everyone"
+MEMBERS: Final = "members"
+READERS: Final[tuple[Readers, ...]] = (EVERYONE, MEMBERS)
+
+_NAME: Final = "site.name"
+_RULES: Final = "site.rules"  # from versions that had no other texts
+_SIGN_UP: Final = "site.sign_up"
+_READERS: Final = "site.readers"
+_QUESTION: Final = "site.question"
+_INVITATIONS_EACH: Final = "site.invitations_each"
+_COLOURS: Final = "site.colours"
+_WELCOME: Final = "site.welcome"
+_FRONT_PAGE: Final = "site.front_page"
+_POSTS: Final = "site.posts"  # ids, separated by spaces
+_ADDRESSES_DAYS: Final = "site.addresses_days"
+_LOG_DAYS: Final = "site.log_days"
+_DECISIONS_DAYS: Final = "site.decisions_days"
+_TEXTS: Final = "site.texts"  # the number of the newest text
+_LOGO: Final = "site.logo"  # its version in hexadecimal
+
+
+class SiteView(msgspec.Struct, frozen=True):
+    """The `site` of the API."""
+
+    name: str  # empty if the admins have not set one
+    rules: str
+    sign_up: SignUpMode
+    question: str = ""  # for everybody who signs up, if moderators approve new accounts
+    texts: tuple[str, ...] = ()  # names of the texts that the site has
+    minimum_age: int = 0  # years; 0: none
+    texts_version: int = 0  # what a user accepts now
+    accepted_version_min: int = 0  # users who accepted an older version cannot post; 0: nothing to accept
+    invitations_each: int = 0  # people whom each member may invite
+    colours: Colours = "sun"
+    logo: str = ""  # the version in its address
+    welcome: str = ""
+    front_page: FrontPage = NEWEST
+    posts: tuple[str, ...] = ()  # on the front page, if they are chosen
+    readers: Readers = EVERYONE  # who can see public accounts and posts
+    addresses_days: int = ADDRESSES_DAYS  # how long the log contains client addresses
+    log_days: int = 0  # how long its entries are kept; 0: until 10,000 newer ones replace them
+    decisions_days: int = 0  # how long decisions of moderators are kept; 0: the same
+
+
+class SiteChanges(msgspec.Struct, frozen=True):
+    """None leaves a setting as it is, and an empty text deletes it."""
+
+    name: str | None = None
+    rules: str | None = None
+    sign_up: str | None = None
+    question: str | None = None
+    invitations_each: int | None = None
+    colours: str | None = None
+    welcome: str | None = None
+    front_page: str | None = None
+    posts: tuple[str, ...] | None = None
+    logo: str | None = None
+    readers: str | None = None
+    addresses_days: int | None = None
+    log_days: int | None = None
+    decisions_days: int | None = None
+
+    def names(self) -> tuple[str, ...]:
+        return tuple(name for name in self.__struct_fields__ if getattr(self, name) is not None)
+
+
+def view_of(rows: Reader) -> tuple[SiteView, bool]:
+    """The settings, and whether this node has all texts that they name."""
+    setting = partial(_setting, rows)
+    sign_up, newest = setting(_SIGN_UP), int(setting(_TEXTS) or 0)
+    found = site_texts.in_force(rows, SITE_PARTITION)
+    texts = {name: row.text for name, (_, row) in found.texts.items()}
+    # A value that a later version has set is unknown here. Sign-up is then closed, which is safe.
+    mode: SignUpMode = next((known for known in MODES if known == (sign_up or OPEN)), CLOSED)
+    view = SiteView(
+        name=setting(_NAME),
+        rules=texts.get(site_texts.RULES, setting(_RULES)),
+        sign_up=mode,
+        question=setting(_QUESTION),
+        texts=tuple(name for name in site_texts.PAGES if texts.get(name)),
+        minimum_age=int(texts.get(site_texts.MINIMUM_AGE) or 0),
+        texts_version=found.newest,
+        accepted_version_min=found.important,
+        invitations_each=int(setting(_INVITATIONS_EACH) or 0),
+        colours=next((one for one in COLOURS if one == setting(_COLOURS)), COLOURS[0]),
+        logo=setting(_LOGO),
+        welcome=setting(_WELCOME),
+        front_page=CHOSEN if setting(_FRONT_PAGE) == CHOSEN else NEWEST,
+        posts=tuple(setting(_POSTS).split()),
+        # An unknown value of a later version can only mean fewer readers.
+        readers=EVERYONE if setting(_READERS) in ("", EVERYONE) else MEMBERS,
+        addresses_days=int(setting(_ADDRESSES_DAYS) or ADDRESSES_DAYS),
+        log_days=int(setting(_LOG_DAYS) or 0),
+        decisions_days=int(setting(_DECISIONS_DAYS) or 0),
+    )
+    return view, found.newest >= newest
+
+
+def retention(rows: Reader) -> Periods:
+    """How long addresses, log entries and decisions are kept."""
+    addresses = int(_setting(rows, _ADDRESSES_DAYS) or ADDRESSES_DAYS)
+    log, decisions = (int(_setting(rows, name) or 0) for name in (_LOG_DAYS, _DECISIONS_DAYS))
+    return Periods(addresses * DAY_MS, log * DAY_MS, decisions * DAY_MS)
+
+
+def _setting(rows: Reader, name: str) -> str:
+    """The value of a cluster setting; empty if it is not set."""
+    row = SETTINGS.get(rows, SettingKey(META_PARTITION, name))
+    return row.value if row else ""
+
+
+class SiteReader:
+    """Reads the site's settings."""
+
+    def __init__(self, database: Reads, partitions: int) -> None:
+        self._reads = database
+        self._partitions = partitions
+        self._view: tuple[int, SiteView] | None = None  # with the version to which it belongs
+
+    def view(self) -> SiteView:
+        """The settings, cached because every page needs them."""
+        version = self._reads.version(META_PARTITION)
+        if self._view is not None and self._view[0] == version:
+            return self._view[1]
+        with self._reads.read() as rows:
+            view, is_complete = view_of(rows)
+        if is_complete:
+            self._view = version, view
+        return view
+
+    def has_accounts(self) -> bool:
+        with self._reads.read() as rows:
+            return any(next(NAMES.scan(rows, one), None) is not None for one in range(self._partitions))
+
+
+class Site(SiteReader):
+    """Also changes the site's settings, on any node. Writes raise the router's errors, and Refused `conflict`
+    while a member of the cluster runs a version without these settings."""
+
+    def __init__(self, database: Database, partitions: int) -> None:
+        super().__init__(database, partitions)
+        self._database = database
+
+    async def current_view(self) -> SiteView:
+        """The settings after waiting for changes made on other nodes, for decisions that depend on them."""
+        await self._database.require_current(META_PARTITION, SITE_PARTITION)
+        return self.view()
+
+    def check_level(self, level: int = Level.SITE) -> None:
+        """Raises Refused `conflict` if a member of the cluster could not apply the commands of this level."""
+        if self._database.router.engine.level < level:
+            raise Refused(
+                "conflict",
+                "a node of this cluster runs an older version without this feature: upgrade all nodes",
+            )
+
+    async def change(self, changes: SiteChanges, by: int = 0) -> None:
+        """Raises Refused `invalid_field`, and then changes nothing."""
+        await self._database.require_current(META_PARTITION, SITE_PARTITION)
+        settings = self._changed(checked_settings(changes))
+        rules = None if changes.rules is None else check_site_rules(changes.rules)
+        is_new = settings.keys() - {_NAME, _SIGN_UP} or changes.sign_up == APPROVAL
+        self.check_level(Level.MODERATION if is_new else Level.SITE)
+        if rules is not None and rules != self.view().rules:
+            if self._database.level >= Level.MODERATION:
+                await self.publish_text(by, site_texts.RULES, rules, important=False)
+            else:
+                settings[_RULES] = rules
+        await self._store(settings)
+
+    def _changed(self, settings: dict[str, str]) -> dict[str, str]:
+        """The settings without those that already have their value: forms send all of them."""
+        with self._database.read() as rows:
+            return {name: value for name, value in settings.items() if value != _setting(rows, name)}
+
+    async def _store(self, settings: dict[str, str]) -> None:
+        for setting, value in settings.items():
+            command = meta.encode(meta.SetSetting(setting, value))
+            await self._database.router.execute(META_PARTITION, command, grows=False)
+        await self._database.visible(META_PARTITION)
+
+    async def publish_text(self, by: int, name: str, text: str, *, important: bool) -> int:
+        """Publish a new version of a text and return its number. An empty text removes it. Raises Refused
+        `invalid_field`."""
+        self.check_level(Level.MODERATION)
+        text = validation.plain_lines(text).strip()
+        site_texts.check_site_text(name, text)
+        command = site_texts.PublishText(by, name, text, important)
+        done = await self._database.do(SITE_PARTITION, command, site_texts.Published)
+        await self._database.visible(SITE_PARTITION)
+        await self._store({_TEXTS: str(done.result.number)})
+        return done.result.number
+
+
+# --- checks --------------------------------------------------------------------------------------------
+def checked_settings(changes: SiteChanges) -> dict[str, str]:
+    """The cluster settings of all changes except the rules. Raises Refused `invalid_field`."""
+    settings: dict[str, str] = {}
+    if changes.name is not None:
+        settings[_NAME] = check_site_name(changes.name)
+    for setting, value, known in (
+        (_SIGN_UP, changes.sign_up, MODES),
+        (_COLOURS, changes.colours, COLOURS),
+        (_FRONT_PAGE, changes.front_page, FRONT_PAGES),
+        (_READERS, changes.readers, READERS),
+    ):
+        if value is not None:
+            if value not in known:
+                name = setting.removeprefix("site.")
+                raise Refused("invalid_field", f"{name}: want one of {', '.join(known)}")
+            settings[setting] = value if value != known[0] else ""
+    if changes.question is not None:
+        settings[_QUESTION] = _check_lines("question", changes.question, QUESTION_MAX)
+    if changes.welcome is not None:
+        settings[_WELCOME] = _check_lines("welcome", changes.welcome, WELCOME_MAX)
+    if changes.invitations_each is not None:
+        if not 0 <= changes.invitations_each <= INVITATIONS_EACH_MAX:
+            raise Refused("invalid_field", f"invitations_each: want 0 to {INVITATIONS_EACH_MAX}")
+        settings[_INVITATIONS_EACH] = str(changes.invitations_each or "")
+    if changes.posts is not None:
+        settings[_POSTS] = " ".join(dict.fromkeys(map(_check_post, changes.posts)))
+        if len(changes.posts) > SHOWN_MAX:
+            raise Refused("invalid_field", f"posts: want at most {SHOWN_MAX} ids")
+    for name, setting, days, usual in (
+        ("addresses_days", _ADDRESSES_DAYS, changes.addresses_days, ADDRESSES_DAYS),
+        ("log_days", _LOG_DAYS, changes.log_days, 0),
+        ("decisions_days", _DECISIONS_DAYS, changes.decisions_days, 0),
+    ):
+        if days is not None:
+            if not 0 <= days <= KEPT_DAYS_MAX:
+                raise Refused("invalid_field", f"{name}: want 0 to {KEPT_DAYS_MAX}")
+            settings[setting] = "" if days == usual else str(days)
+    if changes.logo is not None:
+        settings[_LOGO] = changes.logo
+    return settings
+
+
+def _check_post(id: str) -> str:
+    try:
+        return str(parse_id(id))
+    except IdError as error:
+        raise Refused("invalid_field", f"posts: {error}") from None
+
+
+def check_site_name(name: str) -> str:
+    """The name without surrounding white space. Raises Refused `invalid_field` if it has several lines,
+    control characters or too many characters."""
+    name = name.strip()
+    if len(name) > NAME_MAX or validation.has_control(name):
+        raise Refused("invalid_field", f"name: want one line of at most {NAME_MAX} characters")
+    return name
+
+
+def check_site_rules(rules: str) -> str:
+    """The rules with normalized line ends and tabs. Raises Refused `invalid_field` for control characters and
+    too long a text."""
+    return _check_lines("rules", rules, RULES_MAX)
+
+
+def _check_lines(name: str, text: str, most: int) -> str:
+    text = validation.plain_lines(text).strip()
+    if len(text) > most or validation.has_control(text, lines=True):
+        raise Refused("invalid_field", f"{name}: want at most {most} characters, no control characters")
+    return text

@@ -1,0 +1,165 @@
+"""Requests that a connection answers itself, without the web framework, whose routing and objects take longer
+than a cached page of a feed.
+
+These are requests over HTTP/1 with an ordinary path, if they have no body or a JSON body. Their endpoints,
+checks and response headers are the same as for all other requests, which the framework routes: uploads and
+forms, HTTP/2, paths with escaped characters, and paths without a route.
+"""
+
+import re
+from collections.abc import AsyncIterable, Callable
+from time import perf_counter
+from typing import Any, Final
+
+import msgspec
+
+from node.http.request import Request, Response, size_of
+from node.http.routes import PARAMETER
+from node.runtime.settings import Http
+from node.server import response_rules
+from node.server.endpoints import Endpoint, Observe
+from node.server.http1_parser import RequestHead
+from node.server.request_target import OVERRIDE
+
+# Characters that mean themselves in a path. Slashes are not doubled.
+ORDINARY: Final = re.compile(r"(?:/[A-Za-z0-9._~@!$&'()*+,;=:-]+)+/?|/")
+METHODS: Final = frozenset({"GET", "POST", "PUT", "PATCH", "DELETE"})  # not OPTIONS, because of CORS
+RECENT_PATHS_MAX: Final = 1000  # of each method: thousands of people ask for the same event or post
+RECENT_PATH_MAX: Final = 200  # characters
+CONVERTERS: Final = {"": "([^/]+)", "id": "(0|[1-9][0-9]{0,18})"}  # as in application.py
+
+
+class Found(msgspec.Struct, frozen=True):
+    """The endpoint of a request, and the parameters in its path."""
+
+    endpoint: Endpoint
+    path: str
+    query_string: bytes
+    parameters: dict[str, Any]
+    began: float  # perf_counter
+
+
+class Paths:
+    """The endpoints for one method, by path."""
+
+    def __init__(self) -> None:
+        self._fixed: dict[str, Endpoint] = {}  # without parameters
+        self._patterns: list[str] = []
+        self._named: dict[int, tuple[Endpoint, list[tuple[str, str]]]] = {}  # by group in the pattern
+        self._groups = 1
+        self._pattern: re.Pattern[str] | None = None  # of all paths with parameters; made when first needed
+        self._recent: dict[str, tuple[Endpoint, dict[str, Any]]] = {}  # found by the pattern
+
+    def add(self, endpoint: Endpoint, names: list[tuple[str, str]]) -> None:
+        route = endpoint.route
+        if not names:
+            self._fixed[route.path] = endpoint
+            return
+        literals = PARAMETER.sub("\0", route.path).split("\0")
+        pattern = re.escape(literals[0])
+        for (converter, _), literal in zip(names, literals[1:], strict=True):
+            pattern += CONVERTERS[converter] + re.escape(literal)
+        self._patterns.append(f"({pattern})")
+        self._named[self._groups] = endpoint, names
+        self._groups += 1 + len(names)
+        self._pattern = None
+        self._recent.clear()
+
+    def find(self, path: str) -> tuple[Endpoint, dict[str, Any]] | None:
+        """The endpoint of a path, and its parameters."""
+        endpoint = self._fixed.get(path)
+        if endpoint is not None:
+            return endpoint, {}
+        recent = self._recent.get(path)
+        if recent is not None:
+            return recent
+        if not self._patterns or not ORDINARY.fullmatch(path):
+            return None
+        if self._pattern is None:
+            self._pattern = re.compile("|".join(self._patterns))
+        match = self._pattern.fullmatch(path)
+        if match is None or match.lastindex is None:
+            return None
+        endpoint, names = self._named[match.lastindex]
+        texts = match.groups()[match.lastindex :]
+        values = zip(names, texts, strict=False)
+        found = (
+            endpoint,
+            {name: int(text) if converter == "id" else text for (converter, name), text in values},
+        )
+        if len(path) <= RECENT_PATH_MAX:
+            if len(self._recent) >= RECENT_PATHS_MAX:
+                self._recent.clear()
+            self._recent[path] = found
+        return found
+
+
+class DirectRoutes:
+    """The endpoints of one listener that can be called directly."""
+
+    def __init__(self, http: Http, observe: Observe) -> None:
+        self._http = http
+        self._observe = observe
+        self._paths: dict[bytes, Paths] = {}  # by method
+
+    def add(self, endpoint: Endpoint) -> None:
+        """Add the endpoint if it takes no form or upload, and its parameters are known here."""
+        route = endpoint.route
+        names = PARAMETER.findall(route.path)
+        has_form = route.method != "GET" and (route.tag == "web" or route.upload is not None or route.form)
+        is_known = all(converter in CONVERTERS for converter, _ in names)
+        if route.method in METHODS and is_known and not has_form:
+            self._paths.setdefault(route.method.encode(), Paths()).add(endpoint, names)
+
+    def find(self, head: RequestHead) -> Found | None:
+        """The endpoint that answers a request; None if the web framework must route it."""
+        began = perf_counter()
+        paths = self._paths.get(head.method)
+        if paths is None or head.upgrade or (head.has_body and head.method == b"GET"):
+            return None
+        if head.method == b"POST" and OVERRIDE in dict(head.headers):
+            return None
+        if size_of(head.headers) + len(head.target) > self._http.header_bytes_max:
+            return None
+        target, _, query = head.target.partition(b"?")
+        path = self._http.within(target.decode("latin-1"))
+        found = paths.find(path)
+        return None if found is None else Found(found[0], path, query, found[1], began)
+
+    async def respond(
+        self,
+        found: Found,
+        head: RequestHead,
+        scheme: str,
+        peer: str,
+        body: AsyncIterable[bytes] | None = None,
+        end_turn: Callable[[], None] = lambda: None,
+    ) -> Response:
+        """Call the endpoint. Returns the response as it is sent."""
+        request = Request(
+            found.endpoint.route.method,
+            found.path,
+            query_string=found.query_string,
+            headers=head.headers,
+            parameters=found.parameters,
+            body=body,
+            peer=peer,
+            scheme=scheme,
+            http=self._http,
+            end_turn=end_turn,
+        )
+        return response_rules.finish(request, await self.answer(found.endpoint, request))
+
+    async def answer(self, endpoint: Endpoint, request: Request) -> Response:
+        """Call the endpoint. Reader processes override this."""
+        return await endpoint.respond(request)
+
+    def count_rejection(self) -> None:
+        """Count a read that was rejected because of overload."""
+        self._observe("none", "GET", 503, 0.0)
+
+    def end(self, found: Found, status: int) -> None:
+        """Count the request, whose response was sent. `status` is 499 if the client left before."""
+        self._observe(
+            found.endpoint.route.path, found.endpoint.route.method, status, perf_counter() - found.began
+        )

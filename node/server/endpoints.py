@@ -1,0 +1,54 @@
+"""A route as the server calls it: with the checks before its handler, and its errors as problems."""
+
+from collections.abc import Awaitable, Callable
+
+import msgspec
+
+from node.http.conditions import SAFE
+from node.http.problem_mapping import problem_of
+from node.http.problems import answer
+from node.http.request import Request, Response
+from node.http.routes import Answer, Check, OnProblem, Route
+from node.runtime.database import BEHIND
+from node.runtime.logs import get_logger
+from node.runtime.node import ForMainProcess
+from node.runtime.problems import Problem
+
+log = get_logger("http")
+
+Observe = Callable[[str, str, int, float], None]  # route, method, status, seconds
+Respond = Callable[[Request], Awaitable[Response]]
+
+
+async def check_nothing(_route: Route, _request: Request) -> None:
+    """The check of listeners whose routes need no sign-in and have no rate limits."""
+
+
+def answer_problem(_request: Request, problem: Problem) -> Response:
+    return answer(problem)
+
+
+class Endpoint(msgspec.Struct, frozen=True):
+    """One route of a listener."""
+
+    route: Route
+    handle: Answer
+    check: Check = check_nothing
+    on_problem: OnProblem = answer_problem
+
+    async def respond(self, request: Request) -> Response:
+        """Run the checks and the handler."""
+        try:
+            await self.check(self.route, request)
+            return await self.handle(request)
+        except ForMainProcess:
+            raise
+        except Exception as error:
+            problem = problem_of(error)
+            if problem is None:
+                log.error("request_failed", request_id=request.id, exc_info=error)
+                problem = Problem("internal")
+            elif problem.code == "not_found" and request.is_behind and request.method not in SAFE:
+                # Clients give up after a 404, and only responses to reads can be marked as stale.
+                problem = Problem("unavailable", BEHIND)
+            return self.on_problem(request, problem)

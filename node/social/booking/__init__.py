@@ -1,1 +1,0 @@
-"""Booking of seats: events, their seats, waiting lists and draws."""

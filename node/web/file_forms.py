@@ -1,0 +1,34 @@
+"""Forms with files that work without scripts."""
+
+from collections.abc import Collection
+
+from node.http.bodies import Field, FileChunk, FileStart, form
+from node.http.request import Request
+from node.runtime.problems import Problem
+from node.web.shell import StaleForm, Web
+
+
+async def session_upload(
+    web: Web, request: Request, back: str, action: str, *, files: Collection[str], bytes_max: int
+) -> tuple[dict[str, str], dict[str, bytes]]:
+    """The texts and the files of a form that a page of this session sent, up to `bytes_max`. A file that was
+    not chosen is empty. Raises StaleForm for any other form, and Problem."""
+    fields: dict[str, str] = {}
+    received: dict[str, bytes] = {}
+    name, chunks = "", list[bytes]()
+    async for event in form(request, bytes_max, files=files):
+        match event:
+            case Field():
+                fields[event.name] = event.value
+            case FileStart():
+                name, chunks = event.name, []
+                received[name] = b""
+            case FileChunk():
+                chunks.append(event.data)
+            case _:
+                received[name] = b"".join(chunks)
+    try:
+        web.cookies.check(request, f"session:{request.session.session}", fields.get("csrf", ""))
+    except Problem:
+        raise StaleForm(back, action) from None
+    return fields, received

@@ -1,0 +1,146 @@
+"""Renders pages as HTML, from templates and cached pieces.
+
+Templates escape everything except what was rendered here (`Markup`). Those of a feature are in its folder
+`templates`, and their names are unique among all folders.
+"""
+
+import re
+from collections.abc import Mapping, Sequence
+from functools import partial
+from pathlib import Path
+from typing import Any, Final
+
+import msgspec
+from jinja2 import Environment, FileSystemLoader, StrictUndefined
+from markupsafe import Markup
+
+from node.runtime.byte_cache import ByteCache
+from node.social.audiences import BY_NAME
+from node.web.assets import Assets
+from node.web.i18n import Catalogue, Words
+from node.web.packing import Piece
+from node.web.text_links import linked
+
+_NODE: Final = Path(__file__).parents[1]
+FOLDERS: Final = (_NODE / "web" / "templates", *sorted(_NODE.glob("*/*/templates")))
+KEPT_BYTES_MAX: Final = 32 << 20  # of cached posts: about 5,000
+ENTRY_BYTES: Final = 250  # of a cached post, besides its plain and its compressed text
+HUES: Final = 6  # colours of avatars without a picture
+REQUESTS_COUNTED_MAX: Final = 99  # follow requests; more are shown as "99+"
+DESCRIPTION_MAX: Final = 200  # characters, for OpenGraph
+LINKS_KEPT_MAX: Final = 16  # languages and logos; a logo rarely changes
+MARK: Final = "<!--piece {}-->"  # where a piece is inserted; escaped user text cannot contain it
+_MARKED: Final = re.compile(MARK.format(r"(\w+)"))
+# The modules of a feed, most of which every page needs. Naming them lets the browser load all at once.
+MODULES: Final = (
+    "addresses.js", "announce.js", "api.js", "device.js", "dom.js", "keys.js", "likes.js", "newcomer.js",
+    "pager.js", "photo_feed.js", "photo_post.js", "problems.js", "signed.js", "times.js", "way_back.js",
+    "words.js",
+)  # fmt: skip
+
+
+class OpenGraph(msgspec.Struct, frozen=True):
+    """What other sites show of a page (ogp.me). Only public pages have it."""
+
+    type: str
+    title: str
+    description: str
+    url: str
+    image: str | None = None
+    width: int = 0
+    height: int = 0
+    alt: str = ""
+
+
+class Pages:
+    """Renders all HTML. One task owns it.
+
+    `root` is the path of `http.public_url`, or empty. Templates write every address of this site as
+    `{{ href("/people") }}`, which adds it; scripts use the same function in `static/addresses.js`. Routes and
+    the API's paths do not contain it.
+    """
+
+    def __init__(self, assets: Assets, catalogue: Catalogue, root: str = "") -> None:
+        self.root = root
+        self.assets = assets
+        self.catalogue = catalogue
+        self.kept: ByteCache[Piece] = ByteCache(KEPT_BYTES_MAX)
+        environment = Environment(
+            loader=FileSystemLoader(FOLDERS), autoescape=True, undefined=StrictUndefined, trim_blocks=True,
+            lstrip_blocks=True, auto_reload=False,
+        )  # fmt: skip
+        environment.filters.update(
+            linked=partial(linked, root=root), hue=lambda user_id: int(user_id) % HUES,
+            initial=lambda name: name[:1].upper(), date=lambda written: written[:10],
+        )  # fmt: skip
+        environment.globals.update(
+            href=self.href, asset=lambda name: self.href(assets.url(name)), modules=MODULES, bare=False,
+            asking_counted=REQUESTS_COUNTED_MAX, audience_names=BY_NAME,
+        )  # fmt: skip
+        self.environment = environment  # features add their filters and globals
+        # Parts that all pages of a language share are rendered once: they are half of a template's work.
+        self._links: dict[tuple[str, str], Piece] = {}  # by language and logo
+        self._sprite = Piece(environment.get_template("icons.svg").render().encode())
+
+    def href(self, path: str) -> str:
+        """The address of a page or file of this site; other addresses stay as they are."""
+        return self.root + path if path.startswith("/") else path
+
+    def page(
+        self, template: str, words: Words, values: dict[str, Any], pieces: Mapping[str, Sequence[Piece]]
+    ) -> list[bytes | Piece]:
+        """The parts of a page. The template renders `values`; `pieces` are inserted unchanged."""
+        named = {
+            "links": (self._head_links(words, values["site"].logo),),
+            "sprite": (self._sprite,),
+            "places": (self._places(words, values),),
+            **pieces,
+        }
+        marks = {name: Markup(MARK.format(name)) for name in named}
+        text = self.environment.get_template(template).render({**values, **marks}, t=words)
+        parts: list[bytes | Piece] = []
+        for number, part in enumerate(_MARKED.split(text)):
+            parts += named[part] if number % 2 else (part.encode(),)
+        return parts
+
+    def _head_links(self, words: Words, logo: str) -> Piece:
+        """Icons, modules and texts."""
+        kept = self._links.get((words.language, logo))
+        if kept is None:
+            if len(self._links) >= LINKS_KEPT_MAX:
+                self._links.clear()
+            text = self.environment.get_template("links.html").render(t=words, logo=logo)
+            kept = self._links[words.language, logo] = Piece(text.encode())
+        return kept
+
+    def _places(self, words: Words, values: dict[str, Any]) -> Piece:
+        """The header with the navigation, cached because it rarely changes."""
+        me, path, site = values["me"], values["path"], values["site"]
+        asking, cases, bare = values.get("asking", 0), values.get("cases", 0), values.get("bare", False)
+        unread = values.get("unread", 0)
+        is_closed, is_public = site.sign_up == "closed", site.readers == "everyone"
+        name = me.username if me else ""
+        shown = (words("name"), name, path, unread, asking, cases, bare, site.logo, is_closed, is_public)
+        place = "\0".join(map(str, ("places", words.language, *shown))).encode()
+        kept = self.kept.find(place)
+        if kept is None:
+            template = self.environment.get_template("places.html")
+            kept = Piece(
+                template.render(
+                    me=me, path=path, unread=unread, asking=asking, cases=cases, bare=bare, logo=site.logo,
+                    is_closed=is_closed, is_public=is_public, t=words,
+                ).encode()
+            )  # fmt: skip
+            self.kept.keep(place, kept, ENTRY_BYTES + len(place) + 2 * len(kept.plain))
+        return kept
+
+
+def split_posts(array: bytes) -> list[bytes]:
+    """The posts of a JSON array, each with its original bytes."""
+    return [bytes(raw) for raw in msgspec.json.decode(array, type=list[msgspec.Raw])]
+
+
+def shortened(text: str) -> str:
+    """A text in one line, cut to the length that other sites show."""
+    line = " ".join(text.split())
+    return line if len(line) <= DESCRIPTION_MAX else line[: DESCRIPTION_MAX - 1].rstrip() + "…"

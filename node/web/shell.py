@@ -1,0 +1,267 @@
+"""What all pages of the web app share: language, theme, headers, and errors as pages.
+
+Pages are HTML with a content security policy that allows only files of this site. The pages are in
+`home/pages.py`, the forms in `device_pages.py` and `sign_in/pages.py`, templates and texts in `node/web/`.
+"""
+
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import nullcontext
+from types import MappingProxyType
+from typing import Any, Final
+from urllib.parse import parse_qsl, quote, urlsplit
+
+from node.http.auth import SIGNED_OUT
+from node.http.bodies import VISITOR_BYTES_MAX, read_whole
+from node.http.conditions import SAFE
+from node.http.cookies import Cookies
+from node.http.request import Request, Response, empty
+from node.runtime.caller import is_admin, is_moderator
+from node.runtime.node import ReadNode
+from node.runtime.problems import Problem
+from node.social import people
+from node.social.people import Signed
+from node.web import packing
+from node.web.i18n import Words
+from node.web.packing import Piece
+from node.web.rendering import Pages
+from storage.rows import Reader
+
+PAGE_CACHING: Final = "private, no-cache"  # browsers may store a page for their Back button only
+PERMISSIONS: Final = "camera=(), geolocation=(), microphone=(), payment=(), usb=(), browsing-topics=()"
+ACCEPT: Final = "/settings/texts"
+THEME: Final = "heliograph-theme"
+LANGUAGE: Final = "heliograph-language"
+THEMES: Final = ("light", "dark")
+PATH_CHARACTERS_MAX: Final = 500  # of an address to return to
+FORM: Final = "application/x-www-form-urlencoded"
+FIELDS_MAX: Final = 128  # of a form; the longest one has a list of 100 people
+
+
+class StaleForm(Problem):
+    """A form that does not come from a page of the current session. `back` is the path of a new one, `action`
+    the key of its name."""
+
+    def __init__(self, back: str, action: str) -> None:
+        super().__init__("forbidden", "this form is from an old page; reload the page")
+        self.back = back
+        self.action = action
+
+
+class Web:
+    """Renders pages. One per public listener."""
+
+    def __init__(self, node: ReadNode, cookies: Cookies, pages: Pages) -> None:
+        self.node = node
+        self.cookies = cookies
+        self.pages = pages
+        self.counts: dict[str, Callable[[Reader, Signed], int]] = {}  # that features show in the header
+        self.service_worker = pages.assets.service_worker(pages.href)
+        public = urlsplit(node.settings.http.public_url)
+        # With a public URL, the addresses of photos begin with it, whatever the address of the page is.
+        origin = f" {public.scheme}://{public.netloc}" if public.netloc else ""
+        self._policy = (
+            f"default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' blob:{origin}; "
+            f"media-src 'self' blob:{origin}; "
+            f"connect-src 'self'{origin}; manifest-src 'self'; worker-src 'self'; form-action 'self'; "
+            "base-uri 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; "
+            "trusted-types heliograph"
+        )
+
+    # --- the reader ------------------------------------------------------------------------------------
+    def words(self, request: Request, name: str | None = None) -> Words:
+        """The texts in the reader's language, with the name of the site, or another one for a preview."""
+        accepted = request.header("accept-language")
+        words = self.pages.catalogue.choose(request.cookies.get(LANGUAGE), accepted)
+        return words.named(self.node.site.view().name if name is None else name)
+
+    def base(self, request: Request) -> str:
+        """The address of this site, for links that other sites show."""
+        public = self.node.settings.http.public_url.rstrip("/")
+        scheme = "https" if self.cookies.is_secure(request) else request.scheme
+        return public or f"{scheme}://{request.host}"
+
+    # --- pages -----------------------------------------------------------------------------------------
+    def page(
+        self,
+        request: Request,
+        template: str,
+        status: int = 200,
+        *,
+        rows: Reader | None = None,
+        pieces: Mapping[str, Sequence[Piece]] = MappingProxyType({}),
+        **values: Any,
+    ) -> Response:
+        """Render a page. Its header has the links of the signed-in user, unless `me` is None. `rows` is used
+        instead of opening another snapshot."""
+        site = values.setdefault("site", self.node.site.view())
+        if request.signed is not None and values.get("me", request) is not None:
+            with self.node.database.read() if rows is None else nullcontext(rows) as snapshot:
+                values = {**self._reader(request, snapshot), **values}
+        theme = request.cookies.get(THEME)
+        values = {
+            "me": None,
+            "admin": False,
+            "moderates": False,
+            "accept_page": "",
+            "path": quote(request.path, safe="/@"),
+            "theme": theme if theme in THEMES else None,
+            **values,
+        }
+        words = self.words(request, site.name)
+        return self._html(request, self.pages.page(template, words, values, pieces), status)
+
+    def _reader(self, request: Request, rows: Reader) -> dict[str, Any]:
+        """Return the values for the pages of signed-in users: their name, a CSRF token, and the counts."""
+        viewer, moderates = request.viewer, is_moderator(request.signed)
+        return {
+            "me": people.short_users(rows, [viewer], self.node.avatar_url)[viewer],
+            "admin": is_admin(request.signed),
+            "moderates": moderates,
+            "accept_page": self.accept_page(request),
+            "csrf": self.cookies.token(f"session:{request.session.session}"),
+            **{name: count(rows, request.session) for name, count in self.counts.items()},
+        }
+
+    def must_accept(self, request: Request) -> bool:
+        """Return whether the user must accept changed texts of the site before the next post."""
+        accepted = request.signed.accepted_texts if request.signed else 0
+        return accepted < self.node.site.view().accepted_version_min
+
+    def accept_page(self, request: Request) -> str:
+        """The page on which the user accepts changed texts, and which leads back to this one; empty if there
+        are none."""
+        if not self.must_accept(request):
+            return ""
+        return f"{ACCEPT}?next={quote(return_path(request), safe='')}"
+
+    def _html(self, request: Request, parts: list[bytes | Piece], status: int) -> Response:
+        is_packed = packing.accepts_gzip(request.header("accept-encoding") or "")
+        body = packing.gzipped(parts) if is_packed else packing.plain(parts)
+        response = Response(status, body, [("Content-Type", "text/html; charset=utf-8")])
+        if is_packed:
+            response.add("Content-Encoding", "gzip")
+        response.add("Content-Security-Policy", self._policy)
+        response.add("Referrer-Policy", "same-origin")  # without a referrer, browsers send no origin either
+        response.add("Permissions-Policy", PERMISSIONS)
+        response.add("Cross-Origin-Opener-Policy", "same-origin")
+        response.add("Cache-Control", PAGE_CACHING)
+        return response.add("Vary", "Cookie, Accept-Language, Accept-Encoding")
+
+    def message(
+        self,
+        request: Request,
+        heading: str,
+        detail: str,
+        status: int = 200,
+        back: str = "/",
+        action: str | None = None,
+        **values: Any,
+    ) -> Response:
+        """A page with a short text and one link."""
+        return self.page(
+            request, "problem.html", status, heading=heading, detail=detail, back=back,
+            action=action or self.words(request)("go_home"), **values,
+        )  # fmt: skip
+
+    def redirect(self, path: str) -> Response:
+        """Lead to a page of this site; `path` is without the path of `http.public_url`."""
+        return empty(303).add("Location", self.pages.root + path)
+
+    def problem(self, request: Request, problem: Problem) -> Response:
+        """Render an error as a page, or redirect to the sign-in form if the session has ended."""
+        if problem.code in SIGNED_OUT:
+            return self.redirect(f"/sign-in?next={quote(return_path(request), safe='')}")
+        t = self.words(request)
+        # If this node has a problem, reading the user's rows might only cause it again.
+        more: dict[str, Any] = {"me": None} if problem.status >= 500 else {}
+        match problem.code:
+            case "forbidden" if isinstance(problem, StaleForm):
+                heading, detail = t("stale_page_old"), t("stale_form")
+                more.update(back=problem.back, action=t(problem.action))
+            case "session_too_old":
+                is_own = request.path.startswith("/settings")
+                heading, detail = t("security" if is_own else "admin"), t("admin_old_session")
+                more.update(back=f"/sign-in?next={quote(request.path, safe='/')}", action=t("sign_in"))
+            case "admin_second_factor":
+                heading, detail = t("admin"), t("admin_needs_factor")
+                more.update(back="/settings/security", action=t("security"))
+            case "link_ended" if request.path.startswith("/p/shared/"):
+                heading, detail = t("guest_ended"), t("guest_ended_more")
+                more.update(bare=True)
+            case "link_ended":
+                heading, detail = t("link_ended"), t("link_ended_more")
+                more.update(back="/sign-in/forgotten", action=t("forgot_password"))
+            case "not_found":
+                heading, detail = t("not_found"), t("not_found_more")
+            case "forbidden":
+                heading, detail = t("forbidden"), t("forbidden_more")
+            case "rate_limited":
+                heading, detail = t("rate_limited"), ""
+            case _:
+                heading, detail = t("problem"), t("problem_more")
+        response = self.message(request, heading, detail, problem.status, **more)
+        response.headers += problem.headers.items()
+        return response
+
+    # --- forms -----------------------------------------------------------------------------------------
+    async def session_form(
+        self,
+        request: Request,
+        back: str,
+        action: str,
+        *,
+        bytes_max: int = VISITOR_BYTES_MAX,
+        fields_max: int = FIELDS_MAX,
+    ) -> dict[str, str]:
+        """The fields of a form that a page of this session sent. Raises StaleForm for any other."""
+        fields = await form_fields(request, bytes_max, fields_max)
+        if request.signed is None:  # on routes that visitors may use, too
+            raise Problem("unauthenticated", "sign in first")
+        try:
+            self.cookies.check(request, f"session:{request.session.session}", fields.get("csrf", ""))
+        except Problem:
+            raise StaleForm(back, action) from None
+        return fields
+
+
+async def form_fields(
+    request: Request, bytes_max: int = VISITOR_BYTES_MAX, fields_max: int = FIELDS_MAX
+) -> dict[str, str]:
+    """The fields of a form without files. Raises Problem."""
+    if request.mimetype != FORM:
+        raise Problem("unsupported_media", f"send {FORM}")
+    raw = await read_whole(request, bytes_max)
+    try:
+        pairs = parse_qsl(raw.decode(), keep_blank_values=True, max_num_fields=fields_max, errors="strict")
+    except ValueError:
+        raise Problem("malformed_form", "the form cannot be decoded") from None
+    return dict(pairs)
+
+
+def return_path(request: Request) -> str:
+    """The path and query of this page, to return to it."""
+    if request.method not in SAFE:
+        return "/"
+    query = request.query_string.decode("latin-1")
+    return quote(request.path, safe="/@") + (f"?{query}" if query else "")
+
+
+def safe_path(text: str) -> str:
+    """`text` if it is a path on this site; otherwise the home page. Links to other sites must not pass."""
+    is_plain = text.startswith("/") and text.isascii() and text.isprintable()
+    if not is_plain or text[1:2] in ("/", "\\") or len(text) > PATH_CHARACTERS_MAX:
+        return "/"
+    return text
+
+
+def version_in(fields: dict[str, str]) -> int:
+    """The version of the texts that the form showed; 0 without one."""
+    version = fields.get("texts_version", "")
+    return int(version) if version.isascii() and version.isdecimal() and len(version) < 10 else 0
+
+
+def private_page(web: Web, request: Request, template: str, status: int = 200, **values: Any) -> Response:
+    """A page with a secret, which browsers must not store."""
+    response = web.page(request, template, status, **values)
+    response.headers = [header for header in response.headers if header[0] != "Cache-Control"]
+    return response.add("Cache-Control", "no-store")

@@ -1,0 +1,105 @@
+"""The index that follows the change streams equals one that was built from the rows."""
+
+import sqlite3
+
+import pytest
+
+from node.features.accounts import commands as accounts
+from node.features.discovery.index_file import IndexFile, Unusable
+from node.features.imports.commands import ImportedComment
+from node.features.posts import comment_commands as comments
+from node.features.posts import like_commands as likes
+from tests.node.features.discovery.index_fixture import (
+    MediaNetwork,
+    build,
+    content,
+    follow,
+    heads,
+    open_index,
+)
+from tests.node.features.stories.test_commands import post_story
+from tests.node.social.moderation_fixture import decide
+
+
+@pytest.fixture
+def network():
+    return MediaNetwork()
+
+
+def rebuilt(network, folder):
+    index = open_index(network, folder / "again.db")
+    build(network, index)
+    found = content(index)
+    index.close()
+    (folder / "again.db").unlink()
+    return found
+
+
+def test_a_followed_index_equals_a_built_one(network, tmp_path):
+    ada, eve = network.sign_up("ada"), network.sign_up("eve")
+    older = network.post(ada, "Hafen #dusk")
+    index = open_index(network, tmp_path / "index.db")
+    newer = network.post(eve, "München bei Nacht #dusk #münchen")
+    build(network, index)
+    gone = network.post(eve, "only here #rare")
+    follow(network, index)
+    assert content(index) == rebuilt(network, tmp_path)
+    assert ("dusk", 2, "dusk") in content(index)["tags"]
+
+    network.run(eve, accounts.UpdateProfile(eve, private=True))
+    network.delete(eve, gone)
+    network.run(older, comments.AddComment(eve, older, "Wunderbar"))
+    network.run(older, likes.Like(eve, older))
+    network.settle()
+    follow(network, index)
+    found = content(index)
+    assert found == rebuilt(network, tmp_path)
+    assert ("dusk", 1, "dusk") in found["tags"] and not any(row[0] == "rare" for row in found["tags"])
+    assert [(row[0], row[4]) for row in found["posts"]] == [(older, 1), (newer, 0)]
+
+    network.run(eve, accounts.UpdateProfile(eve, private=False))
+    network.settle()
+    follow(network, index)
+    assert content(index) == rebuilt(network, tmp_path)
+    index.close()
+
+
+def test_comments_of_imported_posts_are_found(network, tmp_path):
+    ada = network.sign_up("ada")
+    index = open_index(network, tmp_path / "index.db")
+    build(network, index)
+    network.import_post(ada, "a", 1, comments=(ImportedComment("Wunderbar", 1),))
+    network.start_imported(ada)
+    network.settle()
+    follow(network, index)
+    assert content(index)["comments"] and content(index) == rebuilt(network, tmp_path)
+    index.close()
+
+
+def test_an_index_has_nothing_of_a_story(network, tmp_path):
+    ada = network.sign_up("ada")
+    index = open_index(network, tmp_path / "index.db")
+    build(network, index)
+    story = post_story(network, ada)
+    decide(network, ada, "sensitive", ("post", story))
+    network.settle()
+    follow(network, index)
+    assert content(index)["posts"] == []
+    index.close()
+
+
+def test_an_index_behind_its_streams_or_of_another_format_is_unusable(network, tmp_path):
+    path = tmp_path / "index.db"
+    network.post(network.sign_up("ada"))
+    open_index(network, path).close()
+    open_index(network, path).close()
+    with pytest.raises(Unusable):
+        open_index(network, path, features=())
+    later = [(number, type(head)(stream_first=99, stream_next=99)) for number, head in heads(network)]
+    index = open_index(network, path)
+    with pytest.raises(Unusable):
+        index.check(later)
+    index.close()
+    path.write_bytes(b"no database" * 1000)
+    with pytest.raises(sqlite3.DatabaseError):
+        IndexFile(path, 1, (), level=7)

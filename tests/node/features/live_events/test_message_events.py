@@ -1,0 +1,79 @@
+"""Events about messages reach the members of a conversation, and only those who may see them."""
+
+from node.features.blocks.commands import BlockUser
+from node.features.follows.commands import Follow
+from node.features.follows.mute_commands import MuteUser
+from node.features.messages.commands import (
+    ArrangeConversation,
+    DeleteMessage,
+    MarkRead,
+    OpenConversation,
+    SendMessage,
+    SetMessaging,
+)
+from node.features.messages.group_commands import CreateGroup
+from node.social.conversation_rows import pair_id
+
+
+async def test_members_learn_of_messages_and_of_what_was_read(site):
+    ann, bob, cat = (site.sign_up(name) for name in ("ann", "bob", "cat"))
+    node = await site.node()
+    await site.run(ann, Follow(ann, bob))
+    await site.run(ann, OpenConversation(ann, bob, 0))
+    talk = pair_id(ann, bob)
+    of_ann, of_bob, of_cat = [await site.listen(node, user) for user in (ann, bob, cat)]
+    await site.run(talk, SendMessage(ann, talk, "Hello"))
+    await site.run(talk, MarkRead(bob, talk, 0))
+    assert of_ann.names == of_bob.names == ["message", "messages_read"] and of_cat.names == []
+    event = of_bob.events[0][1]
+    assert (event["conversation_id"], event["text"], event["silent"]) == (str(talk), "Hello", False)
+    await site.run(talk, ArrangeConversation(bob, talk, muted_until_ms=1 << 50))
+    await site.run(bob, SetMessaging(bob, True))
+    await site.run(talk, SendMessage(ann, talk, "Hello again"))
+    await site.run(talk, MarkRead(bob, talk, 0))
+    assert of_bob.events[3][1]["silent"] and of_bob.names[-1] == "messages_read"
+    assert of_ann.names[-2:] == ["conversation", "message"]  # bob hides what he has read
+    last = of_ann.last_id
+    message = int(of_bob.events[3][1]["message_id"])
+    await site.run(talk, DeleteMessage(ann, talk, message, True))
+    assert of_bob.names[-1] == "message_deleted"
+    await site.run(bob, BlockUser(bob, ann))
+    assert (await site.listen(node, ann, last)).names == []
+
+
+async def test_nobody_learns_what_blocked_people_in_a_group_have_read(site):
+    ann, bob = site.sign_up("ann"), site.sign_up("bob")
+    node = await site.node()
+    group = site.network.run(ann, CreateGroup(ann, (bob,), "Family", 0), int)
+    await site.run(group, ArrangeConversation(bob, group, accepts=True))
+    await site.run(ann, BlockUser(ann, bob))
+    of_ann, of_bob = await site.listen(node, ann), await site.listen(node, bob)
+    await site.run(group, MarkRead(bob, group, 0))
+    assert of_ann.names == [] and of_bob.names == ["messages_read"]
+
+
+async def test_messages_of_muted_people_arrive_without_a_sound(site):
+    ann, bob = site.sign_up("ann"), site.sign_up("bob")
+    node = await site.node()
+    await site.run(ann, Follow(ann, bob))
+    await site.run(ann, OpenConversation(ann, bob, 0))
+    talk = pair_id(ann, bob)
+    await site.run(bob, MuteUser(bob, ann))
+    of_bob = await site.listen(node, bob)
+    await site.run(talk, SendMessage(ann, talk, "Hello"))
+    assert [(name, event["silent"]) for name, event in of_bob.events] == [("message", True)]
+
+
+async def test_strangers_are_silent_and_learn_nothing(site):
+    ann, bob = site.sign_up("ann"), site.sign_up("bob")
+    node = await site.node()
+    await site.run(ann, OpenConversation(ann, bob, 0))
+    talk = pair_id(ann, bob)
+    of_ann, of_bob = await site.listen(node, ann), await site.listen(node, bob)
+    await site.run(talk, SendMessage(ann, talk, "Hello"))
+    await site.run(talk, MarkRead(bob, talk, 0))
+    assert of_bob.events[0][1]["silent"] and of_bob.names == ["message", "messages_read"]
+    assert of_ann.names == ["message"]
+    await site.run(talk, ArrangeConversation(bob, talk, accepts=False))
+    await site.run(talk, SendMessage(ann, talk, "Hello?"))
+    assert of_bob.names == ["message", "messages_read"]

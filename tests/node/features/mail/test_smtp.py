@@ -1,0 +1,107 @@
+"""Mail servers as they are: slow, old, impolite, or expecting something else."""
+
+import socket
+import time
+
+import pytest
+
+from node.features.mail import smtp
+from node.features.mail.smtp import Undeliverable, compose, deliver
+from node.runtime.settings import Mail
+from tests.node.mail_server import mail_server
+
+TO = "ada@example.org"
+
+
+@pytest.fixture
+def server():
+    with mail_server() as server:
+        yield server
+
+
+def settings(port, **changes):
+    found = {
+        "host": "127.0.0.1",
+        "port": port,
+        "security": "none",
+        "sender": "photos@photos.example",
+        **changes,
+    }
+    return Mail(**found)
+
+
+def send(port, text="Grüße", **changes):
+    chosen = settings(port, **changes)
+    deliver(chosen, compose(chosen, "Müllers Fotos, 2026", TO, "Größe", text, "1", 1_800_000_000))
+
+
+def test_mails_have_only_ascii(server):
+    send(server.port, "Grüße\n" + "x" * 3000)
+    [mail] = server.mails
+    assert mail.as_bytes().isascii() and mail["Content-Transfer-Encoding"] != "8bit"
+    assert mail.get_content().splitlines() == ["Grüße", "x" * 3000] and mail["Subject"] == "Größe"
+    assert [str(one) for one in mail["From"].addresses] == ["Müllers Fotos 2026 <photos@photos.example>"]
+
+
+def test_a_server_that_checks_a_mail_slowly_gets_it_once(server, monkeypatch):
+    monkeypatch.setattr(smtp, "RESPONSE_TIMEOUT_S", 0.5)
+    accept = server.handle_DATA
+
+    async def check_slowly(*about):
+        time.sleep(1)  # the server has a thread of its own
+        return await accept(*about)
+
+    server.handle_DATA = check_slowly
+    send(server.port)
+    assert len(server.mails) == 1
+
+
+def test_an_accepted_mail_is_sent_whatever_follows(server):
+    async def leave(*_):
+        return "421 Too busy to say goodbye"
+
+    server.handle_QUIT = leave
+    send(server.port)
+    assert len(server.mails) == 1
+
+
+def test_passwords_with_other_letters(monkeypatch):
+    monkeypatch.setenv(smtp.PASSWORD, "Schlüssel")
+    with mail_server(password="Schlüssel") as server:
+        send(server.port, user="photos")
+        assert len(server.mails) == 1
+        monkeypatch.setenv(smtp.PASSWORD, "Schlößer")
+        with pytest.raises(Undeliverable, match="535") as refusal:
+            send(server.port, user="photos")
+        assert "ö" not in str(refusal.value)
+
+
+def test_a_wrong_security_is_explained(server, monkeypatch):
+    with pytest.raises(Undeliverable, match=r"set mail\.security to starttls"):
+        send(server.port, security="tls")
+    with pytest.raises(Undeliverable, match="STARTTLS extension not supported"):
+        send(server.port, security="starttls")
+    monkeypatch.setattr(smtp, "RESPONSE_TIMEOUT_S", 0.2)
+    silent = socket.create_server(("127.0.0.1", 0))  # as a server that waits for TLS
+    with silent, pytest.raises(Undeliverable, match=r"set mail\.security to tls"):
+        send(silent.getsockname()[1], security="starttls")
+
+
+@pytest.mark.parametrize(
+    ("answer", "is_final"),
+    [
+        ("550 5.4.5 Daily user sending limit exceeded", False),
+        ("550 5.7.26 This mail is unauthenticated", False),
+        ("554 5.7.1 Relay access denied", False),
+        ("552 5.2.2 Mailbox full", False),
+        ("550 Daily sending quota exceeded", False),
+        ("530 Authentication required", False),
+        ("550 5.1.1 No such mailbox", True),
+        ("550 No such mailbox", True),
+    ],
+)
+def test_a_mail_is_only_given_up_if_the_cause_cannot_pass(server, answer, is_final):
+    server.answer = answer
+    with pytest.raises(Undeliverable) as raised:
+        send(server.port)
+    assert raised.value.is_final is is_final

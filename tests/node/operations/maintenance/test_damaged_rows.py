@@ -1,0 +1,53 @@
+"""Background tasks that read rows go on if some are damaged. Otherwise one lost page would stop the node."""
+
+from contextlib import nullcontext
+from types import SimpleNamespace
+
+import pytest
+import trio
+
+from node.features.discovery.trend_watch import TrendWatch
+from node.features.live_events.service import LiveEvents
+from node.features.notifications.push_sender import PushSender
+from node.features.notifications.vapid import Vapid
+from storage.memory_rows import MemoryRows
+from storage.records import RecordDamaged
+
+PARTITIONS = 4
+
+
+class Damaged:
+    """Rows and an index that cannot be read."""
+
+    def __init__(self):
+        self.reads = 0
+        engine = SimpleNamespace(leads=lambda _: True)
+        self.router, self.level = SimpleNamespace(engine=engine), 7
+
+    def read(self, *_):
+        self.reads += 1
+        raise RecordDamaged("a lost page")
+
+
+async def test_push_messages_and_trends_wait_for_the_repair(autojump_clock):
+    for make in (
+        lambda rows: PushSender(rows, None, Vapid(bytes(32), ""), None, None, range(PARTITIONS)),
+        lambda rows: TrendWatch(rows, None),
+    ):
+        rows = Damaged()
+        with trio.move_on_after(10):
+            await make(rows).run()
+        assert rows.reads > 3
+
+
+@pytest.mark.slow
+async def test_live_events_begin_without_damaged_streams(nursery):
+    damaged = Damaged()
+    reads = iter([damaged.read] * PARTITIONS)
+    live = LiveEvents(
+        lambda: next(reads, lambda: nullcontext(MemoryRows()))(), lambda *_: None, bytes(32), PARTITIONS, 10
+    )
+    nursery.start_soon(live.run, trio.Event(), 0.0)
+    with trio.fail_after(5):
+        await live.opened()
+    assert damaged.reads == PARTITIONS

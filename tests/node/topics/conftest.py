@@ -1,1 +1,0 @@
-from tests.node.social.conftest import *  # noqa: F403 - the people and the network are the same

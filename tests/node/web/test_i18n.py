@@ -1,0 +1,141 @@
+"""Translations: all languages have the same texts, and every text that the code uses exists."""
+
+import re
+from pathlib import Path
+
+import pytest
+
+from node.http.admin_routes import AdminRoutes
+from node.web import icons
+from node.web.assets import Assets, texts_of
+from node.web.i18n import Catalogue
+from tests.node.all_routes import API
+
+WEB = Path(icons.__file__).parent
+CATALOGUE = Catalogue()
+WORDS = CATALOGUE.languages
+FORMS = {"one", "other"}
+
+
+def names(text):
+    forms = text.values() if isinstance(text, dict) else [text]
+    return {name for form in forms for name in re.findall(r"\{(\w+)\}", form)}
+
+
+@pytest.mark.parametrize("language", sorted(WORDS))
+def test_all_languages_have_the_same_texts_and_values(language):
+    english, other = WORDS["en"].texts, WORDS[language].texts
+    assert set(english) == set(other)
+    for key, text in other.items():
+        assert names(text) == names(english[key]), key
+        assert isinstance(text, dict) == isinstance(english[key], dict), key
+        assert not isinstance(text, dict) or set(text) == FORMS, key
+
+
+def sources():
+    http = WEB.parent / "http"
+    pages = [*http.glob("web*.py"), http / "admin_cluster.py", *WEB.glob("*.py")]
+    push = (http / "push.py", WEB.parent / "push" / "texts.py")
+    return [*WEB.glob("templates/*.html"), *WEB.glob("static/*.js"), *pages, *push]
+
+
+def test_every_used_text_exists():
+    """Names that are put together at run time are excluded; the tests of their pages cover them."""
+    asked = set()
+    for path in sources():
+        asked.update(re.findall(r"""(?:\bt|web\.words)\(["'](\w+)["']\s*[,)]""", path.read_text()))
+    assert len(asked) > 60
+    assert asked <= set(WORDS["en"].texts)
+
+
+def test_every_action_of_admins_has_a_name_in_the_log():
+    logged = {
+        route.name
+        for routes in API
+        if isinstance(routes, AdminRoutes)
+        for route, _ in routes.handlers
+        if route.method != "GET" or route.is_logged
+    }
+    assert len(logged) > 50
+    assert {f"log_{name}" for name in logged} <= set(WORDS["en"].texts)
+
+
+def test_scripts_get_only_the_texts_that_they_use():
+    texts = {"home": "Home", "older": "More", "state_failed": "Failed", "status": "Status"}
+    found = texts_of("""t("older"); t(`state_${status}`)""", texts)
+    assert found == {"older": "More", "state_failed": "Failed"}
+
+
+def test_every_text_is_used():
+    """Finds texts that can be deleted."""
+    everything = "".join(path.read_text() for path in sources())
+    put_together = (
+        *("did_", "state_", "theme_", "mode_", "log_", "invitation_", "admin_remove_", "cluster_note_"),
+        *(
+            "queue_",
+            "account_",
+            "item_",
+            "source_",
+            "decide_",
+            "report_",
+            "reason_",
+            "told_",
+            "appeal_",
+            "answer_",
+            "group_",
+            "hold_",
+            "retention_",
+            "readers_",
+        ),
+        *("fact_", "text_", "import_", "look_colours_", "look_photos_"),
+        *("mail_", "guest_photo_", "tag_rule_", "audience_"),
+        *("archives_state_", "archives_why_", "messages_did_"),
+        *("found_", "order_", "push_topic_", "push_from_"),
+        *("archives_item_", "archives_note_", "archives_profile_"),
+        "api_key_scope_",
+        *("booking_phase_", "booking_list_", "booking_none_", "booking_ask_", "booking_have_"),
+        *(
+            "booking_kind_",
+            "booking_sale_",
+            "booking_seat_",
+            "booking_state_",
+            "booking_csv_",
+            "booking_form_",
+        ),
+    )
+    quoted = set(re.findall(r"""["'](\w+)(?=["'])""", everything))
+    unused = [key for key in WORDS["en"].texts if not key.startswith(put_together) and key not in quoted]
+    assert not unused
+
+
+def test_texts_have_plural_forms_and_values():
+    t = WORDS["en"]
+    assert (t("comments", count=1), t("comments", count=0)) == ("1 comment", "0 comments")
+    assert t("photo_of", name="{x}", count=1) == "Photo by {x}"
+    with pytest.raises(KeyError):
+        t("unknown")
+
+
+def test_every_icon_is_used_and_every_used_icon_exists():
+    for icon in icons.ICONS:
+        assert (icons.FOLDER / icon.name).read_bytes() == icon.png()
+
+
+def test_a_changed_asset_changes_the_urls_of_all_assets(tmp_path):
+    (tmp_path / "a.js").write_text("1")
+    before = Assets(CATALOGUE, tmp_path)
+    (tmp_path / "a.js").write_text("2")
+    after = Assets(CATALOGUE, tmp_path)
+    assert before.url("a.js") != after.url("a.js")
+    assert after.find("a.js").plain == b"2" and after.find("b.js") is None
+    with pytest.raises(KeyError):
+        after.url("b.js")
+
+
+def test_scripts_use_nothing_that_the_content_security_policy_or_the_style_guide_forbids():
+    for path in WEB.glob("static/*.js"):
+        text = path.read_text().replace("http://www.w3.org/2000/svg", "")  # an XML namespace, not an address
+        assert text.startswith("//"), f"{path.name} does not begin with a comment that describes it"
+        assert text.count("\n") <= 500
+        for word in ("innerHTML", "outerHTML", "insertAdjacentHTML", "eval(", "://", "document.write"):
+            assert word not in text, (path.name, word)

@@ -1,0 +1,142 @@
+"""Checks the rules of ARCHITECTURE.md for the packages of `node/`, by reading the source."""
+
+import ast
+import re
+from collections import Counter
+from functools import cache
+from pathlib import PurePath
+
+from node.features import FEATURES
+from tests.test_layering import ROOT, SOURCES, imports, module_path, named, nodes, sources, tree, with_imports
+
+# A package imports only those before it. Modules that lie next to packages are named where they belong.
+ORDER = (
+    *("social", "runtime", "membership", "images", "blobs", "http", "server", "web"),
+    *("features/__init__", "features/finding", "features/state_machine", "features/installation"),
+    *(f"features/{feature}" for feature in FEATURES),
+    *("operations/backups", "operations/maintenance", "operations/readers", "operations/admin", "operations"),
+    "simulation",
+)
+FILES_MAX = 40
+SENDING = {"do", "execute", "propose"}
+NODE = sources("node/**/*.py")
+
+
+@cache
+def rank(path):
+    name = path.removeprefix("node/").removesuffix(".py") + "/"
+    return next((rank for rank, package in enumerate(ORDER) if name.startswith(package + "/")), len(ORDER))
+
+
+def has_role(path, *roles):
+    return PurePath(path).stem.rpartition("_")[2] in roles
+
+
+def handlers():
+    return [path for path in NODE if has_role(path, "api", "pages")]
+
+
+def test_packages_import_only_those_before_them():
+    wrong = [
+        f"{path}:{line}: imports {module}"
+        for path in NODE
+        for module, line in imports(path)
+        if module.startswith("node.") and rank(module_path(module)) > rank(path)
+    ]
+    assert not wrong, named(wrong)
+
+
+def test_the_clients_of_the_cli_import_no_commands():
+    wrong = [
+        f"{path}:{line}: imports {module}"
+        for path in sources("cli/client/*.py")
+        for module, line in imports(path)
+        if module.startswith("cli.") and not module.startswith("cli.client")
+    ]
+    assert not wrong, named(wrong)
+
+
+def test_every_feature_is_listed_and_has_a_readme():
+    assert {PurePath(path).parts[2] for path in sources("node/features/*/*.py")} == set(FEATURES)
+    assert [name for name in FEATURES if not (ROOT / "node/features" / name / "README.md").exists()] == []
+
+
+def test_no_folder_has_too_many_files():
+    counts = Counter(PurePath(path).parent for path in SOURCES + sources("tests/**/*.py"))
+    assert {str(folder): count for folder, count in counts.items() if count > FILES_MAX} == {}
+
+
+def test_packages_load_nothing_when_they_are_imported():
+    inits = [path for path in NODE if path.endswith("/__init__.py") and path != "node/features/__init__.py"]
+    assert [path for path in inits if len(tree(path).body) > bool(ast.get_docstring(tree(path)))] == []
+
+
+def test_the_names_of_files_tell_where_routes_commands_and_tables_are():
+    """The state machine finds commands and tables by these names."""
+    wrong = []
+    for path in sources("node/features/**/*.py", "node/operations/**/*.py"):
+        text, is_state = (ROOT / path).read_text(), "/state/" in path
+        if bool(re.search(r"(?m)^\w+ = \w*Routes\(", text)) != has_role(path, "api", "pages"):
+            wrong.append(f"{path}: routes belong in api.py or pages.py, and nothing else has these names")
+        if re.search(r"(?m)^(COMMANDS|MESSAGES|WORK)\b", text) and not (
+            is_state or has_role(path, "commands")
+        ):
+            wrong.append(f"{path}: commands belong in commands.py")
+        if re.search(r"(?m)^\S.* = Table\(", text) and not (is_state or has_role(path, "commands", "rows")):
+            wrong.append(f"{path}: tables belong in commands.py or rows.py")
+    assert not wrong, named(wrong)
+
+
+def test_handlers_views_and_reads_send_no_commands():
+    wrong = [
+        f"{path}:{node.lineno}: calls {node.attr}; move this to an action"
+        for path in NODE
+        if has_role(path, "api", "pages", "views", "reads") and "/readers/" not in path
+        for node in nodes(path)
+        if isinstance(node, ast.Attribute) and node.attr in SENDING
+    ]
+    assert not wrong, named(wrong)
+
+
+def test_handlers_use_no_tables():
+    declarations = (re.findall(r"(?m)^(\w+)\b.* = Table\(", (ROOT / path).read_text()) for path in SOURCES)
+    tables = {name for names in declarations for name in names}
+    wrong = [
+        f"{path}:{node.lineno}: uses {name}; move this to a read"
+        for path in handlers()
+        for node in nodes(path)
+        if isinstance(node, ast.Attribute)
+        and (name := getattr(node.value, "id", None) or getattr(node.value, "attr", None)) in tables
+    ]
+    assert not wrong, named(wrong)
+
+
+def test_only_installations_import_handlers():
+    forbidden = set(handlers())
+    wrong = [
+        f"{path}:{line}: imports {module}; move what both need to an action, a read or a view"
+        for path in NODE
+        if not has_role(path, "feature") and path.count("/") > 1
+        for module, line in imports(path)
+        if module_path(module) in forbidden
+    ]
+    assert not wrong, named(wrong)
+
+
+def test_actions_know_nothing_of_http():
+    """Also through the modules that they import. Mails and archives use the translations of the web app."""
+    wrong = {
+        f"{path}: imports {module}, and {action} needs it"
+        for action in NODE
+        if has_role(action, "actions")
+        for path in with_imports([action])
+        if not path.startswith(("node/http/", "node/server/", "node/web/"))
+        for module, _ in imports(path)
+        if module.startswith(("node.http", "node.server", "node.web")) and module != "node.web.i18n"
+    }
+    assert not wrong, named(sorted(wrong))
+
+
+def test_the_names_of_templates_are_unique():
+    counts = Counter(PurePath(path).name for path in sources("node/**/templates/*"))
+    assert [name for name, count in counts.items() if count > 1] == []
