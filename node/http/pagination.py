@@ -62,3 +62,22 @@ def render_people(
     after = cursors.position(query.cursor, int)
     page = page_of(after, query.limit or PAGE_LIMIT, node.avatar_url)
     return render(Users(page.users, cursors.next(page.after)))
+
+
+class Page:
+    """The page of a list that a request asks for. A handler takes it as `page`, if its query is a
+    PageQuery."""
+
+    def __init__(self, cursors: Cursors, viewer: int, query: PageQuery) -> None:
+        self._cursors, self._viewer, self._query = cursors, viewer, query
+        self.limit = query.limit or PAGE_LIMIT
+
+    def open(self, name: str, kind: type[T]) -> T | None:
+        """Return where the page begins, or None for the first one. `name` identifies the list with its owner,
+        such as `followers/123`. Raises Problem invalid_cursor."""
+        self._list = ListCursors(self._cursors, name, self._viewer)
+        return self._list.position(self._query.cursor, kind)
+
+    def seal(self, position: Any) -> str | None:
+        """Return the `next_cursor` for the position after which the next page begins, or None at the end."""
+        return self._list.next(position)

@@ -17,6 +17,7 @@ A handler takes what it needs:
 | `viewer` | the id of the signed-in user, or NOBODY |
 | `rows` | a snapshot of the data, open while the handler runs; only for plain functions, which cannot wait |
 | `query`, `body` | the query and the JSON body, parsed as the types in the description |
+| `page` | the page of a list, which opens and seals its cursor |
 | `request` | the request itself |
 | any other | the service of its type, such as `Node`, `ReadNode` or `Web` |
 
@@ -36,13 +37,14 @@ from node.http.bodies import VISITOR_BYTES_MAX, LargeBody, read_json
 from node.http.callers import caller_of
 from node.http.conditions import SAFE, precondition_status
 from node.http.idempotency import IdempotencyKeys
+from node.http.pagination import Page
 from node.http.problems import of_validation
 from node.http.request import Request, Response
 from node.runtime.node import Node, ReadNode
 from node.runtime.problems import CODES, Problem
 
 PARAMETER: Final = re.compile(r"<(?:([^:<>]+):)?([^<>]+)>")  # in a path: converter and name
-PER_REQUEST: Final = frozenset({"request", "caller", "viewer", "rows", "query", "body"})
+PER_REQUEST: Final = frozenset({"request", "caller", "viewer", "rows", "query", "page", "body"})
 QUERIES_KEPT_MAX: Final = 256  # parsed queries of each route; parsing one costs 30 µs
 QUERY_KEPT_BYTES_MAX: Final = 16  # a longer one has a cursor or a search, and rarely comes again
 
@@ -142,7 +144,7 @@ def bind(route: Route, handler: Callable[..., Any], given: Mapping[type, Any]) -
         if has_caller and route.idempotent_by_key and IdempotencyKeys not in kinds.values()
         else None
     )
-    queries = Queries(route.query) if "query" in takes else None
+    queries = Queries(route.query) if takes & {"query", "page"} else None
     body_bytes_max = None if route.sign_in == "required" else VISITOR_BYTES_MAX
 
     async def answer(request: Request) -> Response:
@@ -153,7 +155,11 @@ def bind(route: Route, handler: Callable[..., Any], given: Mapping[type, Any]) -
         if "viewer" in takes:
             arguments["viewer"] = request.viewer
         if queries is not None:
-            arguments["query"] = queries.parse(request)
+            query = queries.parse(request)
+            if "query" in takes:
+                arguments["query"] = query
+            if "page" in takes:
+                arguments["page"] = Page(given[ReadNode].cursors, request.viewer, query)
         if route.body is not None:
             body = await read_json(request, route.body, body_bytes_max, route.large_body)
             if "body" in takes:

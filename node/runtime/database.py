@@ -168,8 +168,7 @@ class Database:
         """
         if partition not in self._partitions:
             raise Refused("not_found", "there is no such id")
-        if self.level < level_of("command", type(command)):
-            raise Refused("conflict", "all nodes must be upgraded first")
+        self.require_level(level_of("command", type(command)))
         executed = await self.router.execute(
             partition,
             encode(command),
@@ -202,6 +201,11 @@ class Database:
     def level(self) -> int:
         """The cluster's feature level."""
         return self.router.engine.level
+
+    def require_level(self, level: int) -> None:
+        """Raise Refused `conflict` unless all members of the cluster support this feature level."""
+        if self.level < level:
+            raise Refused("conflict", "all nodes must be upgraded first")
 
     def version(self, partition: int) -> int:
         """A number that changes when snapshots show a change of the partition."""

@@ -1,6 +1,6 @@
 """Saved posts and their collections."""
 
-from typing import Annotated, Any, Final
+from typing import Annotated, Final
 
 import msgspec
 
@@ -18,7 +18,7 @@ from node.features.saved.views import (
     saved_page,
     view_collections,
 )
-from node.http.pagination import PAGE_LIMIT, ListCursors, PageQuery
+from node.http.pagination import Page, PageQuery
 from node.http.problems import Body, checked_id
 from node.http.request import Response, empty, render
 from node.http.routes import Routes
@@ -73,16 +73,11 @@ async def unsave(caller: Caller, post_id: int) -> Response:
     "GET", "/v1/saved", "Your saved posts, those saved last first", query=SavedQuery, answers={200: PostList},
     problems=("invalid_cursor", "invalid_field"),
 )  # fmt: skip
-def list_saved(node: ReadNode, rows: Reader, viewer: int, query: SavedQuery) -> Response:
+def list_saved(node: ReadNode, rows: Reader, viewer: int, query: SavedQuery, page: Page) -> Response:
     collection = checked_id("collection", query.collection) if query.collection else EVERYTHING
-    cursors = ListCursors(node.cursors, list_name(collection), viewer)
-    after = cursors.position(query.cursor, int)
-    posts, last = saved_page(node, rows, viewer, collection, after, query.limit or PAGE_LIMIT)
-    page: dict[str, Any] = {
-        "posts": [msgspec.Raw(post) for post in posts],
-        "next_cursor": cursors.next(last),
-    }
-    return render(page)
+    after = page.open(list_name(collection), int)
+    posts, last = saved_page(node, rows, viewer, collection, after, page.limit)
+    return render({"posts": [msgspec.Raw(post) for post in posts], "next_cursor": page.seal(last)})
 
 
 @routes.add(

@@ -158,8 +158,8 @@ def _delete(apply: Apply, user: int, post: int, saved: Saved) -> None:
         SAVED_LIST.delete(apply, SavedListKey(user, saved.collection, saved.place))
 
 
-def _find(found: Collections, collection: int) -> Collection | None:
-    return next((own for own in found.collections if own.id == collection), None)
+def _find(saved: Collections, collection: int) -> Collection | None:
+    return next((own for own in saved.collections if own.id == collection), None)
 
 
 def _counted(saved: Collections, collection: int, by: int) -> Collections:

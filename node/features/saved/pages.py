@@ -47,7 +47,7 @@ def _list(node: Node, web: Web, request: Request, rows: Reader, shown: int) -> R
     cursors, after = list_of(node, request, list_name(shown), int)
     posts, last = saved_page(node, rows, request.viewer, shown, after, PAGE_LIMIT)
     return web.page(
-        request, "saved.html", rows=rows, found=overview, current=current, name_max=NAME_MAX,
+        request, "saved.html", rows=rows, overview=overview, current=current, name_max=NAME_MAX,
         tiles=list(map(decode_post, posts)), cursor=cursors.next(last),
     )  # fmt: skip
 
@@ -76,7 +76,7 @@ def _choice(node: Node, web: Web, request: Request, post_id: int, error: str = "
         state = saved_of(rows, viewer, [post_id])
         overview = view_collections(collections_of(rows, viewer))
         return web.page(
-            request, "save.html", 422 if error else 200, rows=rows, view=post, found=overview, error=error,
+            request, "save.html", 422 if error else 200, rows=rows, view=post, overview=overview, error=error,
             name_max=NAME_MAX, into=str(state[post_id]) if post_id in state else None,
         )  # fmt: skip
 

@@ -53,9 +53,9 @@ def saved_page(
     return shown, None
 
 
-def view_collections(found: Collections) -> CollectionList:
+def view_collections(saved: Collections) -> CollectionList:
     views = tuple(
         CollectionView(str(collection.id), collection.name, collection.posts)
-        for collection in found.collections
+        for collection in saved.collections
     )
-    return CollectionList(found.saved, views)
+    return CollectionList(saved.saved, views)
