@@ -21,6 +21,7 @@ from cluster.replication.engine import Engine
 from node.features.feeds.reader import Feeds
 from node.features.posts.views import Renderer
 from node.http.media_files import sign_view
+from node.runtime.hot_rows import HotRows
 from node.runtime.settings import Feed
 from node.runtime.tokens import SECRET_BYTES, Signer
 
@@ -71,7 +72,7 @@ class _Pages:
         self._engine = engine
         settings = Feed(cache_bytes=0)
         renderer = Renderer(partial(sign_view, Signer(SECRET)))
-        self._feeds = Feeds(settings, renderer, shards=2, rows_bytes=settings.rows_bytes)
+        self._feeds = Feeds(settings, renderer, shards=2, hot=HotRows(settings.rows_bytes))
         engine.on_rows(self._feeds.hot.changed)
         self._readers = random.Random(SEED).sample(users, min(READERS, len(users)))
 

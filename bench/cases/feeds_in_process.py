@@ -21,6 +21,7 @@ from cluster.replication.engine import Engine
 from node.features.feeds.reader import Feeds
 from node.features.posts.views import Renderer
 from node.http.media_files import sign_view
+from node.runtime.hot_rows import HotRows
 from node.runtime.settings import Feed
 from node.runtime.tokens import SECRET_BYTES, Signer
 
@@ -87,7 +88,7 @@ class _Pages:
         self._at = 0
         renderer = Renderer(partial(sign_view, Signer(bytes(SECRET_BYTES))))
         settings = Feed(cache_bytes=cache_bytes)
-        self._feeds = Feeds(settings, renderer, shards=2, rows_bytes=settings.rows_bytes)
+        self._feeds = Feeds(settings, renderer, shards=2, hot=HotRows(settings.rows_bytes))
         engine.on_rows(self._feeds.hot.changed)
         for reader in 2 * readers:  # a feed is cached at the second request
             self._read_page(reader)

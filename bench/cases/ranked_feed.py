@@ -28,6 +28,7 @@ from node.features.discovery.trending import Trending, find_trends
 from node.features.feeds.reader import Feeds
 from node.features.posts.views import Renderer
 from node.http.media_files import sign_view
+from node.runtime.hot_rows import HotRows
 from node.runtime.settings import Feed
 from node.runtime.tokens import SECRET_BYTES, Signer
 
@@ -77,7 +78,7 @@ def _times(
     """Seconds for a page that is newest first, for the first ranked page, and for the next one."""
     settings = Feed(cache_bytes=0)
     renderer = Renderer(partial(sign_view, Signer(bytes(SECRET_BYTES))))
-    feeds = Feeds(settings, renderer, shards=2, rows_bytes=settings.rows_bytes)
+    feeds = Feeds(settings, renderer, shards=2, hot=HotRows(settings.rows_bytes))
     engine.on_rows(feeds.hot.changed)
     ranked = RankedFeed(feeds, trending)
     found = []

@@ -143,12 +143,12 @@ async def test_a_handler_can_be_called_without_a_server():
     routes = Routes("notes")
 
     @routes.add("GET", "/v1/pads/<id:pad_id>", "A page of notes", query=Page)
-    def read(store, viewer, query, pad_id):
+    def read(store: str, viewer, query, pad_id):
         return render([store, viewer, query.limit, pad_id])
 
     [(route, handler)] = routes.handlers
     assert handler("rows", 7, Page(), 5).body == b'["rows",7,10,5]'
-    answer = bind(route, handler, {"store": "rows"})
+    answer = bind(route, handler, {str: "rows"})
     request = Request("GET", "/v1/pads/5", query_string=b"limit=3&limit=9", parameters={"pad_id": 5})
     assert (await answer(request)).body == b'["rows",0,3,5]'
 

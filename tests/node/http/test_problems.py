@@ -9,6 +9,7 @@ import msgspec
 import pytest
 from quart import request
 
+from node.features.state_machine import MODULES
 from node.http import problems
 from node.http.bodies import read_json
 from node.http.problems import Body, parse
@@ -206,7 +207,7 @@ def test_every_refusal_that_clients_can_get_is_in_the_table():
     """A code outside the table would become an internal server error. Clients cannot cause the three
     exceptions."""
     among_ourselves = {"reference_missing", "reservation_expired", "stale_attempt"}
-    sources = Path(problems.__file__).resolve().parents[1].glob("social/*.py")
+    sources = [Path(module.__file__) for module in MODULES]
     raised = {code for file in sources for code in re.findall(r'Refused\(\s*"([a-z_]+)"', file.read_text())}
     assert len(raised) > 8
     assert raised - set(CODES) == among_ourselves

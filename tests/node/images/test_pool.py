@@ -343,11 +343,10 @@ def replace_worker(tmp_path, monkeypatch):
 
     def put(program):
         packages = tmp_path / "packages"
-        (packages / "node" / "media").mkdir(parents=True)
+        (packages / "node").mkdir(parents=True)
         (packages / "node" / "__init__.py").touch()
-        (packages / "node" / "media" / "__init__.py").touch()
         worker = f"import os, signal, sys, time\n{program}\nos.read(0, 1 << 20)\n"
-        (packages / "node" / "media" / "worker.py").write_text(worker)
+        (packages / "node" / "worker.py").write_text(worker)
         monkeypatch.setattr(pool_module, "PACKAGES", packages)
 
     return put
@@ -416,9 +415,8 @@ async def test_the_image_is_not_blamed_for_a_worker_that_never_becomes_ready(
 @pytest.mark.slow
 async def test_no_image_is_refused_if_a_codec_cannot_be_loaded(original, tmp_path, monkeypatch):
     packages = tmp_path / "packages"
-    (packages / "node").mkdir(parents=True)
-    (packages / "node" / "__init__.py").touch()
-    (packages / "node" / "media").symlink_to(Path(pool_module.__file__).parent)
+    packages.mkdir()
+    (packages / "node").symlink_to(Path(pool_module.__file__).parents[1])
     lost = packages / "sitecustomize.py"
     lost.write_text("import sys\nsys.modules['PIL._avif'] = None\n")
     monkeypatch.setattr(pool_module, "PACKAGES", packages)
@@ -458,10 +456,8 @@ async def test_the_canary_image_is_a_valid_picture(original, tmp_path):
 
 async def test_a_result_with_unexpected_file_names_is_rejected(original, tmp_path, monkeypatch):
     packages = tmp_path / "packages"
-    (packages / "node").mkdir(parents=True)
-    real = Path(pool_module.__file__).parent
-    (packages / "node" / "__init__.py").touch()
-    (packages / "node" / "media").symlink_to(real)
+    packages.mkdir()
+    (packages / "node").symlink_to(Path(pool_module.__file__).parents[1])
     (packages / "sitecustomize.py").write_text(
         "import node.images.variant_specs as r\nr.EXTENSIONS['jpeg'] = 'somewhere-else'\n"
     )

@@ -64,7 +64,7 @@ def run(sent, **changed):
 def test_a_response_can_be_encoded_and_decoded(answer):
     data = frame(answer)
     assert int.from_bytes(data[:4], "big") == len(data) - 4
-    assert said_in(data[4:]) == answer
+    assert said_in(data[4:], MakeVariants.RESULT) == answer
 
 
 def test_a_response_that_is_too_long_is_not_sent():
@@ -75,7 +75,7 @@ def test_a_response_that_is_too_long_is_not_sent():
 @pytest.mark.parametrize("body", [b"", b"\xc1", b"\x80", msgspec.msgpack.encode({"type": "else"})])
 def test_invalid_responses_are_rejected(body):
     with pytest.raises(msgspec.DecodeError):
-        said_in(body)
+        said_in(body, MakeVariants.RESULT)
 
 
 def test_jobs_are_processed_in_order_until_the_input_ends(tmp_path):
@@ -87,7 +87,7 @@ def test_jobs_are_processed_in_order_until_the_input_ends(tmp_path):
     answers, rest = [], ended.stdout
     while rest:
         size = 4 + int.from_bytes(rest[:4], "big")
-        answers.append(said_in(rest[4:size]))
+        answers.append(said_in(rest[4:size], MakeVariants.RESULT))
         rest = rest[size:]
     assert [type(answer) for answer in answers] == [Ready, Done, Refused, Done]
 

@@ -61,7 +61,7 @@ class FeedsWithHotRows(RuleBasedStateMachine):
     def begin(self):
         self.network = MediaNetwork()
         small = 40 * ROW_BYTES  # small enough to evict rows
-        self.hot = Feeds(Feed(), Renderer(self.sign), shards=2, rows_bytes=small)
+        self.hot = Feeds(Feed(), Renderer(self.sign), shards=2, hot=HotRows(small))
         self.plain = Feeds(Feed(cache_bytes=0), Renderer(self.sign), shards=2)
         self.network.on_rows = self.hot.hot.changed
         self.network.on_changes = lambda changes: self.hot.changed(changes, self.network.now)
@@ -128,7 +128,7 @@ TestFeedsWithHotRows.settings = settings(max_examples=examples(25), stateful_ste
 
 
 def test_a_snapshot_that_replaces_rows_clears_them():
-    rows, feeds = MemoryRows(), Feeds(Feed(), Renderer(lambda *_: ""), shards=1, rows_bytes=1 << 20)
+    rows, feeds = MemoryRows(), Feeds(Feed(), Renderer(lambda *_: ""), shards=1, hot=HotRows(1 << 20))
     rows.write({KEYS[0]: b"old"})
     assert feeds.hot.over(rows).get_many(KEYS[:1]) == {KEYS[0]: b"old"}
     rows.write({KEYS[0]: b"new"})

@@ -22,7 +22,9 @@ def test_every_setting_has_a_default_and_a_description():
 
 
 def test_every_setting_is_used():
-    readers = [file for file in Path(settings.__file__).parent.rglob("*.py") if file.name != "settings.py"]
+    readers = [
+        file for file in Path(settings.__file__).parents[1].rglob("*.py") if file.name != "settings.py"
+    ]
     words = set(re.findall(r"\w+", "\n".join(file.read_text() for file in readers)))
     rows = [row for row in settings.describe(load(environment={})) if "has no effect" not in row.meaning]
     names = {row.key.partition(".")[2] for row in rows}

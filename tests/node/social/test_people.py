@@ -153,6 +153,7 @@ def test_the_follow_is_stored_in_the_viewers_partition_too():
 
 def test_users_at_the_follow_limit_cannot_follow_more(monkeypatch):
     monkeypatch.setattr(follow_edges, "FOLLOWS_MAX", 2)
+    monkeypatch.setattr("node.social.people.FOLLOWS_MAX", 2)
     network = SocialNetwork()
     anna, ben, viewer = (network.sign_up(name) for name in ("anna", "ben", "viewer"))
     network.run(ben, UpdateProfile(ben, private=True))

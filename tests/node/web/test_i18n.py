@@ -33,10 +33,15 @@ def test_all_languages_have_the_same_texts_and_values(language):
 
 
 def sources():
-    http = WEB.parent / "http"
-    pages = [*http.glob("web*.py"), http / "admin_cluster.py", *WEB.glob("*.py")]
-    push = (http / "push.py", WEB.parent / "push" / "texts.py")
-    return [*WEB.glob("templates/*.html"), *WEB.glob("static/*.js"), *pages, *push]
+    pages = [
+        path for path in WEB.parent.rglob("*.py") if re.search(r"node\.web\b|web\.words", path.read_text())
+    ]
+    return [
+        *WEB.parent.rglob("templates/*.html"),
+        *WEB.glob("static/*.js"),
+        *pages,
+        *WEB.parent.rglob("push_api.py"),
+    ]
 
 
 def test_every_used_text_exists():

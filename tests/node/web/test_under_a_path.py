@@ -94,7 +94,7 @@ async def test_after_signing_in_users_return_to_the_requested_page(site):
 
 def test_the_path_of_a_page_is_not_mistaken_for_the_path_of_the_site():
     """Add the first word of a new page's path to LATER_PATHS."""
-    sources = "".join(file.read_text() for file in (WEB.parent / "http").glob("*.py"))
+    sources = "".join(file.read_text() for file in WEB.parent.rglob("*.py"))
     routes = re.findall(r'(?:routes\.add\(\s*"\w+",\s*|blueprint\.get\()"/([^"/<@]+)', sources)
     assert len(set(routes)) > 15 and set(routes) - {"metrics"} <= {*OWN_PATHS, *LATER_PATHS}
 
@@ -109,7 +109,7 @@ async def test_a_site_can_stay_below_the_path_of_a_later_page(tmp_path):
 
 def test_templates_and_scripts_create_addresses_only_with_href():
     """Other addresses would fail when a node is served below a path."""
-    for template in (WEB / "templates").glob("*.html"):
+    for template in WEB.parent.rglob("templates/*.html"):
         found = re.findall(r'(?:href|action|src)="/[^"]*"', template.read_text())
         assert not found, (template.name, found)
     for script in (WEB / "static").glob("*.js"):

@@ -16,7 +16,7 @@ from tests.node.operations.admin.test_cluster_page import OVERVIEW, PATH, make_a
 from tests.node.test_any_node import STALE, TIMEOUT_S, long_timeouts
 from tests.node.web.visitors import Visitor
 
-SHORT = "accounts.access_token_s=1"
+SHORT = ("accounts.access_token_s=1",)
 
 __all__ = ["long_timeouts"]  # a fixture
 

@@ -14,6 +14,7 @@ from node.app import open_node
 from node.blobs.receiver import UploadReceiver
 from node.features.accounts import commands as accounts
 from node.features.posts import commands as posts
+from node.runtime.key_files import admin_token
 from node.runtime.settings import load
 from node.server.server import Server
 from node.social import media_jobs as jobs
@@ -161,7 +162,7 @@ async def run_with_services(data, work):
                     host="127.0.0.1", port=0, shutdown=stop, task_status=task_status
                 )
             )
-            headers = {"Authorization": f"Bearer {services.admin_token}"}
+            headers = {"Authorization": f"Bearer {admin_token(directory.keys)}"}
             async with httpx.AsyncClient(base_url=at.url, headers=headers, trust_env=False) as admin:
                 await work(AdminFixture(services, admin))
             nursery.cancel_scope.cancel()
