@@ -28,7 +28,6 @@ from node.engine_start import open_engine
 from node.features.installation import App, install_all
 from node.features.kafka.listener import run_kafka
 from node.features.site.admin_api import first_admin_url
-from node.http.attempts import Attempts
 from node.http.idempotency import IdempotencyKeys
 from node.images.worker_pool import PoolSettings, open_pools
 from node.membership import join_state
@@ -43,6 +42,7 @@ from node.operations.maintenance.shard_repair import StartCheck
 from node.operations.readers.supervisor import Readers
 from node.public_listener import make_api
 from node.runtime import cluster_secret
+from node.runtime.attempts import Attempts
 from node.runtime.audit_log import AuditLog
 from node.runtime.cursors import Cursors
 from node.runtime.database import Database

@@ -7,13 +7,13 @@ it.
 from typing import Final
 
 from cluster.clock import now_ms, now_s
-from node.http.admin_factor import check_factor
 from node.http.cookies import Cookies
 from node.http.known_sessions import KnownSessions
 from node.http.problem_mapping import MAJORITY_RETRY_AFTER_S
 from node.http.request import Request
 from node.membership.clock_check import clock_problem
 from node.runtime import api_key_format as api_keys
+from node.runtime.admin_factor import check_factor
 from node.runtime.caller import is_admin, is_moderator
 from node.runtime.node import Node, ReadNode
 from node.runtime.problems import Problem

@@ -15,4 +15,5 @@ def caller_of(node: Node, request: Request, retry: Retry | None = None) -> Calle
     return Caller(
         node, request.signed, retry=retry, address=readable_address(request), address_key=request.address,
         note=request.note, on_write=partial(send_token, request),
+        on_limit=lambda verdict: request.answer_headers.update(verdict.headers()),
     )  # fmt: skip

@@ -8,6 +8,7 @@ import msgspec
 from node.runtime.database import Retry, join_tokens
 from node.runtime.node import Node, ReadNode
 from node.runtime.problems import Problem
+from node.runtime.rate_limits import Verdict
 from node.social.people import NOBODY, Signed
 from storage.ids import partition_of
 
@@ -33,7 +34,18 @@ class Options(TypedDict, total=False):
 class Caller:
     """Sends commands for one request, and remembers the writes that its client must be able to read."""
 
-    __slots__ = ("_on_write", "_token", "address", "address_key", "node", "note", "retry", "signed", "user")
+    __slots__ = (
+        "_on_write",
+        "_token",
+        "address",
+        "address_key",
+        "node",
+        "note",
+        "on_limit",
+        "retry",
+        "signed",
+        "user",
+    )
 
     def __init__(
         self,
@@ -45,8 +57,10 @@ class Caller:
         address_key: str = "",
         note: AuditNote | None = None,
         on_write: Callable[[str], None] = lambda _: None,
+        on_limit: Callable[[Verdict], None] = lambda _: None,
     ) -> None:
-        """`on_write` gets the `Heliograph-Token` of all writes so far, after each of them."""
+        """`on_write` gets the `Heliograph-Token` of all writes so far, after each of them. `on_limit` gets
+        the state of a rate limit that an action has counted against."""
         self.node = node
         self.signed = signed  # the session or API key; None for visitors and for the node's operator
         self.user = signed.user if signed else NOBODY
@@ -54,6 +68,7 @@ class Caller:
         self.address = address  # of the client, for the audit log
         self.address_key = address_key  # the same, as a key of rate limits
         self.note = note or AuditNote()
+        self.on_limit = on_limit
         self._on_write = on_write
         self._token = ""
 

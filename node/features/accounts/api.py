@@ -1,22 +1,21 @@
-"""The signed-in user's own account: profile, privacy, avatar, and its deletion."""
+"""The signed-in user's own account: profile, privacy and avatar."""
 
 from typing import Annotated, Final
 
 import msgspec
 
 from node.features.accounts import commands as accounts
-from node.features.accounts.held_text_rows import HELD_PROFILES, HeldProfileKey
-from node.features.checks.publishing import count_use, screen_text
-from node.http.consistency import add_token
+from node.features.accounts.actions import update_profile
+from node.features.accounts.held_text_rows import is_profile_held
 from node.http.problems import Body
-from node.http.request import Request, Response, render
+from node.http.request import Response, render
 from node.http.routes import Routes
-from node.runtime.database import ALL_DESTINATIONS
+from node.runtime.caller import Caller
 from node.runtime.node import Node, ReadNode
 from node.runtime.problems import Problem
 from node.social import people, validation
 from node.social.people import UserView
-from storage.ids import IdError, parse_id, partition_of
+from storage.ids import IdError, parse_id
 from storage.rows import Reader
 
 UNKNOWN_MEDIA: Final = 1  # instead of an id of 0, which means "no avatar" in the command
@@ -48,22 +47,13 @@ def me(node: ReadNode, rows: Reader, viewer: int) -> Response:
         *("invalid_field", "conflict", "invalid_media", "in_review", "text_not_allowed"), "new_account_limit",
     ),
 )  # fmt: skip
-async def change_profile(node: Node, request: Request, viewer: int, body: Profile) -> Response:
-    bio = None if body.bio is None else validation.plain_lines(body.bio)
-    review = screen_text(node, body.display_name, bio)
-    command = accounts.UpdateProfile(viewer, body.display_name, bio, avatar_of(body), body.private, review)
-    await count_use(node, viewer, None, "", (bio,))
-    home = partition_of(viewer)
-    # When the response arrives, photos of an account that was made private are hidden, and a new avatar is
-    # visible.
-    waits = body.private is not None or body.avatar_media_id is not msgspec.UNSET
-    add_token(
-        request, await node.database.do(home, command, delivered_to=ALL_DESTINATIONS if waits else None)
+async def change_profile(node: Node, caller: Caller, viewer: int, body: Profile) -> Response:
+    await update_profile(
+        caller, display_name=body.display_name, bio=body.bio, avatar=avatar_of(body), private=body.private
     )
-    await node.database.require_visible(home)
     with node.database.read() as rows:
         view = people.user_view(rows, viewer, viewer, node.avatar_url)
-        is_held = HELD_PROFILES.has(rows, HeldProfileKey(viewer))
+        is_held = is_profile_held(rows, viewer)
     return render(ChangedUser(**msgspec.structs.asdict(view), texts_in_review=is_held or msgspec.UNSET))
 
 

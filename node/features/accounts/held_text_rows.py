@@ -8,7 +8,7 @@ from cluster.partition.apply import Apply
 from node.social.keys import USER_ROWS
 from storage.keys import Id, Key
 from storage.records import Codec
-from storage.rows import Table
+from storage.rows import Reader, Table
 
 
 class HeldProfileKey(Key, kind=0x4D, family=USER_ROWS):
@@ -23,6 +23,10 @@ class HeldProfile(msgspec.Struct, array_like=True, frozen=True):
 
 
 HELD_PROFILES: Final = Table(HeldProfileKey, Codec(HeldProfile))
+
+
+def is_profile_held(rows: Reader, user: int) -> bool:
+    return HELD_PROFILES.has(rows, HeldProfileKey(user))
 
 
 def take_profile(apply: Apply, user: int) -> HeldProfile | None:

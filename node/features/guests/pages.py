@@ -21,13 +21,13 @@ from node.features.posts import reads as post_pages
 from node.features.posts.reads import GridCursor, SeenPost
 from node.features.posts.views import PostView, Renderer
 from node.features.sign_in.passwords import PASSWORD_MAX, Match, Passwords
-from node.http.attempts import Attempts
 from node.http.forwarded import hint
 from node.http.pagination import PAGE_LIMIT, ListCursors
 from node.http.request import Request, Response
 from node.http.request_checks import WEB
 from node.http.routes import Routes
 from node.runtime.account_links import last_part
+from node.runtime.attempts import Attempts
 from node.runtime.database import Behind
 from node.runtime.node import Node
 from node.runtime.problems import Problem

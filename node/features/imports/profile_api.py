@@ -7,14 +7,16 @@ from msgspec import Meta
 
 from cluster.partition.commands import Refused
 from node.blobs.receiver import TooLarge, UploadReceiver
-from node.features.accounts.api import Profile, change_profile
+from node.features.accounts.actions import update_profile
+from node.features.accounts.commands import AVATAR_KEPT
 from node.features.imports.api import require_fetching
 from node.features.imports.commands import ImportPicture
 from node.features.imports.files_api import URL_MAX, NewFile, Token, check_level, imported_file, store_file
 from node.features.media.uploads_api import wait_for_variants
 from node.http.problems import Body, refusal
-from node.http.request import Request, Response, render
+from node.http.request import Response, render
 from node.http.routes import Routes
+from node.runtime.caller import Caller
 from node.runtime.guarded_client import RequestFailed, UrlNotAllowed
 from node.runtime.node import Node
 from node.runtime.problems import Problem
@@ -49,7 +51,7 @@ class ImportedFields(msgspec.Struct, frozen=True):
     body=ImportedProfile, answers={200: ImportedFields}, limit="uploads",
     problems=("text_not_allowed", "new_account_limit"), idempotent_by_key=True, publishes=True,
 )  # fmt: skip
-async def import_profile(node: Node, request: Request, viewer: int, body: ImportedProfile) -> Response:
+async def import_profile(node: Node, caller: Caller, viewer: int, body: ImportedProfile) -> Response:
     with node.database.read() as rows:
         user = USERS.get(rows, UserKey(viewer))
     if user is None:
@@ -74,12 +76,12 @@ async def import_profile(node: Node, request: Request, viewer: int, body: Import
             wanted.remove("picture")
     if wanted:
         name = " ".join(body.display_name.split())[: validation.DISPLAY_NAME_MAX]
-        change = Profile(
+        await update_profile(
+            caller,
             display_name=name if "display_name" in wanted else None,
             bio=body.bio.strip()[: validation.BIO_MAX] if "bio" in wanted else None,
-            avatar_media_id=picture if picture else msgspec.UNSET,
+            avatar=int(picture) if picture else AVATAR_KEPT,
         )
-        await change_profile(node, request, viewer, change)
     kept = tuple(name for name, is_given in given.items() if is_given and own[name])
     return render(ImportedFields(tuple(wanted), kept, failed))
 

@@ -10,20 +10,21 @@ import msgspec
 from msgspec import Meta
 
 from cluster.partition.commands import Refused
-from node.features.booking.rows import BOOKING_EVENTS, EventKey
-from node.features.mail.mailer import Mailer
 from node.features.moderation import case_commands as cases
 from node.features.moderation import decision_commands as decisions
 from node.features.moderation import decision_log_commands as decision_log
 from node.features.moderation.case_commands import Case
-from node.features.moderation.decision_commands import Decide, Decided, UndoDecision
+from node.features.moderation.decision_commands import UndoDecision
 from node.features.moderation.decision_log_commands import DecideGroup, Logged, UndoLogged
 from node.features.moderation.decision_messages import OF_ACCOUNT, REASON_MAX, Decision, Item
+from node.features.moderation.removal_actions import send_decision
+from node.features.moderation.removal_reads import author_of
 from node.features.moderation.views import Action, CaseSummary, CaseView, LoggedDecision, Moderated, State
 from node.features.topics.service import Topics
 from node.features.topics.state.rows import OWN_TOPICS, OwnTopicKey, find_topic, topic_not_found
 from node.features.topics.state.topics import check_name
 from node.http.admin_routes import AdminRoutes
+from node.http.callers import caller_of
 from node.http.consistency import add_token
 from node.http.pagination import Limit
 from node.http.problems import Body
@@ -33,11 +34,10 @@ from node.runtime.database import ALL_DESTINATIONS
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.social.feature_levels import Level
-from node.social.findings import COMMENT, DECISION, EVENT, POST, TOPIC, USER
-from node.social.hiding import DELETE, RESTORE, SUSPEND
-from node.social.keys import SITE_PARTITION, CommentKey, CommentPostKey, PostKey, UserKey
-from node.social.records import COMMENT_POSTS, COMMENTS, POSTS, USERS
-from node.social.visibility import is_gone
+from node.social.findings import DECISION, EVENT, TOPIC
+from node.social.hiding import DELETE, RESTORE
+from node.social.keys import SITE_PARTITION, UserKey
+from node.social.records import USERS
 from storage.ids import IdError, parse_id, partition_of, time_of
 from storage.rows import Reader
 
@@ -232,19 +232,6 @@ def topic_named(node: Node, rows: Reader, name: str) -> tuple[int, int]:
     return topic_id, topic.owner
 
 
-async def remove_by_decision(node: Node, request: Request, kind: str, subject: int, reason: str) -> bool:
-    """Remove a post or comment, which can be appealed. Returns False for admins' own posts, about which
-    nobody else has to decide. Raises Refused not_found, invalid_field."""
-    with node.database.read() as rows:
-        author = author_of(rows, kind, subject)
-    if author == request.viewer:
-        return False
-    wanted = NewDecision(actions=("remove",), reason=reason)
-    content = decision_of(node, request, wanted, (Item(kind, subject),), 0)
-    await decide_account(node, request, author, content)
-    return True
-
-
 def decision_of(
     node: Node, request: Request, wanted: NewDecision, items: tuple[Item, ...], case: int
 ) -> Decision:
@@ -259,16 +246,8 @@ async def decide_account(node: Node, request: Request, user: int, content: Decis
         account = USERS.get(rows, UserKey(user))
     request.note = AuditNote(account.username if account else str(user), " ".join(content.actions))
     require_level(node)
-    command = Decide(user, content, as_admin(request))
-    done = await node.database.do(
-        partition_of(user), command, Decided, grows=False, delivered_to=ALL_DESTINATIONS
-    )
-    add_token(request, done)
-    if SUSPEND in content.actions:  # nobody reads notifications without signing in
-        await node.get(Mailer).notify(user, "suspended", reason=content.reason)
-    elif RESTORE in content.actions:
-        await node.get(Mailer).notify(user, "appeal_granted", reason=content.reason)
-    return await show_decision(node, request, done.result.decision, user, content, 1)
+    decision = await send_decision(caller_of(node, request), user, content)
+    return await show_decision(node, request, decision, user, content, 1)
 
 
 async def show_decision(
@@ -359,25 +338,6 @@ def require_case(rows: Reader, case_id: int) -> Case:
     if case is None:
         raise Problem("not_found", f"there is no case {case_id}")
     return case
-
-
-def author_of(rows: Reader, kind: str, subject: int) -> int:
-    """The account that a post, a comment, an event or an account's id belongs to. Raises Refused
-    not_found."""
-    author = subject if kind == USER else 0
-    if kind == POST:
-        post = POSTS.get(rows, PostKey(subject))
-        author = post.author if post is not None and not is_gone(post) else 0
-    elif kind == COMMENT:
-        of = COMMENT_POSTS.get(rows, CommentPostKey(subject))  # hidden ones do not exist here
-        comment = COMMENTS.get(rows, CommentKey(of.post, subject)) if of else None
-        author = comment.author if comment else 0
-    elif kind == EVENT:
-        event = BOOKING_EVENTS.get(rows, EventKey(subject))
-        author = event.organiser if event else 0
-    if not author:
-        raise Refused("not_found", f"there is no {kind} {subject}")
-    return author
 
 
 def checked_id(field: str, text: str) -> int:

@@ -15,6 +15,7 @@ from node.features.moderation.decision_messages import OF_ACCOUNT, OF_CONTENT, R
 from node.features.moderation.groups_api import GroupQuery, open_group, read_group
 from node.features.moderation.legal_pages import DAYS as HOLD_DAYS
 from node.features.moderation.legal_pages import choices_of, holds_of
+from node.features.moderation.removal_reads import author_of
 from node.features.moderation.views import Action, CaseSummary, State
 from node.http.admin_routes import log_action
 from node.http.problems import checked_id
@@ -240,7 +241,7 @@ def event_removal_page(
 ) -> Response:
     """Raises Refused `not_found`."""
     with node.database.read() as rows:
-        organiser = USERS.get(rows, UserKey(moderation.author_of(rows, EVENT, event_id)))
+        organiser = USERS.get(rows, UserKey(author_of(rows, EVENT, event_id)))
         title = ""
         with suppress(Refused):  # moderators see other people's closed events only if somebody reports them
             title = booking.find_visible(rows, event_id, request.viewer)[0].terms.title

@@ -13,10 +13,10 @@ from node.features.mail.mailer import Mailer
 from node.features.mail.sender import Sender
 from node.features.mail.smtp import Undeliverable
 from node.features.sign_in.recovery_actions import AccountRecovery
-from node.http.admin_factor import is_required, require
 from node.http.admin_routes import AdminRoutes
 from node.http.problems import Body
 from node.http.request import Request, Response, empty, render
+from node.runtime.admin_factor import is_required, require
 from node.runtime.caller import AuditNote
 from node.runtime.node import Node
 from node.runtime.problems import Problem

@@ -5,11 +5,11 @@ from typing import Any, Final
 
 from node.features.sign_in.admin_api import mail_status
 from node.features.sign_in.recovery_actions import AccountRecovery
-from node.http.admin_factor import is_required, require
 from node.http.admin_routes import log_action
 from node.http.request import Request, Response
 from node.http.request_checks import WEB
 from node.http.routes import Routes
+from node.runtime.admin_factor import is_required, require
 from node.runtime.caller import AuditNote
 from node.runtime.node import Node
 from node.runtime.problems import Problem

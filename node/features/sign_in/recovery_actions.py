@@ -9,10 +9,10 @@ from node.features.sign_in.forgotten_passwords import ForgottenPasswords
 from node.features.sign_in.new_passwords import check_length, check_password
 from node.features.sign_in.passwords import Passwords
 from node.features.sign_in.recovery_commands import Made, MakeRecoveryLink, UseRecoveryCode, UseRecoveryLink
-from node.http.attempts import Attempts
 from node.http.consistency import add_token
 from node.http.request import Request
 from node.runtime.account_links import read_token
+from node.runtime.attempts import Attempts
 from node.runtime.database import ALL_DESTINATIONS
 from node.runtime.node import Node
 from node.runtime.problems import Problem

@@ -26,10 +26,10 @@ from node.features.sign_in.passkeys import (
 from node.features.sign_in.second_factor_needed import FirstStep, read_token
 from node.features.sign_in.second_step_commands import OpenWithApp, OpenWithPasskey, OpenWithRecoveryCode
 from node.features.sign_in.session_actions import Entering, Sessions
-from node.http.attempts import Attempts
 from node.http.forwarded import is_over_tls
 from node.http.problems import Body
 from node.http.request import Request
+from node.runtime.attempts import Attempts
 from node.runtime.node import Node, ReadNode
 from node.runtime.problems import Problem
 from node.runtime.rate_limits import refused

@@ -22,10 +22,10 @@ from node.features.sign_in.second_step_commands import (
     ReopenSession,
 )
 from node.features.sign_in.waiting_sign_ins import PasswordNeeded, check_not_waiting, check_one_time_password
-from node.http.attempts import Attempts
 from node.http.consistency import add_token
 from node.http.forwarded import readable_address
 from node.http.request import Request
+from node.runtime.attempts import Attempts
 from node.runtime.database import Retry
 from node.runtime.node import Node
 from node.runtime.problems import Problem

@@ -12,18 +12,16 @@ from cluster.clock import now_ms
 from cluster.partition.commands import Refused
 from cluster.replication.waiters import Postponed
 from node.features.moderation import removal_commands as removals
-from node.features.moderation.api import remove_by_decision
+from node.features.moderation.removal_actions import remove_content
 from node.features.sign_up import invitation_commands as invitations
 from node.features.sign_up.invitations import SiteInvitations
 from node.features.sign_up.views import InvitationView, invitation_view
 from node.http.admin_routes import AdminRoutes
-from node.http.consistency import add_token
 from node.http.pagination import Limit
 from node.http.problems import Body
 from node.http.request import Request, Response, empty, render
 from node.http.routes import Routes
-from node.runtime.caller import AuditNote
-from node.runtime.database import ALL_DESTINATIONS
+from node.runtime.caller import AuditNote, Caller
 from node.runtime.logs import get_logger
 from node.runtime.node import Node
 from node.runtime.problems import Problem
@@ -44,14 +42,12 @@ from node.runtime.site_settings import (
 )
 from node.social import audit
 from node.social.audit import AuditEntry
-from node.social.feature_levels import Level
-from node.social.keys import CommentKey, CommentPostKey, PostKey, UserKey
+from node.social.keys import UserKey
 from node.social.people import NOBODY, rfc3339
-from node.social.records import COMMENT_POSTS, COMMENTS, POSTS, USERS
+from node.social.records import USERS
 from node.social.validation import INVITATIONS_EACH_MAX
 from node.social.visibility import find_post
-from storage.ids import IdError, parse_id, partition_of
-from storage.rows import Reader
+from storage.ids import IdError, parse_id
 
 LOG_PAGE: Final = 50
 DAYS_MAX: Final = 365
@@ -196,9 +192,8 @@ async def revoke_invitation(node: Node, invitation_id: int) -> Response:
     "POST", "/v1/admin/posts/<id:post_id>/remove", "Remove a post; its author can read the reason",
     body=Reason, answers={204: None}, problems=("not_found", "invalid_field", "conflict"),
 )  # fmt: skip
-async def remove_post(node: Node, request: Request, body: Reason, post_id: int) -> Response:
-    subject = await remove(node, request, removals.POST, post_id, body.reason)
-    request.note = AuditNote(subject, body.reason)
+async def remove_post(caller: Caller, body: Reason, post_id: int) -> Response:
+    await remove_content(caller, removals.POST, post_id, body.reason)
     return empty()
 
 
@@ -206,9 +201,8 @@ async def remove_post(node: Node, request: Request, body: Reason, post_id: int) 
     "POST", "/v1/admin/comments/<id:comment_id>/remove", "Remove a comment; its author can read the reason",
     body=Reason, answers={204: None}, problems=("not_found", "invalid_field", "conflict"),
 )  # fmt: skip
-async def remove_comment(node: Node, request: Request, body: Reason, comment_id: int) -> Response:
-    subject = await remove(node, request, removals.COMMENT, comment_id, body.reason)
-    request.note = AuditNote(subject, body.reason)
+async def remove_comment(caller: Caller, body: Reason, comment_id: int) -> Response:
+    await remove_content(caller, removals.COMMENT, comment_id, body.reason)
     return empty()
 
 
@@ -221,44 +215,9 @@ def read_log(node: Node, query: LogQuery) -> Response:
     return render(log_page(node, query))
 
 
-# --- shared with the web app ---------------------------------------------------------------------------
 def setup_url(node: Node, invitation: int) -> str:
     """The link with which the first admin signs up."""
     return f"{node.urls.own}/setup/{node.get(SiteInvitations).token(invitation)}"
-
-
-async def remove(node: Node, request: Request, kind: str, subject: int, reason: str) -> str:
-    """Remove a post or comment. Returns its subject for the audit log. Raises Refused not_found,
-    invalid_field."""
-    node.site.check_level()
-    with node.database.read() as rows:
-        author = author_of(rows, kind, subject)
-    if node.engine.level >= Level.MODERATION and await remove_by_decision(
-        node, request, kind, subject, reason
-    ):
-        return f"{author} {subject}".strip()
-    command = (
-        removals.RemovePost(request.viewer, subject, reason)
-        if kind == removals.POST
-        else removals.RemoveComment(request.viewer, subject, reason)
-    )
-    # When the response arrives, the object is hidden for everybody, and its author can read the reason.
-    done = await node.database.do(partition_of(subject), command, grows=False, delivered_to=ALL_DESTINATIONS)
-    add_token(request, done)
-    return f"{author} {subject}".strip()
-
-
-def author_of(rows: Reader, kind: str, subject: int) -> str:
-    """The username of the author of a post or comment; empty if it does not exist."""
-    author = 0
-    if kind == removals.POST:
-        post = POSTS.get(rows, PostKey(subject))
-        author = post.author if post else 0
-    elif of := COMMENT_POSTS.get(rows, CommentPostKey(subject)):
-        comment = COMMENTS.get(rows, CommentKey(of.post, subject))
-        author = comment.author if comment else 0
-    account = USERS.get(rows, UserKey(author)) if author else None
-    return account.username if account else ""
 
 
 def invitation_views(node: Node, base: str) -> list[InvitationView]:

@@ -7,6 +7,8 @@ from typing import Final
 
 from cluster.partition.commands import Refused
 from node.features.moderation import removal_commands as removals
+from node.features.moderation.removal_actions import remove_content
+from node.features.moderation.removal_reads import author_name, visible_text
 from node.features.sign_up import invitation_commands as invitations
 from node.features.sign_up.invitations import SiteInvitations
 from node.features.site import admin_api as admin_site
@@ -15,14 +17,11 @@ from node.http.admin_routes import log_action
 from node.http.request import Request, Response
 from node.http.request_checks import WEB
 from node.http.routes import Routes
-from node.runtime.caller import AuditNote
+from node.runtime.caller import AuditNote, Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.runtime.public_urls import is_on_this_machine
 from node.runtime.site_settings import MODES, NAME_MAX, QUESTION_MAX, READERS, SiteChanges
-from node.social import visibility
-from node.social.keys import CommentKey, CommentPostKey
-from node.social.records import COMMENT_POSTS, COMMENTS
 from node.social.validation import INVITATIONS_EACH_MAX
 from node.web.admin_shell import DONE, SITE, STALE, admin_page, error_text
 from node.web.shell import Web
@@ -43,7 +42,7 @@ def admin_home(web: Web) -> Response:
 
 
 @routes.add("GET", SITE, "The site's name and rules, and who may sign up", admins_only=True)
-def show_site(node: Node, web: Web, request: Request) -> Response:
+def show_site(web: Web, request: Request) -> Response:
     return site_page(web, request, {})
 
 
@@ -124,8 +123,8 @@ def post_removal_form(node: Node, web: Web, request: Request, post_id: int) -> R
 
 
 @routes.add("POST", "/admin/remove/post/<id:post_id>", "Remove a post", moderators_only=True)
-async def remove_post(node: Node, web: Web, request: Request, post_id: int) -> Response:
-    return await remove(node, web, request, removals.POST, post_id)
+async def remove_post(web: Web, request: Request, caller: Caller, post_id: int) -> Response:
+    return await remove(caller, web, request, removals.POST, post_id)
 
 
 @routes.add(
@@ -136,41 +135,29 @@ def comment_removal_form(node: Node, web: Web, request: Request, comment_id: int
 
 
 @routes.add("POST", "/admin/remove/comment/<id:comment_id>", "Remove a comment", moderators_only=True)
-async def remove_comment(node: Node, web: Web, request: Request, comment_id: int) -> Response:
-    return await remove(node, web, request, removals.COMMENT, comment_id)
+async def remove_comment(web: Web, request: Request, caller: Caller, comment_id: int) -> Response:
+    return await remove(caller, web, request, removals.COMMENT, comment_id)
 
 
 def removal_page(
     node: Node, web: Web, request: Request, kind: str, subject: int, reason: str = "", error: str = ""
 ) -> Response:
     with node.database.read() as rows:
-        author = admin_site.author_of(rows, kind, subject)
+        author = author_name(rows, kind, subject)
+        text = visible_text(rows, request.viewer, kind, subject)
     if not author:
         raise Problem("not_found")
     return admin_page(
         web, request, "admin_remove.html", error, kind=kind, author=author, reason=reason,
-        text=visible_text(node, request.viewer, kind, subject), reason_max=removals.REASON_MAX,
+        text=text, reason_max=removals.REASON_MAX,
     )  # fmt: skip
 
 
-def visible_text(node: Node, viewer: int, kind: str, subject: int) -> str:
-    """The caption or comment, if this admin may see it: admins do not see private posts."""
-    with node.database.read() as rows:
-        if kind == removals.POST:
-            post = visibility.find_post(rows, subject, viewer)
-            return post.caption if post else ""
-        of = COMMENT_POSTS.get(rows, CommentPostKey(subject))
-        if of is None or visibility.find_post(rows, of.post, viewer) is None:
-            return ""
-        comment = COMMENTS.get(rows, CommentKey(of.post, subject))
-        return comment.text if comment else ""
-
-
-async def remove(node: Node, web: Web, request: Request, kind: str, subject: int) -> Response:
+async def remove(caller: Caller, web: Web, request: Request, kind: str, subject: int) -> Response:
     fields = await web.session_form(request, *STALE_REMOVAL)
     reason = fields.get("reason", "").replace("\r\n", "\n").strip()
     try:
-        removed = await admin_site.remove(node, request, kind, subject, reason)
+        await remove_content(caller, kind, subject, reason)
     except Refused as refusal:
         if refusal.code == "not_found":
             raise
@@ -179,8 +166,7 @@ async def remove(node: Node, web: Web, request: Request, kind: str, subject: int
             if refusal.code == "forbidden"
             else error_text(web, request, refusal)
         )
-        return removal_page(node, web, request, kind, subject, reason, error)
-    await log_action(node, request, f"remove_{kind}", AuditNote(removed, reason))
+        return removal_page(caller.node, web, request, kind, subject, reason, error)
     t = web.words(request)
     return web.message(request, t("admin_removed"), t("admin_removed_more"))
 

@@ -9,11 +9,11 @@ from typing import Final
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 
 from node.blobs.services import BlobServices
-from node.http.attempts import Attempts
 from node.membership.member import ClusterMember
 from node.membership.reachability import Reachability
 from node.membership.rebalancer import Rebalancer
 from node.membership.snapshot_sender import SnapshotSender
+from node.runtime.attempts import Attempts
 from node.runtime.node import Node
 
 NODE_LETTERS: Final = 8  # of a node's id; they suffice to distinguish the members of a cluster

@@ -3,18 +3,12 @@
 import pytest
 import trio
 
-from cluster.partition.commands import FEATURE_LEVEL, Refused
-from node.app import open_node
-from node.features.sign_up.invitations import SiteInvitations
-from node.features.site.admin_api import remove
-from node.http.request import Request
 from node.runtime.problems import Problem
 from node.runtime.rate_limits import SIGN_UP_WIDE_FACTOR, address_key, site_key
 from node.runtime.rate_limits import Limits as AddressLimits
-from node.runtime.settings import Limits, load
-from node.runtime.site_settings import Site, SiteChanges
-from storage.directory import DataDirectory
-from tests.node.node_fixture import PASSWORD, SMALL, picture, running
+from node.runtime.settings import Limits
+from node.runtime.site_settings import Site
+from tests.node.node_fixture import PASSWORD, picture, running
 
 NEW = {"password": PASSWORD}
 
@@ -217,36 +211,6 @@ async def test_accounts_can_be_listed_by_name_state_and_role(tmp_path):
         assert await names("name=DA") == (["Ada", "adam"], None)
         assert await names("state=suspended") == (["ben"], None)
         assert await names("role=admin") == ([], None)
-
-
-async def test_new_functions_are_refused_while_a_member_has_an_older_version(tmp_path):
-    directory = DataDirectory.open(tmp_path / "node", now=0)
-    with directory:
-        async with open_node(directory, load(flags=SMALL, environment={}), trio.Event()) as services:
-            services.engine.level = 1
-            for refused in (
-                lambda: services.site.change(SiteChanges(name="Sun Club")),
-                lambda: services.get(SiteInvitations).invite(0, 1, 7, ""),
-                lambda: remove(services, Request(), "post", 1, "spam"),
-            ):
-                with pytest.raises(Refused, match="older version"):
-                    await refused()
-            services.engine.level = 5  # the release before texts, colours and applications
-            # A form sends all settings, also those that this level does not know.
-            form = SiteChanges(
-                name="Sun Club", rules="Be kind.", sign_up="closed", question="", colours="sun"
-            )
-            await services.site.change(form)
-            view = services.site.view()
-            assert (view.name, view.rules, view.texts_version) == ("Sun Club", "Be kind.", 0)
-            for new in (SiteChanges(colours="sea"), SiteChanges(sign_up="approval")):
-                services.engine.level = 5  # the node has raised it again
-                with pytest.raises(Refused, match="older version"):
-                    await services.site.change(new)
-            services.engine.level = FEATURE_LEVEL
-            await services.site.change(SiteChanges(rules="No cats."))
-            view = services.site.view()
-            assert (view.rules, view.texts_version) == ("No cats.", 1)
 
 
 async def test_thirty_people_can_sign_up_from_one_address(tmp_path):

@@ -2,7 +2,7 @@
 
 Otherwise, somebody who guesses passwords would have as many attempts as there are nodes. Each key, such as a
 username or an address, belongs to a partition, and the node that leads it counts the key's attempts. While it
-cannot be reached, or has an older version, this node counts them.
+cannot be reached, this node counts them.
 """
 
 from typing import Any, Final
@@ -15,8 +15,8 @@ from cluster.peers.errors import PeerRefused, PeerSilent, PeerUnreachable
 from cluster.peers.links import Links
 from cluster.peers.messages import AttemptCounted, CountAttempt
 from cluster.replication.engine import Engine
-from node.runtime.rate_limits import Limits, Verdict
-from node.social.feature_levels import Level
+from node.runtime.caller import Caller
+from node.runtime.rate_limits import Limits, Verdict, refused
 
 TIMEOUT_S: Final = 0.5
 COUNTED: Final = ("sign_in", "sign_in_wide")  # limits that other nodes may ask for
@@ -47,10 +47,15 @@ class Attempts:
                 return Verdict(*msgspec.structs.astuple(answer))
         return self._limits.count(limit, key, now_s())
 
+    async def require(self, caller: Caller, limit: str, key: str) -> None:
+        """Count one attempt, and tell the caller how many are left. Raises Problem rate_limited."""
+        verdict = await self.take(limit, key)
+        if not verdict.allowed:
+            raise refused(limit, verdict)
+        caller.on_limit(verdict)
+
     def _counter(self, key: str) -> bytes | None:
         """The other node that counts this key; None if it is this one."""
-        if self._engine.level < Level.SHARED_ATTEMPTS:
-            return None
         partition = int.from_bytes(blake3(key.encode()).digest(4), "big") % self._partitions
         leader = self._engine.leader_status(partition).leader
         return None if leader == self._engine.me else leader

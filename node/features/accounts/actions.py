@@ -1,0 +1,29 @@
+"""What users change about their own profile."""
+
+from node.features.accounts.commands import AVATAR_KEPT, UpdateProfile
+from node.features.checks.publishing import screen_text, use_allowance
+from node.runtime.caller import Caller
+from node.runtime.database import ALL_DESTINATIONS
+from node.social import validation
+
+
+async def update_profile(
+    caller: Caller,
+    *,
+    display_name: str | None = None,
+    bio: str | None = None,
+    avatar: int = AVATAR_KEPT,
+    private: bool | None = None,
+) -> None:
+    """Change the given parts of the profile. `avatar` is a medium, AVATAR_KEPT or AVATAR_NONE. Raises Problem
+    text_not_allowed, and Refused.
+
+    When this returns, photos of an account that was made private are hidden, and a new avatar is visible.
+    """
+    bio = None if bio is None else validation.plain_lines(bio)
+    review = screen_text(caller.node, display_name, bio)
+    await use_allowance(caller, "", (bio,))
+    command = UpdateProfile(caller.user, display_name, bio, avatar, private, review)
+    waits = private is not None or avatar != AVATAR_KEPT
+    await caller.do(caller.home, command, retry=None, delivered_to=ALL_DESTINATIONS if waits else None)
+    await caller.node.database.require_visible(caller.home)
