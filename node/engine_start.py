@@ -66,6 +66,6 @@ def _recover(directory: DataDirectory, settings: Settings, shards: list[Shard], 
     )
     entries = engine.recover()
     with shards[META_PARTITION & (len(shards) - 1)].reading() as rows:
-        engine.level = meta_rows.level(rows)
+        engine.level = meta_rows.usable_level(rows)
     log.info("recovered", entries=entries, boot=directory.boots)
     return engine

@@ -20,7 +20,7 @@ LONGEST = (
     "test_no_acknowledged_write_is_lost_in_two_thousand_power_failures",
     # with a cluster
     "test_layouts_change_under_load_while_nodes_fail",
-    "test_an_upgrade_keeps_large_photos",
+    "test_an_older_cluster_is_stopped_for_its_upgrade",
     "test_a_growing_cluster_loses_no_acknowledged_write_in_a_kill_and_a_cut",
     # with a node
     "test_a_full_map_has_the_effect_of_a_full_disk",

@@ -23,8 +23,8 @@ import msgspec
 from cli.client.admin_client import failure
 from cli.client.api_client import ApiClient, api_command
 from cli.client.output import FAILED, Failure, ProgressBar, json_option, note, print_json, progress
-from cli.client.patient_calls import patient
 from cli.client.resumable import NewUpload, UnfinishedUploads, upload_marked
+from cli.client.retries import resuming
 from cli.user.archive_files import DAMAGED, Archive, Member
 from cli.user.import_plan import (
     Captions,
@@ -311,7 +311,7 @@ class Import:
         body = Body([use.content for use in batch])
         began = time.monotonic()
         try:
-            answer = patient(self._api, "POST", "/v1/imports/photos", content=body, headers=BYTES | headers)
+            answer = resuming(self._api, "POST", "/v1/imports/photos", content=body, headers=BYTES | headers)
         except DAMAGED:
             return False
         is_quick = time.monotonic() - began < QUICK_S
@@ -341,7 +341,7 @@ class Import:
         headers = {"Content-Type": mime if mime == "text/vtt" else BYTES["Content-Type"]}
         headers["Content-Length"] = str(member.size)
         path = "/v1/imports/captions" if isinstance(file, Captions) else "/v1/imports/files"
-        answer = patient(self._api, "POST", path, content=Body([content]), headers=headers)
+        answer = resuming(self._api, "POST", path, content=Body([content]), headers=headers)
         if answer.is_success:
             return {"file": msgspec.json.decode(answer.content)["file"]}
         error = failure(answer.status_code, answer.content)
@@ -391,7 +391,7 @@ class Import:
     def _sent(self, posts: list[FoundPost], encoded: list[bytes]) -> list[Item]:
         content = b'{"posts":[' + b",".join(encoded) + b"]}"
         headers = {"Content-Type": "application/json"}
-        answer = patient(self._api, "POST", "/v1/imports/posts", content=content, headers=headers)
+        answer = resuming(self._api, "POST", "/v1/imports/posts", content=content, headers=headers)
         if not answer.is_success:
             raise failure(answer.status_code, answer.content)
         files = [file.uploaded or {} for post in posts for file in post.files]

@@ -13,7 +13,7 @@ import msgspec
 
 from cli.client.admin_client import failure
 from cli.client.api_client import ApiClient, ShortUser
-from cli.client.patient_calls import patient
+from cli.client.retries import resuming
 from cli.user.archive_files import DAMAGED, Archive, Member
 from node.runtime.text_input import NotText, decode, marked_encoding
 
@@ -302,7 +302,7 @@ def _planned(
         "items": [msgspec.Raw(item) for item in items],
         "visibility": visibility,
     }
-    answer = patient(
+    answer = resuming(
         api, "POST", "/v1/imports/plan", content=msgspec.json.encode(body),
         headers={"Content-Type": "application/json"},
     )  # fmt: skip

@@ -8,7 +8,7 @@ import msgspec
 
 from cli.client.api_client import ApiClient
 from cli.client.output import ProgressBar
-from cli.client.patient_calls import patient
+from cli.client.retries import resuming
 from cli.user.import_plan import FoundPost, Item
 
 POLL_INTERVAL_S: Final = 1.0
@@ -49,5 +49,5 @@ def results(api: ApiClient, posts: dict[str, FoundPost], bar: ProgressBar) -> li
 
 
 def _page(api: ApiClient, query: dict[str, Any]) -> LinkedItems:
-    answer = patient(api, "GET", "/v1/imports/linked", params=query)
+    answer = resuming(api, "GET", "/v1/imports/linked", params=query)
     return msgspec.json.decode(answer.content, type=LinkedItems)

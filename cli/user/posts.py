@@ -22,7 +22,7 @@ from cli.client.admin_client import failure
 from cli.client.api_client import COMMENT_MARK, ApiClient, Medium, PostView, api_command, comment_id, post_id
 from cli.client.output import UNREACHABLE, Failure, json_option, note, print_json, print_result, printable
 from cli.client.resumable import RESUMABLE_BYTES, Patience, UnfinishedUploads, upload
-from cli.client.steady_calls import steady, steady_call
+from cli.client.retries import steady, steady_call
 from cli.user.captions import CaptionOption, Captions, captions_option, read_captions, send_captions
 from cli.user.post_options import Options, as_form, post_options
 from node.images.probe import SNIFF_BYTES, SUPPORTED_TYPES, VIDEO, name_of, sniff, sniff_video

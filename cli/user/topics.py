@@ -28,7 +28,7 @@ from cli.client.output import (
     print_table,
     printable,
 )
-from cli.client.steady_calls import steady
+from cli.client.retries import steady
 from cli.user.topic_groups import groups, lag, reset_group
 from cli.user.topic_settings import PATH, change, create
 

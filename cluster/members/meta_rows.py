@@ -12,7 +12,7 @@ import msgspec
 from cluster.members import layout_rows
 from cluster.members.layout import Layout, LayoutMember
 from cluster.members.next_layout import LayoutState, present_layout
-from cluster.partition.commands import FEATURE_LEVEL, Declined
+from cluster.partition.commands import FEATURE_LEVEL, LEVEL_MIN, Declined
 from cluster.partition.keys import META_PARTITION
 from storage.keys import U16, Bytes16, Key, Text
 from storage.records import Codec
@@ -191,6 +191,12 @@ def layout_version(rows: Reader) -> int:
 def level(rows: Reader) -> int:
     """Return the cluster's *feature level*: a number that commands carry, and that every member supports."""
     return versions(rows).level
+
+
+def usable_level(rows: Reader) -> int:
+    """Return the level that new commands carry. The stored one is lower while a cluster that was stopped for
+    its upgrade waits for its last member, but no member below LEVEL_MIN can take part."""
+    return max(level(rows), LEVEL_MIN)
 
 
 def supported_level(rows: Reader) -> int:

@@ -37,7 +37,6 @@ from node.runtime.database import Database
 from node.runtime.leader_tasks import NextTime
 from node.runtime.logs import get_logger
 from node.social import blob_references as blobs
-from node.social.feature_levels import Level
 from node.social.keys import IdleBlobKey
 from storage.blobs import Blobs, BlobsFull
 from storage.rows import Reader
@@ -213,8 +212,7 @@ class GarbageCollector:
         return due
 
     def _collects_soon(self) -> bool:
-        level = self._database.router.engine.level
-        return self._is_short() and not self._pause.is_local and level >= Level.SITE
+        return self._is_short() and not self._pause.is_local
 
     async def _carry_out_all(self, partition: int, due: list[msgspec.Struct]) -> None:
         """Propose the commands. Raises the first of Overloaded, StorageFull and Unavailable, after all have

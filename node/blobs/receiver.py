@@ -33,7 +33,6 @@ from node.social.blob_references import (
     Reserved,
     blob_partition,
 )
-from node.social.feature_levels import Level
 from storage.blobs import Blobs, BlobsFull, BlobTooLarge, Staged
 from storage.part_list import PART_BYTES, Part, list_name
 from storage.staged_parts import StagedParts
@@ -86,7 +85,7 @@ class UploadReceiver:
         left behind."""
         self._database.require_space()
         try:
-            staged = await trio.to_thread.run_sync(self._stage, bytes_max)
+            staged = await trio.to_thread.run_sync(StagedParts, self._blobs, bytes_max)
             try:
                 return await self._receive(staged, chunks)
             except BaseException:
@@ -142,11 +141,6 @@ class UploadReceiver:
         """Write the last piece. The file is synced when it is placed."""
         whole = self._append(staged, piece, bytes_max)
         return whole, *whole.seal()
-
-    def _stage(self, bytes_max: int) -> Staged | StagedParts:
-        if self._database.level >= Level.LAYOUTS:
-            return StagedParts(self._blobs, bytes_max)
-        return self._blobs.stage(bytes_max)
 
     async def _receive(self, staged: Staged | StagedParts, chunks: AsyncIterable[bytes]) -> Received:
         try:

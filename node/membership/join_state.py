@@ -18,9 +18,8 @@ from typing import Final
 import msgspec
 import trio
 
-from cluster.members.meta import EDGE_LEVEL
 from cluster.members.meta_rows import Cluster as ClusterRow
-from cluster.partition.commands import FEATURE_LEVEL
+from cluster.partition.commands import FEATURE_LEVEL, LEVEL_MIN
 from cluster.peers import certificates, invitations, join
 from cluster.peers.certificates import BadCertificate, Credentials
 from cluster.peers.errors import PeerRefused, PeerSilent, PeerUnreachable
@@ -205,7 +204,7 @@ async def begin(path: Path, token: str, settings: Settings, now: float) -> DataD
         _check_same_cluster(path, state, await _cluster_of(invitation, path))
         return None
     _, described = await _describe_cluster(invitation)
-    _check_edge(settings.cluster.edge, described.level)
+    _check_level(described.level)
     if state is not None:
         _check_same_cluster(path, state, described.cluster)
     state = JoinState(described.cluster.hex(), token)
@@ -259,7 +258,7 @@ async def _request_admission(
                     raise CannotJoin(
                         f"{address} belongs to cluster {described.cluster.hex()}, not to {state.cluster}"
                     )
-                _check_edge(request.is_edge, described.level)
+                _check_level(described.level)
                 return described, await join.join(invitation, address, described, request)
             except NotInvited as error:
                 raise CannotJoin(str(error)) from error
@@ -297,13 +296,17 @@ async def _cluster_of(invitation: Invitation, path: Path) -> bytes:
     return (await _describe_cluster(invitation))[1].cluster
 
 
-def _check_edge(is_edge: bool, level: int) -> None:
-    """Check that all members know edge nodes. Older ones would admit this node as a normal one."""
-    if is_edge and level < EDGE_LEVEL:
-        raise CannotJoin(
-            f"edge nodes need a cluster at feature level {EDGE_LEVEL}, and this one is at {level}. Upgrade "
-            "all its nodes first, or join without --edge"
-        )
+def too_old(who: str, level: int) -> str:
+    """Return the message that says how to upgrade a cluster with a node below LEVEL_MIN."""
+    return (
+        f"{who} is at feature level {level}, and this version works only with level {LEVEL_MIN} and above. "
+        "Stop all nodes, upgrade all of them, and start them again"
+    )
+
+
+def _check_level(level: int) -> None:
+    if level < LEVEL_MIN:
+        raise CannotJoin(too_old("the cluster", level))
 
 
 def _check_same_cluster(path: Path, state: JoinState, cluster_id: bytes) -> None:

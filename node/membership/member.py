@@ -19,7 +19,7 @@ from cluster.clock import now_ms
 from cluster.members import meta, meta_rows
 from cluster.members.meta_rows import Cluster as ClusterRow
 from cluster.members.reconcile import is_needed
-from cluster.partition.commands import FEATURE_LEVEL, Refused
+from cluster.partition.commands import FEATURE_LEVEL, LEVEL_MIN, Refused
 from cluster.partition.keys import META_PARTITION
 from cluster.peers import certificates, hello, invitations
 from cluster.peers.certificates import BadCertificate
@@ -57,6 +57,7 @@ POLL_INTERVAL_S: Final = 5.0
 MS: Final = 1000
 # Addresses to listen on, which other nodes cannot connect to.
 WILDCARD_HOSTS: Final = frozenset({"0.0.0.0", "::", ""})
+TOO_OLD: Final = "level_too_low"
 NO_ROWS: Final = "this node has just joined and has not received the cluster's data yet"
 _META_ROWS: Final = META_PARTITION.to_bytes(2, "big")
 
@@ -232,7 +233,7 @@ class ClusterMember:
         """Read the meta group's rows and adapt links and registration."""
         with self._router.read() as rows:
             row, members, revoked = meta_rows.cluster(rows), meta_rows.members(rows), meta_rows.revoked(rows)
-            self._engine.level = meta_rows.level(rows)
+            self._engine.level = meta_rows.usable_level(rows)
         if self.links is None:
             return
         addresses = {node: member.address for node, member in members.items() if member.address}
@@ -266,6 +267,8 @@ class ClusterMember:
         """Return why a connecting node is refused, or None. A node that has a certificate but no row was
         admitted, and this replica has not received its row yet. It must be accepted, because it may already
         lead the meta group, and be the only source of that row."""
+        if peer.level < LEVEL_MIN:
+            return Refusal(TOO_OLD, join_state.too_old(f"node {peer.node.hex()[:8]}", peer.level))
         with self._router.read() as rows:
             refused = meta_rows.check_peer(rows, peer.node, peer.boot, peer.start, peer.cluster)
         if refused is None or refused.code == hello.UNKNOWN_NODE:
@@ -330,7 +333,7 @@ class ClusterMember:
             await self._execute(meta.RaiseLevel(supported))
             await self._router.visible(META_PARTITION)
             log.info("level_raised", level=supported)
-        self._engine.level = max(level, supported)
+        self._engine.level = max(level, supported, LEVEL_MIN)
 
     async def publish_keys(self) -> None:
         """Publish the public keys that verify this node's tokens, in the meta group."""
@@ -511,7 +514,7 @@ class ClusterMember:
     # --- requests of joining nodes ---------------------------------------------------------------------
     async def _describe(self, _: bytes, _request: Describe) -> Described:
         with self._router.read() as rows:
-            row, level = meta_rows.cluster(rows), meta_rows.level(rows)
+            row, level = meta_rows.cluster(rows), meta_rows.usable_level(rows)
         if row is None:
             raise PeerRefused("unavailable", NO_ROWS)
         if not self._can_certify:
@@ -523,6 +526,8 @@ class ClusterMember:
         row = self._cluster_row()
         if row is None:
             raise PeerRefused("unavailable", NO_ROWS)
+        if request.level < LEVEL_MIN:
+            raise PeerRefused(TOO_OLD, join_state.too_old("the joining node", request.level))
         try:
             chain = join_state.sign(row, self._secret, request.csr, request.node, now_ms())
             await self._execute(

@@ -1,8 +1,7 @@
 """Finds out by gossip which members are reachable, and tells them about this node.
 
 The rules are in `cluster.gossip.membership`. This module sends the messages over the links of this node, and
-observes the clock. It begins when the cluster's feature level is Level.LAYOUTS. Before, only open links show
-who is reachable, because older nodes do not understand the messages.
+observes the clock.
 
 The answers of `Links.reachable` come from here. Elections do not depend on them.
 """
@@ -26,7 +25,6 @@ from cluster.peers.links import Links
 from cluster.peers.tunnels import TUNNEL_LEVEL
 from cluster.replication.engine import Engine
 from node.runtime.logs import get_logger
-from node.social.feature_levels import Level
 
 log = get_logger("cluster")
 
@@ -88,7 +86,7 @@ class Reachability:
     # --- the core --------------------------------------------------------------------------------------
     @property
     def _is_active(self) -> bool:
-        return self._links is not None and self._engine.level >= Level.LAYOUTS
+        return self._links is not None
 
     async def run(self) -> None:
         """Run until cancelled."""

@@ -214,9 +214,9 @@ class Rebalancer:
             layout = self._current_layout(rows)
             members = tuple(meta_rows.members(rows))
             planner.set_edges(meta_rows.edges(rows))
-            engine.level = meta_rows.level(rows)
-            supported = meta_rows.supported_level(rows)
-        if supported > engine.level:
+            engine.level = meta_rows.usable_level(rows)
+            level, supported = meta_rows.level(rows), meta_rows.supported_level(rows)
+        if supported > level:
             await self._raise_level(supported)
         planner.detector.set_members(members, _monotonic_ms())
         layout = layout or await self._compute_layout()

@@ -10,7 +10,6 @@ from tests.crash.node_process import ROOT
 
 FIRST_RELEASE = "0eb86d6"  # feature level 1, data format 1
 SECOND_RELEASE = "310c4d2"  # feature level 8, data format 1 with more tables
-WITHOUT_PARTS = "50628bf3"  # feature level 3, the last one that stores large photos as files
 
 
 def unpacked(release, folder):

@@ -22,7 +22,6 @@ from node.operations.admin.propagation import Arrival, Arrivals, delays
 from node.social import changes
 from node.social.blob_references import blob_partition, part_list, served
 from node.social.encodings import video_files
-from node.social.feature_levels import Level
 from node.social.keys import PostKey
 from node.social.people import rfc3339
 from node.social.records import POSTS, VARIANTS, Post
@@ -174,11 +173,8 @@ class PostTracer:
 
     async def _ask(self, node: bytes, request: Trace | HaveBlobs) -> Any:
         """Raises PeerUnreachable, PeerSilent, PeerRefused."""
-        if isinstance(request, Trace):
-            if node == self._me:
-                return self._trace_here(request.object)
-            if self._engine.level < Level.LAYOUTS:
-                raise PeerRefused(UNKNOWN_REQUEST, "a member runs an older version")
+        if isinstance(request, Trace) and node == self._me:
+            return self._trace_here(request.object)
         if self._links is None or not self._links.reachable(node):
             raise PeerUnreachable("it does not respond")
         return await self._links.call(node, request, deadline_s=ANSWER_TIMEOUT_S)

@@ -5,10 +5,7 @@ import re
 import pytest
 import trio
 
-from cluster.peers.links import Links
-from node.membership import reachability
 from tests.node.cluster_fixture import READY_S, running_cluster
-from tests.node.levels import unreached
 from tests.node.node_fixture import running
 from tests.node.test_cluster import stopped
 
@@ -40,19 +37,6 @@ async def test_a_stopped_node_is_unreachable_until_it_returns(tmp_path):
         async with running(tmp_path / "c") as again:
             for node in (a.node, b.node, again):
                 await until(node, alive=3)
-
-
-@pytest.mark.slow
-async def test_nodes_do_not_gossip_before_all_members_can(tmp_path, monkeypatch):
-    monkeypatch.setattr(reachability, "Level", unreached("LAYOUTS"))
-    sent = []
-    monkeypatch.setattr(Links, "send_gossip", lambda *message: sent.append(message))
-    async with running_cluster(tmp_path, "ab") as (a, b):
-        await stopped(b)
-        with trio.fail_after(READY_S):  # links alone show who is reachable
-            while "not linked" not in (await a.node.admin.get("/v1/admin/cluster/members")).text:
-                await trio.sleep(0.05)
-    assert not sent
 
 
 async def test_a_single_node_knows_only_itself(tmp_path):

@@ -41,6 +41,7 @@ def sources():
         *WEB.glob("static/*.js"),
         *pages,
         *WEB.parent.rglob("push_api.py"),
+        *WEB.parent.glob("operations/admin/*.py"),
     ]
 
 

@@ -3,10 +3,8 @@
 import pytest
 import trio
 
-from node.operations.admin import post_tracer
 from node.operations.admin.propagation import REMEMBERED_MAX, Arrival, Arrivals, Delay, delays
 from tests.node.cluster_fixture import READY_S, running_cluster
-from tests.node.levels import unreached
 from tests.node.node_fixture import picture, running
 from tests.node.test_cluster import see, stopped, well
 
@@ -71,13 +69,6 @@ async def test_a_post_is_traced_to_all_nodes(tmp_path, monkeypatch):
         assert all(0 <= one["delay_ms"] < READY_S * 1000 and one["visible_at"] for one in found["nodes"])
         assert [one["file"] for one in found["files"]][:3] == ["original", "thumbnail.webp", "thumbnail.jpeg"]
         assert all(len(one["stored_on"]) == 3 for one in found["files"])
-
-        monkeypatch.setattr(
-            post_tracer, "Level", unreached("LAYOUTS")
-        )  # the cluster has a lower feature level
-        states = sorted(one["state"] for one in (await traced(a, post))["nodes"])
-        assert states == ["unknown version", "unknown version", "visible"]
-        monkeypatch.undo()
 
         cam = (await see(c, "status"))["node_id"]
         await stopped(c)

@@ -1,6 +1,7 @@
 """Requests that any node of the site can answer: if one does not, the next one is asked."""
 
 import time
+from functools import partial
 from typing import Any, Final, TypeVar
 from uuid import uuid4
 
@@ -12,6 +13,7 @@ BUSY: Final = (408, 429, 500, 502, 503, 504)  # worth a retry
 RETRY_DELAY_S: Final = 0.5  # doubles with each round over all nodes
 RETRY_DELAY_S_MAX: Final = 15.0
 GIVE_UP_S: Final = 600.0  # without a response
+WAIT_S_MAX: Final = 3600.0  # that a rate limit may ask for
 
 T = TypeVar("T")
 
@@ -26,10 +28,10 @@ def steady_call(api: ApiClient, method: str, path: str, kind: type[T], **request
     return decoded(steady(api, method, path, **request), kind)
 
 
-def steady(api: ApiClient, method: str, path: str, **request: Any) -> Any:
+def steady(api: ApiClient, method: str, path: str, *, advice: str = "", **request: Any) -> Any:
     """Send a request until a node answers it, and return the response, whatever its status. The arguments are
     those of `ApiClient.answer`; a POST needs an `Idempotency-Key`, so that it takes effect once. Raises
-    Failure after GIVE_UP_S."""
+    Failure after GIVE_UP_S, with the `advice` in its message."""
     since, delay_s = time.monotonic(), RETRY_DELAY_S
     while True:
         at = api.at
@@ -39,15 +41,25 @@ def steady(api: ApiClient, method: str, path: str, **request: Any) -> Any:
                 return answer
             trouble = failure(answer.status_code, answer.content)
             wait_s = float(answer.headers.get("Retry-After", "0"))
+            if answer.status_code == 429 and wait_s <= WAIT_S_MAX:
+                note(f"waiting for {wait_s:.0f} s: {trouble.message}")
+                time.sleep(max(wait_s, RETRY_DELAY_S))
+                since = time.monotonic()
+                continue
         except Failure as error:
             if error.exit_code != UNREACHABLE:
                 raise
             trouble, wait_s = error, 0.0
-        if time.monotonic() > since + GIVE_UP_S:
-            raise trouble
+        if time.monotonic() > since + GIVE_UP_S or wait_s > WAIT_S_MAX:
+            raise (
+                Failure(f"{trouble.message.rstrip('.')}. {advice}", trouble.exit_code) if advice else trouble
+            )
         if trouble.exit_code == UNREACHABLE and api.move_on(at):
             note(f"{trouble.message} Continuing at {api.at}")
         elif delay_s == RETRY_DELAY_S:
             note(f"trying again: {trouble.message}")
         time.sleep(max(delay_s, wait_s))
         delay_s = min(RETRY_DELAY_S_MAX, 2 * delay_s)
+
+
+resuming: Final = partial(steady, advice="Run the same command again to continue")
