@@ -33,16 +33,7 @@ def test_all_languages_have_the_same_texts_and_values(language):
 
 
 def sources():
-    pages = [
-        path for path in WEB.parent.rglob("*.py") if re.search(r"node\.web\b|web\.words", path.read_text())
-    ]
-    return [
-        *WEB.parent.rglob("templates/*.html"),
-        *WEB.glob("static/*.js"),
-        *pages,
-        *WEB.parent.rglob("push_api.py"),
-        *WEB.parent.glob("operations/admin/*.py"),
-    ]
+    return [*WEB.parent.rglob("templates/*.html"), *WEB.glob("static/*.js"), *WEB.parent.rglob("*.py")]
 
 
 def test_every_used_text_exists():
