@@ -16,7 +16,6 @@ from node.runtime.database import Database
 from node.runtime.leader_tasks import DueTimes
 from node.runtime.logs import get_logger
 from node.runtime.tokens import Signer
-from node.social.feature_levels import Level
 from storage.ids import partition_of
 
 log = get_logger("booking")
@@ -36,8 +35,6 @@ async def run_due(database: Database, signer: Signer, partitions: Iterable[int])
     draws = DueTimes(database, partitions, next_draw_ms)
     while True:
         await trio.sleep(CHECK_INTERVAL_S)
-        if database.level < Level.TOPICS:
-            continue
         for partition in reservations.due():
             await _do(database, partition, EndReservations())
         for partition in draws.due():

@@ -1,4 +1,4 @@
-"""Installs the feature."""
+"""Installs the routes and pages of booking, and the service that serves requests for seats."""
 
 from node.features.booking import api, log_api, organiser_pages, pages, seats_api
 from node.features.booking.service import BookingService

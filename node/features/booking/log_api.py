@@ -4,13 +4,13 @@ from typing import Final
 
 import msgspec
 
-from node.features.booking.api import PATH, find_visible
 from node.features.booking.draw_commands import drawn_entries
-from node.features.booking.rows import DRAW, ROUNDS, Outcome, RoundKey
-from node.http.pagination import ListCursors, PageQuery
+from node.features.booking.reads import find_visible, rounds_after
+from node.features.booking.requests import PATH
+from node.features.booking.rows import DRAW, Outcome
+from node.http.pagination import Page, PageQuery
 from node.http.request import Response, render
 from node.http.routes import Routes
-from node.runtime.node import ReadNode
 from node.runtime.problems import Problem
 from node.social.people import rfc3339
 from storage.rows import Reader
@@ -57,19 +57,18 @@ class DrawResult(msgspec.Struct, frozen=True):
     "GET", f"{PATH}/log", "The log of a sale: all requests that were served, in their order", query=PageQuery,
     answers={200: SaleLog}, sign_in="optional", problems=("not_found", "invalid_cursor"),
 )  # fmt: skip
-def sale_log(node: ReadNode, rows: Reader, viewer: int, query: PageQuery, event_id: int) -> Response:
+def sale_log(rows: Reader, viewer: int, query: PageQuery, page: Page, event_id: int) -> Response:
     find_visible(rows, event_id, viewer)
-    cursors = ListCursors(node.cursors, f"booking/{event_id}/log", viewer)
-    after = cursors.position(query.cursor, int) or 0
+    after = page.open(f"booking/{event_id}/log", int) or 0
     rounds: list[LogRound] = []
     entries, is_cut = 0, False
-    for key, row in ROUNDS.scan(rows, event_id, beyond=RoundKey(event_id, after)):
+    for key, row in rounds_after(rows, event_id, after):
         entries += len(row.outcomes)
         if rounds and (entries > ENTRIES_MAX or len(rounds) == min(query.limit or ROUNDS_MAX, ROUNDS_MAX)):
             is_cut = True
             break
         rounds.append(LogRound(key.number, rfc3339(row.at_ms), row.arrived, tuple(map(_entry, row.outcomes))))
-    return render(SaleLog(tuple(rounds), cursors.next(rounds[-1].number if is_cut else None)))
+    return render(SaleLog(tuple(rounds), page.seal(rounds[-1].number if is_cut else None)))
 
 
 def _entry(one: Outcome) -> SaleLogEntry:

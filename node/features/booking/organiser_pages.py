@@ -1,6 +1,6 @@
 """The pages of organisers: creating and changing events, who has seats, and check-in at the door.
 
-They are plain forms that work without scripts. The API makes and checks the changes.
+They are plain forms that work without scripts. Their fields are parsed like the bodies of the API.
 """
 
 from datetime import UTC, datetime
@@ -9,28 +9,42 @@ from typing import Any, Final
 import msgspec
 
 from cluster.partition.commands import Refused
-from node.features.booking import api as booking
-from node.features.booking.api import CheckInView, EndQuery, EventChange, NewEvent, NewSeatRow, TicketCode
+from node.features.booking import actions
 from node.features.booking.event_commands import MESSAGE_MAX, PLACE_MAX, TEXT_MAX, TITLE_MAX
 from node.features.booking.guest_list import FORMS, usual_form, write_guest_list
-from node.features.booking.pages import EVENT, EVENTS, SEAT_FIELD
-from node.features.booking.rows import BOOKINGS, Booking, BookingKey
+from node.features.booking.reads import count_checked_in, find_own, names_of, read_bookings
+from node.features.booking.requests import (
+    EVENT,
+    EVENTS,
+    SEAT_FIELD,
+    SEATS_MAX,
+    EventChange,
+    NewEvent,
+    NewSeatRow,
+    parse_event_change,
+    parse_new_event,
+)
 from node.features.booking.seat_plans import plan_piece
 from node.features.booking.seating import PLACES_MAX, ROW_PLACES_MAX, ROWS_MAX
 from node.features.booking.simple_plans import make_rows
 from node.features.booking.tickets import TicketCodes
-from node.features.booking.views import EventView, names_of, view_bookings
-from node.features.booking.waiting import first_waiting
+from node.features.booking.views import (
+    CheckInView,
+    EventView,
+    view_bookings,
+    view_check_in,
+    view_event,
+    view_waiting,
+)
 from node.features.feeds.post_lists import posts_of
 from node.features.posts.reads import grid_page
-from node.http.idempotency import IdempotencyKeys
 from node.http.pagination import PAGE_LIMIT
 from node.http.request import Request, Response
 from node.http.request_checks import WEB
 from node.http.routes import Routes
+from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
-from node.social.people import short_users
 from node.web.lists import list_of
 from node.web.shell import Web
 from storage.rows import Reader
@@ -70,34 +84,30 @@ def form_page(
     return web.page(
         request, "booking_form.html", 422 if error else 200, rows=rows, event=event, fields=fields,
         error=error, holds=HOLDS_S, offers=OFFERS_S, title_max=TITLE_MAX, text_max=TEXT_MAX,
-        place_max=PLACE_MAX, rows_max=ROWS_MAX, row_max=ROW_PLACES_MAX, seats_max=booking.SEATS_MAX,
+        place_max=PLACE_MAX, rows_max=ROWS_MAX, row_max=ROW_PLACES_MAX, seats_max=SEATS_MAX,
         posts=[post for post in posts if post.published_at and post.media and post.media[0].urls],
     )  # fmt: skip
 
 
 @routes.add("POST", NEW, "Create an event", publishes=True)
-async def create_event(
-    node: Node, web: Web, request: Request, viewer: int, idempotency: IdempotencyKeys
-) -> Response:
+async def create_event(node: Node, web: Web, request: Request, caller: Caller) -> Response:
     fields = await web.session_form(request, NEW, "booking_new")
     try:
         body = msgspec.convert(read_form(fields), NewEvent)
-        answer = await booking.create_booking_event(node, request, viewer, idempotency, body)
+        event_id = await actions.create_event(caller, *parse_new_event(body))
     except (msgspec.ValidationError, Problem, Refused) as wrong:
         error = explain(web, request, wrong)
         with node.database.read() as rows:
             return form_page(node, web, request, rows, fields, error)
-    assert isinstance(answer.body, bytes)
-    made = msgspec.json.decode(answer.body, type=EventView)
-    return web.redirect(f"{EVENTS}/{made.id}/manage")
+    return web.redirect(f"{EVENTS}/{event_id}/manage")
 
 
 @routes.add("GET", f"{EVENT}/edit", "Change an event: the form")
 def edit_event_form(
     node: Node, web: Web, request: Request, rows: Reader, viewer: int, event_id: int
 ) -> Response:
-    booking.find_own(rows, event_id, viewer)
-    event = booking.view_event(node, rows, viewer, event_id)
+    find_own(rows, event_id, viewer)
+    event = view_event(node, rows, viewer, event_id)
     fields = {
         **{name: str(value) for name, value in msgspec.to_builtins(event).items() if value is not None},
         "kind": "plan" if event.has_plan else "count",
@@ -106,15 +116,17 @@ def edit_event_form(
 
 
 @routes.add("POST", f"{EVENT}/edit", "Change an event", publishes=True)
-async def change_event(node: Node, web: Web, request: Request, viewer: int, event_id: int) -> Response:
+async def change_event(
+    node: Node, web: Web, request: Request, caller: Caller, viewer: int, event_id: int
+) -> Response:
     fields = await web.session_form(request, f"{EVENTS}/{event_id}/edit", "booking_edit")
     try:
         body = msgspec.convert(read_form(fields), EventChange)
-        await booking.change_booking_event(node, request, viewer, body, event_id)
+        await actions.change_event(caller, event_id, *parse_event_change(body))
     except (msgspec.ValidationError, Problem, Refused) as wrong:
         error = explain(web, request, wrong)
         with node.database.read() as rows:
-            event = booking.view_event(node, rows, viewer, event_id)
+            event = view_event(node, rows, viewer, event_id)
             return form_page(node, web, request, rows, fields, error, event)
     return web.redirect(f"{EVENTS}/{event_id}/manage")
 
@@ -195,30 +207,19 @@ FIELDS: Final = {
 # --- who comes -----------------------------------------------------------------------------------------
 @routes.add("GET", f"{EVENT}/manage", "Who has seats at your event, and who waits")
 def manage_page(node: Node, web: Web, request: Request, rows: Reader, viewer: int, event_id: int) -> Response:
-    _, sale = booking.find_own(rows, event_id, viewer)
-    event = booking.view_event(node, rows, viewer, event_id)
+    _, sale = find_own(rows, event_id, viewer)
+    event = view_event(node, rows, viewer, event_id)
     cursors, after = list_of(node, request, f"events/{event_id}/bookings", int)
-    found = read_bookings(rows, event_id, after or 0, PAGE_LIMIT + 1)
-    page, t = found[:PAGE_LIMIT], web.words(request)
-    waiting = first_waiting(rows, event_id, sale, booking.WAITING_SHOWN)
-    people = short_users(rows, [one.user for _, one in waiting], node.avatar_url)
+    page, last = read_bookings(rows, event_id, after, PAGE_LIMIT)
+    t = web.words(request)
     return web.page(
         request, "booking_manage.html", rows=rows, event=event, sale=sale, forms=FORMS,
         pieces={"plan": [plan_piece(event.plan, t, blocks=True)] if event.plan else []},
         bookings=view_bookings(node, rows, page, names_of(rows, event_id, sale)),
-        cursor=cursors.next(page[-1][0] if len(found) > len(page) else None),
-        waiting=[(people[one.user], key.size) for key, one in waiting if one.user in people],
+        cursor=cursors.next(last),
+        waiting=[(person.user, person.count) for person in view_waiting(node, rows, event_id, sale)],
         usual=usual_form(t.language), message_max=MESSAGE_MAX,
     )  # fmt: skip
-
-
-def read_bookings(rows: Reader, event_id: int, after: int, most: int) -> list[tuple[int, Booking]]:
-    found = []
-    for key, one in BOOKINGS.scan(rows, event_id, beyond=BookingKey(event_id, after)):
-        found.append((key.number, one))
-        if len(found) == most:
-            break
-    return found
 
 
 @routes.add("GET", f"{EVENT}/bookings.csv", "The bookings for a spreadsheet")
@@ -229,8 +230,8 @@ async def export_bookings(node: Node, web: Web, request: Request, viewer: int, e
     table = [[t(f"booking_csv_{name}") for name in heads]]
     while True:
         with node.database.read() as rows:
-            _, sale = booking.find_own(rows, event_id, viewer)
-            found = read_bookings(rows, event_id, after, EXPORTED_AT_ONCE)
+            _, sale = find_own(rows, event_id, viewer)
+            found, _ = read_bookings(rows, event_id, after, EXPORTED_AT_ONCE)
             views = view_bookings(node, rows, found, names_of(rows, event_id, sale))
         if not found:
             break
@@ -259,14 +260,16 @@ def plain_time(at: str | None) -> str:
 
 
 @routes.add("POST", f"{EVENT}/plan", "Choose the seats that nobody can book")
-async def block_seats(node: Node, web: Web, request: Request, viewer: int, event_id: int) -> Response:
+async def block_seats(
+    node: Node, web: Web, request: Request, caller: Caller, viewer: int, event_id: int
+) -> Response:
     manage = f"{EVENTS}/{event_id}/manage"
     fields = await web.session_form(
         request, manage, "booking_manage", bytes_max=PLAN_FORM_BYTES_MAX, fields_max=PLACES_MAX + 1
     )
     with node.database.read() as rows:
-        booking.find_own(rows, event_id, viewer)
-        event = booking.view_event(node, rows, viewer, event_id)
+        find_own(rows, event_id, viewer)
+        event = view_event(node, rows, viewer, event_id)
     plan = [
         NewSeatRow(
             label=row.label,
@@ -275,15 +278,14 @@ async def block_seats(node: Node, web: Web, request: Request, viewer: int, event
         )
         for row in event.plan or ()
     ]
-    await booking.change_booking_event(node, request, viewer, EventChange(plan=tuple(plan)), event_id)
+    await actions.change_event(caller, event_id, *parse_event_change(EventChange(plan=tuple(plan))))
     return web.redirect(f"{manage}#plan")
 
 
 @routes.add("POST", f"{EVENT}/cancel", "Cancel an event, and tell everybody")
-async def cancel_event(node: Node, web: Web, request: Request, viewer: int, event_id: int) -> Response:
+async def cancel_event(web: Web, request: Request, caller: Caller, event_id: int) -> Response:
     fields = await web.session_form(request, f"{EVENTS}/{event_id}/manage", "booking_manage")
-    query = EndQuery(message=fields.get("message", "").strip()[:MESSAGE_MAX])
-    await booking.end_booking_event(node, request, viewer, query, event_id)
+    await actions.end_event(caller, event_id, fields.get("message", "").strip()[:MESSAGE_MAX])
     return web.redirect(f"{EVENTS}?list=organised")
 
 
@@ -304,10 +306,9 @@ def check_in_page(
     result: CheckInView | None = None,
     error: str = "",
 ) -> Response:
-    booking.find_own(rows, event_id, request.viewer)
-    event = booking.view_event(node, rows, request.viewer, event_id)
-    came = sum(len(one.seats) for _, one in BOOKINGS.scan(rows, event_id) if one.checked_in_ms)
-    _, sale = booking.find_own(rows, event_id, request.viewer)
+    _, sale = find_own(rows, event_id, request.viewer)
+    event = view_event(node, rows, request.viewer, event_id)
+    came = count_checked_in(rows, event_id)
     response = web.page(
         request, "booking_check_in.html", rows=rows, event=event, came=came, booked=sale.booked,
         code=request.query.get("code", ""), result=result, error=error,
@@ -320,16 +321,14 @@ def check_in_page(
 
 
 @routes.add("POST", f"{EVENT}/check-in", "Check in the holder of a ticket")
-async def check_in(
-    node: Node, web: Web, request: Request, viewer: int, idempotency: IdempotencyKeys, event_id: int
-) -> Response:
+async def check_in(node: Node, web: Web, request: Request, caller: Caller, event_id: int) -> Response:
     fields = await web.session_form(request, f"{EVENTS}/{event_id}/check-in", "booking_check_in")
     result, error = None, ""
     try:
-        body = TicketCode(code=fields.get("code", "")[:CODE_MAX])
-        answer = await booking.check_in(node, request, viewer, idempotency, body, event_id)
-        assert isinstance(answer.body, bytes)
-        result = msgspec.json.decode(answer.body, type=CheckInView)
+        sale, booking, checked_in = await actions.check_in(
+            caller, event_id, fields.get("code", "")[:CODE_MAX]
+        )
+        result = view_check_in(node, event_id, sale, booking, checked_in)
     except (Problem, Refused) as wrong:
         if wrong.code not in ("not_found", "conflict"):
             raise

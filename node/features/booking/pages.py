@@ -9,21 +9,18 @@ from typing import Any, Final, Literal, get_args
 import msgspec
 
 from cluster.clock import now_ms
-from node.features.booking import api as booking
-from node.features.booking import reads as listings
-from node.features.booking import seats_api as seats
+from node.features.booking import reads, seat_actions
+from node.features.booking.reads import AHEAD_MAX, find_visible
+from node.features.booking.requests import EVENT, EVENTS, SEAT_FIELD, WantedSeats, request_seats
 from node.features.booking.seat_plans import plan_piece
-from node.features.booking.seats_api import MySeats, WantedSeats
-from node.features.booking.views import ReservationView, phase_of, view_events
-from node.features.booking.waiting import AHEAD_MAX
+from node.features.booking.views import MySeats, ReservationView, phase_of, view_event, view_events, view_own
 from node.features.feeds.post_lists import posts_of
-from node.features.scores.pages import topic_names
-from node.http.idempotency import IdempotencyKeys
+from node.features.scores.listing import topic_names
 from node.http.pagination import PAGE_LIMIT
 from node.http.request import Request, Response, render
 from node.http.request_checks import WEB
 from node.http.routes import Routes
-from node.runtime.caller import is_moderator
+from node.runtime.caller import Caller, is_moderator
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.web.lists import list_of
@@ -31,10 +28,7 @@ from node.web.qr_code import qr_code
 from node.web.shell import Web
 from storage.rows import Reader
 
-EVENTS: Final = "/events"
-EVENT: Final = f"{EVENTS}/<id:event_id>"
 List = Literal["upcoming", "booked", "organised"]
-SEAT_FIELD: Final = "seat "  # the beginning of the name of a checkbox; the seat follows
 CHOICES_MAX: Final = 8  # numbers of seats that are buttons; for more, there is a field
 # Texts for refusals. After those in `OTHER_SEATS`, other seats may still be free.
 REFUSALS: Final = {
@@ -74,10 +68,10 @@ def events_page(node: Node, web: Web, request: Request, rows: Reader, viewer: in
     if shown == "upcoming":
         cursors, place = list_of(node, request, "events/upcoming", tuple[int, int])
         partitions = range(node.partitions)
-        found, last = listings.upcoming(rows, partitions, viewer, place, PAGE_LIMIT, now)
+        found, last = reads.upcoming(rows, partitions, viewer, place, PAGE_LIMIT, now)
     else:
         cursors, after = list_of(node, request, f"events/{shown}", int)
-        read = listings.organised if shown == "organised" else listings.booked
+        read = reads.organised if shown == "organised" else reads.booked
         found, last = read(rows, viewer, after, PAGE_LIMIT)
     events = view_events(node, rows, found, viewer, now)
     posts = posts_of(node, web, rows, viewer, [int(one.post_id) for one in events if one.post_id])
@@ -98,7 +92,7 @@ def show_event(
 ) -> Response:
     """Raises Refused `not_found`."""
     viewer, t = request.viewer, web.words(request)
-    event = booking.view_event(node, rows, viewer, event_id)
+    event = view_event(node, rows, viewer, event_id)
     posts = posts_of(node, web, rows, viewer, [int(event.post_id)] if event.post_id else [])
     state = read_state(node, rows, viewer, event_id)
     return web.page(
@@ -117,7 +111,7 @@ def event_state(node: Node, rows: Reader, viewer: int, event_id: int) -> Respons
 
 def read_state(node: Node, rows: Reader, viewer: int, event_id: int) -> EventState:
     """Raises Refused `not_found`."""
-    event, sale = booking.find_visible(rows, event_id, viewer)
+    event, sale = find_visible(rows, event_id, viewer)
     now = now_ms()
     return EventState(
         now=now,
@@ -128,21 +122,19 @@ def read_state(node: Node, rows: Reader, viewer: int, event_id: int) -> EventSta
         entered=sale.entered,
         plan=sale.plan,
         taken=sale.taken if sale.rows else b"",
-        mine=seats.view_own(node, rows, viewer, event_id) if viewer else None,
+        mine=view_own(node, rows, viewer, event_id) if viewer else None,
     )
 
 
 # --- booking without scripts ---------------------------------------------------------------------------
 @routes.add("POST", f"{EVENT}/seats", "Reserve seats")
-async def reserve(
-    node: Node, web: Web, request: Request, idempotency: IdempotencyKeys, event_id: int
-) -> Response:
+async def reserve(node: Node, web: Web, request: Request, caller: Caller, event_id: int) -> Response:
     page = f"{EVENTS}/{event_id}"
     fields = await web.session_form(request, page, "booking_events")
     code = "invalid_field"
     for wanted in wishes(fields):
         try:
-            await seats.reserve_seats(node, request, request.viewer, idempotency, wanted, event_id)
+            await request_seats(caller, request, wanted, event_id)
             return web.redirect(f"{page}#booking")
         except Problem as problem:
             if problem.code not in REFUSALS:
@@ -172,28 +164,22 @@ def wishes(fields: dict[str, str]) -> list[WantedSeats]:
 
 @routes.add("POST", f"{EVENT}/seats/<id:number>", "Confirm a reservation, or return seats")
 async def change_reservation(
-    node: Node,
-    web: Web,
-    request: Request,
-    viewer: int,
-    idempotency: IdempotencyKeys,
-    event_id: int,
-    number: int,
+    web: Web, request: Request, caller: Caller, event_id: int, number: int
 ) -> Response:
     page = f"{EVENTS}/{event_id}"
     fields = await web.session_form(request, page, "booking_events")
     if fields.get("do") == "return":
-        await seats.return_seats(node, request, viewer, event_id, number)
+        await seat_actions.return_seats(caller, event_id, number)
     else:
-        await seats.confirm_seats(node, request, viewer, idempotency, event_id, number)
+        await seat_actions.confirm_seats(caller, event_id, number)
     return web.redirect(f"{page}/manage#who" if fields.get("back") == "manage" else f"{page}#booking")
 
 
 @routes.add("POST", f"{EVENT}/waiting", "Leave the waiting list, or the draw")
-async def stop_waiting(node: Node, web: Web, request: Request, viewer: int, event_id: int) -> Response:
+async def stop_waiting(web: Web, request: Request, caller: Caller, event_id: int) -> Response:
     page = f"{EVENTS}/{event_id}"
     await web.session_form(request, page, "booking_events")
-    await seats.stop_waiting(node, request, viewer, event_id)
+    await seat_actions.stop_waiting(caller, event_id)
     return web.redirect(f"{page}#booking")
 
 
@@ -202,8 +188,8 @@ async def stop_waiting(node: Node, web: Web, request: Request, viewer: int, even
 def ticket_page(
     node: Node, web: Web, request: Request, rows: Reader, viewer: int, event_id: int, number: int
 ) -> Response:
-    event = booking.view_event(node, rows, viewer, event_id)
-    reservation = find_ticket(seats.view_own(node, rows, viewer, event_id), number)
+    event = view_event(node, rows, viewer, event_id)
+    reservation = find_ticket(view_own(node, rows, viewer, event_id), number)
     # The camera of any phone opens the organiser's page with the code.
     url = f"{web.base(request)}{EVENTS}/{event_id}/check-in?code={reservation.ticket}"
     return web.page(request, "booking_ticket.html", rows=rows, event=event, one=reservation, qr=qr_code(url))

@@ -1,27 +1,41 @@
-"""Lists of events. Pure reads."""
+"""Reads events, their bookings, waiting lists and logs; pure."""
 
 import heapq
 from collections.abc import Iterable, Iterator
-from itertools import islice
+from itertools import islice, takewhile
 from typing import Final
 
 from node.features.booking.rows import (
     ATTENDEES,
     BOOKED_EVENTS,
     BOOKING_EVENTS,
+    BOOKINGS,
     OWN_EVENTS,
+    ROUNDS,
     SALES,
+    SEAT_PLANS,
     UPCOMING_EVENTS,
+    WAITING_LIST,
     AttendeeKey,
     BookedEventKey,
+    Booking,
+    BookingKey,
     Event,
     EventKey,
     OwnEventKey,
+    PlanRow,
+    Round,
+    RoundKey,
     Sale,
     SaleKey,
+    SeatPlanKey,
     UpcomingEventKey,
+    Waiting,
+    WaitingListKey,
+    event_not_found,
     may_book,
 )
+from node.features.booking.seating import seat_names
 from node.social.keys import UserKey
 from node.social.records import USERS
 from node.social.visibility import hidden_between, listed, muted
@@ -32,6 +46,8 @@ READ_MAX: Final = 1000  # events read for one page; then it ends short, with a c
 
 Found = tuple[int, Event, Sale]
 Place = tuple[int, int]  # the beginning of an event, and its id
+# People counted before somebody; more are "more than 200". Thousands may ask for their place at once.
+AHEAD_MAX: Final = 200
 
 
 def find_event(rows: Reader, event_id: int) -> tuple[Event, Sale] | None:
@@ -122,3 +138,79 @@ def has_ticket(rows: Reader, event_id: int, event: Event, user: int) -> bool:
     attendee = ATTENDEES.get(rows, AttendeeKey(event_id, user)) if user else None
     is_there = attendee is not None and bool(attendee.seats or attendee.line or attendee.entered)
     return is_there and not hidden_between(rows, event.organiser, user)
+
+
+def first_waiting(rows: Reader, event: int, sale: Sale, most: int) -> list[tuple[WaitingListKey, Waiting]]:
+    """The first people on the waiting list."""
+    found = [one for size in _sizes(sale) for one in islice(WAITING_LIST.scan(rows, event, size), most)]
+    return sorted(found, key=lambda one: _waiting_order(one[0]))[:most]
+
+
+def people_ahead(rows: Reader, event: int, sale: Sale, place: tuple[int, int]) -> int:
+    """How many people are before this place, up to AHEAD_MAX."""
+    ahead = 0
+    for size in _sizes(sale):
+        before = takewhile(lambda one: _waiting_order(one[0]) < place, WAITING_LIST.scan(rows, event, size))
+        ahead += sum(1 for _ in islice(before, AHEAD_MAX - ahead))
+    return ahead
+
+
+def _sizes(sale: Sale) -> list[int]:
+    """The numbers of seats that people wait for."""
+    return [size for size, people in enumerate(sale.waiting, 1) if people]
+
+
+def _waiting_order(key: WaitingListKey) -> tuple[int, int]:
+    return key.place_us, key.order
+
+
+def find_visible(rows: Reader, event_id: int, viewer: int) -> tuple[Event, Sale]:
+    """An event that the viewer may book, or at which they have seats. Raises Refused `not_found`."""
+    found = find_event(rows, event_id)
+    if found is None or not (
+        may_book(rows, found[0], viewer) or has_ticket(rows, event_id, found[0], viewer)
+    ):
+        raise event_not_found(event_id)
+    return found
+
+
+def find_own(rows: Reader, event_id: int, organiser: int) -> tuple[Event, Sale]:
+    """Raises Refused `not_found` for events of others."""
+    found = find_event(rows, event_id)
+    if found is None or found[0].organiser != organiser:
+        raise event_not_found(event_id)
+    return found
+
+
+def read_bookings(
+    rows: Reader, event_id: int, after: int | None, limit: int
+) -> tuple[list[tuple[int, Booking]], int | None]:
+    """Return a page of bookings with their numbers, and where the next page begins."""
+    scan = BOOKINGS.scan(rows, event_id, beyond=BookingKey(event_id, after or 0))
+    bookings = [(key.number, booking) for key, booking in islice(scan, limit + 1)]
+    return bookings[:limit], bookings[limit - 1][0] if len(bookings) > limit else None
+
+
+def plan_rows(rows: Reader, event: int) -> tuple[PlanRow, ...]:
+    """Empty for an event without a plan."""
+    plan = SEAT_PLANS.get(rows, SeatPlanKey(event))
+    return plan.rows if plan else ()
+
+
+def names_of(rows: Reader, event: int, sale: Sale) -> list[str]:
+    """The names of all seats; empty for an event without a plan."""
+    return seat_names(plan_rows(rows, event)) if sale.rows else []
+
+
+def read_booking(rows: Reader, event_id: int, number: int) -> Booking | None:
+    return BOOKINGS.get(rows, BookingKey(event_id, number))
+
+
+def count_checked_in(rows: Reader, event_id: int) -> int:
+    """Return the number of seats whose holders have come."""
+    return sum(len(booking.seats) for _, booking in BOOKINGS.scan(rows, event_id) if booking.checked_in_ms)
+
+
+def rounds_after(rows: Reader, event_id: int, after: int) -> Iterator[tuple[RoundKey, Round]]:
+    """Return the log of a sale, after the round with this number."""
+    return ROUNDS.scan(rows, event_id, beyond=RoundKey(event_id, after))

@@ -1,4 +1,4 @@
-"""The booking of a node, as routes and `app.py` see it."""
+"""The booking of a node, as routes and actions see it."""
 
 from collections.abc import Iterable
 from typing import Final

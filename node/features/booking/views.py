@@ -5,20 +5,30 @@ from typing import Any, Final, Literal
 
 import msgspec
 
+from cluster.clock import now_ms
+from node.features.booking.booking_commands import CheckedIn
+from node.features.booking.reads import (
+    find_visible,
+    first_waiting,
+    names_of,
+    people_ahead,
+    plan_rows,
+    read_booking,
+)
 from node.features.booking.rows import (
+    ATTENDEES,
     BOOKED,
     BOOKINGS,
     DRAW,
-    SEAT_PLANS,
     Attendee,
+    AttendeeKey,
     Booking,
     BookingKey,
     Event,
-    PlanRow,
     Sale,
-    SeatPlanKey,
+    event_not_found,
 )
-from node.features.booking.seating import seat_names
+from node.features.booking.service import BookingService
 from node.features.booking.tickets import TicketCodes
 from node.features.posts.views import Renderer
 from node.http.request import Response, render
@@ -34,6 +44,7 @@ FREE: Final = "f"
 TAKEN: Final = "t"
 BLOCKED: Final = "b"
 GAP: Final = "-"
+WAITING_SHOWN: Final = 100  # people
 
 
 class SeatRow(msgspec.Struct, frozen=True):
@@ -107,6 +118,26 @@ class BookingView(msgspec.Struct, frozen=True):
     made_at: str
     expires_at: str | None
     checked_in_at: str | None
+
+
+class WaitingPerson(msgspec.Struct, frozen=True):
+    user: ShortUser
+    count: int  # of seats
+
+
+class CheckInView(msgspec.Struct, frozen=True):
+    is_first: bool  # false: somebody has used this ticket before
+    checked_in_at: str  # the first time
+    user: ShortUser | None
+    count: int
+    seats: tuple[str, ...]
+
+
+class MySeats(msgspec.Struct, frozen=True):
+    entry: str  # stands for you in the public log of the event
+    reservations: tuple[ReservationView, ...]
+    waiting: SalePlaceView | None
+    seats_left: int  # that you may still reserve
 
 
 def phase_of(event: Event, sale: Sale, now_ms: int) -> Phase:
@@ -189,17 +220,6 @@ def _plan(rows: Reader, event: int, sale: Sale) -> tuple[SeatRow, ...]:
     return tuple(views)
 
 
-def plan_rows(rows: Reader, event: int) -> tuple[PlanRow, ...]:
-    """Empty for an event without a plan."""
-    plan = SEAT_PLANS.get(rows, SeatPlanKey(event))
-    return plan.rows if plan else ()
-
-
-def names_of(rows: Reader, event: int, sale: Sale) -> list[str]:
-    """The names of all seats; empty for an event without a plan."""
-    return seat_names(plan_rows(rows, event)) if sale.rows else []
-
-
 # --- reservations --------------------------------------------------------------------------------------
 def view_reservation(
     node: Node, event: int, number: int, booking: Booking, names: Sequence[str]
@@ -250,4 +270,57 @@ def view_bookings(
             checked_in_at=rfc3339(booking.checked_in_ms) if booking.checked_in_ms else None,
         )
         for number, booking in found
+    )
+
+
+def view_event(node: ReadNode, rows: Reader, viewer: int, event_id: int) -> EventView:
+    """Raises Refused `not_found`."""
+    event, sale = find_visible(rows, event_id, viewer)
+    views = view_events(node, rows, [(event_id, event, sale)], viewer, now_ms(), with_plan=True)
+    if not views:
+        raise event_not_found(event_id)
+    return views[0]
+
+
+def view_own(node: Node, rows: Reader, viewer: int, event_id: int) -> MySeats:
+    """Raises Refused `not_found`."""
+    event, sale = find_visible(rows, event_id, viewer)
+    entry = node.get(BookingService).tokens.entry(event_id, viewer)
+    attendee = ATTENDEES.get(rows, AttendeeKey(event_id, viewer)) or Attendee(entry)
+    waiting = None
+    if attendee.line is not None:
+        ahead = people_ahead(rows, event_id, sale, attendee.line[1:])
+        waiting = SalePlaceView("waiting", attendee.line[0], ahead)
+    elif attendee.entered:
+        waiting = SalePlaceView("entered", attendee.entered)
+    most = min(event.terms.per_account, sale.capacity)
+    return MySeats(
+        entry=f"{entry:016x}",
+        reservations=own_reservations(node, rows, event_id, sale, attendee),
+        waiting=waiting,
+        seats_left=max(0, most - attendee.seats - (waiting.count if waiting else 0)),
+    )
+
+
+def view_waiting(node: ReadNode, rows: Reader, event_id: int, sale: Sale) -> tuple[WaitingPerson, ...]:
+    """Return the first people on the waiting list."""
+    first = first_waiting(rows, event_id, sale, WAITING_SHOWN)
+    users = short_users(rows, [waiting.user for _, waiting in first], node.avatar_url)
+    return tuple(
+        WaitingPerson(users[waiting.user], key.size) for key, waiting in first if waiting.user in users
+    )
+
+
+def view_check_in(node: Node, event_id: int, sale: Sale, number: int, checked_in: CheckedIn) -> CheckInView:
+    with node.database.read() as rows:
+        booking = read_booking(rows, event_id, number)
+        names = names_of(rows, event_id, sale)
+        users = short_users(rows, [booking.user] if booking else [], node.avatar_url)
+    seats = booking.seats if booking else ()
+    return CheckInView(
+        is_first=checked_in.is_first,
+        checked_in_at=rfc3339(checked_in.at_ms),
+        user=users.get(booking.user) if booking else None,
+        count=len(seats),
+        seats=tuple(names[seat] for seat in seats) if names else (),
     )

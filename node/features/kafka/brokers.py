@@ -14,7 +14,6 @@ from node.features.topics.state.kafka_listeners import AnnounceKafkaListener, Ka
 from node.membership.reachability import Reachability
 from node.runtime.logs import get_logger
 from node.runtime.node import Node
-from node.social.feature_levels import Level
 from node.social.keys import SITE_PARTITION
 from storage.rows import Reader
 
@@ -34,10 +33,10 @@ class Leader(NamedTuple):
     epoch: int  # the term, which clients use to ignore outdated answers
 
 
-def broker_id(broker: bytes) -> int:
+def broker_id(node_id: bytes) -> int:
     """Kafka's ids have 31 bits. With 64 nodes, two have the same one with a probability of one in a
     million."""
-    return int.from_bytes(broker[:4], "big") & 0x7FFFFFFF
+    return int.from_bytes(node_id[:4], "big") & 0x7FFFFFFF
 
 
 class Brokers:
@@ -55,13 +54,16 @@ class Brokers:
         members, reachable = self._node.engine.peers, self._node.get(Reachability).is_reachable
         now, listeners = trio.current_time(), kafka_listeners(rows)
         seen = {
-            broker: now if reachable(broker) else self._seen.get(broker, -LISTED_S) for broker in listeners
+            node_id: now if reachable(node_id) else self._seen.get(node_id, -LISTED_S)
+            for node_id in listeners
         }
-        self._seen = {broker: at for broker, at in seen.items() if broker in members and now - at < LISTED_S}
+        self._seen = {
+            node_id: at for node_id, at in seen.items() if node_id in members and now - at < LISTED_S
+        }
         found = {
-            broker: Broker(broker_id(broker), row.host, row.port)
-            for broker, row in listeners.items()
-            if broker in self._seen
+            node_id: Broker(broker_id(node_id), row.host, row.port)
+            for node_id, row in listeners.items()
+            if node_id in self._seen
         }
         return {**found, self._me: self.me}
 
@@ -77,7 +79,9 @@ class Brokers:
     def answers_for_all(self, rows: Reader, partition: int) -> bool:
         """Whether this node answers what clients ask every node, because they put the answers together: the
         leader does, or one of the others if it cannot."""
-        reachable = [broker for broker in self.all(rows) if self._node.get(Reachability).is_reachable(broker)]
+        reachable = [
+            node_id for node_id in self.all(rows) if self._node.get(Reachability).is_reachable(node_id)
+        ]
         leader = self._node.engine.leader_status(partition).leader
         return self._me == (leader if leader in reachable else min(reachable, default=self._me))
 
@@ -88,13 +92,12 @@ class Brokers:
             with node.database.read() as rows:
                 if kafka_listeners(rows).get(self._me) == self._own:
                     return
-            if node.database.level >= Level.TOPICS:
-                try:
-                    command = AnnounceKafkaListener(self._me, self._own.host, self._own.port)
-                    await node.database.do(SITE_PARTITION, command, grows=False)
-                    return
-                except EXPECTED as error:
-                    log.debug("kafka_listener_not_announced", reason=str(error))
+            try:
+                command = AnnounceKafkaListener(self._me, self._own.host, self._own.port)
+                await node.database.do(SITE_PARTITION, command, grows=False)
+                return
+            except EXPECTED as error:
+                log.debug("kafka_listener_not_announced", reason=str(error))
             await trio.sleep(ANNOUNCE_RETRY_DELAY_S)
 
 

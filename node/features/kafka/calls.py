@@ -13,7 +13,9 @@ from node.features.kafka.errors import Code
 from node.features.kafka.memory import REQUEST_BYTES_MAX, RESPONSE_BYTES_MAX, MemoryBudget
 from node.features.kafka.wire import Malformed
 from node.features.topics.service import TopicInfo, Topics
+from node.runtime.caller import Caller
 from node.runtime.node import Node
+from node.social.people import Signed
 from storage.rows import Reader
 
 PACE_S: Final = 0.05  # until a client that sends too many requests is looked at again
@@ -35,14 +37,18 @@ class FoundTopics(dict[str, TopicInfo]):
 
 
 @dataclass(frozen=True)
-class OwnBroker:
-    """This node, as all connections share it."""
+class KafkaServer:
+    """The state of this node that all connections of Kafka's clients share."""
 
     node: Node
     brokers: Brokers
     requests: MemoryBudget = field(default_factory=lambda: MemoryBudget(REQUEST_BYTES_MAX))
     responses: MemoryBudget = field(default_factory=lambda: MemoryBudget(RESPONSE_BYTES_MAX))
     threads: trio.CapacityLimiter = field(default_factory=lambda: trio.CapacityLimiter(THREADS_MAX))
+
+    def caller(self, call: "Call") -> Caller:
+        """Return the sender of a request, for actions."""
+        return Caller(self.node, call.signed, address=call.host)
 
     def find(self, rows: Reader, name: str, user: int, *, writes: bool = False) -> TopicInfo | None:
         """A topic that the user may read, or with `writes` read or write. Built-in ones are left out: their
@@ -92,6 +98,7 @@ class Call:
     client: str  # chosen by the client
     host: str
     may_publish: bool = False  # the user has accepted the site's present texts
+    signed: Signed | None = None  # the API key
 
 
 # --- requests that name many topics or partitions ------------------------------------------------------

@@ -6,7 +6,7 @@ from typing import Final, TypeVar
 
 import msgspec
 
-from node.features.kafka.calls import Call, OwnBroker, pause_at
+from node.features.kafka.calls import Call, KafkaServer, pause_at
 from node.features.kafka.config_messages import (
     AlterConfigsRequest,
     AlterConfigsResource,
@@ -21,8 +21,8 @@ from node.features.kafka.config_messages import (
 )
 from node.features.kafka.errors import EXPECTED, Code, append_code
 from node.features.kafka.messages import CreatableTopic
-from node.features.topics import ownership
-from node.features.topics.ownership import DEFAULTS
+from node.features.topics import actions as actions
+from node.features.topics.actions import DEFAULTS
 from node.features.topics.state.rows import OWNER, TopicSettings
 from node.features.topics.state.topics import KEEP_BYTES_MAX, KEEP_MS_MAX
 
@@ -70,10 +70,10 @@ def _with(settings: TopicSettings, name: str, value: str | None) -> TopicSetting
 
 # --- reading -------------------------------------------------------------------------------------------
 async def describe_configs(
-    broker: OwnBroker, call: Call, request: DescribeConfigsRequest
+    server: KafkaServer, call: Call, request: DescribeConfigsRequest
 ) -> DescribeConfigsResponse:
     """The settings of topics. Nodes have none that clients could see."""
-    found = await broker.find_all([one.resource_name for one in request.resources], call.user, writes=True)
+    found = await server.find_all([one.resource_name for one in request.resources], call.user, writes=True)
     results = []
     for place, one in enumerate(request.resources):
         await pause_at(place)
@@ -99,7 +99,9 @@ def _configs(settings: TopicSettings, names: Sequence[str] | None) -> Iterator[D
 
 
 # --- changing ------------------------------------------------------------------------------------------
-async def alter_configs(broker: OwnBroker, call: Call, request: AlterConfigsRequest) -> AlterConfigsResponse:
+async def alter_configs(
+    server: KafkaServer, call: Call, request: AlterConfigsRequest
+) -> AlterConfigsResponse:
     """Settings that a request does not name get their defaults."""
 
     def change(settings: TopicSettings, resource: AlterConfigsResource) -> TopicSettings:
@@ -108,11 +110,11 @@ async def alter_configs(broker: OwnBroker, call: Call, request: AlterConfigsRequ
             settings = _with(settings, name, value)
         return settings
 
-    return await _alter(broker, call, request.resources, change, request.validate_only)
+    return await _alter(server, call, request.resources, change, request.validate_only)
 
 
 async def incremental_alter_configs(
-    broker: OwnBroker, call: Call, request: IncrementalAlterConfigsRequest
+    server: KafkaServer, call: Call, request: IncrementalAlterConfigsRequest
 ) -> AlterConfigsResponse:
     def change(settings: TopicSettings, resource: IncrementalAlterConfigsResource) -> TopicSettings:
         for one in resource.configs:
@@ -122,20 +124,20 @@ async def incremental_alter_configs(
             settings = _with(settings, one.name, value)
         return settings
 
-    return await _alter(broker, call, request.resources, change, request.validate_only)
+    return await _alter(server, call, request.resources, change, request.validate_only)
 
 
 async def _alter(
-    broker: OwnBroker,
+    server: KafkaServer,
     call: Call,
     resources: Sequence[R],
     change: Callable[[TopicSettings, R], TopicSettings],
     validate_only: bool,
 ) -> AlterConfigsResponse:
-    found = await broker.find_all([one.resource_name for one in resources], call.user, writes=True)
+    found = await server.find_all([one.resource_name for one in resources], call.user, writes=True)
     results = []
     for one in resources:
-        await broker.pace("writes", f"user:{call.user}")
+        await server.pace("writes", f"user:{call.user}")
         code, detail, topic = Code.NONE, None, found.get(one.resource_name)
         if one.resource_type != TOPIC:
             code, detail = Code.INVALID_REQUEST, "only topics have settings that clients can change"
@@ -145,7 +147,7 @@ async def _alter(
             try:
                 settings = change(topic.settings, one)
                 if not validate_only:
-                    await ownership.change_topic(broker.node, call.user, topic, topic.description, settings)
+                    await actions.change_topic(server.caller(call), topic, topic.description, settings)
             except InvalidConfig as error:
                 code, detail = Code.INVALID_CONFIG, str(error)
             except EXPECTED as error:

@@ -15,7 +15,7 @@ from typing import Any, Final
 
 import trio
 
-from node.features.kafka.calls import Call, OwnBroker
+from node.features.kafka.calls import Call, KafkaServer
 from node.features.kafka.errors import Code
 from node.features.kafka.fetching import fetch
 from node.features.kafka.handlers import HANDLERS
@@ -93,12 +93,12 @@ class Answer:
 
 
 class Connection:
-    def __init__(self, broker: OwnBroker, stream: Any, sign_in: SignIn, host: str) -> None:
-        self._broker = broker
+    def __init__(self, server: KafkaServer, stream: Any, sign_in: SignIn, host: str) -> None:
+        self._server = server
         self._stream = stream
         self._sign_in = sign_in
         self._host = host
-        self._producer = Producer(broker)
+        self._producer = Producer(server)
         self._has_left = False  # no answers are wanted, but what was sent before still counts
         self._is_broken = False  # a request made no sense, so those after it are not trusted
         self._reading = trio.CancelScope()
@@ -151,7 +151,7 @@ class Connection:
                 if not _HEAD.size <= length <= self._longest(buffer):
                     raise HangUp(f"a request of {length} bytes")
                 account = self._sign_in.account
-                held = await self._broker.requests.take(length, account.user if account else 0)
+                held = await self._server.requests.take(length, account.user if account else 0)
                 self._held.add(held)
                 end = _LENGTH_BYTES + length
                 if not await self._fill(buffer, end, trio.current_time() + FRAME_S):
@@ -241,10 +241,11 @@ class Connection:
             return False
         if not self._sign_in.is_valid() or self._sign_in.account is None:
             raise HangUp("a request without signing in")
-        call = Call(self._sign_in.account.user, version, client, self._host, self._sign_in.may_publish())
+        user, signed = self._sign_in.account.user, self._sign_in.signed
+        call = Call(user, version, client, self._host, self._sign_in.may_publish(), signed)
         cost = 1 + (ELEMENTS_MAX - source.elements) // PER_REQUEST
         if isinstance(request, ProduceRequest):
-            await self._broker.pace("topic_writes", f"user:{call.user}", cost)
+            await self._server.pace("topic_writes", f"user:{call.user}", cost)
             answer, turns = Answer(), self._producer.take_turns(request)
             await answers.send(answer)
             nursery.start_soon(self._append, api, call, number, request, turns, answer, held)
@@ -285,13 +286,13 @@ class Connection:
     async def _respond(self, call: Call, request: Any, cost: int) -> tuple[Message, Held | None]:
         """The response, and the memory that it uses."""
         if isinstance(request, FetchRequest):
-            await self._broker.pace("topic_reads", f"user:{call.user}", cost)
-            response, held = await fetch(self._broker, call, request)
+            await self._server.pace("topic_reads", f"user:{call.user}", cost)
+            response, held = await fetch(self._server, call, request)
             self._held.add(held)
             return response, held
         # Counted on their own, because members of groups must not be given up while others read much.
-        await self._broker.pace("topic_reads", f"user:{call.user}:kafka", cost)
-        return await HANDLERS[type(request)](self._broker, call, request), None
+        await self._server.pace("topic_reads", f"user:{call.user}:kafka", cost)
+        return await HANDLERS[type(request)](self._server, call, request), None
 
     async def _greet(self, key: int, request: Any) -> Message:
         if key == API_VERSIONS:

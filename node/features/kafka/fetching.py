@@ -5,7 +5,7 @@ from typing import Final
 import msgspec
 import trio
 
-from node.features.kafka.calls import Call, OwnBroker, check_places, in_turns, pause_at
+from node.features.kafka.calls import Call, KafkaServer, check_places, in_turns, pause_at
 from node.features.kafka.errors import EXPECTED, Code
 from node.features.kafka.memory import Held
 from node.features.kafka.messages import (
@@ -40,18 +40,18 @@ NEWEST: Final = -3  # the record with the greatest time
 Places = list[tuple[TopicInfo | None, FetchPartition]]
 
 
-async def fetch(broker: OwnBroker, call: Call, request: FetchRequest) -> tuple[FetchResponse, Held]:
+async def fetch(server: KafkaServer, call: Call, request: FetchRequest) -> tuple[FetchResponse, Held]:
     """Returns the response, and the memory that it occupies. Raises Malformed."""
     check_places((topic.topic, one.partition) for topic in request.topics for one in topic.partitions)
     names = [topic.topic for topic in request.topics]
-    found = await broker.find_all(names, call.user)
+    found = await server.find_all(names, call.user)
     places = [(found.get(topic.topic), one) for topic in request.topics for one in topic.partitions]
-    await _wait(broker, request, places)
+    await _wait(server, request, places)
     limit = min(max(request.max_bytes, 0), FETCH_BYTES_MAX)
-    held = await broker.responses.take(limit, call.user)
+    held = await server.responses.take(limit, call.user)
     size = 0
     try:
-        found = await broker.find_all(names, call.user)  # rights may have ended while the client waited
+        found = await server.find_all(names, call.user)  # rights may have ended while the client waited
         topics = []
         for turn, topic in enumerate(request.topics):
             await pause_at(turn)
@@ -59,7 +59,7 @@ async def fetch(broker: OwnBroker, call: Call, request: FetchRequest) -> tuple[F
             for place, one in enumerate(topic.partitions):
                 await pause_at(place)
                 if known := found.get(topic.topic):
-                    data = await _read(broker, call, known, one, limit - size, is_first=size == 0)
+                    data = await _read(server, call, known, one, limit - size, is_first=size == 0)
                 else:
                     data = PartitionData(one.partition, found.absence(Code.NOT_LEADER))
                 size += len(data.records or b"")
@@ -72,14 +72,14 @@ async def fetch(broker: OwnBroker, call: Call, request: FetchRequest) -> tuple[F
     return FetchResponse(0, Code.NONE, 0, tuple(topics)), held
 
 
-async def _wait(broker: OwnBroker, request: FetchRequest, places: Places) -> None:
+async def _wait(server: KafkaServer, request: FetchRequest, places: Places) -> None:
     """Wait for new records, or until the client wants an answer."""
-    topics = broker.node.get(Topics)
+    topics = server.node.get(Topics)
     deadline = trio.current_time() + min(max(request.max_wait_ms, 0) / 1000, WAIT_S_MAX)
     logs = [topic.log_id(one.partition) for topic, one in places if topic and _exists(topic, one.partition)]
     while (left_s := deadline - trio.current_time()) > 0:
         with topics.signals.expect(logs) as appended:
-            if await _has_news(broker, places):
+            if await _has_news(server, places):
                 return
             with trio.move_on_after(left_s):
                 await appended.wait()
@@ -87,11 +87,11 @@ async def _wait(broker: OwnBroker, request: FetchRequest, places: Places) -> Non
             await trio.sleep(COLLECT_S)
 
 
-async def _has_news(broker: OwnBroker, places: Places) -> bool:
+async def _has_news(server: KafkaServer, places: Places) -> bool:
     """Whether there are records for the client, or it must learn of an error."""
-    topics = broker.node.get(Topics)
+    topics = server.node.get(Topics)
     for some in in_turns(places):
-        with broker.node.database.read() as rows:
+        with server.node.database.read() as rows:
             for topic, one in some:
                 if topic is None or not _exists(topic, one.partition):
                     return True
@@ -107,13 +107,13 @@ def _exists(topic: TopicInfo, number: int) -> bool:
 
 
 async def _read(
-    broker: OwnBroker, call: Call, topic: TopicInfo, one: FetchPartition, room: int, *, is_first: bool
+    server: KafkaServer, call: Call, topic: TopicInfo, one: FetchPartition, room: int, *, is_first: bool
 ) -> PartitionData:
     """At least one batch for the first partition that has any, so that clients make progress."""
     number, offset = one.partition, one.fetch_offset
     if not _exists(topic, number):
         return PartitionData(number, Code.UNKNOWN_TOPIC)
-    bounds = await _bounds(broker, topic, number, offset)
+    bounds = await _bounds(server, topic, number, offset)
     if bounds is None:
         return PartitionData(number, Code.NOT_LEADER)
     if not bounds.first <= offset <= bounds.next:
@@ -122,8 +122,8 @@ async def _read(
     if offset < bounds.next and (room > 0 or is_first):
         limit = min(max(one.partition_max_bytes, 0), room, PAGE_BYTES)
         try:
-            page = await broker.node.get(Topics).read(topic, number, offset, call.user, limit, kafka_bytes)
-            records = await _convert(broker, page)
+            page = await server.node.get(Topics).read(topic, number, offset, call.user, limit, kafka_bytes)
+            records = await _convert(server, page)
         except msgspec.DecodeError:
             return PartitionData(number, Code.CORRUPT_MESSAGE)
         except EXPECTED:
@@ -131,16 +131,16 @@ async def _read(
     return PartitionData(number, Code.NONE, bounds.next, bounds.next, bounds.first, records=records)
 
 
-async def _convert(broker: OwnBroker, page: Fetched) -> bytes:
+async def _convert(server: KafkaServer, page: Fetched) -> bytes:
     if sum(batch.count for batch in page.batches if batch.format != KAFKA) <= CONVERTED_AT_ONCE:
         return page_for_kafka(page, NO_EPOCH)
-    return await trio.to_thread.run_sync(page_for_kafka, page, NO_EPOCH, limiter=broker.threads)
+    return await trio.to_thread.run_sync(page_for_kafka, page, NO_EPOCH, limiter=server.threads)
 
 
-async def _bounds(broker: OwnBroker, topic: TopicInfo, number: int, offset: int) -> Bounds | None:
+async def _bounds(server: KafkaServer, topic: TopicInfo, number: int, offset: int) -> Bounds | None:
     """The offsets that exist. A client may know newer ones from another node than this one has; None if no
     leader says whether they exist. Told that they do not, clients would begin anew."""
-    node = broker.node
+    node = server.node
     with node.database.read() as rows:
         bounds = node.get(Topics).bounds(rows, topic, number)
     if offset > bounds.next:
@@ -153,16 +153,16 @@ async def _bounds(broker: OwnBroker, topic: TopicInfo, number: int, offset: int)
 
 
 # --- offsets by time -----------------------------------------------------------------------------------
-async def list_offsets(broker: OwnBroker, call: Call, request: ListOffsetsRequest) -> ListOffsetsResponse:
+async def list_offsets(server: KafkaServer, call: Call, request: ListOffsetsRequest) -> ListOffsetsResponse:
     check_places((topic.name, one.partition_index) for topic in request.topics for one in topic.partitions)
-    found = await broker.find_all((topic.name for topic in request.topics), call.user)
+    found = await server.find_all((topic.name for topic in request.topics), call.user)
     topics = []
     for topic in request.topics:
         partitions = []
         for one in topic.partitions:
             await trio.lowlevel.checkpoint()
             if known := found.get(topic.name):
-                partitions.append(await _find_offset(broker, call, known, one))
+                partitions.append(await _find_offset(server, call, known, one))
             else:
                 code = found.absence(Code.NOT_LEADER)
                 partitions.append(ListOffsetsPartitionResponse(one.partition_index, code))
@@ -171,9 +171,9 @@ async def list_offsets(broker: OwnBroker, call: Call, request: ListOffsetsReques
 
 
 async def _find_offset(
-    broker: OwnBroker, call: Call, topic: TopicInfo, one: ListOffsetsPartition
+    server: KafkaServer, call: Call, topic: TopicInfo, one: ListOffsetsPartition
 ) -> ListOffsetsPartitionResponse:
-    number, at_ms, node = one.partition_index, one.timestamp, broker.node
+    number, at_ms, node = one.partition_index, one.timestamp, server.node
     if not _exists(topic, number):
         return ListOffsetsPartitionResponse(number, Code.UNKNOWN_TOPIC)
     home = partition_of(topic.log_id(number))

@@ -5,7 +5,7 @@ from typing import Final
 import trio
 
 from cluster.partition.commands import Refused
-from node.features.kafka.calls import Call, OwnBroker
+from node.features.kafka.calls import Call, KafkaServer
 from node.features.kafka.errors import EXPECTED, Code, group_code
 from node.features.kafka.groups import Member, group_id
 from node.features.kafka.messages import (
@@ -21,8 +21,9 @@ from node.features.kafka.messages import (
     ListGroupsResponse,
 )
 from node.features.kafka.static_members import instance_of
+from node.features.topics.group_actions import delete_group
 from node.features.topics.state import kafka_groups
-from node.features.topics.state.offsets import GROUP_NAMES, DeleteGroup, home_of_groups
+from node.features.topics.state.offsets import GROUP_NAMES, home_of_groups
 from storage.rows import Reader
 
 DESCRIBED_BYTES_MAX: Final = 4 << 20  # of members in one answer; a group may have half of it
@@ -35,15 +36,15 @@ STATES: Final = {  # as Kafka's tools know them
 CONSUMER: Final = "consumer"  # the type of groups that only store offsets
 
 
-async def list_groups(broker: OwnBroker, call: Call, request: ListGroupsRequest) -> ListGroupsResponse:
+async def list_groups(server: KafkaServer, call: Call, request: ListGroupsRequest) -> ListGroupsResponse:
     """The groups of the account. Tools ask all nodes and put the answers together, so one node lists them."""
     groups, wanted, home = [], set(request.states_filter), home_of_groups(call.user)
-    with broker.node.database.read() as rows:
-        if not broker.brokers.answers_for_all(rows, home):
+    with server.node.database.read() as rows:
+        if not server.brokers.answers_for_all(rows, home):
             return ListGroupsResponse(0, Code.NONE, ())
-    if not await broker.node.database.catch_up(None, (home,)):
+    if not await server.node.database.catch_up(None, (home,)):
         return ListGroupsResponse(0, Code.NOT_COORDINATOR, ())
-    with broker.node.database.read() as rows:
+    with server.node.database.read() as rows:
         for key, id in GROUP_NAMES.scan(rows, call.user, 0):
             group = kafka_groups.read(rows, id)
             state = STATES[group.phase]
@@ -53,15 +54,15 @@ async def list_groups(broker: OwnBroker, call: Call, request: ListGroupsRequest)
 
 
 async def describe_groups(
-    broker: OwnBroker, call: Call, request: DescribeGroupsRequest
+    server: KafkaServer, call: Call, request: DescribeGroupsRequest
 ) -> DescribeGroupsResponse:
     groups: list[DescribedGroup] = []
     left = DESCRIBED_BYTES_MAX
-    is_current = await broker.node.database.catch_up(None, (home_of_groups(call.user),))
+    is_current = await server.node.database.catch_up(None, (home_of_groups(call.user),))
     for name in dict.fromkeys(request.groups):
         await trio.lowlevel.checkpoint()
         if left > 0:
-            with broker.node.database.read() as rows:
+            with server.node.database.read() as rows:
                 group = _describe(rows, call.user, name)
             if not is_current:
                 group = DescribedGroup(Code.NOT_COORDINATOR, name, "")
@@ -90,23 +91,25 @@ def _describe(rows: Reader, user: int, name: str) -> DescribedGroup:
     return DescribedGroup(Code.NONE, name, state, kind, group.protocol, members)
 
 
-async def delete_groups(broker: OwnBroker, call: Call, request: DeleteGroupsRequest) -> DeleteGroupsResponse:
+async def delete_groups(
+    server: KafkaServer, call: Call, request: DeleteGroupsRequest
+) -> DeleteGroupsResponse:
     """Deletes groups without members."""
     results = []
     for name in dict.fromkeys(request.groups_names):
-        await broker.pace("writes", f"user:{call.user}")
-        results.append(DeletableGroupResult(name, await _delete(broker, call, name)))
+        await server.pace("writes", f"user:{call.user}")
+        results.append(DeletableGroupResult(name, await _delete(server, call, name)))
     return DeleteGroupsResponse(0, tuple(results))
 
 
-async def _delete(broker: OwnBroker, call: Call, name: str) -> Code:
-    member = Member(broker, call, "")
+async def _delete(server: KafkaServer, call: Call, name: str) -> Code:
+    member = Member(server, call, "")
     try:
         id = await member.find(name)
-        with broker.node.database.read() as rows:
+        with server.node.database.read() as rows:
             if kafka_groups.members_of(rows, id):
                 return Code.NON_EMPTY_GROUP
-        await member.do(DeleteGroup(call.user, id), type(None))
+        await delete_group(member.caller, id)
     except EXPECTED as error:
         code = group_code(error)
         return Code.GROUP_NOT_FOUND if code is Code.UNKNOWN_MEMBER else code

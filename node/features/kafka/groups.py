@@ -10,7 +10,7 @@ import trio
 from cluster.clock import now_ms
 from cluster.partition.commands import Refused
 from cluster.routing.router import Unavailable
-from node.features.kafka.calls import Call, OwnBroker
+from node.features.kafka.calls import Call, KafkaServer
 from node.features.kafka.errors import EXPECTED, Code, group_code
 from node.features.kafka.messages import (
     Coordinator,
@@ -28,6 +28,7 @@ from node.features.kafka.messages import (
     SyncGroupResponse,
 )
 from node.features.kafka.static_members import INSTANCE_BYTES_MAX, instance_of, new_id, predecessors
+from node.features.topics.group_actions import change_group
 from node.features.topics.service import Topics
 from node.features.topics.state.kafka_groups import (
     JOINING,
@@ -64,15 +65,15 @@ T = TypeVar("T")
 
 
 async def find_coordinator(
-    broker: OwnBroker, call: Call, request: FindCoordinatorRequest
+    server: KafkaServer, call: Call, request: FindCoordinatorRequest
 ) -> FindCoordinatorResponse:
     if request.key_type != GROUP:
         refusal = Code.TRANSACTIONAL_ID_NOT_ALLOWED, "transactions are not supported"
         others = tuple(Coordinator(key, -1, "", -1, *refusal) for key in request.coordinator_keys)
         return FindCoordinatorResponse(0, *refusal, -1, "", -1, others)
-    with broker.node.database.read() as rows:
-        brokers = broker.brokers.all(rows)
-    leader = broker.brokers.leader(brokers, home_of_groups(call.user)).broker
+    with server.node.database.read() as rows:
+        brokers = server.brokers.all(rows)
+    leader = server.brokers.leader(brokers, home_of_groups(call.user)).broker
     place = next(one for one in brokers.values() if one.id == leader)
     answers = tuple(Coordinator(key, *place, Code.NONE, None) for key in request.coordinator_keys)
     return FindCoordinatorResponse(0, Code.NONE, None, *place, answers)
@@ -89,17 +90,16 @@ def group_id(rows: Reader, user: int, name: str) -> int:
 class Member:
     """A member of a group, as one request names it."""
 
-    def __init__(self, broker: OwnBroker, call: Call, name: str) -> None:
-        self._node = broker.node
+    def __init__(self, server: KafkaServer, call: Call, name: str) -> None:
+        self._node = server.node
+        self.caller = server.caller(call)
         self.user = call.user
         self._home = home_of_groups(call.user)
         self.name = name
 
     async def do(self, command: msgspec.Struct, result: type[T]) -> T:
         """Change the group, and wait until this node can read the change."""
-        done = await self._node.database.do(self._home, command, result, grows=False)
-        await self._node.database.visible(self._home)
-        return done.result
+        return await change_group(self.caller, command, result)
 
     async def find(self, group: str) -> int:
         """The id of a group. Raises Refused, and Unavailable if no leader says for LEADER_WAIT_S whether the
@@ -151,7 +151,7 @@ class Member:
 
 
 # --- joining -------------------------------------------------------------------------------------------
-async def join_group(broker: OwnBroker, call: Call, request: JoinGroupRequest) -> JoinGroupResponse:
+async def join_group(server: KafkaServer, call: Call, request: JoinGroupRequest) -> JoinGroupResponse:
     prefix = call.client.encode()[: MEMBER_ID_MAX // 2].decode(errors="ignore")
     name, instance = request.member_id or f"{prefix}-{uuid4()}", request.group_instance_id
     if instance is not None and not 0 < len(instance.encode()) <= INSTANCE_BYTES_MAX:
@@ -161,7 +161,7 @@ async def join_group(broker: OwnBroker, call: Call, request: JoinGroupRequest) -
     elif not request.member_id and call.version >= NAMED_BEFORE:
         # A client that did not get this answer asks again, and leaves no member behind that nobody knows.
         return JoinGroupResponse(error_code=Code.MEMBER_ID_REQUIRED, member_id=name)
-    member = Member(broker, call, name)
+    member = Member(server, call, name)
     command = JoinKafkaGroup(
         call.user, request.group_id, name, call.client[:TEXT_MAX], call.host,
         request.session_timeout_ms,
@@ -173,7 +173,7 @@ async def join_group(broker: OwnBroker, call: Call, request: JoinGroupRequest) -
         check_join(command)
         if instance and await _take_place(member, request.group_id, instance, is_new=not request.member_id):
             return JoinGroupResponse(error_code=Code.FENCED_INSTANCE, member_id=name)
-        return await _join(broker, member, command)
+        return await _join(server, member, command)
     except EXPECTED as error:
         return JoinGroupResponse(error_code=member.code(error, request.group_id, instance), member_id=name)
 
@@ -190,11 +190,11 @@ async def _take_place(member: Member, group_name: str, instance: str, *, is_new:
     return bool(others) and not is_new
 
 
-async def _join(broker: OwnBroker, member: Member, command: JoinKafkaGroup) -> JoinGroupResponse:
+async def _join(server: KafkaServer, member: Member, command: JoinKafkaGroup) -> JoinGroupResponse:
     """Returns when the round has ended."""
     group = await member.do(command, int)
     while True:
-        with broker.node.get(Topics).signals.expect([group]) as changed:
+        with server.node.get(Topics).signals.expect([group]) as changed:
             state, members = member.look(group)
             if state.phase != JOINING:
                 return _joined(state, members, member.name)
@@ -224,9 +224,9 @@ def _joined(state: KafkaGroup, members: dict[str, KafkaMember], name: str) -> Jo
     )
 
 
-async def sync_group(broker: OwnBroker, call: Call, request: SyncGroupRequest) -> SyncGroupResponse:
+async def sync_group(server: KafkaServer, call: Call, request: SyncGroupRequest) -> SyncGroupResponse:
     """Returns the assignment as soon as the leader has made it."""
-    member = Member(broker, call, request.member_id)
+    member = Member(server, call, request.member_id)
     try:
         group = await member.find(request.group_id)
         if request.assignments:
@@ -235,7 +235,7 @@ async def sync_group(broker: OwnBroker, call: Call, request: SyncGroupRequest) -
             check_sync(command)
             await member.do(command, type(None))
         while True:
-            with broker.node.get(Topics).signals.expect([group]) as changed:
+            with server.node.get(Topics).signals.expect([group]) as changed:
                 state, members = member.look(group)
                 if state.generation != request.generation_id or state.phase == JOINING:
                     return SyncGroupResponse(error_code=group_code(Refused(REBALANCING, "")))
@@ -248,9 +248,9 @@ async def sync_group(broker: OwnBroker, call: Call, request: SyncGroupRequest) -
 
 
 # --- staying and leaving -------------------------------------------------------------------------------
-async def heartbeat(broker: OwnBroker, call: Call, request: HeartbeatRequest) -> HeartbeatResponse:
+async def heartbeat(server: KafkaServer, call: Call, request: HeartbeatRequest) -> HeartbeatResponse:
     """Usually reads two rows. A membership is only renewed after a third of its time."""
-    member, database = Member(broker, call, request.member_id), broker.node.database
+    member, database = Member(server, call, request.member_id), server.node.database
     try:
         try:
             with database.read() as rows:
@@ -269,9 +269,9 @@ async def heartbeat(broker: OwnBroker, call: Call, request: HeartbeatRequest) ->
     return HeartbeatResponse(error_code=Code.REBALANCE_IN_PROGRESS if state.phase == JOINING else Code.NONE)
 
 
-async def leave_group(broker: OwnBroker, call: Call, request: LeaveGroupRequest) -> LeaveGroupResponse:
+async def leave_group(server: KafkaServer, call: Call, request: LeaveGroupRequest) -> LeaveGroupResponse:
     names = [one.member_id for one in request.members] or [request.member_id]
-    member, code = Member(broker, call, names[0]), Code.NONE
+    member, code = Member(server, call, names[0]), Code.NONE
     try:
         group = await member.find(request.group_id)
         for one in request.members:

@@ -4,7 +4,7 @@ from collections.abc import Awaitable, Callable, Mapping
 from typing import Any, Final
 
 from node.features.kafka import configs, group_tools, groups, offsets, producing, topics
-from node.features.kafka.calls import Call, OwnBroker
+from node.features.kafka.calls import Call, KafkaServer
 from node.features.kafka.config_messages import (
     AlterConfigsRequest,
     DescribeConfigsRequest,
@@ -30,7 +30,7 @@ from node.features.kafka.messages import (
 )
 from node.features.kafka.wire import Message
 
-Handler = Callable[[OwnBroker, Call, Any], Awaitable[Message]]
+Handler = Callable[[KafkaServer, Call, Any], Awaitable[Message]]
 
 HANDLERS: Final[Mapping[type[Message], Handler]] = {
     MetadataRequest: topics.metadata,

@@ -8,7 +8,7 @@ import trio
 from prometheus_client import Gauge
 
 from node.features.kafka.brokers import Brokers, withdraw
-from node.features.kafka.calls import OwnBroker
+from node.features.kafka.calls import KafkaServer
 from node.features.kafka.connection import Connection
 from node.features.kafka.sign_in import SignIn, Verifiers
 from node.features.topics.state.kafka_listeners import KafkaListener
@@ -81,7 +81,7 @@ class Listener:
     def __init__(self, node: Node, brokers: Brokers, settings: Kafka, tls: ssl.SSLContext | None) -> None:
         self.brokers = brokers
         self._node = node
-        self._broker = OwnBroker(node, brokers)
+        self._server = KafkaServer(node, brokers)
         self._verifiers = Verifiers(node)
         self._connections_max = settings.connections_max
         self._addresses = ConnectionLimiter(-(-settings.connections_max // ADDRESS_SHARE), Proxies(()))
@@ -129,7 +129,7 @@ class Listener:
             await trio.aclose_forcefully(tcp)
             return
         sign_in = SignIn(self._node, self._verifiers, has_tls=self._tls is not None, host=host)
-        connection = Connection(self._broker, stream, sign_in, host)
+        connection = Connection(self._server, stream, sign_in, host)
         self._open.add(connection)
         try:
             await connection.run()

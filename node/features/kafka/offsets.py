@@ -6,7 +6,7 @@ from typing import Final
 
 from cluster.partition.commands import Refused
 from cluster.routing.router import Unavailable
-from node.features.kafka.calls import Call, OwnBroker, check_places
+from node.features.kafka.calls import Call, KafkaServer, check_places
 from node.features.kafka.errors import EXPECTED, Code, group_code
 from node.features.kafka.groups import Member
 from node.features.kafka.messages import (
@@ -23,13 +23,13 @@ from node.features.kafka.messages import (
     OffsetFetchResponseTopic,
 )
 from node.features.kafka.wire import Malformed
+from node.features.topics.group_actions import commit_offsets
 from node.features.topics.service import TopicInfo
 from node.features.topics.state.kafka_groups import OpenKafkaGroup, check_name
 from node.features.topics.state.offsets import (
     NOTE_MAX,
     OFFSETS,
     OFFSETS_MAX,
-    CommitOffsets,
     LogOffset,
     Offset,
 )
@@ -43,12 +43,14 @@ NOTES_BYTES_MAX: Final = 256 << 10  # in one command, which has room for five ti
 
 
 # --- storing -------------------------------------------------------------------------------------------
-async def offset_commit(broker: OwnBroker, call: Call, request: OffsetCommitRequest) -> OffsetCommitResponse:
+async def offset_commit(
+    server: KafkaServer, call: Call, request: OffsetCommitRequest
+) -> OffsetCommitResponse:
     check_places((topic.name, one.partition_index) for topic in request.topics for one in topic.partitions)
-    found = await broker.find_all((topic.name for topic in request.topics), call.user)
+    found = await server.find_all((topic.name for topic in request.topics), call.user)
     offsets = [one for topic in request.topics for one in _offsets(topic, found.get(topic.name))]
     absence = found.absence(Code.NOT_COORDINATOR)
-    code = await _commit(broker, call, request, offsets)
+    code = await _commit(server, call, request, offsets)
 
     def result(topic: OffsetCommitRequestTopic, number: int, note: str | None) -> Code:
         if topic.name not in found:
@@ -78,9 +80,9 @@ def _offsets(topic: OffsetCommitRequestTopic, found: TopicInfo | None) -> Iterat
 
 
 async def _commit(
-    broker: OwnBroker, call: Call, request: OffsetCommitRequest, offsets: list[LogOffset]
+    server: KafkaServer, call: Call, request: OffsetCommitRequest, offsets: list[LogOffset]
 ) -> Code:
-    member = Member(broker, call, request.member_id)
+    member = Member(server, call, request.member_id)
     generation = request.generation_id_or_member_epoch if call.version else -1
     try:
         try:
@@ -91,8 +93,8 @@ async def _commit(
             # The client chose its partitions itself, so it has not joined.
             check_name(request.group_id)
             group = await member.do(OpenKafkaGroup(call.user, request.group_id), int)
-        for some in pieces(offsets):
-            await member.do(CommitOffsets(call.user, group, member.name, generation, some), type(None))
+        for batch in pieces(offsets):
+            await commit_offsets(member.caller, group, member.name, generation, batch)
     except EXPECTED as error:
         return member.code(error, request.group_id, request.group_instance_id)
     return Code.NONE
@@ -114,7 +116,7 @@ def pieces(offsets: Iterable[LogOffset]) -> Iterator[tuple[LogOffset, ...]]:
 
 
 # --- reading -------------------------------------------------------------------------------------------
-async def offset_fetch(broker: OwnBroker, call: Call, request: OffsetFetchRequest) -> OffsetFetchResponse:
+async def offset_fetch(server: KafkaServer, call: Call, request: OffsetFetchRequest) -> OffsetFetchResponse:
     wanted = request.groups or (OffsetFetchRequestGroup(request.group_id, request.topics),)
     check_places(
         (f"{group.group_id} {topic.name}", one)
@@ -132,7 +134,7 @@ async def offset_fetch(broker: OwnBroker, call: Call, request: OffsetFetchReques
         if failed:  # without a leader, each further group would wait again
             groups.append(OffsetFetchResponseGroup(one.group_id, (), failed))
             continue
-        group = await _fetch(broker, call, one)
+        group = await _fetch(server, call, one)
         failed = Code(group.error_code)
         left -= sum(_size(partition) for topic in group.topics for partition in topic.partitions)
         groups.append(group)
@@ -143,11 +145,13 @@ def _size(partition: OffsetFetchResponsePartition) -> int:
     return OFFSET_BYTES + len(partition.metadata or "")
 
 
-async def _fetch(broker: OwnBroker, call: Call, request: OffsetFetchRequestGroup) -> OffsetFetchResponseGroup:
+async def _fetch(
+    server: KafkaServer, call: Call, request: OffsetFetchRequestGroup
+) -> OffsetFetchResponseGroup:
     """Partitions without an offset get -1, and clients begin where their settings say."""
     try:
-        group = await Member(broker, call, "").find(request.group_id)
-        committed = await _committed(broker, group)
+        group = await Member(server, call, "").find(request.group_id)
+        committed = await _committed(server, group)
     except EXPECTED as error:
         if not isinstance(error, Refused):
             return OffsetFetchResponseGroup(request.group_id, (), group_code(error))
@@ -164,11 +168,11 @@ async def _fetch(broker: OwnBroker, call: Call, request: OffsetFetchRequestGroup
     return OffsetFetchResponseGroup(request.group_id, tuple(topics))
 
 
-async def _committed(broker: OwnBroker, group: int) -> dict[str, dict[int, Offset]]:
+async def _committed(server: KafkaServer, group: int) -> dict[str, dict[int, Offset]]:
     """The offsets of a group by the name of the topic, and by partition. Raises Unavailable if this node does
     not know a topic yet, and no leader says whether it was deleted."""
     by_topic: dict[int, dict[int, Offset]] = defaultdict(dict)
-    database = broker.node.database
+    database = server.node.database
     with database.read() as rows:
         for key, offset in OFFSETS.scan(rows, group):
             by_topic[key.topic][key.log] = offset

@@ -11,7 +11,7 @@ from typing import Final
 import trio
 
 from cluster.partition.commands import Refused
-from node.features.kafka.calls import Call, FoundTopics, OwnBroker, check_places
+from node.features.kafka.calls import Call, FoundTopics, KafkaServer, check_places
 from node.features.kafka.errors import EXPECTED, Code, append_code, batch_code
 from node.features.kafka.messages import (
     InitProducerIdRequest,
@@ -34,7 +34,9 @@ SLOW_DOWN_S: Final = 0.2  # until it is tried again
 CHECKED_AT_ONCE: Final = 500  # records, if they are not compressed: 0.6 ms. A thread checks more
 
 
-async def init_producer_id(_: OwnBroker, __: Call, request: InitProducerIdRequest) -> InitProducerIdResponse:
+async def init_producer_id(
+    _: KafkaServer, __: Call, request: InitProducerIdRequest
+) -> InitProducerIdResponse:
     """The number with which a producer marks its batches. It is random, so no node has to remember it."""
     if request.transactional_id is not None:
         return InitProducerIdResponse(error_code=Code.TRANSACTIONAL_ID_NOT_ALLOWED)
@@ -63,8 +65,8 @@ class Turn:
 class Producer:
     """The batches of one connection."""
 
-    def __init__(self, broker: OwnBroker) -> None:
-        self._broker = broker
+    def __init__(self, server: KafkaServer) -> None:
+        self._server = server
         self._last: dict[Place, Turn] = {}
 
     def take_turns(self, request: ProduceRequest) -> dict[Place, Turn]:
@@ -80,7 +82,7 @@ class Producer:
         """Returns when all batches are stored, or cannot be."""
         try:
             names = [topic.name for topic in request.topic_data]
-            found = await self._broker.find_all(names, call.user, writes=True)
+            found = await self._server.find_all(names, call.user, writes=True)
             results: dict[Place, PartitionProduceResponse] = {}
 
             async def append(topic: str, data: PartitionProduceData) -> None:
@@ -119,7 +121,7 @@ class Producer:
                 return PartitionProduceResponse(data.index, Code.TRANSACTIONAL_ID_NOT_ALLOWED)
             if checked.is_compressed or checked.records > CHECKED_AT_ONCE:
                 size = await trio.to_thread.run_sync(
-                    kafka_batches.check_records, records, limiter=self._broker.threads
+                    kafka_batches.check_records, records, limiter=self._server.threads
                 )
             else:
                 size = kafka_batches.check_records(records)
@@ -154,7 +156,7 @@ class Producer:
         while True:
             before = turn.before
             try:
-                return await self._broker.node.get(Topics).append(
+                return await self._server.node.get(Topics).append(
                     topic,
                     number,
                     call.user,

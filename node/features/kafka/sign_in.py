@@ -26,7 +26,7 @@ from node.runtime.problems import Problem
 from node.runtime.rate_limits import address_key
 from node.runtime.tokens import TokenError
 from node.social.api_keys import keys_of
-from node.social.people import check_session
+from node.social.people import Signed, check_session
 from storage.ids import partition_of
 
 PLAIN: Final = "PLAIN"
@@ -93,6 +93,7 @@ class SignIn:
 
     def __init__(self, node: Node, verifiers: Verifiers, *, has_tls: bool, host: str) -> None:
         self.account: Account | None = None
+        self.signed: Signed | None = None  # the key, as `is_valid` last read it
         self._node = node
         self._verifiers = verifiers
         self._mechanisms = (scram.MECHANISM, PLAIN) if has_tls else (scram.MECHANISM,)
@@ -101,7 +102,6 @@ class SignIn:
         self._mechanism = ""
         self._started: Started | None = None
         self._version: int | None = None  # of the account's partition, when the key was last read
-        self._accepted_texts = 0
 
     def handshake(self, request: SaslHandshakeRequest) -> SaslHandshakeResponse:
         if request.mechanism not in self._mechanisms:
@@ -178,9 +178,12 @@ class SignIn:
             if signed is None:
                 self.account = None
                 return False
-            self._version, self._accepted_texts = version, signed.accepted_texts
+            self._version, self.signed = version, signed
         return True
 
     def may_publish(self) -> bool:
         """Whether the user has accepted the site's present texts."""
-        return self._accepted_texts >= self._node.site.view().accepted_version_min
+        return (
+            self.signed is not None
+            and self.signed.accepted_texts >= self._node.site.view().accepted_version_min
+        )

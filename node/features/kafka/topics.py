@@ -4,7 +4,7 @@ from typing import Final
 
 from cluster.partition.commands import Refused
 from node.features.kafka.brokers import Broker
-from node.features.kafka.calls import Call, OwnBroker, pause_at
+from node.features.kafka.calls import Call, KafkaServer, pause_at
 from node.features.kafka.configs import InvalidConfig, settings_of
 from node.features.kafka.errors import EXPECTED, Code, append_code
 from node.features.kafka.messages import (
@@ -21,11 +21,12 @@ from node.features.kafka.messages import (
     MetadataResponsePartition,
     MetadataResponseTopic,
 )
-from node.features.topics import ownership
+from node.features.topics import actions as actions
 from node.features.topics.service import TopicInfo
-from node.features.topics.state.rows import OWN_TOPICS, TOPICS, TopicKey
+from node.features.topics.state.rows import own_topic_names
 from node.features.topics.state.topics import check_name
 from node.runtime.logs import get_logger
+from node.runtime.problems import Problem
 from storage.ids import partition_of
 
 log = get_logger("kafka")
@@ -43,20 +44,20 @@ _FIELDS: Final = {  # of refusals with the code `invalid_field`
 }
 
 
-async def metadata(broker: OwnBroker, call: Call, request: MetadataRequest) -> MetadataResponse:
+async def metadata(server: KafkaServer, call: Call, request: MetadataRequest) -> MetadataResponse:
     wants_all = request.topics is None or (call.version == 0 and not request.topics)
     named = dict.fromkeys(topic.name for topic in request.topics or ())
-    if wants_all and not await broker.node.database.catch_up(None, (partition_of(call.user),)):
+    if wants_all and not await server.node.database.catch_up(None, (partition_of(call.user),)):
         # The response has no code for this. It may lack the newest topics, and clients repeat the request.
         log.info("topics_listed_while_behind")
-    names = own_names(broker, call.user) if wants_all else list(named)
-    found = await broker.find_all(names, call.user, writes=True)
-    with broker.node.database.read() as rows:
-        brokers = broker.brokers.all(rows)
+    names = own_names(server, call.user) if wants_all else list(named)
+    found = await server.find_all(names, call.user, writes=True)
+    with server.node.database.read() as rows:
+        brokers = server.brokers.all(rows)
     everybody = tuple(broker.id for broker in brokers.values())
 
     def partition(topic: TopicInfo, number: int) -> MetadataResponsePartition:
-        leader, epoch = broker.brokers.leader(brokers, partition_of(topic.log_id(number)))
+        leader, epoch = server.brokers.leader(brokers, partition_of(topic.log_id(number)))
         return MetadataResponsePartition(0, number, leader, epoch, everybody, everybody)
 
     def describe(name: str) -> MetadataResponseTopic:
@@ -72,7 +73,7 @@ async def metadata(broker: OwnBroker, call: Call, request: MetadataRequest) -> M
         if not wants_all or name in found:
             topics.append(describe(name))
     listed = tuple(_listed(broker) for broker in brokers.values())
-    return MetadataResponse(0, listed, CLUSTER, broker.brokers.me.id, tuple(topics))
+    return MetadataResponse(0, listed, CLUSTER, server.brokers.me.id, tuple(topics))
 
 
 def _listed(broker: Broker) -> MetadataResponseBroker:
@@ -80,10 +81,12 @@ def _listed(broker: Broker) -> MetadataResponseBroker:
 
 
 # --- creating and deleting -----------------------------------------------------------------------------
-async def create_topics(broker: OwnBroker, call: Call, request: CreateTopicsRequest) -> CreateTopicsResponse:
+async def create_topics(
+    server: KafkaServer, call: Call, request: CreateTopicsRequest
+) -> CreateTopicsResponse:
     results = []
     for topic in request.topics:
-        await broker.pace("writes", f"user:{call.user}")
+        await server.pace("writes", f"user:{call.user}")
         count = len(topic.assignments) or max(topic.num_partitions, 1)
         try:
             if not call.may_publish:
@@ -91,10 +94,12 @@ async def create_topics(broker: OwnBroker, call: Call, request: CreateTopicsRequ
             settings = settings_of(topic)
             check_name(topic.name)
             if not request.validate_only:
-                await ownership.create_topic(broker.node, call.user, topic.name, "", count, settings)
+                await actions.create_topic(server.caller(call), topic.name, "", count, settings)
             result = CreatableTopicResult(
                 topic.name, NO_ID, Code.NONE, num_partitions=count, replication_factor=1
             )
+        except Problem as problem:  # the texts have changed since the request arrived
+            result = CreatableTopicResult(topic.name, NO_ID, Code.POLICY_VIOLATION, problem.detail)
         except InvalidConfig as error:
             result = CreatableTopicResult(topic.name, NO_ID, Code.INVALID_CONFIG, str(error))
         except EXPECTED as error:
@@ -110,26 +115,27 @@ def _create_code(error: BaseException) -> Code:
     return append_code(error)
 
 
-async def delete_topics(broker: OwnBroker, call: Call, request: DeleteTopicsRequest) -> DeleteTopicsResponse:
+async def delete_topics(
+    server: KafkaServer, call: Call, request: DeleteTopicsRequest
+) -> DeleteTopicsResponse:
     names = dict.fromkeys([*request.topic_names, *(topic.name or "" for topic in request.topics)])
-    found = await broker.find_all(names, call.user)
+    found = await server.find_all(names, call.user)
     results = []
     for name in names:
-        await broker.pace("writes", f"user:{call.user}")
+        await server.pace("writes", f"user:{call.user}")
         code, detail = Code.NONE, None
         if name not in found:
             code = found.absence(Code.REQUEST_TIMED_OUT)
         else:
             try:
-                await ownership.delete_topic(broker.node, call.user, found[name])
+                await actions.delete_topic(server.caller(call), found[name])
             except EXPECTED as error:
                 code, detail = append_code(error), str(error)
         results.append(DeletableTopicResult(name, NO_ID, code, detail))
     return DeleteTopicsResponse(0, tuple(results))
 
 
-def own_names(broker: OwnBroker, user: int) -> list[str]:
-    """The topics of the account. Those of others are not listed, but can be read by their names."""
-    with broker.node.database.read() as rows:
-        ids = [TopicKey(key.topic) for key, _ in OWN_TOPICS.scan(rows, user)]
-        return sorted(topic.name for topic in TOPICS.get_many(rows, ids).values())
+def own_names(server: KafkaServer, user: int) -> list[str]:
+    """Return the topics of the account. Those of others are not listed, but can be read by their names."""
+    with server.node.database.read() as rows:
+        return own_topic_names(rows, user)

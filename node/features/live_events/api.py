@@ -1,10 +1,10 @@
-"""Live events: one stream for each client, with everything that happens to its user (`node/events/`)."""
+"""Live events: one stream for each client, with everything that happens to its user."""
 
 from typing import Annotated, Final
 
 import msgspec
 
-from node.features.live_events.service import LiveEvents
+from node.features.live_events.service import EVENT_STREAM, RETRY_AFTER_S, STREAM_HEADERS, LiveEvents
 from node.http.problems import Body
 from node.http.request import Request, Response
 from node.http.routes import Routes
@@ -12,14 +12,7 @@ from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.server.event_streams import EventBody
 
-EVENT_STREAM: Final = "text/event-stream"
 ID_CHARACTERS_MAX: Final = 4096  # 256 offsets of up to 9 bytes, in Base64
-RETRY_AFTER_S: Final = "10"
-HEADERS: Final = (
-    ("Content-Type", EVENT_STREAM),
-    ("Cache-Control", "no-store, no-transform"),  # compression would hold events back
-    ("X-Accel-Buffering", "no"),  # nginx would, too
-)
 
 routes = Routes("events")
 
@@ -35,7 +28,7 @@ class EventsQuery(Body, frozen=True):
 )  # fmt: skip
 async def events(node: Node, request: Request, query: EventsQuery) -> Response:
     if request.method == "HEAD":
-        return Response(200, b"", [*HEADERS])
+        return Response(200, b"", [*STREAM_HEADERS])
     live, session = node.get(LiveEvents), request.session
     if query.user_id not in ("", str(session.user)):
         raise Problem("forbidden", "another user has signed in")
@@ -48,4 +41,4 @@ async def events(node: Node, request: Request, query: EventsQuery) -> Response:
         raise Problem("rate_limited", detail, {"Retry-After": RETRY_AFTER_S})
     # Browsers send the header when they reconnect, with the address of their first request.
     last_id = request.header("last-event-id") or query.last_event_id
-    return Response(200, EventBody(live, session.user, session.session, last_id), [*HEADERS])
+    return Response(200, EventBody(live, session.user, session.session, last_id), [*STREAM_HEADERS])

@@ -24,7 +24,6 @@ class View(NamedTuple):
 
     rows: Reader
     avatar_url: AvatarUrl
-    level: int  # the cluster's feature level
 
     def person(self, user: int, viewer: int) -> ShortUser | None:
         """The user as lists show them to the viewer; None if they are hidden from each other."""

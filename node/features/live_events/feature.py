@@ -1,4 +1,4 @@
-"""Installs the feature."""
+"""Installs the stream of live events, with the event types of posts and follows."""
 
 from node.features.installation import App
 from node.features.live_events import api, social_events
@@ -10,7 +10,7 @@ def install(app: App) -> None:
     node, http = app.node, app.node.settings.http
     events = LiveEvents(
         node.database.read, node.avatar_url, event_secret(app.secret), node.partitions,
-        http.event_streams_max, lambda: node.engine.level,
+        http.event_streams_max,
     )  # fmt: skip
     events.add_types(*social_events.EVENT_TYPES)
     app.add(events)

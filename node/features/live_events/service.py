@@ -18,7 +18,6 @@ import trio
 from cluster.clock import now_ms
 from cluster.partition import change_stream
 from cluster.partition.change_stream import StreamRecord
-from cluster.partition.commands import FEATURE_LEVEL
 from node.features.follows.following_index import read as read_following
 from node.features.live_events.event_types import EventType, FollowersOf, View
 from node.features.live_events.missed_events import TooMuch, find_missed
@@ -48,6 +47,8 @@ BEAT: Final = b":\n\n"
 RELOAD: Final = b"event: reload\ndata: {}\n\n"
 
 log = get_logger("events")
+EVENT_STREAM: Final = "text/event-stream"
+RETRY_AFTER_S: Final = "10"
 
 
 class EventStatistics(msgspec.Struct, frozen=True):
@@ -69,14 +70,11 @@ class LiveEvents:
         secret: bytes,
         partitions: int,
         streams_max: int,
-        level: Callable[[], int] = lambda: FEATURE_LEVEL,
     ) -> None:
-        """`level` returns the cluster's feature level."""
         self.sockets = HeldSockets()
         self.streams_max = streams_max
         self._read = read
         self._avatar_url = avatar_url
-        self._level = level
         self._ids = EventIds(secret, partitions)
         self._positions = Positions([1] * partitions)
         self._id: bytes | None = None  # the line with the id of the present positions, once it is needed
@@ -220,7 +218,7 @@ class LiveEvents:
                     await trio.lowlevel.checkpoint()
                     self._is_delivering = False
                 with self._read() as rows:
-                    view = View(rows, self._avatar_url, self._level())
+                    view = View(rows, self._avatar_url)
                     for user in users[at : at + RECIPIENTS_PER_TURN]:
                         self._deliver(view, event, user)
 
@@ -236,7 +234,7 @@ class LiveEvents:
         users = await self._connected_followers(author)
         for at in range(0, len(users), RECIPIENTS_PER_TURN):
             with self._read() as rows:
-                view = View(rows, self._avatar_url, self._level())
+                view = View(rows, self._avatar_url)
                 for user in users[at : at + RECIPIENTS_PER_TURN]:
                     self._send_count(view, post, user)
             await trio.lowlevel.checkpoint()
@@ -368,7 +366,7 @@ class LiveEvents:
     def _resume(self, stream: EventStream, since: Positions) -> None:
         """Send what the client has missed, from the recent events."""
         with self._read() as rows:
-            view = View(rows, self._avatar_url, self._level())
+            view = View(rows, self._avatar_url)
             following = read_following(rows, stream.user)
             for event in self._recent.after(since, stream.user, frozenset(following)):
                 self._send_missed(view, stream, since, event)
@@ -407,7 +405,7 @@ class LiveEvents:
                 self._tell_to_reload(stream)
                 return
             with self._read() as rows:
-                view = View(rows, self._avatar_url, self._level())
+                view = View(rows, self._avatar_url)
                 for event in missed:
                     self._send_missed(view, stream, since, event)
             for partition, offset in enumerate(until.offsets):
@@ -477,3 +475,10 @@ def _render(view: View, kind: EventType, change: Any, user: int) -> bytes | None
 
 def _lines(name: str, content: Any) -> bytes:
     return b"event: %b\ndata: %b\n\n" % (name.encode(), msgspec.json.encode(content))
+
+
+STREAM_HEADERS: Final = (
+    ("Content-Type", EVENT_STREAM),
+    ("Cache-Control", "no-store, no-transform"),  # compression would hold events back
+    ("X-Accel-Buffering", "no"),  # nginx would, too
+)

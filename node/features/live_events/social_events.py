@@ -7,11 +7,10 @@ import msgspec
 from node.features.live_events.event_types import EventType, FollowersOf, View
 from node.features.posts.reads import CommentView, comment_view
 from node.social import changes
-from node.social.feature_levels import Level
-from node.social.keys import CommentKey, FollowerKey, FollowRequestKey, LikeKey, PostKey, UserKey
+from node.social.keys import CommentKey, FollowerKey, FollowRequestKey, LikeKey, UserKey
 from node.social.people import ShortUser, rfc3339
-from node.social.records import COMMENTS, FOLLOW_REQUESTS, FOLLOWERS, LIKES, POSTS, USERS
-from node.social.visibility import audiences, find_post, is_addressed
+from node.social.records import COMMENTS, FOLLOW_REQUESTS, FOLLOWERS, LIKES, USERS
+from node.social.visibility import audiences, find_post
 from storage.ids import time_of
 from storage.rows import Reader
 
@@ -75,13 +74,10 @@ def _gone(view: View, change: changes.PostGone, viewer: int) -> RemovedEvent | N
 
 
 def _withdrawn(view: View, change: changes.Withdrawn, viewer: int) -> RemovedEvent | None:
-    """Posts of deleted accounts get no `PostGone`, and none does in a cluster with older nodes."""
+    """Return an event only for the posts of deleted accounts, which get no `PostGone`."""
     author = USERS.get(view.rows, UserKey(change.author))
     if author is not None and author.state != "deleted":
-        post = POSTS.get(view.rows, PostKey(change.post))
-        is_hidden = post is not None and not is_addressed(view.rows, post, viewer)
-        if is_hidden or view.level >= Level.TOPICS:
-            return None
+        return None
     return _removed(view, change.post, viewer)
 
 

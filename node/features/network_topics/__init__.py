@@ -1,0 +1,1 @@
+"""Built-in topics with what happens in the network."""

@@ -1,4 +1,4 @@
-"""Installs the feature."""
+"""Adds the built-in topics to the topics of the node."""
 
 from node.features.installation import App
 from node.features.network_topics.service import network_topics

@@ -2,19 +2,16 @@
 
 import msgspec
 
-from node.features.notifications.groups import Entry, count_unread
-from node.features.notifications.read_mark_commands import ReadNotifications
-from node.features.notifications.reads import notifications_page
-from node.features.notifications.views import LIST, NotificationView, _views, find_entries
+from node.features.notifications import actions
+from node.features.notifications.groups import count_unread
+from node.features.notifications.views import LIST, NotificationView, find_entries, find_notifications
 from node.features.posts.views import Renderer
-from node.http.consistency import add_token
-from node.http.pagination import PAGE_LIMIT, ListCursors, PageQuery
-from node.http.problems import Body
-from node.http.request import Request, Response, render
+from node.http.pagination import Page, PageQuery
+from node.http.problems import Body, checked_id
+from node.http.request import Response, render
 from node.http.routes import Routes
+from node.runtime.caller import Caller
 from node.runtime.node import Node, ReadNode
-from node.runtime.problems import Problem
-from storage.ids import IdError, parse_id, partition_of
 from storage.rows import Reader
 
 routes = Routes("notifications")
@@ -44,12 +41,12 @@ class Notifications(msgspec.Struct, frozen=True):
     "GET", "/v1/notifications", "New followers, likes, comments, and removals by admins, newest first",
     query=NotificationQuery, answers={200: Notifications}, problems=("invalid_cursor",),
 )  # fmt: skip
-def notifications(node: ReadNode, rows: Reader, viewer: int, query: NotificationQuery) -> Response:
-    cursors = ListCursors(node.cursors, LIST, viewer)
-    after = cursors.position(query.cursor, int)
+def notifications(
+    node: ReadNode, rows: Reader, viewer: int, query: NotificationQuery, page: Page
+) -> Response:
     find = find_entries if query.grouped else find_notifications
-    found, last = find(rows, node.get(Renderer), viewer, after, query.limit or PAGE_LIMIT)
-    return render(Notifications(found, cursors.next(last)))
+    views, last = find(rows, node.get(Renderer), viewer, page.open(LIST, int), page.limit)
+    return render(Notifications(views, page.seal(last)))
 
 
 @routes.add("GET", "/v1/notifications/unread", "The number of unread notifications", answers={200: Unread})
@@ -61,25 +58,9 @@ def unread(rows: Reader, viewer: int) -> Response:
     "PUT", "/v1/notifications/read", "Mark notifications as read, on all devices",
     body=NewestRead, answers={200: Unread}, problems=("invalid_field", "conflict"),
 )  # fmt: skip
-async def mark_read(node: Node, request: Request, viewer: int, body: NewestRead) -> Response:
-    up_to, by = (_id(name, getattr(body, name)) for name in ("up_to", "user_id"))
-    home = partition_of(viewer)
-    add_token(request, await node.database.do(home, ReadNotifications(viewer, up_to, by), grows=False))
-    await node.database.visible(home)
+async def mark_read(node: Node, caller: Caller, body: NewestRead) -> Response:
+    up_to = 0 if body.up_to is None else checked_id("up_to", body.up_to)
+    caused_by = 0 if body.user_id is None else checked_id("user_id", body.user_id)
+    await actions.mark_read(caller, up_to, caused_by)
     with node.database.read() as rows:
-        return render(Unread(count_unread(rows, viewer)))
-
-
-def _id(name: str, text: str | None) -> int:
-    try:
-        return 0 if text is None else parse_id(text)
-    except IdError as error:
-        raise Problem("invalid_field", f"{name}: {error}") from None
-
-
-def find_notifications(
-    rows: Reader, renderer: Renderer, user: int, after: int | None, limit: int
-) -> tuple[tuple[NotificationView, ...], int | None]:
-    """A page of notifications, and the position after which the next page begins; None at the end."""
-    page = notifications_page(rows, user, after, limit)
-    return _views(rows, renderer, user, [Entry(one, 0, False) for one in page.notifications]), page.after
+        return render(Unread(count_unread(rows, caller.user)))

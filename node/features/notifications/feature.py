@@ -1,4 +1,4 @@
-"""Installs the feature."""
+"""Installs the routes, pages and live events of notifications, and the sender of push messages."""
 
 from node.features.installation import App, ReadApp
 from node.features.live_events.service import LiveEvents

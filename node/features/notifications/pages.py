@@ -4,23 +4,18 @@ notifications as read, if no script does it.
 The page works without scripts, apart from turning notifications on.
 """
 
-from typing import Final, cast
+from typing import Final
 
-from node.features.notifications.push_api import (
-    From,
-    QuietHours,
-    SettingsChange,
-    change_settings,
-    view_push,
-    view_settings,
-)
+from node.features.notifications import actions
+from node.features.notifications.actions import QuietTimes
 from node.features.notifications.push_sender import PushSender
-from node.features.notifications.read_mark_commands import ReadNotifications
+from node.features.notifications.push_views import view_push, view_settings
 from node.features.notifications.setting_commands import TOPICS
 from node.http.problems import checked_id
 from node.http.request import Request, Response
 from node.http.request_checks import WEB
 from node.http.routes import Routes
+from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.social.visibility import account_access
@@ -53,7 +48,7 @@ def _page(node: Node, web: Web, request: Request, error: str = "", status: int =
 
 
 @routes.add("POST", PATH, "Change what you get on your devices")
-async def save(node: Node, web: Web, request: Request) -> Response:
+async def save(node: Node, web: Web, request: Request, caller: Caller) -> Response:
     fields, t = await web.session_form(request, PATH, "push_title"), web.words(request)
     people = [name.removeprefix("off_") for name in fields if name.startswith("off_")]
     if name := fields.get("person", "").strip().removeprefix("@"):
@@ -63,17 +58,12 @@ async def save(node: Node, web: Web, request: Request) -> Response:
         if not is_visible:
             return _page(node, web, request, t("push_nobody", name=name), 422)
         people.append(str(found))
-    change = SettingsChange(
-        topics={
-            topic: cast(From, fields[f"topic_{topic}"])
-            for topic in TOPICS
-            if fields.get(f"topic_{topic}") in FROM
-        },
-        quiet_hours=_quiet_hours(fields) if "quiet" in fields else None,
-        people_off=people,
-    )
+    topics = {topic: fields[f"topic_{topic}"] for topic in TOPICS if fields.get(f"topic_{topic}") in FROM}
+    quiet = _quiet_hours(fields) if "quiet" in fields else None
     try:
-        await change_settings(node, request, change)
+        await actions.change_settings(
+            caller, topics, quiet, [checked_id("people_off", text) for text in people]
+        )
     except Problem as problem:
         if problem.code != "invalid_field":
             raise
@@ -82,14 +72,12 @@ async def save(node: Node, web: Web, request: Request) -> Response:
 
 
 @routes.add("POST", LIST, "Mark notifications as read")
-async def mark_read(node: Node, web: Web, request: Request, viewer: int) -> Response:
-    fields, home = await web.session_form(request, LIST, "notifications"), partition_of(viewer)
-    command = ReadNotifications(viewer, checked_id("up_to", fields.get("up_to", "")), 0)
-    await node.database.do(home, command, grows=False)
-    await node.database.visible(home)
+async def mark_read(web: Web, request: Request, caller: Caller) -> Response:
+    fields = await web.session_form(request, LIST, "notifications")
+    await actions.mark_read(caller, checked_id("up_to", fields.get("up_to", "")))
     return web.redirect(LIST)
 
 
-def _quiet_hours(fields: dict[str, str]) -> QuietHours:
+def _quiet_hours(fields: dict[str, str]) -> QuietTimes:
     zone = fields.get("time_zone", "").strip() or "UTC"
-    return QuietHours(start=fields.get("start", ""), end=fields.get("end", ""), time_zone=zone)
+    return QuietTimes(start=fields.get("start", ""), end=fields.get("end", ""), time_zone=zone)

@@ -42,7 +42,6 @@ from node.runtime.logs import get_logger
 from node.runtime.site_settings import SiteReader
 from node.social import changes
 from node.social.conversation_rows import CONVERSATIONS, ConversationKey, MembershipKey
-from node.social.feature_levels import Level
 from node.social.keys import SITE_PARTITION, USER_ROWS, SessionKey, UserKey
 from node.social.people import AvatarUrl
 from node.social.records import SESSIONS, USERS
@@ -193,9 +192,6 @@ class PushSender:
         async with trio.open_nursery() as nursery:
             while True:
                 await trio.sleep(TICK_S)
-                if self._database.level < Level.CONVERSATIONS:
-                    self._waiting.clear()
-                    continue
                 try:
                     await self._start_due(nursery)
                 except DAMAGE as damage:  # `shard_watch` reports it, and has it repaired

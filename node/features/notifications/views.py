@@ -7,7 +7,7 @@ import msgspec
 
 from cluster.clock import now_ms
 from node.features.notifications.groups import Entry, entries_page
-from node.features.notifications.reads import Kind
+from node.features.notifications.reads import Kind, notifications_page
 from node.features.posts.views import Renderer
 from node.social.keys import PostKey, UserKey
 from node.social.people import ShortUser, rfc3339, short_users
@@ -70,3 +70,11 @@ def _views(
         )
         for one, others, is_unread in entries
     )
+
+
+def find_notifications(
+    rows: Reader, renderer: Renderer, user: int, after: int | None, limit: int
+) -> tuple[tuple[NotificationView, ...], int | None]:
+    """A page of notifications, and the position after which the next page begins; None at the end."""
+    page = notifications_page(rows, user, after, limit)
+    return _views(rows, renderer, user, [Entry(one, 0, False) for one in page.notifications]), page.after

@@ -1,0 +1,1 @@
+"""The live page, which shows the scores of matches in a topic as they change."""

@@ -1,4 +1,4 @@
-"""Installs the feature."""
+"""Installs the live page."""
 
 from node.features.installation import App
 from node.features.scores import pages

@@ -13,21 +13,20 @@ import msgspec
 import trio
 
 from cluster.partition.commands import Refused
+from node.features.scores.listing import topic_names
 from node.features.scores.matches import Match, add_batches
 from node.features.topics import positions
-from node.features.topics.api import find_topic, with_cors
 from node.features.topics.log_reads import Fetched
+from node.features.topics.lookup import find_topic
+from node.features.topics.requests import with_cors
 from node.features.topics.service import TopicInfo, Topics
-from node.features.topics.state.rows import OWN_TOPICS, TOPIC_NAMES, TOPICS, TopicKey, topic_not_found
+from node.features.topics.state.rows import topic_not_found
 from node.http.request import Request, Response, render
 from node.http.request_checks import WEB
 from node.http.routes import Routes
 from node.runtime.node import Node
 from node.runtime.public_urls import is_on_this_machine
-from node.social.keys import UserKey
-from node.social.records import USERS
 from node.web.shell import Web
-from storage.rows import Reader
 
 # Records from the end of each partition that the page reads; fewer if these do not fit into one read.
 NEWEST: Final = (2000, 200, 20, 1)
@@ -35,9 +34,6 @@ READ_BYTES: Final = 4 << 20  # from all partitions together …
 PARTITION_BYTES_MIN: Final = 64 << 10  # … but at least so much from each
 SHOWN_FIRST: Final = 4  # matches, if none are chosen
 CHOSEN_MAX: Final = 20  # matches
-TOPICS_MAX: Final = 50  # that the page lists
-NAMES_MAX: Final = 2000  # of topics that are searched for those to list
-STAFF: Final = ("moderator", "admin")
 _ORIGIN: Final = re.compile(r"https?://[A-Za-z0-9.:\[\]-]+")  # nothing that could end a directive of a policy
 
 routes = Routes(WEB)
@@ -111,33 +107,6 @@ async def find_shown(node: Node, name: str, viewer: int) -> TopicInfo:
     return topic
 
 
-# --- topics --------------------------------------------------------------------------------------------
-def topic_names(node: Node, rows: Reader, viewer: int) -> list[str]:
-    """The topics that the page offers: the viewer's, and those of admins and moderators. Everybody can create
-    topics, so names by others do not appear on a page for all; their links work."""
-    found = {
-        topic.name
-        for key, _ in OWN_TOPICS.scan(rows, viewer)
-        if (topic := TOPICS.get(rows, TopicKey(key.topic)))
-    }
-    searched = 0
-    for partition in range(node.partitions):
-        for key, named in TOPIC_NAMES.scan(rows, partition):
-            searched += 1
-            if searched > NAMES_MAX:
-                return sorted(found)[:TOPICS_MAX]
-            topic = TOPICS.get(rows, TopicKey(named.topic))
-            owner = USERS.get(rows, UserKey(topic.owner)) if topic else None
-            if owner is None or owner.role not in STAFF:
-                continue
-            try:
-                found.add(node.get(Topics).find(rows, key.name, viewer).name)
-            except Refused:
-                continue
-    return sorted(found)[:TOPICS_MAX]
-
-
-# --- matches -------------------------------------------------------------------------------------------
 async def read_state(
     node: Node, topic: TopicInfo, viewer: int, request: Request
 ) -> tuple[dict[str, Match], State]:

@@ -6,34 +6,29 @@ from typing import Annotated, Final, Literal
 import msgspec
 from msgspec import Meta
 
-from cluster.partition.commands import Refused
-from node.features.topics import ownership
+from node.features.topics import actions as actions
+from node.features.topics.lookup import find_topic
+from node.features.topics.requests import PATH, with_cors
 from node.features.topics.service import TopicInfo, Topics
 from node.features.topics.state.rows import (
     DESCRIPTION_MAX,
-    EVERYONE,
     LOGS_MAX,
     NAME_MAX,
-    OWN_TOPICS,
     PEOPLE_MAX,
-    TOPICS,
-    TopicKey,
     TopicSettings,
     may_read,
+    own_topic_names,
 )
 from node.features.topics.state.topics import KEEP_BYTES_MAX, KEEP_BYTES_MIN, KEEP_MS_MAX
-from node.http.consistency import add_token
-from node.http.idempotency import IdempotencyKeys
 from node.http.problems import Body, checked_id
-from node.http.request import Request, Response, empty, render
+from node.http.request import Response, empty, render
 from node.http.routes import Routes
+from node.runtime.caller import Caller
 from node.runtime.node import Node
-from node.runtime.problems import Problem
 from node.social import people
 from node.social.people import ShortUser, rfc3339
 from storage.rows import Reader
 
-PATH: Final = "/v1/topics"
 KEEP_S_MIN: Final = 60
 KEEP_S_MAX: Final = KEEP_MS_MAX // 1000
 
@@ -59,8 +54,8 @@ class NewTopic(Body, frozen=True):
     writers: Writers = "owner"
     reader_ids: People = []
     writer_ids: People = []
-    keep_s: KeepS = ownership.DEFAULTS["keep_ms"] // 1000  # older records are deleted
-    keep_bytes: KeepBytes = ownership.DEFAULTS["keep_bytes"]  # of each partition
+    keep_s: KeepS = actions.DEFAULTS["keep_ms"] // 1000  # older records are deleted
+    keep_bytes: KeepBytes = actions.DEFAULTS["keep_bytes"]  # of each partition
     newest_per_key: bool = False  # keep only the newest record of each key
 
 
@@ -105,8 +100,7 @@ class TopicList(msgspec.Struct, frozen=True):
 
 @routes.add("GET", PATH, "Your topics, and those of the site that you may read", answers={200: TopicList})
 def list_topics(node: Node, rows: Reader, viewer: int) -> Response:
-    own = [TOPICS.get(rows, TopicKey(key.topic)) for key, _ in OWN_TOPICS.scan(rows, viewer)]
-    found = [node.get(Topics).find(rows, topic.name, viewer) for topic in own if topic is not None]
+    found = [node.get(Topics).find(rows, name, viewer) for name in own_topic_names(rows, viewer)]
     built_in = node.get(Topics).built_in.values()
     found += [topic for topic in built_in if may_read(topic.settings, topic.owner, viewer)]
     found.sort(key=lambda topic: topic.name)
@@ -118,9 +112,7 @@ def list_topics(node: Node, rows: Reader, viewer: int) -> Response:
     problems=("conflict", "forbidden", "quota_reached", "invalid_field"), idempotent_by_key=True,
     publishes=True,
 )  # fmt: skip
-async def create_topic(
-    node: Node, request: Request, viewer: int, idempotency: IdempotencyKeys, body: NewTopic
-) -> Response:
+async def create_topic(node: Node, caller: Caller, viewer: int, body: NewTopic) -> Response:
     settings = TopicSettings(
         body.readers,
         body.writers,
@@ -130,11 +122,7 @@ async def create_topic(
         body.keep_bytes,
         body.newest_per_key,
     )
-    async with idempotency.once(request, msgspec.json.encode(body)) as retry:
-        done = await ownership.create_topic(
-            node, viewer, body.name, body.description, body.partitions, settings, retry
-        )
-    add_token(request, done)
+    await actions.create_topic(caller, body.name, body.description, body.partitions, settings)
     return _render(node, await find_topic(node, body.name, viewer), viewer, 201)
 
 
@@ -149,7 +137,7 @@ async def show_topic(node: Node, viewer: int, name: str) -> Response:
     "PATCH", f"{PATH}/<name>", "Change a topic", body=TopicChange, answers={200: TopicView},
     problems=("not_found", "forbidden", "quota_reached", "invalid_field"),
 )  # fmt: skip
-async def change_topic(node: Node, request: Request, viewer: int, body: TopicChange, name: str) -> Response:
+async def change_topic(node: Node, caller: Caller, viewer: int, body: TopicChange, name: str) -> Response:
     topic = await find_topic(node, name, viewer)
     before = topic.settings
     settings = TopicSettings(
@@ -162,8 +150,7 @@ async def change_topic(node: Node, request: Request, viewer: int, body: TopicCha
         before.is_compacted if body.newest_per_key is None else body.newest_per_key,
     )
     description = topic.description if body.description is None else body.description
-    _check_changeable(topic, viewer)
-    add_token(request, await ownership.change_topic(node, viewer, topic, description, settings))
+    await actions.change_topic(caller, topic, description, settings)
     return _render(node, await find_topic(node, name, viewer), viewer)
 
 
@@ -171,38 +158,10 @@ async def change_topic(node: Node, request: Request, viewer: int, body: TopicCha
     "DELETE", f"{PATH}/<name>", "Delete a topic with all records", answers={204: None},
     problems=("not_found", "forbidden"),
 )  # fmt: skip
-async def delete_topic(node: Node, request: Request, viewer: int, name: str) -> Response:
+async def delete_topic(node: Node, caller: Caller, viewer: int, name: str) -> Response:
     topic = await find_topic(node, name, viewer)
-    _check_changeable(topic, viewer)
-    add_token(request, await ownership.delete_topic(node, viewer, topic))
+    await actions.delete_topic(caller, topic)
     return empty()
-
-
-# --- shared with the routes of records -----------------------------------------------------------------
-async def find_topic(node: Node, name: str, viewer: int, *, writes: bool = False) -> TopicInfo:
-    """A topic that the viewer may read, or with `writes` read or write. Raises Refused `not_found`, but only
-    after a look at the newest data: other nodes may just have created it."""
-    for is_last in (False, True):
-        try:
-            with node.database.read() as rows:
-                return node.get(Topics).find(rows, name, viewer, writes=writes)
-        except Refused:
-            if is_last:
-                raise
-            await node.database.require_current(node.get(Topics).home(name))
-    raise AssertionError("the second attempt returns or raises")
-
-
-def with_cors(topic: TopicInfo, response: Response) -> Response:
-    """Let scripts of all sites read the response, if everybody may."""
-    if topic.settings.readers == EVERYONE:
-        response.add("Access-Control-Allow-Origin", "*")
-    return response
-
-
-def _check_changeable(topic: TopicInfo, viewer: int) -> None:
-    if topic.owner != viewer:
-        raise Problem("forbidden", f"only the owner of the topic {topic.name} may do this")
 
 
 def _ids(field: str, texts: list[str]) -> tuple[int, ...]:

@@ -1,4 +1,4 @@
-"""Installs the feature."""
+"""Installs the routes of topics, their streams, and the tasks that keep logs, groups and files."""
 
 from functools import partial
 

@@ -10,32 +10,28 @@ from typing import Final
 import msgspec
 
 from node.blobs.opening import open_blob
-from node.blobs.receiver import Received, UploadReceiver
-from node.features.topics.api import PATH, find_topic, with_cors
+from node.blobs.receiver import UploadReceiver
+from node.features.topics import actions
+from node.features.topics.lookup import find_topic, find_writable
+from node.features.topics.requests import PATH, with_cors
 from node.features.topics.service import TopicInfo, Topics
-from node.features.topics.state.files import AddTopicFile, check_room, has_file
-from node.features.topics.state.rows import check_writer, size_of
+from node.features.topics.state.files import has_file
 from node.http.bodies import stream
-from node.http.consistency import add_token
+from node.http.callers import caller_of
 from node.http.files import answer_file
 from node.http.idempotency import IdempotencyKeys
 from node.http.media_files import FILE_POLICY, PRIVATE
 from node.http.part_files import answer_parts
 from node.http.request import Request, Response, render
 from node.http.routes import Routes
-from node.images.probe import MediaType
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.social import blob_references as blobs
 from node.social.people import rfc3339
-from storage.ids import partition_of
-from storage.part_list import PartList, list_name
-from storage.staged_parts import StagedParts
+from storage.part_list import PartList
 
 FILE_BYTES_MAX: Final = 64 << 20  # a topic may keep as much by default
 ANY_TYPE: Final = "application/octet-stream"
-# The same bytes may also be a photo, whose type must stay.
-STORED_TYPE: Final = MediaType("file of a topic", blobs.PART_TYPE, "")
 HEADERS: Final = {
     "Content-Type": ANY_TYPE,
     "Content-Disposition": "attachment",
@@ -63,41 +59,19 @@ class StoredTopicFile(msgspec.Struct, frozen=True):
 async def store_file(
     node: Node, request: Request, viewer: int, idempotency: IdempotencyKeys, name: str
 ) -> Response:
-    await _find_writable(node, name, viewer)
+    await find_writable(node, name, viewer)
     receiver = node.get(UploadReceiver)
     received = await receiver.receive(stream(request, FILE_BYTES_MAX), FILE_BYTES_MAX)
     try:
         if not received.size:
             raise Problem("invalid_field", "the body is empty; send the bytes of a file")
-        topic = await _find_writable(node, name, viewer)  # the upload may have taken minutes
+        topic = await find_writable(node, name, viewer)  # the upload may have taken minutes
         async with idempotency.once(request, received.hash) as retry:
-            with node.database.read() as rows:
-                room = size_of(topic.logs, topic.settings)
-                check_room(rows, topic.id, room, _blob_name(received), received.size)
-            typed = msgspec.structs.replace(received, type=STORED_TYPE, refusal="")
-            stored = await receiver.store(typed, topic.owner, is_original=False)
-            command = AddTopicFile(viewer, topic.id, stored.hash, stored.size, stored.media)
-            done = await node.database.do(partition_of(topic.id), command, int, by=viewer, retry=retry)
+            stored = await actions.store_file(caller_of(node, request, retry), topic, received)
     finally:
         received.staged.abandon()
-    add_token(request, done)
     url = f"{PATH}/{topic.name}/files/{stored.hash.hex()}"
-    return render(StoredTopicFile(url, stored.size, rfc3339(done.result)), 201)
-
-
-async def _find_writable(node: Node, name: str, viewer: int) -> TopicInfo:
-    """Raises Refused `not_found`, `forbidden`, and Problem forbidden for topics of the site."""
-    topic = await find_topic(node, name, viewer, writes=True)
-    if topic.built_in:
-        raise Problem("forbidden", f"only the site itself writes to the topic {name}")
-    check_writer(topic.settings, topic.owner, viewer, name)
-    return topic
-
-
-def _blob_name(received: Received) -> bytes:
-    """The name that the blob will have."""
-    staged = received.staged
-    return list_name(staged.part_list().encode()) if isinstance(staged, StagedParts) else received.hash
+    return render(StoredTopicFile(url, stored.size, rfc3339(stored.expires_ms)), 201)
 
 
 @routes.add(

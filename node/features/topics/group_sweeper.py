@@ -17,7 +17,6 @@ from node.features.topics.state.offsets import SweepGroups, next_due_ms
 from node.runtime.database import Database
 from node.runtime.leader_tasks import DueTimes
 from node.runtime.logs import get_logger
-from node.social.feature_levels import Level
 
 log = get_logger("topics")
 
@@ -60,8 +59,6 @@ async def sweep_groups(database: Database, partitions: Iterable[int]) -> None:
     )
     while True:
         await trio.sleep(CHECK_INTERVAL_S)
-        if database.level < Level.TOPICS:
-            continue
         leaderships.look(partitions, now_ms())
         for partition in times.due():
             try:

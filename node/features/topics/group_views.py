@@ -2,17 +2,21 @@
 
 from collections.abc import Iterator, Mapping
 from itertools import chain, islice
+from struct import error, unpack_from
 from typing import Final
 
 import msgspec
 
-from node.features.topics.group_lag import KINDS
+from node.features.topics.group_lag import KINDS, GroupLag, count_members
 from node.features.topics.group_reader import id_of
-from node.features.topics.kafka_assignments import partitions_of
 from node.features.topics.service import TopicInfo, Topics
 from node.features.topics.state import groups, kafka_groups, queues
 from node.features.topics.state.offsets import Group, groups_of, offsets_of
+from node.runtime.node import Node
+from node.social import people
+from node.social.keys import UserKey
 from node.social.people import ShortUser, rfc3339
+from node.social.records import USERS
 from storage.rows import Reader
 
 OTHERS_MAX: Final = 200  # groups of other people that the owner of a topic sees
@@ -43,6 +47,16 @@ class GroupView(msgspec.Struct, frozen=True):
     members: tuple[GroupMember, ...]
     unfinished: int  # records of a queue that workers have, or that wait for a retry
     given_up: int  # records of a queue that became dead letters
+
+
+class LaggingGroup(msgspec.Struct, frozen=True):
+    topic: str
+    name: str
+    kind: str  # consumers, queue or kafka
+    owner: str  # the username
+    lag: int  # records that the group has not confirmed yet
+    members: int | None  # null for a work queue, which has none
+    committed_at: str | None  # when it confirmed records last
 
 
 def member_text(group: int, number: int) -> str:
@@ -109,3 +123,48 @@ def _partitions(
             at = max(first, offset.next if offset else 0)
             committed_at = rfc3339(offset.at_ms) if offset else None
             yield GroupPartition(log, at, max(0, after - at), holders.get(log), committed_at)
+
+
+def partitions_of(assignment: bytes, topic: str) -> tuple[int, ...]:
+    """Return the partitions of this topic that a member of a Kafka group has.
+
+    Members agree on this among themselves, and the node only stores the bytes. Consumers use the format of
+    Kafka's `ConsumerProtocolAssignment`. Bytes in another format yield no partitions.
+    """
+    wanted, at = topic.encode(), 6  # after the version and the number of topics
+    try:
+        (topics,) = unpack_from(">i", assignment, 2)
+        for _ in range(topics):
+            (size,) = unpack_from(">H", assignment, at)
+            name = assignment[at + 2 : at + 2 + size]
+            at += 2 + size
+            (count,) = unpack_from(">i", assignment, at)
+            if name == wanted:
+                return unpack_from(f">{count}i", assignment, at + 4)
+            at += 4 + 4 * max(0, count)
+    except error:
+        pass
+    return ()
+
+
+def view_groups(
+    node: Node, rows: Reader, topic: TopicInfo, found: list[tuple[int, Group]]
+) -> tuple[GroupView, ...]:
+    owners = people.short_users(rows, {group.owner for _, group in found}, node.avatar_url)
+    return tuple(
+        view_group(rows, node.get(Topics), topic, group_id, group, owners.get(group.owner))
+        for group_id, group in sorted(found, key=lambda one: (one[1].name, one[0]))
+    )
+
+
+def view_lagging_group(rows: Reader, one: GroupLag) -> LaggingGroup:
+    owner = USERS.get(rows, UserKey(one.group.owner))
+    return LaggingGroup(
+        topic=one.topic.name if one.topic else "",
+        name=one.group.name,
+        kind=one.kind,
+        owner=owner.username if owner else "",
+        lag=one.lag,
+        members=count_members(rows, one),
+        committed_at=rfc3339(one.committed_ms) if one.committed_ms else None,
+    )

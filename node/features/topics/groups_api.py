@@ -1,63 +1,49 @@
 """Consumer groups: programs that share the partitions of a topic, and remember how far they are."""
 
-from typing import Annotated, Any, Final
+from typing import Annotated, Final
 
 import msgspec
 from msgspec import Meta
 
 from cluster.clock import now_s
-from node.features.topics import positions
-from node.features.topics.api import PATH, find_topic
+from node.features.topics import group_actions, positions
 from node.features.topics.group_reader import id_of, read_own
-from node.features.topics.group_views import GroupView, groups_seen, member_text, view_group
+from node.features.topics.group_views import GroupView, groups_seen, member_text, view_groups
+from node.features.topics.lookup import find_member, find_topic, own_group
 from node.features.topics.positions import Position
-from node.features.topics.reads_api import (
+from node.features.topics.requests import (
     FIRST,
+    GROUPS,
     POSITION_MAX,
     RECORDS_DEFAULT,
     RECORDS_MAX,
     WAIT_S_MAX,
-    begin,
-    partitions_of_topic,
+    From,
+    offsets_from,
 )
 from node.features.topics.service import TopicInfo, Topics
 from node.features.topics.state.groups import (
-    ENDED,
     LEASE_MS_MAX,
     LEASE_MS_MIN,
     MEMBER_NAME_MAX,
-    Joined,
-    JoinGroup,
-    LeaveGroup,
-    RenewLease,
 )
 from node.features.topics.state.offsets import (
-    CommitOffsets,
-    DeleteGroup,
-    Group,
     LogOffset,
-    ResetGroup,
-    find_group,
 )
 from node.features.topics.views import RecordView, hide_offsets
-from node.http.consistency import add_token
-from node.http.idempotency import IdempotencyKeys
+from node.http.callers import caller_of
 from node.http.problems import Body
 from node.http.request import STALE_HEADER, Request, Response, empty, render
 from node.http.routes import Routes
+from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
-from node.social import people
 from storage.ids import partition_of
-from storage.rows import Reader
 
-GROUPS: Final = f"{PATH}/<name>/groups"
 # Time for the records of a page, and until others get the partitions of a member that has crashed.
 LEASE_S_DEFAULT: Final = 60
 
 routes = Routes("topics")
-
-From = Annotated[str, Meta(min_length=1, max_length=POSITION_MAX)]
 
 
 class NewMember(Body, frozen=True):
@@ -109,14 +95,14 @@ async def list_groups(node: Node, viewer: int, name: str) -> Response:
     topic = await find_topic(node, name, viewer)
     with node.database.read() as rows:
         found = list(groups_seen(rows, topic, viewer, partition_of(viewer), node.partitions))
-        return render(GroupList(_views(node, rows, topic, found)))
+        return render(GroupList(view_groups(node, rows, topic, found)))
 
 
 @routes.add("GET", f"{GROUPS}/<group>", "A group", answers={200: GroupView}, problems=("not_found",))
 async def show_group(node: Node, viewer: int, name: str, group: str) -> Response:
     topic = await find_topic(node, name, viewer)
     with node.database.read() as rows:
-        (view,) = _views(node, rows, topic, [own_group(rows, topic, viewer, group)])
+        (view,) = view_groups(node, rows, topic, [own_group(rows, topic, viewer, group)])
         return render(view)
 
 
@@ -124,11 +110,11 @@ async def show_group(node: Node, viewer: int, name: str, group: str) -> Response
     "DELETE", f"{GROUPS}/<group>", "Delete a group; its members have to stop", answers={204: None},
     problems=("not_found",),
 )  # fmt: skip
-async def delete_group(node: Node, request: Request, viewer: int, name: str, group: str) -> Response:
+async def delete_group(node: Node, caller: Caller, viewer: int, name: str, group: str) -> Response:
     topic = await find_topic(node, name, viewer)
     with node.database.read() as rows:
         group_id, _ = own_group(rows, topic, viewer, group)
-    await change(node, request, DeleteGroup(viewer, group_id), group_id)
+    await group_actions.delete_group(caller, group_id)
     return empty()
 
 
@@ -137,24 +123,13 @@ async def delete_group(node: Node, request: Request, viewer: int, name: str, gro
     answers={204: None}, problems=("not_found", "conflict", "invalid_field"), idempotent_by_key=True,
 )  # fmt: skip
 async def reset_group(
-    node: Node,
-    request: Request,
-    viewer: int,
-    idempotency: IdempotencyKeys,
-    body: Reset,
-    name: str,
-    group: str,
+    node: Node, caller: Caller, viewer: int, body: Reset, name: str, group: str
 ) -> Response:
     topic = await find_topic(node, name, viewer)
-    async with idempotency.once(request, msgspec.json.encode(body)) as retry:
-        with node.database.read() as rows:
-            group_id, _ = own_group(rows, topic, viewer, group)
-        start = enumerate(await offsets_from(node, topic, viewer, body.from_))
-        offsets = tuple(LogOffset(id_of(topic), log, offset) for log, offset in start)
-        command = ResetGroup(viewer, group_id, offsets)
-        home = partition_of(viewer)
-        add_token(request, await node.database.do(home, command, int, by=viewer, retry=retry))
-        await node.database.visible(home)
+    with node.database.read() as rows:
+        group_id, _ = own_group(rows, topic, viewer, group)
+    start = await offsets_from(node, topic, viewer, body.from_)
+    await group_actions.reset_group(caller, topic, group_id, start)
     return empty()
 
 
@@ -163,24 +138,11 @@ async def reset_group(
     "POST", f"{GROUPS}/<group>/members", "Join a group, which is created if necessary", body=NewMember,
     answers={201: Membership}, problems=("not_found", "conflict", "invalid_field"), idempotent_by_key=True,
 )  # fmt: skip
-async def join(
-    node: Node,
-    request: Request,
-    viewer: int,
-    idempotency: IdempotencyKeys,
-    body: NewMember,
-    name: str,
-    group: str,
-) -> Response:
+async def join(node: Node, caller: Caller, viewer: int, body: NewMember, name: str, group: str) -> Response:
     topic = await find_topic(node, name, viewer)
     start = () if body.from_ == FIRST else await offsets_from(node, topic, viewer, body.from_)
-    command = JoinGroup(viewer, id_of(topic), name, group, topic.logs, body.name, body.lease_s * 1000, start)
-    async with idempotency.once(request, msgspec.json.encode(body)) as retry:
-        home = partition_of(viewer)
-        done = await node.database.do(home, command, Joined, by=viewer, retry=retry)
-        add_token(request, done)
-        await node.database.visible(home)
-    return render(Membership(member_text(done.result.group, done.result.member), body.lease_s), 201)
+    joined = await group_actions.join_group(caller, topic, group, body.name, body.lease_s * 1000, start)
+    return render(Membership(member_text(joined.group, joined.member), body.lease_s), 201)
 
 
 @routes.add(
@@ -223,10 +185,9 @@ async def commit(
     topic = await find_topic(node, name, viewer)
     group_id, number = find_member(node, topic, viewer, group, member)
     epoch, position = _open(node, topic, viewer, body.next)
-    if position:  # commits never go back, so a repeated one changes nothing
+    if position:  # commits never go back, so a repeated one changes nothing and needs no key
         offsets = tuple(LogOffset(id_of(topic), log, offset) for log, offset in position.items())
-        command = CommitOffsets(viewer, group_id, str(number), epoch, offsets)
-        await change(node, request, command, group_id)
+        await group_actions.commit_offsets(caller_of(node, request), group_id, str(number), epoch, offsets)
     return empty()
 
 
@@ -234,10 +195,10 @@ async def commit(
     "PUT", f"{GROUPS}/<group>/members/<member>/lease", "Renew a lease, during long work on a page",
     answers={204: None}, problems=("not_found", "conflict"), limit="topic_reads",
 )  # fmt: skip
-async def renew(node: Node, request: Request, viewer: int, name: str, group: str, member: str) -> Response:
+async def renew(node: Node, caller: Caller, viewer: int, name: str, group: str, member: str) -> Response:
     topic = await find_topic(node, name, viewer)
     group_id, number = find_member(node, topic, viewer, group, member)
-    await change(node, request, RenewLease(viewer, group_id, number, False), group_id)
+    await group_actions.renew_lease(caller, group_id, number)
     return empty()
 
 
@@ -245,52 +206,11 @@ async def renew(node: Node, request: Request, viewer: int, name: str, group: str
     "DELETE", f"{GROUPS}/<group>/members/<member>", "Leave a group; others get the partitions at once",
     answers={204: None}, problems=("not_found", "conflict"),
 )  # fmt: skip
-async def leave(node: Node, request: Request, viewer: int, name: str, group: str, member: str) -> Response:
+async def leave(node: Node, caller: Caller, viewer: int, name: str, group: str, member: str) -> Response:
     topic = await find_topic(node, name, viewer)
     group_id, number = find_member(node, topic, viewer, group, member)
-    await change(node, request, LeaveGroup(viewer, group_id, number), group_id)
+    await group_actions.leave_group(caller, group_id, number)
     return empty()
-
-
-# --- shared with work queues ---------------------------------------------------------------------------
-def own_group(rows: Reader, topic: TopicInfo, viewer: int, name: str) -> tuple[int, Group]:
-    """The viewer's group with this name: one of this topic, or one of Kafka's, which read several. Raises
-    Problem not_found."""
-    found = find_group(rows, viewer, id_of(topic), name) or find_group(rows, viewer, 0, name)
-    if found is None:
-        raise Problem("not_found", f"you have no group {name[:100]} of the topic {topic.name}")
-    return found
-
-
-async def offsets_from(node: Node, topic: TopicInfo, viewer: int, text: str) -> tuple[int, ...]:
-    """The offset in each partition, where there are records or will be the next ones. Raises Problem
-    invalid_field, invalid_cursor."""
-    numbers, is_current = list(range(topic.logs)), True
-    if not topic.built_in:  # a node that lags would begin too early
-        is_current = await node.database.catch_up(None, partitions_of_topic(topic, numbers))
-    position = begin(node, topic, viewer, numbers, text)
-    if not is_current:
-        return tuple(position[number] for number in numbers)
-    with node.database.read() as rows:
-        bounds = node.get(Topics).all_bounds(rows, topic)
-    return tuple(min(position[number], bounds[number].next) for number in numbers)
-
-
-async def change(node: Node, request: Request, command: msgspec.Struct, group: int) -> None:
-    """Execute a command whose result does not matter. Raises Refused."""
-    home = partition_of(group)
-    add_token(request, await node.database.do(home, command, Any, grows=False))
-    await node.database.visible(home)
-
-
-def find_member(node: Node, topic: TopicInfo, viewer: int, group: str, member: str) -> tuple[int, int]:
-    """The id of the group, and the number of its member. Raises Problem not_found, conflict."""
-    with node.database.read() as rows:
-        group_id, _ = own_group(rows, topic, viewer, group)
-    of, _, number = member.partition("-")
-    if of != str(group_id) or not (number.isascii() and number.isdecimal() and len(number) < 20):
-        raise Problem("conflict", ENDED)
-    return group_id, int(number)
 
 
 async def _require_current(node: Node, request: Request) -> None:
@@ -300,16 +220,6 @@ async def _require_current(node: Node, request: Request) -> None:
     ):
         detail = "this node cannot reach enough others to know how far the group is; ask another node"
         raise Problem("unavailable", detail)
-
-
-def _views(
-    node: Node, rows: Reader, topic: TopicInfo, found: list[tuple[int, Group]]
-) -> tuple[GroupView, ...]:
-    owners = people.short_users(rows, {group.owner for _, group in found}, node.avatar_url)
-    return tuple(
-        view_group(rows, node.get(Topics), topic, group_id, group, owners.get(group.owner))
-        for group_id, group in sorted(found, key=lambda one: (one[1].name, one[0]))
-    )
 
 
 # --- the `next` of a page: the epoch and the offsets -----------------------------------------------------

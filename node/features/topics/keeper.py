@@ -45,7 +45,6 @@ from node.images.probe import MediaType
 from node.runtime.database import Database
 from node.runtime.leader_tasks import due_partitions
 from node.runtime.logs import get_logger
-from node.social.feature_levels import Level
 from storage.ids import partition_of
 from storage.rows import Reader
 
@@ -114,10 +113,9 @@ class LogKeeper:
                 if trio.current_time() >= check_at:
                     check_at = trio.current_time() + CHECK_INTERVAL_S
                     changed = set(partitions)
-                if self._database.level >= Level.TOPICS:
-                    for log_id in self._due(sorted(changed)):
-                        self._busy.add(log_id)
-                        nursery.start_soon(self._look_after, log_id)
+                for log_id in self._due(sorted(changed)):
+                    self._busy.add(log_id)
+                    nursery.start_soon(self._look_after, log_id)
 
     def _due(self, partitions: Sequence[int]) -> list[int]:
         """Logs that need something now, as many as may be looked after at a time."""

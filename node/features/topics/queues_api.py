@@ -6,11 +6,11 @@ import msgspec
 from msgspec import Meta
 
 from cluster.clock import now_s
-from node.features.topics.api import find_topic
+from node.features.topics import group_actions
 from node.features.topics.group_reader import id_of
-from node.features.topics.groups_api import GROUPS, From, offsets_from, own_group
+from node.features.topics.lookup import find_topic, own_group
 from node.features.topics.queue_taker import Order, QueueTaker
-from node.features.topics.reads_api import FIRST, WAIT_S_MAX
+from node.features.topics.requests import FIRST, GROUPS, WAIT_S_MAX, From, offsets_from
 from node.features.topics.service import TopicInfo
 from node.features.topics.state.offsets import find_group
 from node.features.topics.state.queues import (
@@ -21,21 +21,17 @@ from node.features.topics.state.queues import (
     REASON_MAX,
     RETRY,
     TAKEN_MAX,
-    FinishRecords,
     Held,
-    OpenQueue,
     Taken,
     require_queue,
 )
 from node.features.topics.views import RecordView, hide_offsets
-from node.http.consistency import add_token
-from node.http.idempotency import IdempotencyKeys
 from node.http.problems import Body
 from node.http.request import Request, Response, render
 from node.http.routes import Routes
+from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
-from storage.ids import partition_of
 
 ATTEMPTS_DEFAULT: Final = 5
 ATTEMPTS_MAX: Final = 1000
@@ -93,39 +89,33 @@ class FinishedRecords(msgspec.Struct, frozen=True):
 async def take(
     node: Node,
     request: Request,
-    viewer: int,
-    idempotency: IdempotencyKeys,
+    caller: Caller,
     queue_taker: QueueTaker,
     body: TakeOptions,
     name: str,
     group: str,
 ) -> Response:
+    viewer = caller.user
     topic = await find_topic(node, name, viewer)
-    async with idempotency.once(request, msgspec.json.encode(body)) as retry:
-        group_id = await _open_queue(node, topic, viewer, group, body.from_)
-        order = Order(
-            viewer, request.session.session, group_id, body.count, body.hold_s * 1000, body.attempts
-        )
-        work = await queue_taker.take(
-            topic, order, wait_s=body.wait, retry=retry, stopping=node.stopping, end_turn=request.end_turn
-        )
+    group_id = await _open_queue(caller, topic, group, body.from_)
+    order = Order(viewer, caller.session.session, group_id, body.count, body.hold_s * 1000, body.attempts)
+    work = await queue_taker.take(
+        topic, order, wait_s=body.wait, retry=caller.retry, stopping=node.stopping, end_turn=request.end_turn
+    )
     views = [view for _, view in work]
     shown = zip(work, hide_offsets(views) if topic.built_in else views, strict=True)
     found = [TakenRecord(_name(node, topic, viewer, one), one.attempts, view) for (one, _), view in shown]
     return render(TakenRecords(tuple(found)))
 
 
-async def _open_queue(node: Node, topic: TopicInfo, viewer: int, name: str, start: str) -> int:
-    with node.database.read() as rows:
-        found = find_group(rows, viewer, id_of(topic), name)
-    if found is not None:
-        require_queue(found[1])
-        return found[0]
-    offsets = () if start == FIRST else await offsets_from(node, topic, viewer, start)
-    home = partition_of(viewer)
-    made = await node.database.do(home, OpenQueue(viewer, id_of(topic), topic.name, name, offsets), int)
-    await node.database.require_visible(home)
-    return made.result
+async def _open_queue(caller: Caller, topic: TopicInfo, name: str, start: str) -> int:
+    with caller.node.database.read() as rows:
+        existing = find_group(rows, caller.user, id_of(topic), name)
+    if existing is not None:
+        require_queue(existing[1])
+        return existing[0]
+    offsets = () if start == FIRST else await offsets_from(caller.node, topic, caller.user, start)
+    return await group_actions.open_queue(caller, topic, name, offsets)
 
 
 @routes.add(
@@ -133,16 +123,8 @@ async def _open_queue(node: Node, topic: TopicInfo, viewer: int, name: str, star
     answers={200: FinishedRecords}, problems=("not_found", "conflict", "invalid_field"),
     idempotent_by_key=True, limit="topic_reads",
 )  # fmt: skip
-async def confirm(
-    node: Node,
-    request: Request,
-    viewer: int,
-    idempotency: IdempotencyKeys,
-    body: DoneRecords,
-    name: str,
-    group: str,
-) -> Response:
-    return await _finish(node, request, viewer, idempotency, body, name, group, DONE)
+async def confirm(caller: Caller, body: DoneRecords, name: str, group: str) -> Response:
+    return await _finish(caller, body.ids, name, group, DONE)
 
 
 @routes.add(
@@ -150,18 +132,8 @@ async def confirm(
     body=RetriedRecords, answers={200: FinishedRecords}, problems=("not_found", "conflict", "invalid_field"),
     idempotent_by_key=True, limit="topic_reads",
 )  # fmt: skip
-async def retry_later(
-    node: Node,
-    request: Request,
-    viewer: int,
-    idempotency: IdempotencyKeys,
-    body: RetriedRecords,
-    name: str,
-    group: str,
-) -> Response:
-    return await _finish(
-        node, request, viewer, idempotency, body, name, group, RETRY, delay_ms=body.delay_s * 1000
-    )
+async def retry_later(caller: Caller, body: RetriedRecords, name: str, group: str) -> Response:
+    return await _finish(caller, body.ids, name, group, RETRY, delay_ms=body.delay_s * 1000)
 
 
 @routes.add(
@@ -169,42 +141,29 @@ async def retry_later(
     body=GivenUpRecords, answers={200: FinishedRecords}, problems=("not_found", "conflict", "invalid_field"),
     idempotent_by_key=True, limit="topic_reads",
 )  # fmt: skip
-async def give_up(
-    node: Node,
-    request: Request,
-    viewer: int,
-    idempotency: IdempotencyKeys,
-    body: GivenUpRecords,
-    name: str,
-    group: str,
-) -> Response:
-    return await _finish(node, request, viewer, idempotency, body, name, group, GIVE_UP, reason=body.reason)
+async def give_up(caller: Caller, body: GivenUpRecords, name: str, group: str) -> Response:
+    return await _finish(caller, body.ids, name, group, GIVE_UP, reason=body.reason)
 
 
 async def _finish(
-    node: Node,
-    request: Request,
-    viewer: int,
-    idempotency: IdempotencyKeys,
-    body: DoneRecords | RetriedRecords | GivenUpRecords,
+    caller: Caller,
+    ids: list[str],
     name: str,
     group: str,
-    result: str,
+    outcome: str,
     *,
     delay_ms: int = 0,
     reason: str = "",
 ) -> Response:
+    node, viewer = caller.node, caller.user
     topic = await find_topic(node, name, viewer)
     with node.database.read() as rows:
         group_id, _ = own_group(rows, topic, viewer, group)
-    held = {_held(node, topic, viewer, text): text for text in body.ids}
-    command = FinishRecords(viewer, group_id, tuple(held), result, delay_ms, reason)
-    async with idempotency.once(request, msgspec.json.encode(body)) as retry:
-        home = partition_of(group_id)
-        done = await node.database.do(home, command, tuple[Held, ...], by=viewer, retry=retry, grows=False)
-        add_token(request, done)
-        await node.database.visible(home)
-    return render(FinishedRecords(tuple(held[one] for one in done.result)))
+    id_texts = {_held(node, topic, viewer, text): text for text in ids}
+    lost = await group_actions.finish_records(
+        caller, group_id, tuple(id_texts), outcome, delay_ms=delay_ms, reason=reason
+    )
+    return render(FinishedRecords(tuple(id_texts[held] for held in lost)))
 
 
 # --- the id of a record that a worker has ----------------------------------------------------------------

@@ -9,32 +9,35 @@ import msgspec
 import trio
 from msgspec import Meta
 
-from cluster.clock import now_s
-from node.features.live_events.api import EVENT_STREAM, HEADERS, RETRY_AFTER_S
-from node.features.topics import positions
-from node.features.topics.api import PATH, find_topic, with_cors
+from node.features.live_events.service import EVENT_STREAM, RETRY_AFTER_S, STREAM_HEADERS
 from node.features.topics.keyed import log_of
 from node.features.topics.log_page import Page, read_page
+from node.features.topics.lookup import find_topic
 from node.features.topics.positions import Position
+from node.features.topics.requests import (
+    FIRST,
+    NOW,
+    PATH,
+    POSITION_MAX,
+    RECORDS_DEFAULT,
+    RECORDS_MAX,
+    WAIT_S_MAX,
+    partitions_of_topic,
+    seal,
+    start_position,
+    with_cors,
+)
 from node.features.topics.service import TopicInfo, Topics
 from node.features.topics.streams import TopicStreams
 from node.features.topics.views import RecordView, hide_offsets
-from node.http.moments import Moment, moment_ms
 from node.http.problems import Body
 from node.http.request import Request, Response, render
 from node.http.routes import Routes
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.server.event_streams import EventBody, EventStream
-from storage.ids import partition_of
 
-FIRST: Final = "first"
-NOW: Final = "now"
-POSITION_MAX: Final = 2560  # characters; the longest ones have an offset for each of 256 partitions
 KEYS_MAX: Final = 100  # of a request
-RECORDS_DEFAULT: Final = 1000  # of a page
-RECORDS_MAX: Final = 10_000
-WAIT_S_MAX: Final = 60
 # Pages that one request searches for its keys, if they contain only others. Each takes about 5 ms.
 PAGES_SEARCHED_MAX: Final = 20
 PAUSE_S: Final = (
@@ -70,14 +73,14 @@ async def read_records(node: Node, request: Request, viewer: int, query: ReadQue
     topic = await find_topic(node, name, viewer)
     is_stream = EVENT_STREAM in (request.header("accept") or "")
     if is_stream and request.method == "HEAD":
-        return with_cors(topic, Response(200, b"", [*HEADERS]))
+        return with_cors(topic, Response(200, b"", [*STREAM_HEADERS]))
     last_id = request.header("last-event-id") if is_stream else None  # of a client that connects again
     keys = keys_of(request)
     numbers = _numbers(topic, query, keys)
     if not query.wait or query.from_ == NOW:
         # Show what was written on this node before. Those who wait get it anyway.
         await node.database.visible(*partitions_of_topic(topic, numbers))
-    position = begin(node, topic, viewer, numbers, last_id or query.from_)
+    position = start_position(node, topic, viewer, numbers, last_id or query.from_)
     if is_stream or not topic.built_in:
         position = await _existing(node, topic, position)
     if is_stream:
@@ -127,7 +130,7 @@ def _stream(
         ),
     )
     session = request.signed.session if request.signed else 0
-    return Response(200, EventBody(opening, viewer, session, ""), [*HEADERS])
+    return Response(200, EventBody(opening, viewer, session, ""), [*STREAM_HEADERS])
 
 
 async def _read(
@@ -190,25 +193,6 @@ def _numbers(topic: TopicInfo, query: ReadQuery, keys: Collection[bytes] | None)
     return sorted({log_of(key, topic.logs) for key in keys})
 
 
-def partitions_of_topic(topic: TopicInfo, numbers: list[int]) -> list[int]:
-    """The partitions of the cluster that have these logs."""
-    return numbers if topic.built_in else [partition_of(topic.log_id(number)) for number in numbers]
-
-
-def begin(node: Node, topic: TopicInfo, viewer: int, numbers: list[int], text: str) -> Position:
-    """Where to begin reading these partitions. Raises Problem invalid_field, invalid_cursor."""
-    topics, given = node.get(Topics), _parse(node, topic, viewer, text)
-    with node.database.read() as rows:
-        if isinstance(given, int):
-            return {number: topics.offset_at(rows, topic, number, given) for number in numbers}
-        bounds = {number: topics.bounds(rows, topic, number) for number in numbers}
-    if text == NOW:
-        return {number: after for number, (_, after) in bounds.items()}
-    known = [number for number in given if number in bounds]
-    order = [*known, *(number for number in numbers if number not in given)]
-    return {number: max(given.get(number, 0), bounds[number].first) for number in order}
-
-
 async def _existing(node: Node, topic: TopicInfo, position: Position) -> Position:
     """The same position, but not after the end of a partition. There are two reasons for such a place: this
     node lags, or the topic was deleted and made again. Then its first records would never be returned."""
@@ -222,32 +206,3 @@ async def _existing(node: Node, topic: TopicInfo, position: Position) -> Positio
     if (places := beyond()) and await node.database.catch_up(None, partitions_of_topic(topic, list(places))):
         return position | beyond()
     return position
-
-
-def _parse(node: Node, topic: TopicInfo, viewer: int, text: str) -> Position | int:
-    """The offsets in `from`, or its time in milliseconds."""
-    if text in (FIRST, NOW):
-        return {}
-    try:
-        return moment_ms("from", msgspec.convert(text.replace(" ", "+"), Moment))
-    except msgspec.ValidationError:
-        pass
-    if topic.built_in:
-        numbers = node.cursors.open(text, list[int], reader=viewer, name=_list_name(topic), now=now_s())
-        return positions.unpack(numbers, topic.logs)
-    try:
-        return positions.decode(text, topic.logs)
-    except ValueError as error:
-        raise Problem("invalid_field", f"from: {error}") from None
-
-
-def seal(node: Node, topic: TopicInfo, viewer: int, position: Position) -> str:
-    """The position as clients get it."""
-    if not topic.built_in:
-        return positions.encode(position)
-    numbers = positions.pack(position, topic.logs)
-    return node.cursors.seal(numbers, reader=viewer, name=_list_name(topic), now=now_s())
-
-
-def _list_name(topic: TopicInfo) -> str:
-    return f"topic/{topic.name}"

@@ -8,10 +8,11 @@ import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
 from cluster.partition.commands import Refused
-from node.features.topics.api import PATH, find_topic
 from node.features.topics.appends import BackgroundAppends, append_all
 from node.features.topics.batches import PACKED, Record, encode
 from node.features.topics.keyed import log_of
+from node.features.topics.lookup import find_topic
+from node.features.topics.requests import PATH
 from node.features.topics.service import TopicInfo, Topics
 from node.features.topics.state.logs import BATCH_BYTES_MAX, AppendBatch, Appended
 from node.http.bodies import LargeBody

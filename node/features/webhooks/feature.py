@@ -1,4 +1,4 @@
-"""Installs the feature."""
+"""Installs the routes and pages of webhooks, and the task that delivers their records."""
 
 from node.features.installation import App
 from node.features.mail.mailer import Mailer

@@ -6,20 +6,19 @@ import msgspec
 
 from cluster.partition.commands import Refused
 from node.features.topics.state.rows import NETWORK
-from node.features.webhooks.api import (
+from node.features.webhooks import actions
+from node.features.webhooks.views import (
     NewWebhook,
     WebhookTest,
-    add_webhook,
     own_webhooks,
-    pause_webhook,
-    remove_webhook,
-    send_test,
+    view_test,
     webhook_with_attempts,
     webhook_with_secret,
 )
 from node.http.request import Request, Response
 from node.http.request_checks import WEB
 from node.http.routes import Routes
+from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.web.shell import Web, private_page
@@ -53,7 +52,7 @@ def _list(node: Node, web: Web, request: Request, fields: dict[str, str], error:
 
 
 @routes.add("POST", PAGE, "Make a webhook")
-async def make_webhook(node: Node, web: Web, request: Request) -> Response:
+async def make_webhook(node: Node, web: Web, request: Request, caller: Caller) -> Response:
     fields, t = await web.session_form(request, *STALE), web.words(request)
     wanted = {
         "url": fields.get("url", "").strip(),
@@ -61,7 +60,8 @@ async def make_webhook(node: Node, web: Web, request: Request) -> Response:
         "types": [name.strip() for name in fields.get("types", "").split(",") if name.strip()],
     }
     try:
-        hook = await add_webhook(node, request, msgspec.convert(wanted, NewWebhook))
+        new = msgspec.convert(wanted, NewWebhook)
+        hook = await actions.create_webhook(caller, new.url, new.topic, types=new.types)
     except (msgspec.ValidationError, Problem):
         return _list(node, web, request, fields, t("webhook_wrong"))
     except Refused as refusal:
@@ -74,10 +74,12 @@ async def make_webhook(node: Node, web: Web, request: Request) -> Response:
 
 @routes.add("GET", f"{PAGE}/<id:webhook_id>", "A webhook with the latest attempts")
 def webhook_page(node: Node, web: Web, request: Request, webhook_id: int) -> Response:
-    return _one(node, web, request, webhook_id)
+    return _details(node, web, request, webhook_id)
 
 
-def _one(node: Node, web: Web, request: Request, hook: int, tested: WebhookTest | None = None) -> Response:
+def _details(
+    node: Node, web: Web, request: Request, hook: int, tested: WebhookTest | None = None
+) -> Response:
     """Raises Problem not_found."""
     with node.database.read() as rows:
         found = webhook_with_attempts(rows, request.viewer, hook)
@@ -85,15 +87,15 @@ def _one(node: Node, web: Web, request: Request, hook: int, tested: WebhookTest 
 
 
 @routes.add("POST", f"{PAGE}/<id:webhook_id>", "Test, pause, resume or delete a webhook")
-async def use_webhook(node: Node, web: Web, request: Request, webhook_id: int) -> Response:
+async def use_webhook(node: Node, web: Web, request: Request, caller: Caller, webhook_id: int) -> Response:
     fields = await web.session_form(request, *STALE)
     match fields.get("do"):
         case "test":
-            tested = await send_test(node, request.viewer, webhook_id)
-            return _one(node, web, request, webhook_id, tested)
+            tested = view_test(await actions.send_test(caller, webhook_id))
+            return _details(node, web, request, webhook_id, tested)
         case "pause" | "resume" as what:
-            await pause_webhook(node, request, webhook_id, what == "pause")
+            await actions.change_webhook(caller, webhook_id, paused=what == "pause")
         case "delete":
-            await remove_webhook(node, request, webhook_id)
+            await actions.delete_webhook(caller, webhook_id)
             return web.redirect(PAGE)
     return web.redirect(f"{PAGE}/{webhook_id}")

@@ -234,3 +234,9 @@ def find_topic(rows: Reader, partition: int, name: str) -> tuple[int, Topic] | N
 def topic_not_found(name: str | int) -> Refused:
     """The error for a topic that does not exist, or that the user may not read."""
     return Refused("not_found", f"there is no topic {name}")
+
+
+def own_topic_names(rows: Reader, owner: int) -> list[str]:
+    """Return the names of the topics of an account, sorted."""
+    keys = [TopicKey(key.topic) for key, _ in OWN_TOPICS.scan(rows, owner)]
+    return sorted(topic.name for topic in TOPICS.get_many(rows, keys).values())

@@ -65,7 +65,6 @@ class Site:
             bytes(32),
             PARTITIONS,
             streams_max=100,
-            level=lambda: self.network.level,
         )
         node.add_types(
             *social_events.EVENT_TYPES, *message_events.EVENT_TYPES, *notification_events.EVENT_TYPES

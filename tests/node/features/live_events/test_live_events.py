@@ -20,7 +20,6 @@ from node.features.posts.choices import Choices
 from node.features.posts.commands import EditPost
 from node.features.posts.comment_commands import AddComment
 from node.features.posts.like_commands import Like, Unlike
-from node.social.feature_levels import Level
 from storage.ids import partition_of
 
 ANN, BOB = "ann", "bob"
@@ -82,17 +81,6 @@ async def test_the_end_of_a_post_is_told_only_to_those_who_could_see_it(site, pe
     expected = ["post_removed"] if audience in ("", "followers") else []
     assert (of_ann.names, of_bob.names) == (["post_removed"], expected)
     assert (await site.listen(await site.node(), bob, last)).names == expected
-
-
-async def test_the_end_of_a_post_is_told_while_some_nodes_are_older(site, people):
-    ann, bob = people
-    site.network.level = Level.TOPICS - 1
-    of_bob = await site.listen(await site.node(), bob)
-    post = site.network.post(ann)
-    await site.run(ann, Follow(ann, bob))  # changes nothing, but delivers the post
-    site.network.delete(ann, post)
-    await site.run(ann, Follow(ann, bob))
-    assert of_bob.names == ["post", "post_removed"]
 
 
 async def test_access_is_checked_at_the_delivery(site, people):

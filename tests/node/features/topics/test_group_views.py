@@ -5,8 +5,7 @@ from struct import pack
 import pytest
 
 from node.features.topics.group_lag import count_members, measure_all, measure_kinds
-from node.features.topics.group_views import view_group
-from node.features.topics.kafka_assignments import partitions_of
+from node.features.topics.group_views import partitions_of, view_group
 from node.features.topics.service import Topics
 from node.features.topics.state.kafka_groups import (
     FIRST_ROUND_MS,

@@ -1,0 +1,89 @@
+"""What organisers do with their events. Each action raises Problem or Refused."""
+
+from collections.abc import Mapping
+from hashlib import sha256
+from os import urandom
+from typing import Any, Final
+
+import msgspec
+
+from cluster.clock import now_ms
+from node.features.booking.booking_commands import CheckedIn, CheckIn
+from node.features.booking.due import draw_secret
+from node.features.booking.event_commands import ChangeEvent, CreateEvent, EndEvent, Seats
+from node.features.booking.reads import find_own
+from node.features.booking.rows import Sale, Terms
+from node.features.booking.tickets import TicketCodes
+from node.features.checks.publishing import screen_text
+from node.runtime.caller import Caller
+from node.runtime.node import Node
+from node.runtime.problems import Problem
+from node.social.visibility import find_post
+from storage.ids import partition_of
+
+NONCE_BYTES: Final = 16
+
+
+async def create_event(caller: Caller, terms: Terms, seats: Seats) -> int:
+    """Create an event, and return its id when it can be read."""
+    caller.require_accepted_texts()
+    if terms.closes_ms <= now_ms():  # nobody could ever book; usually a wrong year
+        field = "starts_at" if terms.closes_ms == terms.starts_ms else "closes_at"
+        raise Problem("invalid_field", f"{field}: expected a time in the future")
+    _check_post(caller, terms.post)
+    _check_texts(caller.node, terms)
+    nonce = urandom(NONCE_BYTES)
+    secret_hash = sha256(draw_secret(caller.node.signer, nonce)).digest()
+    event_id = await caller.do(caller.home, CreateEvent(caller.user, terms, seats, nonce, secret_hash), int)
+    await caller.node.database.require_visible(caller.home)
+    return event_id
+
+
+async def change_event(
+    caller: Caller, event_id: int, changes: Mapping[str, Any], seats: Seats | None
+) -> None:
+    """Replace some fields of an event's `Terms`, and its seats unless they are None."""
+    caller.require_accepted_texts()
+    with caller.node.database.read() as rows:
+        before = find_own(rows, event_id, caller.user)[0].terms
+    terms = msgspec.structs.replace(before, **changes)
+    if "closes_ms" not in changes and before.closes_ms == before.starts_ms:
+        terms = msgspec.structs.replace(terms, closes_ms=terms.starts_ms)  # booking still ends at the start
+    _check_post(caller, changes.get("post", 0))
+    _check_texts(caller.node, terms)
+    await caller.do(partition_of(event_id), ChangeEvent(caller.user, event_id, terms, seats))
+    await caller.node.database.require_visible(partition_of(event_id))
+
+
+async def end_event(caller: Caller, event_id: int, message: str) -> None:
+    """Cancel and delete an event. Everybody with seats gets the message."""
+    if screen_text(caller.node, message) is not None:
+        raise Problem("text_not_allowed", "the message has words that moderators of this site check")
+    command = EndEvent(caller.user, event_id, " ".join(message.split()))
+    await caller.do(partition_of(event_id), command, grows=False)
+
+
+async def check_in(caller: Caller, event_id: int, code: str) -> tuple[Sale, int, CheckedIn]:
+    """Check in the holder of a ticket. Return the sale, the number of the booking, and when it was used."""
+    with caller.node.database.read() as rows:
+        _, sale = find_own(rows, event_id, caller.user)
+    number = TicketCodes(caller.node.signer, event_id).find(range(1, sale.next_booking), code)
+    if number is None:
+        raise Problem("not_found", "this is no ticket of this event")
+    checked_in = await caller.do(partition_of(event_id), CheckIn(caller.user, event_id, number), CheckedIn)
+    return sale, number, checked_in
+
+
+def _check_post(caller: Caller, post: int) -> None:
+    """Raise Problem not_found unless the caller can see the post. 0 stands for none."""
+    if post:
+        with caller.node.database.read() as rows:
+            if find_post(rows, post, caller.user) is None:
+                raise Problem("not_found", f"there is no post {post}")
+
+
+def _check_texts(node: Node, terms: Terms) -> None:
+    """Raises Problem text_not_allowed, also for texts that a moderator would have to read first: nobody would
+    see the event until then."""
+    if screen_text(node, terms.title, terms.place, terms.text) is not None:
+        raise Problem("text_not_allowed", "the text has words that moderators of this site check")

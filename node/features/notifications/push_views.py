@@ -1,0 +1,75 @@
+"""The settings and devices for push messages, as the API and the settings page show them."""
+
+from typing import Annotated, Literal
+
+import msgspec
+
+from node.features.accounts import push_subscription_commands as push_subscriptions
+from node.features.notifications import setting_commands
+from node.features.notifications.actions import TIME
+from node.features.notifications.setting_commands import TOPICS, ZONE_MAX
+from node.features.notifications.vapid import to_text
+from node.http.problems import Body
+from node.runtime.node import ReadNode
+from node.social import session_details
+from node.social.people import ShortUser, rfc3339, short_users
+from node.social.visibility import account_access
+from storage.rows import Reader
+
+From = Literal["everyone", "following", "off"]
+
+
+class QuietHours(Body, frozen=True):
+    """Every day from one time to another; nothing is sent then, and what is still new is sent afterwards."""
+
+    start: Annotated[str, msgspec.Meta(pattern=f"^{TIME.pattern}$", examples=["22:00"])]
+    end: Annotated[str, msgspec.Meta(pattern=f"^{TIME.pattern}$", examples=["07:00"])]
+    time_zone: Annotated[str, msgspec.Meta(max_length=ZONE_MAX, examples=["Europe/Berlin"])] = "UTC"
+
+
+class SettingsView(msgspec.Struct, frozen=True):
+    topics: dict[str, From]  # whose actions cause push messages
+    quiet_hours: QuietHours | None
+    people_off: tuple[ShortUser, ...]  # what they do causes none
+
+
+class DeviceView(msgspec.Struct, frozen=True):
+    session_id: str
+    device: str  # such as "Firefox · Linux"; empty if unknown
+    since: str
+    current: bool
+
+
+class PushView(msgspec.Struct, frozen=True):
+    # The `applicationServerKey` for browsers; null for a moment after the first start.
+    public_key: str | None
+    devices: tuple[DeviceView, ...]
+
+
+def view_settings(node: ReadNode, rows: Reader, viewer: int) -> SettingsView:
+    found = setting_commands.read(rows, viewer)
+    topics: dict[str, From] = {
+        topic: "off" if topic in found.off else "following" if topic in found.followed_only else "everyone"
+        for topic in TOPICS
+    }
+    quiet = None
+    if found.quiet_from != found.quiet_to:
+        times = (f"{minute // 60:02}:{minute % 60:02}" for minute in (found.quiet_from, found.quiet_to))
+        quiet = QuietHours(start=next(times), end=next(times), time_zone=found.time_zone or "UTC")
+    visible = [one for one in found.people_off if account_access(rows, one, viewer).account]
+    people = short_users(rows, visible, node.avatar_url)
+    return SettingsView(topics, quiet, tuple(people.values()))
+
+
+def view_push(rows: Reader, viewer: int, session: int) -> PushView:
+    key = push_subscriptions.public_key(rows)
+    devices = [
+        DeviceView(
+            str(place.session),
+            session_details.read(rows, viewer, place.session).device,
+            rfc3339(one.made_ms),
+            place.session == session,
+        )
+        for place, one in push_subscriptions.subscriptions_of(rows, viewer)
+    ]
+    return PushView(to_text(key) if key else None, tuple(devices))
