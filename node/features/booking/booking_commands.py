@@ -134,11 +134,11 @@ def give_seats(apply: Apply, command: GiveSeats) -> None:
     scan = REQUEST_BATCHES.scan(apply, command.event)
     batches = {key.number: batch.requests for key, batch in islice(scan, BATCHES_READ_MAX)}
 
-    def order(one: tuple[int, Request]) -> tuple[int, int]:
-        return office.place_of(one[1]), one[1].entry
+    def order(arrival: tuple[int, Request]) -> tuple[int, int]:
+        return office.place_of(arrival[1]), arrival[1].entry
 
-    arrived = sorted(((number, one) for number in batches for one in batches[number]), key=order)
-    last = max((order(one) for one in arrived if one[0] <= command.through), default=None)
+    arrived = sorted(((number, request) for number in batches for request in batches[number]), key=order)
+    last = max((order(arrival) for arrival in arrived if arrival[0] <= command.through), default=None)
     if last is None:
         return
     if not office.is_drawn:  # whoever asks after the opening follows those who are drawn
@@ -162,14 +162,14 @@ def give_seats(apply: Apply, command: GiveSeats) -> None:
 
 
 def next_batch(rows: Reader, event: int) -> int | None:
-    """The number of the oldest batch that waits; None if there is none."""
-    found = next(REQUEST_BATCHES.scan(rows, event), None)
-    return found[0].number if found else None
+    """Return the number of the oldest batch that waits; None if there is none."""
+    oldest = next(REQUEST_BATCHES.scan(rows, event), None)
+    return oldest[0].number if oldest else None
 
 
 # --- reservations --------------------------------------------------------------------------------------
 def find_booking(rows: Reader, event: int, number: int, user: int) -> Booking | None:
-    """The booking of this user; None if it is not theirs."""
+    """Return the booking of this user; None if it is not theirs."""
     booking = BOOKINGS.get(rows, BookingKey(event, number))
     return booking if booking is not None and booking.user == user else None
 
@@ -223,7 +223,7 @@ def check_in(apply: Apply, command: CheckIn) -> CheckedIn:
 
 # --- time ----------------------------------------------------------------------------------------------
 def next_expiry_ms(rows: Reader, partition: int) -> int | None:
-    """The time at which the partition's next reservation expires; None without one."""
+    """Return the time at which the partition's next reservation expires; None without one."""
     for key, _ in BOOKINGS_DUE.scan(rows, partition):
         return key.at_ms
     return None

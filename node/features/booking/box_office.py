@@ -107,7 +107,7 @@ class BoxOffice:
         return self.event.terms.sale != DRAW or self.sale.draw == DRAWN
 
     def place_of(self, request: Request) -> int:
-        """The time by which the request is ordered: that of its token, but not before the opening."""
+        """Return the time by which the request is ordered: that of its token, but not before the opening."""
         return max(request.asked_us, self.event.terms.opens_ms * 1000)
 
     # --- requests --------------------------------------------------------------------------------------
@@ -118,8 +118,8 @@ class BoxOffice:
         attendee = known or Attendee(request.entry)
 
         def note(what: str, booking: int = 0, seats: tuple[int, ...] = ()) -> None:
-            one = Outcome(what, request.entry, place, request.mark, batch, request.count, booking, seats)
-            self._log.append(one)
+            outcome = Outcome(what, request.entry, place, request.mark, batch, request.count, booking, seats)
+            self._log.append(outcome)
 
         for number in attendee.bookings:
             booking = BOOKINGS.get(self._apply, BookingKey(self._id, number))
@@ -219,7 +219,7 @@ class BoxOffice:
             BOOKINGS_DUE.delete(apply, BookingDueKey(apply.partition, booking.until_ms, self._id, number))
         attendee = ATTENDEES.get(apply, AttendeeKey(self._id, user))
         assert attendee is not None
-        count, left = len(booking.seats), tuple(one for one in attendee.bookings if one != number)
+        count, left = len(booking.seats), tuple(other for other in attendee.bookings if other != number)
         after = replace(attendee, seats=attendee.seats - count, bookings=left)
         ATTENDEES.put(apply, AttendeeKey(self._id, user), after)
         self._taken &= ~bits_of(booking.seats)
@@ -269,8 +269,8 @@ class BoxOffice:
         terms = self.event.terms
         if self._apply.now >= terms.closes_ms or not self.is_drawn:
             return
-        while found := self._first_waiting():
-            for key, waiting in found:
+        while first_in_line := self._first_waiting():
+            for key, waiting in first_in_line:
                 if key.size > self.sale.free:
                     continue
                 if not self._apply.has_room(GIVEN_ROWS + CLOSING_ROWS):
@@ -279,18 +279,20 @@ class BoxOffice:
                 self._offer(key, waiting.user)
 
     def _first_waiting(self) -> list[tuple[WaitingListKey, Waiting]]:
-        """The first of those who want no more seats than are free, in their order."""
+        """Return the first of those who want no more seats than are free, in their order."""
         free = self.sale.free
-        found: list[tuple[WaitingListKey, Waiting]] = []
+        candidates: list[tuple[WaitingListKey, Waiting]] = []
         ends = []  # the places up to which all people are known
         for size, people in enumerate(self._waiting[:free], 1):
             if people:
                 part = list(islice(WAITING_LIST.scan(self._apply, self._id, size), OFFERED_AT_ONCE))
-                found += part
+                candidates += part
                 if len(part) == OFFERED_AT_ONCE:
                     ends.append(_order(part[-1]))
         end = min(ends, default=None)
-        return sorted((one for one in found if end is None or _order(one) <= end), key=_order)
+        return sorted(
+            (candidate for candidate in candidates if end is None or _order(candidate) <= end), key=_order
+        )
 
     def _offer(self, key: WaitingListKey, user: int) -> None:
         known = ATTENDEES.get(self._apply, AttendeeKey(self._id, user))
@@ -302,8 +304,8 @@ class BoxOffice:
         seats, terms = self._choose(key.size), self.event.terms
         hold_ms = max(terms.offer_ms, terms.hold_ms)
         number = self._give(user, attendee, known, seats, 0, hold_ms)
-        one = Outcome(OFFERED, known.entry, key.place_us, count=key.size, booking=number, seats=seats)
-        self._log.append(one)
+        outcome = Outcome(OFFERED, known.entry, key.place_us, count=key.size, booking=number, seats=seats)
+        self._log.append(outcome)
         stored_notifications.notify(
             self._apply, user, "seats_offered", by=0, subject=self._id, text=terms.title
         )
@@ -340,12 +342,12 @@ class BoxOffice:
         SALES.put(self._apply, SaleKey(self._id), after)
 
 
-def _order(one: tuple[WaitingListKey, Waiting]) -> tuple[int, int]:
-    return one[0].place_us, one[0].order
+def _order(candidate: tuple[WaitingListKey, Waiting]) -> tuple[int, int]:
+    return candidate[0].place_us, candidate[0].order
 
 
 def open_office(apply: Apply, event_id: int) -> BoxOffice | None:
-    """None if there is no such event."""
+    """Return the box office of an event, or None if there is no such event."""
     event = BOOKING_EVENTS.get(apply, EventKey(event_id))
     sale = SALES.get(apply, SaleKey(event_id)) if event else None
     return BoxOffice(apply, event_id, event, sale) if event and sale else None

@@ -56,14 +56,14 @@ class ContinueDraw(msgspec.Struct, array_like=True, frozen=True, tag=964):
 
 
 def next_draw_ms(rows: Reader, partition: int) -> int | None:
-    """The time of the partition's next draw; None without one."""
+    """Return the time of the partition's next draw; None without one."""
     for key, _ in DRAWS_DUE.scan(rows, partition):
         return key.at_ms
     return None
 
 
 def due_draws(rows: Reader, partition: int, now_ms: int) -> list[int]:
-    """The events whose draw can be held."""
+    """Return the events whose draw can be held."""
     return [key.event for key, _ in DRAWS_DUE.scan(rows, partition) if key.at_ms <= now_ms]
 
 
@@ -93,18 +93,18 @@ def continue_draw(apply: Apply, work: ContinueDraw) -> ContinueDraw | None:
         return None
     sale, place_us = office.sale, office.event.terms.opens_ms * 1000
     scan = ATTENDEES.scan(apply, work.event, beyond=AttendeeKey(work.event, work.after))
-    found = list(islice(scan, DRAWN_AT_ONCE))
+    attendees = list(islice(scan, DRAWN_AT_ONCE))
     entries = b""
-    for key, attendee in found:
+    for key, attendee in attendees:
         if attendee.entered:
             line = (attendee.entered, place_us, place_in_draw(sale.secret, attendee.entry))
             office.join_line(key.user, replace(attendee, entered=0), attendee, line)
             entries += attendee.entry.to_bytes(ENTRY_BYTES, "big")
     if entries:
         DRAWN_ENTRIES.put(apply, DrawnKey(work.event, work.number), Drawn(entries))
-    if len(found) == DRAWN_AT_ONCE:
+    if len(attendees) == DRAWN_AT_ONCE:
         office.close()
-        return ContinueDraw(work.event, found[-1][0].user, work.number + 1)
+        return ContinueDraw(work.event, attendees[-1][0].user, work.number + 1)
     office.end_draw()
     office.offer()
     office.close()

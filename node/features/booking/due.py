@@ -25,7 +25,7 @@ _PURPOSE: Final = "booking draw"
 
 
 def draw_secret(signer: Signer, nonce: bytes) -> bytes:
-    """The secret of a draw. It is in no row before the draw, and every node can compute it."""
+    """Return the secret of a draw. It is in no row before the draw, and every node can compute it."""
     return signer.secret(_PURPOSE, nonce.hex())
 
 
@@ -40,8 +40,8 @@ async def run_due(database: Database, signer: Signer, partitions: Iterable[int])
         for partition in draws.due():
             with database.read() as rows:
                 due = due_draws(rows, partition, now_ms())
-                found = [(event, BOOKING_EVENTS.get(rows, EventKey(event))) for event in due]
-            for event_id, event in found:
+                events = [(event, BOOKING_EVENTS.get(rows, EventKey(event))) for event in due]
+            for event_id, event in events:
                 if event is not None:
                     command = HoldDraw(event_id, draw_secret(signer, event.nonce))
                     await _do(database, partition_of(event_id), command)

@@ -212,7 +212,7 @@ def end(apply: Apply, event_id: int, event: Event, message: str = "") -> None:
 
 
 def open_own(apply: Apply, organiser: int, event_id: int) -> BoxOffice:
-    """The sale of an event that the user organises. Raises Refused `not_found`."""
+    """Return the sale of an event that the user organises. Raises Refused `not_found`."""
     office = open_office(apply, event_id)
     if office is None or office.event.organiser != organiser:
         raise event_not_found(event_id)
@@ -255,9 +255,11 @@ def _check(terms: Terms) -> None:
         ("place", terms.place, PLACE_MAX),
         ("text", terms.text, TEXT_MAX),
     )
-    for name, text, most in texts:
-        if len(text) > most or has_control(text, lines=name == "text"):
-            raise Refused("invalid_field", f"{name}: want at most {most} characters, no control characters")
+    for name, text, length_max in texts:
+        if len(text) > length_max or has_control(text, lines=name == "text"):
+            raise Refused(
+                "invalid_field", f"{name}: want at most {length_max} characters, no control characters"
+            )
     times = (("starts_at", terms.starts_ms), ("opens_at", terms.opens_ms), ("closes_at", terms.closes_ms))
     for name, at_ms in times:
         if not 0 <= at_ms <= TIME_MS_MAX:  # nobody could format it, so it would break the lists of events
@@ -307,7 +309,7 @@ def delete_event(apply: Apply, work: DeleteEvent) -> DeleteEvent | None:
     for table in _OTHER_ROWS:
         for row, _value in _left(apply, table, event_id):
             table.delete(apply, row)
-    if not apply.has_room(DELETED_ROWS) or any(_has_rows(apply, one, event_id) for one in _TABLES):
+    if not apply.has_room(DELETED_ROWS) or any(_has_rows(apply, table, event_id) for table in _TABLES):
         return work
     return None
 
@@ -319,7 +321,7 @@ _TABLES: Final[tuple[Table[Any, Any], ...]] = (BOOKINGS, ATTENDEES, *_OTHER_ROWS
 
 
 def _left(apply: Apply, table: Table[Any, Any], event_id: int) -> Iterator[tuple[Any, Any]]:
-    """The rows of an event, while this piece of work has room to delete them."""
+    """Yield the rows of an event, while this piece of work has room to delete them."""
     for row in list(islice(table.scan(apply, event_id), DELETED_AT_ONCE)):
         if not apply.has_room(DELETED_ROWS):
             return
@@ -331,15 +333,15 @@ def _has_rows(apply: Apply, table: Table[Any, Any], event_id: int) -> bool:
 
 
 # --- deleted accounts ----------------------------------------------------------------------------------
-def leave_events_piece(apply: Apply, user: int, most: int) -> bool:
+def leave_events_piece(apply: Apply, user: int, limit: int) -> bool:
     """End the events of an account that is being deleted, and free its seats at others. Returns whether there
     were none, so that this apply has room for something else."""
-    own = [key.event for key, _ in islice(OWN_EVENTS.scan(apply, user), most)]
+    own = [key.event for key, _ in islice(OWN_EVENTS.scan(apply, user), limit)]
     for event_id in own:
         event = BOOKING_EVENTS.get(apply, EventKey(event_id))
         assert event is not None
         end(apply, event_id, event)
-    booked = [key for key, _ in islice(BOOKED_EVENTS.scan(apply, user), most - len(own))]
+    booked = [key for key, _ in islice(BOOKED_EVENTS.scan(apply, user), limit - len(own))]
     for key in booked:
         BOOKED_EVENTS.delete(apply, key)
         apply.send(partition_of(key.event), encode(AttendeeGone(key.event, user)))

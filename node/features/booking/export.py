@@ -23,7 +23,7 @@ from storage.rows import Reader
 
 @section("events", booking.BOOKING_EVENTS, booking.OWN_EVENTS, own=True)
 def events(rows: Reader, user: int) -> Iterator[Any]:
-    """The events that the person organises."""
+    """Yield the events that the person organises."""
     for key, _ in booking.OWN_EVENTS.scan(rows, user):
         event = booking.BOOKING_EVENTS.get(rows, booking.EventKey(key.event))
         if event is not None:
@@ -34,7 +34,7 @@ def events(rows: Reader, user: int) -> Iterator[Any]:
 
 @section("bookings", booking.BOOKED_EVENTS, booking.ATTENDEES, booking.BOOKINGS, own=True)
 def bookings(rows: Reader, user: int) -> Iterator[Any]:
-    """What the person has booked at events, or waits for."""
+    """Yield what the person has booked at events, or waits for."""
     for key, _ in booking.BOOKED_EVENTS.scan(rows, user):
         event = booking.BOOKING_EVENTS.get(rows, booking.EventKey(key.event))
         attendee = booking.ATTENDEES.get(rows, booking.AttendeeKey(key.event, user))

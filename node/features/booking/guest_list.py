@@ -18,7 +18,7 @@ BREAKS: Final = re.compile("[\\x00-\\x1f\\x7f\u2028\u2029]+")
 
 
 def usual_form(language: str) -> Form:
-    """What Excel expects in countries with this language."""
+    """Return what Excel expects in countries with this language."""
     return "comma" if language == "en" else "semicolon"
 
 
@@ -28,5 +28,5 @@ def write_guest_list(rows: Iterable[Sequence[str]], form: Form) -> bytes:
 
 
 def plain(text: str) -> str:
-    """The text in one line, with an apostrophe before what would begin a formula."""
+    """Return the text in one line, with an apostrophe before what would begin a formula."""
     return FORMULA.sub("\\1\\2'", BREAKS.sub(" ", text).strip())

@@ -71,9 +71,11 @@ def sale_log(rows: Reader, viewer: int, query: PageQuery, page: Page, event_id: 
     return render(SaleLog(tuple(rounds), page.seal(rounds[-1].number if is_cut else None)))
 
 
-def _entry(one: Outcome) -> SaleLogEntry:
-    entry = f"{one.entry:016x}" if one.entry else ""
-    return SaleLogEntry(one.what, entry, one.place_us, one.batch, one.count, one.booking, one.seats)
+def _entry(outcome: Outcome) -> SaleLogEntry:
+    entry = f"{outcome.entry:016x}" if outcome.entry else ""
+    return SaleLogEntry(
+        outcome.what, entry, outcome.place_us, outcome.batch, outcome.count, outcome.booking, outcome.seats
+    )
 
 
 @routes.add(

@@ -77,7 +77,7 @@ def form_page(
     error: str = "",
     event: EventView | None = None,
 ) -> Response:
-    """The form, with `fields` that could not be saved."""
+    """Return the form, with `fields` that could not be saved."""
     viewer = request.viewer
     grid = grid_page(rows, viewer, viewer, None, PHOTOS)
     posts = posts_of(node, web, rows, viewer, [seen.id for seen in grid.posts])
@@ -132,24 +132,27 @@ async def change_event(
 
 
 def read_form(fields: dict[str, str]) -> dict[str, Any]:
-    """The event as the API takes it, without empty fields except texts. Raises Problem invalid_field."""
-    wanted: dict[str, Any] = {name: fields.get(name, "").strip() for name in ("title", "place")}
-    wanted["text"] = fields.get("text", "").replace("\r\n", "\n").strip()
-    wanted["post_id"] = fields.get("post_id") or None
-    wanted |= {name: fields[name] for name in ("sale", "audience") if fields.get(name)}
-    wanted |= {
+    """Return the event as the API takes it, without empty fields except texts. Raises Problem
+    invalid_field."""
+    values: dict[str, Any] = {name: fields.get(name, "").strip() for name in ("title", "place")}
+    values["text"] = fields.get("text", "").replace("\r\n", "\n").strip()
+    values["post_id"] = fields.get("post_id") or None
+    values |= {name: fields[name] for name in ("sale", "audience") if fields.get(name)}
+    values |= {
         name: number(fields, name) for name in ("per_account", "hold_s", "offer_s") if fields.get(name)
     }
-    wanted |= {name: read_time(fields, name) for name in TIMES if fields.get(name)}
+    values |= {name: read_time(fields, name) for name in TIMES if fields.get(name)}
     if fields.get("kind") == "plan":
         if fields.get("rows"):
             aisles = fields.get("aisles", "").replace(",", " ").split()
-            after = {number({"aisles": one}, "aisles") for one in aisles}
-            made = make_rows(min(number(fields, "rows"), ROWS_MAX + 1), number(fields, "row_seats"), after)
-            wanted["plan"] = [NewSeatRow(label=row.label, seats=row.seats) for row in made]
+            after = {number({"aisles": aisle}, "aisles") for aisle in aisles}
+            plan_rows = make_rows(
+                min(number(fields, "rows"), ROWS_MAX + 1), number(fields, "row_seats"), after
+            )
+            values["plan"] = [NewSeatRow(label=row.label, seats=row.seats) for row in plan_rows]
     elif fields.get("seats"):
-        wanted["seats"] = number(fields, "seats")
-    return wanted
+        values["seats"] = number(fields, "seats")
+    return values
 
 
 def number(fields: dict[str, str], name: str) -> int:
@@ -160,17 +163,18 @@ def number(fields: dict[str, str], name: str) -> int:
 
 
 def read_time(fields: dict[str, str], name: str) -> datetime:
-    """The chosen time. A script adds it in UTC (`event_form.js`); without scripts, people choose it so."""
+    """Return the chosen time. A script adds it in UTC (`event_form.js`); without scripts, people choose it
+    so."""
     text = fields.get(f"{name}_utc") or fields[name]
     try:
-        found = datetime.fromisoformat(text)
+        time = datetime.fromisoformat(text)
     except ValueError:
         raise Problem("invalid_field", f"{name}: expected a time") from None
-    return found if found.tzinfo else found.replace(tzinfo=UTC)
+    return time if time.tzinfo else time.replace(tzinfo=UTC)
 
 
 def explain(web: Web, request: Request, wrong: Exception) -> str:
-    """What is wrong with a form, in the reader's language. Raises what forms cannot cause."""
+    """Return what is wrong with a form, in the reader's language. Raises what forms cannot cause."""
     t = web.words(request)
     if isinstance(wrong, Problem | Refused) and wrong.code not in ("invalid_field", "conflict"):
         if wrong.code != "text_not_allowed":
@@ -181,7 +185,7 @@ def explain(web: Web, request: Request, wrong: Exception) -> str:
     detail = wrong.detail if isinstance(wrong, Problem | Refused) else str(wrong)
     if "before closes_at" in detail:
         return t("booking_opens_late")
-    field = next((one for one in FIELDS if one in detail), "title")
+    field = next((name for name in FIELDS if name in detail), "title")
     return t("booking_past" if "in the future" in detail else "booking_wrong", field=t(FIELDS[field]))
 
 
@@ -225,29 +229,29 @@ def manage_page(node: Node, web: Web, request: Request, rows: Reader, viewer: in
 @routes.add("GET", f"{EVENT}/bookings.csv", "The bookings for a spreadsheet")
 async def export_bookings(node: Node, web: Web, request: Request, viewer: int, event_id: int) -> Response:
     t, after, codes = web.words(request), 0, TicketCodes(node.signer, event_id)
-    form = next((one for one in FORMS if one == request.query.get("form")), usual_form(t.language))
+    form = next((name for name in FORMS if name == request.query.get("form")), usual_form(t.language))
     heads = ("name", "username", "seats", "count", "state", "made_at", "came_at", "code")
     table = [[t(f"booking_csv_{name}") for name in heads]]
     while True:
         with node.database.read() as rows:
             _, sale = find_own(rows, event_id, viewer)
-            found, _ = read_bookings(rows, event_id, after, EXPORTED_AT_ONCE)
-            views = view_bookings(node, rows, found, names_of(rows, event_id, sale))
-        if not found:
+            bookings, _ = read_bookings(rows, event_id, after, EXPORTED_AT_ONCE)
+            views = view_bookings(node, rows, bookings, names_of(rows, event_id, sale))
+        if not bookings:
             break
-        after = found[-1][0]
+        after = bookings[-1][0]
         table += [
             [
-                (one.user.display_name or one.user.username) if one.user else "",
-                one.user.username if one.user else "",
-                ", ".join(one.seats).replace("/", " "),
-                str(one.count),
-                t(f"booking_state_{one.state}"),
-                plain_time(one.made_at),
-                plain_time(one.checked_in_at),
-                codes.code(int(one.id)) if one.state == "booked" else "",
+                (view.user.display_name or view.user.username) if view.user else "",
+                view.user.username if view.user else "",
+                ", ".join(view.seats).replace("/", " "),
+                str(view.count),
+                t(f"booking_state_{view.state}"),
+                plain_time(view.made_at),
+                plain_time(view.checked_in_at),
+                codes.code(int(view.id)) if view.state == "booked" else "",
             ]
-            for one in views
+            for view in views
         ]
     response = Response(200, write_guest_list(table, form), [("Content-Type", "text/csv")])
     response.add("Content-Disposition", f'attachment; filename="event-{event_id}.csv"')
@@ -255,7 +259,7 @@ async def export_bookings(node: Node, web: Web, request: Request, viewer: int, e
 
 
 def plain_time(at: str | None) -> str:
-    """A time as spreadsheets read it."""
+    """Return a time as spreadsheets read it."""
     return at[:16].replace("T", " ") if at else ""
 
 
@@ -274,7 +278,7 @@ async def block_seats(
         NewSeatRow(
             label=row.label,
             seats=row.seats,
-            blocked=tuple(one for one in row.seats if one and f"{SEAT_FIELD}{row.label}/{one}" in fields),
+            blocked=tuple(seat for seat in row.seats if seat and f"{SEAT_FIELD}{row.label}/{seat}" in fields),
         )
         for row in event.plan or ()
     ]

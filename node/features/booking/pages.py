@@ -61,20 +61,20 @@ class EventState(msgspec.Struct, frozen=True):
 # --- reading -------------------------------------------------------------------------------------------
 @routes.add("GET", EVENTS, "What is coming, and the events of the reader", sign_in="optional")
 def events_page(node: Node, web: Web, request: Request, rows: Reader, viewer: int) -> Response:
-    wanted = request.query.get("list")
-    shown: List = next((one for one in get_args(List) if viewer and one == wanted), "upcoming")
+    list_name = request.query.get("list")
+    shown: List = next((name for name in get_args(List) if viewer and name == list_name), "upcoming")
     now = now_ms()
     last: Any
     if shown == "upcoming":
         cursors, place = list_of(node, request, "events/upcoming", tuple[int, int])
         partitions = range(node.partitions)
-        found, last = reads.upcoming(rows, partitions, viewer, place, PAGE_LIMIT, now)
+        listed, last = reads.upcoming(rows, partitions, viewer, place, PAGE_LIMIT, now)
     else:
         cursors, after = list_of(node, request, f"events/{shown}", int)
         read = reads.organised if shown == "organised" else reads.booked
-        found, last = read(rows, viewer, after, PAGE_LIMIT)
-    events = view_events(node, rows, found, viewer, now)
-    posts = posts_of(node, web, rows, viewer, [int(one.post_id) for one in events if one.post_id])
+        listed, last = read(rows, viewer, after, PAGE_LIMIT)
+    events = view_events(node, rows, listed, viewer, now)
+    posts = posts_of(node, web, rows, viewer, [int(event.post_id) for event in events if event.post_id])
     return web.page(
         request, "booking_events.html", rows=rows, events=events, shown=shown, lists=get_args(List),
         photos={post.id: post.media[0] for post in posts if post.media}, cursor=cursors.next(last),
@@ -132,9 +132,9 @@ async def reserve(node: Node, web: Web, request: Request, caller: Caller, event_
     page = f"{EVENTS}/{event_id}"
     fields = await web.session_form(request, page, "booking_events")
     code = "invalid_field"
-    for wanted in wishes(fields):
+    for wish in wishes(fields):
         try:
-            await request_seats(caller, request, wanted, event_id)
+            await request_seats(caller, request, wish, event_id)
             return web.redirect(f"{page}#booking")
         except Problem as problem:
             if problem.code not in REFUSALS:
@@ -147,17 +147,17 @@ async def reserve(node: Node, web: Web, request: Request, caller: Caller, event_
 
 
 def wishes(fields: dict[str, str]) -> list[WantedSeats]:
-    """What a form asks for: certain seats, and otherwise any, or a place on the waiting list. The script
-    `waiting_room.js` does the same."""
+    """Return what a form asks for: certain seats, and otherwise any, or a place on the waiting list. The
+    script `waiting_room.js` does the same."""
     chosen = tuple(name.removeprefix(SEAT_FIELD) for name in fields if name.startswith(SEAT_FIELD))
-    wanted: list[dict[str, Any]] = [{"seats": chosen}] if chosen else []
+    choices: list[dict[str, Any]] = [{"seats": chosen}] if chosen else []
     if not chosen or "others" in fields:
         count = fields.get("count", "")
         is_number = count.isascii() and count.isdecimal() and len(count) < 4
         number = len(chosen) or (int(count) if is_number else 0)
-        wanted.append({"count": number, "waiting_list": bool(fields.keys() & {"wait", "join"})})
+        choices.append({"count": number, "waiting_list": bool(fields.keys() & {"wait", "join"})})
     try:
-        return [msgspec.convert(one, WantedSeats) for one in wanted]
+        return [msgspec.convert(choice, WantedSeats) for choice in choices]
     except msgspec.ValidationError:
         return []
 
@@ -197,7 +197,7 @@ def ticket_page(
 
 def find_ticket(mine: MySeats, number: int) -> ReservationView:
     """Raises Problem not_found."""
-    for one in mine.reservations:
-        if one.id == str(number) and one.ticket:
-            return one
+    for reservation in mine.reservations:
+        if reservation.id == str(number) and reservation.ticket:
+            return reservation
     raise Problem("not_found")

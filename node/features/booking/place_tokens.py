@@ -23,13 +23,13 @@ class PlaceTokens:
         self._last_us = 0
 
     def issue(self, event: int, user: int, now_us: int) -> tuple[int, str]:
-        """The time of the request in µs, and its token. Of two requests to this node, the first one gets the
-        earlier time, even if the clock stands still."""
+        """Return the time of the request in µs, and its token. Of two requests to this node, the first one
+        gets the earlier time, even if the clock stands still."""
         at_us = self._last_us = max(now_us, self._last_us + 1)
         return at_us, f"{at_us:x}.{self._signer.sign(_PURPOSE, _fields(event, user, at_us), 0)}"
 
     def read(self, token: str, event: int, user: int, opens_us: int, now_us: int) -> int | None:
-        """The time in a token; None if it has expired. Raises TokenError."""
+        """Return the time in a token; None if it has expired. Raises TokenError."""
         digits, _, signature = token.partition(".")
         if len(digits) > _TIME_DIGITS_MAX or not digits.isalnum() or not digits.isascii():
             raise TokenError("the token is malformed")
@@ -43,8 +43,8 @@ class PlaceTokens:
         return at_us if now_us <= max(at_us, opens_us) + LIFE_S * 10**6 else None
 
     def entry(self, event: int, user: int) -> int:
-        """The number that stands for an account in the public log of an event. Nobody can compute it, and it
-        is another one for each event."""
+        """Return the number that stands for an account in the public log of an event. Nobody can compute it,
+        and it is another one for each event."""
         secret = self._signer.secret(_ENTRY, str(event), str(user))
         return int.from_bytes(secret[:_ENTRY_BYTES], "big")
 

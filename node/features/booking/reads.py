@@ -59,24 +59,24 @@ def find_event(rows: Reader, event_id: int) -> tuple[Event, Sale] | None:
 def upcoming(
     rows: Reader, partitions: Iterable[int], viewer: int, after: Place | None, limit: int, now_ms: int
 ) -> tuple[list[Found], Place | None]:
-    """The next events that the viewer may book, of everybody whom lists show, and where the next page
+    """Return the next events that the viewer may book, of everybody whom lists show, and where the next page
     begins."""
-    found: list[Found] = []
+    events: list[Found] = []
     places = _places(rows, partitions, after or (now_ms - RUNNING_MS, 0))
     last: Place | None = None
     for place in islice(places, READ_MAX):
-        if len(found) == limit:
-            return found, last
+        if len(events) == limit:
+            return events, last
         last = place
-        one = find_event(rows, place[1])
-        if one is not None and _is_listed(rows, one[0], viewer):
-            found.append((place[1], *one))
-    return found, last if next(places, None) else None
+        event_and_sale = find_event(rows, place[1])
+        if event_and_sale is not None and _is_listed(rows, event_and_sale[0], viewer):
+            events.append((place[1], *event_and_sale))
+    return events, last if next(places, None) else None
 
 
 def _places(rows: Reader, partitions: Iterable[int], after: Place) -> Iterator[Place]:
-    """The events of all partitions, the next one first. Each partition is a short scan, so no cursor stays
-    open."""
+    """Yield the events of all partitions, the next one first. Each partition is a short scan, so no cursor
+    stays open."""
 
     def following(partition: int, after: Place) -> tuple[Place, int] | None:
         beyond = UpcomingEventKey(partition, *after)
@@ -105,13 +105,13 @@ def _is_listed(rows: Reader, event: Event, viewer: int) -> bool:
 
 
 def organised(rows: Reader, organiser: int, after: int | None, limit: int) -> tuple[list[Found], int | None]:
-    """The events of an organiser, newest first, and where the next page begins."""
+    """Return the events of an organiser, newest first, and where the next page begins."""
     beyond = None if after is None else OwnEventKey(organiser, after)
     return _page(rows, (key.event for key, _ in OWN_EVENTS.scan(rows, organiser, beyond=beyond)), limit)
 
 
 def booked(rows: Reader, user: int, after: int | None, limit: int) -> tuple[list[Found], int | None]:
-    """The events at which the user has seats, or waits for some, newest first."""
+    """Return the events at which the user has seats, or waits for some, newest first."""
     beyond = None if after is None else BookedEventKey(user, after)
     return _page(
         rows, (key.event for key, _ in BOOKED_EVENTS.scan(rows, user, beyond=beyond)), limit, attendee=user
@@ -121,15 +121,17 @@ def booked(rows: Reader, user: int, after: int | None, limit: int) -> tuple[list
 def _page(
     rows: Reader, events: Iterator[int], limit: int, *, attendee: int = 0
 ) -> tuple[list[Found], int | None]:
-    found: list[Found] = []
+    page: list[Found] = []
     for event_id in events:
-        one = find_event(rows, event_id)
-        if one is None or (attendee and not has_ticket(rows, event_id, one[0], attendee)):
+        event_and_sale = find_event(rows, event_id)
+        if event_and_sale is None or (
+            attendee and not has_ticket(rows, event_id, event_and_sale[0], attendee)
+        ):
             continue
-        if len(found) == limit:
-            return found, found[-1][0]
-        found.append((event_id, *one))
-    return found, None
+        if len(page) == limit:
+            return page, page[-1][0]
+        page.append((event_id, *event_and_sale))
+    return page, None
 
 
 def has_ticket(rows: Reader, event_id: int, event: Event, user: int) -> bool:
@@ -140,23 +142,23 @@ def has_ticket(rows: Reader, event_id: int, event: Event, user: int) -> bool:
     return is_there and not hidden_between(rows, event.organiser, user)
 
 
-def first_waiting(rows: Reader, event: int, sale: Sale, most: int) -> list[tuple[WaitingListKey, Waiting]]:
-    """The first people on the waiting list."""
-    found = [one for size in _sizes(sale) for one in islice(WAITING_LIST.scan(rows, event, size), most)]
-    return sorted(found, key=lambda one: _waiting_order(one[0]))[:most]
+def first_waiting(rows: Reader, event: int, sale: Sale, limit: int) -> list[tuple[WaitingListKey, Waiting]]:
+    """Return the first people on the waiting list."""
+    candidates = [row for size in _sizes(sale) for row in islice(WAITING_LIST.scan(rows, event, size), limit)]
+    return sorted(candidates, key=lambda row: _waiting_order(row[0]))[:limit]
 
 
 def people_ahead(rows: Reader, event: int, sale: Sale, place: tuple[int, int]) -> int:
-    """How many people are before this place, up to AHEAD_MAX."""
+    """Return how many people are before this place, up to AHEAD_MAX."""
     ahead = 0
     for size in _sizes(sale):
-        before = takewhile(lambda one: _waiting_order(one[0]) < place, WAITING_LIST.scan(rows, event, size))
+        before = takewhile(lambda row: _waiting_order(row[0]) < place, WAITING_LIST.scan(rows, event, size))
         ahead += sum(1 for _ in islice(before, AHEAD_MAX - ahead))
     return ahead
 
 
 def _sizes(sale: Sale) -> list[int]:
-    """The numbers of seats that people wait for."""
+    """Return the numbers of seats that people wait for."""
     return [size for size, people in enumerate(sale.waiting, 1) if people]
 
 
@@ -165,21 +167,21 @@ def _waiting_order(key: WaitingListKey) -> tuple[int, int]:
 
 
 def find_visible(rows: Reader, event_id: int, viewer: int) -> tuple[Event, Sale]:
-    """An event that the viewer may book, or at which they have seats. Raises Refused `not_found`."""
-    found = find_event(rows, event_id)
-    if found is None or not (
-        may_book(rows, found[0], viewer) or has_ticket(rows, event_id, found[0], viewer)
+    """Return an event that the viewer may book, or at which they have seats. Raises Refused `not_found`."""
+    event_and_sale = find_event(rows, event_id)
+    if event_and_sale is None or not (
+        may_book(rows, event_and_sale[0], viewer) or has_ticket(rows, event_id, event_and_sale[0], viewer)
     ):
         raise event_not_found(event_id)
-    return found
+    return event_and_sale
 
 
 def find_own(rows: Reader, event_id: int, organiser: int) -> tuple[Event, Sale]:
     """Raises Refused `not_found` for events of others."""
-    found = find_event(rows, event_id)
-    if found is None or found[0].organiser != organiser:
+    event_and_sale = find_event(rows, event_id)
+    if event_and_sale is None or event_and_sale[0].organiser != organiser:
         raise event_not_found(event_id)
-    return found
+    return event_and_sale
 
 
 def read_bookings(
@@ -192,13 +194,13 @@ def read_bookings(
 
 
 def plan_rows(rows: Reader, event: int) -> tuple[PlanRow, ...]:
-    """Empty for an event without a plan."""
+    """Return the rows of the plan; none for an event without a plan."""
     plan = SEAT_PLANS.get(rows, SeatPlanKey(event))
     return plan.rows if plan else ()
 
 
 def names_of(rows: Reader, event: int, sale: Sale) -> list[str]:
-    """The names of all seats; empty for an event without a plan."""
+    """Return the names of all seats; empty for an event without a plan."""
     return seat_names(plan_rows(rows, event)) if sale.rows else []
 
 

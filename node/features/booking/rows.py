@@ -275,5 +275,5 @@ def may_book(rows: Reader, event: Event, user: int) -> bool:
 
 
 def event_not_found(event: int) -> Refused:
-    """The error for an event that does not exist, or that the user may not see."""
+    """Return the error for an event that does not exist, or that the user may not see."""
     return Refused("not_found", f"there is no event {event}")

@@ -155,7 +155,7 @@ def _sees(node: Node, event_id: int, viewer: int) -> bool:
 def _place_in_line(
     node: Node, event_id: int, event: Event, viewer: int, token: str | None, now_us: int
 ) -> tuple[int, str]:
-    """The time by which the request is ordered, and its token. Raises Problem invalid_field."""
+    """Return the time by which the request is ordered, and its token. Raises Problem invalid_field."""
     tokens = node.get(BookingService).tokens
     if token is not None:
         try:

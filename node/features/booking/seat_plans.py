@@ -19,7 +19,8 @@ WIDE: Final = 14  # places in a row that fit next to each other on a phone
 
 @lru_cache(PLANS_KEPT)
 def plan_piece(plan: tuple[SeatRow, ...], t: Words, blocks: bool = False) -> Piece:
-    """The table. With `blocks`, an organiser chooses the seats that nobody can book, instead of free ones."""
+    """Return the table. With `blocks`, an organiser chooses the seats that nobody can book, instead of free
+    ones."""
     taken = f', {t("booking_seat_taken")}" data-state="taken" disabled>'
     endings = {FREE: '">', BLOCKED: '" checked>' if blocks else taken}
     parts = [f'<table class="plan{" big" if max(len(row.seats) for row in plan) > WIDE else ""}">']

@@ -59,7 +59,7 @@ class SeatRequests:
         self._events: dict[int, tuple[Event, Sale]] = {}
 
     def find(self, rows: Reader, event_id: int) -> tuple[Event, Sale]:
-        """An event and the state of its sale. Raises Refused `not_found`."""
+        """Return an event and the state of its sale. Raises Refused `not_found`."""
         known = self._events.get(event_id)
         if known is None:
             event = BOOKING_EVENTS.get(rows, EventKey(event_id))
@@ -72,33 +72,33 @@ class SeatRequests:
         return known
 
     def knows(self, event_id: int) -> bool:
-        """Whether `find` needs no rows for this event."""
+        """Return whether `find` needs no rows for this event."""
         return event_id in self._events
 
     async def ask(self, event: int, request: Request) -> Outcome:
         """Return when the request was served. Raises the errors of `Database.do`."""
-        asked, key = _Asked(trio.Event()), (request.entry, request.mark)
+        waiter, key = _Asked(trio.Event()), (request.entry, request.mark)
         waiting = self._waiting.setdefault(event, {})
-        waiting.setdefault(key, []).append(asked)
+        waiting.setdefault(key, []).append(waiter)
         try:
             with trio.move_on_after(OUTCOME_TIMEOUT_S):
-                await self._send(event, request, asked)
-                await asked.done.wait()
+                await self._send(event, request, waiter)
+                await waiter.done.wait()
         finally:
-            self._forget(event, key, asked)
-        if asked.error is not None:
-            raise asked.error
-        if asked.outcome is None:
+            self._forget(event, key, waiter)
+        if waiter.error is not None:
+            raise waiter.error
+        if waiter.outcome is None:
             raise Unavailable(partition_of(event), int(OUTCOME_TIMEOUT_S * 1000), settled=False)
-        return asked.outcome
+        return waiter.outcome
 
-    async def _send(self, event: int, request: Request, asked: _Asked) -> None:
+    async def _send(self, event: int, request: Request, waiter: _Asked) -> None:
         batch = self._batches.get(event)
         if batch is not None and len(batch.requests) < REQUESTS_MAX:
             batch.requests.append(request)
-            batch.waiting.append(asked)
+            batch.waiting.append(waiter)
             return
-        batch = self._batches[event] = _Batch([request], [asked])
+        batch = self._batches[event] = _Batch([request], [waiter])
         with trio.CancelScope(shield=True):  # others wait for it
             await trio.sleep(COLLECT_S)
             if self._batches.get(event) is batch:
@@ -106,13 +106,13 @@ class SeatRequests:
             try:
                 await self._database.do(partition_of(event), AskForSeats(event, tuple(batch.requests)), int)
             except (Refused, Postponed) as error:
-                for one in batch.waiting:  # each request of the batch raises it
-                    one.error = error
-                    one.done.set()
+                for sharer in batch.waiting:  # each request of the batch raises it
+                    sharer.error = error
+                    sharer.done.set()
 
-    def _forget(self, event: int, key: tuple[int, int], asked: _Asked) -> None:
+    def _forget(self, event: int, key: tuple[int, int], waiter: _Asked) -> None:
         waiting = self._waiting.get(event, {})
-        left = [one for one in waiting.get(key, ()) if one is not asked]
+        left = [other for other in waiting.get(key, ()) if other is not waiter]
         if left:
             waiting[key] = left
         else:
@@ -125,16 +125,16 @@ class SeatRequests:
         """Take the keys of the rows of events that a commit has written."""
         if not (self._events or self._waiting):
             return
-        found = []
+        changes = []
         for key in keys:
             event, kind = int.from_bytes(key[_OWNER], "big"), key[_KIND_AT]
             if kind in (EventKey.KIND, SaleKey.KIND):
                 self._events.pop(event, None)
             if event in self._waiting and kind in (RoundKey.KIND, EventKey.KIND):
-                found.append((event, kind, key))
-        if found:
+                changes.append((event, kind, key))
+        if changes:
             with self._database.read() as rows:
-                for event, kind, key in sorted(found):
+                for event, kind, key in sorted(changes):
                     value = rows.get(key)
                     if kind == RoundKey.KIND and value is not None:
                         self._served(event, ROUNDS.codec.decode(key, value).outcomes)
@@ -144,15 +144,15 @@ class SeatRequests:
     def _served(self, event: int, outcomes: Iterable[Outcome]) -> None:
         waiting = self._waiting.get(event, {})
         for outcome in outcomes:
-            for asked in waiting.get((outcome.entry, outcome.mark), ()):
-                asked.outcome = outcome
-                asked.done.set()
+            for waiter in waiting.get((outcome.entry, outcome.mark), ()):
+                waiter.outcome = outcome
+                waiter.done.set()
 
     def _ended(self, event: int) -> None:
         for several in self._waiting.get(event, {}).values():
-            for asked in several:
-                asked.error = event_not_found(event)
-                asked.done.set()
+            for waiter in several:
+                waiter.error = event_not_found(event)
+                waiter.done.set()
 
     def installed(self) -> None:
         """A snapshot has replaced the rows of a partition."""

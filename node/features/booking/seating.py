@@ -21,8 +21,8 @@ def bits_of(seats: tuple[int, ...]) -> int:
 
 
 def choose(free: int, count: int, rows: tuple[int, ...]) -> tuple[int, ...]:
-    """The first free seats: next to each other in one row if there are such, otherwise any. `free` is a
-    bitmap with at least `count` bits."""
+    """Return the first free seats: next to each other in one row if there are such, otherwise any. `free` is
+    a bitmap with at least `count` bits."""
     first = 0
     for length in rows if count > 1 else ():
         run = free >> first & ((1 << length) - 1)
@@ -32,12 +32,12 @@ def choose(free: int, count: int, rows: tuple[int, ...]) -> tuple[int, ...]:
             start = first + _lowest(run)
             return tuple(range(start, start + count))
         first += length
-    found = []
+    chosen = []
     for _ in range(count):
         seat = _lowest(free)
-        found.append(seat)
+        chosen.append(seat)
         free ^= 1 << seat
-    return tuple(found)
+    return tuple(chosen)
 
 
 def _lowest(bits: int) -> int:
@@ -65,7 +65,7 @@ def check_plan(rows: tuple[PlanRow, ...]) -> None:
 
 
 def unusable(rows: tuple[PlanRow, ...]) -> int:
-    """The bitmap of all places without a seat that can be booked."""
+    """Return the bitmap of all places without a seat that can be booked."""
     bits = first = 0
     for row in rows:
         for position, label in enumerate(row.seats):
@@ -80,5 +80,5 @@ def place_count(rows: tuple[PlanRow, ...]) -> int:
 
 
 def seat_names(rows: tuple[PlanRow, ...]) -> list[str]:
-    """The name of each place, such as `A/12`; empty for a gap."""
+    """Return the name of each place, such as `A/12`; empty for a gap."""
     return [f"{row.label}{SEPARATOR}{label}" if label else "" for row in rows for label in row.seats]

@@ -22,7 +22,7 @@ def make_rows(rows: int, seats: int, aisles: Collection[int] = ()) -> tuple[Simp
 
 
 def row_label(number: int) -> str:
-    """The letters of a row, as spreadsheets count columns; the first row is 0."""
+    """Return the letters of a row, as spreadsheets count columns; the first row is 0."""
     label = ""
     number += 1
     while number:

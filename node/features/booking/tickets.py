@@ -26,7 +26,7 @@ class TicketCodes:
         self._key = signer.secret(_PURPOSE, str(event), issued_ms=time_of(event))
 
     def code(self, reservation: int) -> str:
-        """The code of a reservation, such as `k4tn-8wqe`."""
+        """Return the code of a reservation, such as `k4tn-8wqe`."""
         value, letters = self._value(reservation), ""
         for _ in range(CHARACTERS):
             value, at = divmod(value, len(ALPHABET))
@@ -34,7 +34,7 @@ class TicketCodes:
         return f"{letters[:GROUP]}-{letters[GROUP:]}"
 
     def find(self, reservations: Iterable[int], text: str) -> int | None:
-        """The reservation whose code was typed; case, spaces and hyphens do not matter. Takes about a
+        """Return the reservation whose code was typed; case, spaces and hyphens do not matter. Takes about a
         microsecond for each reservation."""
         letters = plain(text)
         if len(letters) != CHARACTERS or not set(letters) <= set(ALPHABET):
@@ -42,7 +42,7 @@ class TicketCodes:
         value = 0
         for letter in letters:
             value = value * len(ALPHABET) + ALPHABET.index(letter)
-        return next((one for one in reservations if self._value(one) == value), None)
+        return next((number for number in reservations if self._value(number) == value), None)
 
     def _value(self, reservation: int) -> int:
         return int.from_bytes(blake3(reservation.to_bytes(8, "big"), key=self._key).digest(8), "big") % _CODES

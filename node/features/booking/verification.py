@@ -26,19 +26,19 @@ Order = tuple[int, int]
 
 
 def outcomes_of(entries: Iterable[Mapping[str, Any]]) -> list[Outcome]:
-    """The entries of a round as the API sends them."""
+    """Return the entries of a round as the API sends them."""
     return [
         Outcome(
-            one["what"],
-            int(one.get("entry", "0"), 16),
-            one.get("place_us", 0),
+            fields["what"],
+            int(fields.get("entry", "0"), 16),
+            fields.get("place_us", 0),
             0,
-            one.get("batch", 0),
-            one.get("count", 0),
-            one.get("booking", 0),
-            tuple(one.get("seats", ())),
+            fields.get("batch", 0),
+            fields.get("count", 0),
+            fields.get("booking", 0),
+            tuple(fields.get("seats", ())),
         )
-        for one in entries
+        for fields in entries
     ]
 
 
@@ -78,91 +78,95 @@ class Replay:
         if number != self._next_round:
             self._note(number, f"round {self._next_round} is missing")
         self._next_round = number + 1
-        asked: list[tuple[Order, int]] = []
-        for one in outcomes:
-            if one.what in ASKED:
-                asked.append(((one.place_us, one.entry), one.batch))
-            self._apply(number, one)
-        if asked:
-            self._check_order(number, arrived, asked)
+        requests: list[tuple[Order, int]] = []
+        for outcome in outcomes:
+            if outcome.what in ASKED:
+                requests.append(((outcome.place_us, outcome.entry), outcome.batch))
+            self._apply(number, outcome)
+        if requests:
+            self._check_order(number, arrived, requests)
 
     def _note(self, number: int, text: str) -> None:
         if len(self.problems) < PROBLEMS_MAX:
             self.problems.append(f"round {number}: {text}")
 
-    def _apply(self, number: int, one: Outcome) -> None:
-        match one.what:
+    def _apply(self, number: int, outcome: Outcome) -> None:
+        match outcome.what:
             case box_office.GIVEN | box_office.OFFERED:
-                self._give(number, one)
+                self._give(number, outcome)
             case box_office.FREED:
-                self._free(number, one)
+                self._free(number, outcome)
             case box_office.WAITS:
-                if one.entry not in self._waiting:
-                    self._allowed[one.entry] = self._per_account
-                    self._waiting[one.entry] = ((one.place_us, one.entry), one.count)
+                if outcome.entry not in self._waiting:
+                    self._allowed[outcome.entry] = self._per_account
+                    self._waiting[outcome.entry] = ((outcome.place_us, outcome.entry), outcome.count)
             case box_office.ENTERED:
-                self._allowed[one.entry] = self._per_account
-                self._entered[one.entry] = one.count
+                self._allowed[outcome.entry] = self._per_account
+                self._entered[outcome.entry] = outcome.count
             case box_office.LEFT:
-                self._waiting.pop(one.entry, None)
-                self._entered.pop(one.entry, None)
+                self._waiting.pop(outcome.entry, None)
+                self._entered.pop(outcome.entry, None)
             case box_office.HELD:
                 for entry, count in self._entered.items():
-                    self._waiting[entry] = ((one.place_us, place_in_draw(self._secret, entry)), count)
+                    self._waiting[entry] = ((outcome.place_us, place_in_draw(self._secret, entry)), count)
                 self._entered.clear()
             case box_office.LIMIT:
-                self._per_account = one.count
-                self._allowed = {entry: max(known, one.count) for entry, known in self._allowed.items()}
+                self._per_account = outcome.count
+                self._allowed = {entry: max(known, outcome.count) for entry, known in self._allowed.items()}
             case box_office.RESIZED:
-                self.capacity = one.count
+                self.capacity = outcome.count
 
     # --- seats -----------------------------------------------------------------------------------------
-    def _give(self, number: int, one: Outcome) -> None:
-        if len(one.seats) != one.count or len(set(one.seats)) != one.count:
-            self._note(number, f"booking {one.booking} has {len(one.seats)} of {one.count} seats")
-        twice = [seat for seat in one.seats if seat in self.taken]
+    def _give(self, number: int, outcome: Outcome) -> None:
+        if len(outcome.seats) != outcome.count or len(set(outcome.seats)) != outcome.count:
+            self._note(number, f"booking {outcome.booking} has {len(outcome.seats)} of {outcome.count} seats")
+        twice = [seat for seat in outcome.seats if seat in self.taken]
         if twice:
-            self._note(number, f"booking {one.booking} has seats that others have: {twice}")
-        if one.count > self.free:
-            self._note(number, f"booking {one.booking} has {one.count} seats, and {self.free} were free")
-        self._check_turn(number, one)
-        self.taken.update(dict.fromkeys(one.seats, one.booking))
-        self._owner[one.booking] = one.entry
-        has = self._seats_of[one.entry] = self._seats_of.get(one.entry, 0) + one.count
+            self._note(number, f"booking {outcome.booking} has seats that others have: {twice}")
+        if outcome.count > self.free:
+            self._note(
+                number, f"booking {outcome.booking} has {outcome.count} seats, and {self.free} were free"
+            )
+        self._check_turn(number, outcome)
+        self.taken.update(dict.fromkeys(outcome.seats, outcome.booking))
+        self._owner[outcome.booking] = outcome.entry
+        has = self._seats_of[outcome.entry] = self._seats_of.get(outcome.entry, 0) + outcome.count
         allowed = self._per_account
-        if one.what == box_office.OFFERED:
-            allowed = max(allowed, self._allowed.pop(one.entry, 0))
+        if outcome.what == box_office.OFFERED:
+            allowed = max(allowed, self._allowed.pop(outcome.entry, 0))
         if has > allowed:
-            self._note(number, f"{one.entry:016x} has {has} seats, {allowed} are allowed")
+            self._note(number, f"{outcome.entry:016x} has {has} seats, {allowed} are allowed")
 
-    def _check_turn(self, number: int, one: Outcome) -> None:
+    def _check_turn(self, number: int, outcome: Outcome) -> None:
         """The first one on the waiting list who wants no more seats than are free comes before others."""
-        own = self._waiting.pop(one.entry, None) if one.what == box_office.OFFERED else None
+        own = self._waiting.pop(outcome.entry, None) if outcome.what == box_office.OFFERED else None
         fitting = [place for place, count in self._waiting.values() if count <= self.free]
-        if one.what == box_office.OFFERED and own is None:
-            self._note(number, f"booking {one.booking} was offered to somebody who did not wait")
+        if outcome.what == box_office.OFFERED and own is None:
+            self._note(number, f"booking {outcome.booking} was offered to somebody who did not wait")
         elif fitting and (own is None or min(fitting) < own[0]):
-            self._note(number, f"booking {one.booking} was given while somebody waited for longer")
+            self._note(number, f"booking {outcome.booking} was given while somebody waited for longer")
 
-    def _free(self, number: int, one: Outcome) -> None:
-        entry = self._owner.pop(one.booking, None)
-        if entry is None or any(self.taken.pop(seat, None) != one.booking for seat in one.seats):
-            self._note(number, f"booking {one.booking} was returned, but did not exist")
+    def _free(self, number: int, outcome: Outcome) -> None:
+        entry = self._owner.pop(outcome.booking, None)
+        if entry is None or any(self.taken.pop(seat, None) != outcome.booking for seat in outcome.seats):
+            self._note(number, f"booking {outcome.booking} was returned, but did not exist")
             return
-        self._seats_of[entry] -= len(one.seats)
+        self._seats_of[entry] -= len(outcome.seats)
 
     # --- order -----------------------------------------------------------------------------------------
-    def _check_order(self, number: int, arrived: int, asked: list[tuple[Order, int]]) -> None:
+    def _check_order(self, number: int, arrived: int, requests: list[tuple[Order, int]]) -> None:
         """Within a round, requests are in the order of their places. A request with an earlier place than one
         of an earlier round must have arrived after it."""
-        self.requests += len(asked)
-        if asked != sorted(asked, key=lambda one: one[0]):
+        self.requests += len(requests)
+        if requests != sorted(requests, key=lambda request: request[0]):
             self._note(number, "the requests were not served in the order of their tokens")
-        for place, batch in asked:
-            before = [one for one in self._served if place < one.last]
+        for place, batch in requests:
+            before = [earlier for earlier in self._served if place < earlier.last]
             self.late += bool(before)
-            if any(batch <= one.arrived for one in before):
+            if any(batch <= earlier.arrived for earlier in before):
                 self._note(number, f"a request of batch {batch} was passed over")
-        served = _Served(max(place for place, _ in asked), arrived)
-        kept = [one for one in self._served if one.last > served.last or one.arrived > arrived]
+        served = _Served(max(place for place, _ in requests), arrived)
+        kept = [
+            earlier for earlier in self._served if earlier.last > served.last or earlier.arrived > arrived
+        ]
         self._served = [*kept, served]

@@ -151,32 +151,32 @@ def phase_of(event: Event, sale: Sale, now_ms: int) -> Phase:
 def view_events(
     node: ReadNode,
     rows: Reader,
-    found: Iterable[tuple[int, Event, Sale]],
+    events: Iterable[tuple[int, Event, Sale]],
     viewer: int,
     now_ms: int,
     *,
     with_plan: bool = False,
 ) -> tuple[EventView, ...]:
-    found = list(found)
-    users = short_users(rows, [event.organiser for _, event, _ in found], node.avatar_url)
+    events = list(events)
+    users = short_users(rows, [event.organiser for _, event, _ in events], node.avatar_url)
     return tuple(
-        _view(node, rows, one, users[one[1].organiser], viewer, now_ms, with_plan=with_plan)
-        for one in found
-        if one[1].organiser in users
+        _view(node, rows, listed, users[listed[1].organiser], viewer, now_ms, with_plan=with_plan)
+        for listed in events
+        if listed[1].organiser in users
     )
 
 
 def _view(
     node: ReadNode,
     rows: Reader,
-    found: tuple[int, Event, Sale],
+    listed: tuple[int, Event, Sale],
     organiser: ShortUser,
     viewer: int,
     now_ms: int,
     *,
     with_plan: bool,
 ) -> EventView:
-    id, event, sale = found
+    id, event, sale = listed
     terms = event.terms
     post = find_post(rows, terms.post, viewer) if terms.post else None
     photo_url = node.get(Renderer).thumbnail_url(post, viewer, True, now_ms) if post else None
@@ -237,7 +237,7 @@ def view_reservation(
 
 
 def render_reservation(node: Node, event: int, sale: Sale, number: int, status: int) -> Response:
-    """A reservation that the viewer has just made or confirmed."""
+    """Return a reservation that the viewer has just made or confirmed."""
     with node.database.read() as rows:
         booking = BOOKINGS.get(rows, BookingKey(event, number))
         names = names_of(rows, event, sale)
@@ -250,14 +250,16 @@ def own_reservations(
     node: Node, rows: Reader, event: int, sale: Sale, attendee: Attendee
 ) -> tuple[ReservationView, ...]:
     names = names_of(rows, event, sale)
-    found = BOOKINGS.get_many(rows, [BookingKey(event, number) for number in attendee.bookings])
-    return tuple(view_reservation(node, event, key.number, one, names) for key, one in found.items())
+    bookings = BOOKINGS.get_many(rows, [BookingKey(event, number) for number in attendee.bookings])
+    return tuple(
+        view_reservation(node, event, key.number, booking, names) for key, booking in bookings.items()
+    )
 
 
 def view_bookings(
-    node: ReadNode, rows: Reader, found: Sequence[tuple[int, Booking]], names: Sequence[str]
+    node: ReadNode, rows: Reader, bookings: Sequence[tuple[int, Booking]], names: Sequence[str]
 ) -> tuple[BookingView, ...]:
-    users: dict[int, Any] = short_users(rows, [booking.user for _, booking in found], node.avatar_url)
+    users: dict[int, Any] = short_users(rows, [booking.user for _, booking in bookings], node.avatar_url)
     return tuple(
         BookingView(
             id=str(number),
@@ -269,7 +271,7 @@ def view_bookings(
             expires_at=rfc3339(booking.until_ms) if booking.until_ms else None,
             checked_in_at=rfc3339(booking.checked_in_ms) if booking.checked_in_ms else None,
         )
-        for number, booking in found
+        for number, booking in bookings
     )
 
 
@@ -293,12 +295,12 @@ def view_own(node: Node, rows: Reader, viewer: int, event_id: int) -> MySeats:
         waiting = SalePlaceView("waiting", attendee.line[0], ahead)
     elif attendee.entered:
         waiting = SalePlaceView("entered", attendee.entered)
-    most = min(event.terms.per_account, sale.capacity)
+    seats_max = min(event.terms.per_account, sale.capacity)
     return MySeats(
         entry=f"{entry:016x}",
         reservations=own_reservations(node, rows, event_id, sale, attendee),
         waiting=waiting,
-        seats_left=max(0, most - attendee.seats - (waiting.count if waiting else 0)),
+        seats_left=max(0, seats_max - attendee.seats - (waiting.count if waiting else 0)),
     )
 
 

@@ -96,7 +96,7 @@ class RequestWindow:
             if first is None:
                 del self._arrived[event]
                 return
-            left = [one for one in arrived if one[1] >= first]
+            left = [batch for batch in arrived if batch[1] >= first]
             if has_given and left == arrived:
                 await trio.sleep(IDLE_S)  # before the opening, or during a draw
             arrived[:] = left or [(trio.current_time(), first)]

@@ -49,8 +49,8 @@ class Brokers:
         self._seen: dict[bytes, float] = {}  # when each node was last reachable
 
     def all(self, rows: Reader) -> Mapping[bytes, Broker]:
-        """The nodes that accept Kafka's clients. One that fails stays for a minute, because some clients end
-        with an error if the list lacks a node that they are just asking."""
+        """Return the nodes that accept Kafka's clients. One that fails stays for a minute, because some
+        clients end with an error if the list lacks a node that they are just asking."""
         members, reachable = self._node.engine.peers, self._node.get(Reachability).is_reachable
         now, listeners = trio.current_time(), kafka_listeners(rows)
         seen = {
@@ -60,16 +60,16 @@ class Brokers:
         self._seen = {
             node_id: at for node_id, at in seen.items() if node_id in members and now - at < LISTED_S
         }
-        found = {
+        others = {
             node_id: Broker(broker_id(node_id), row.host, row.port)
             for node_id, row in listeners.items()
             if node_id in self._seen
         }
-        return {**found, self._me: self.me}
+        return {**others, self._me: self.me}
 
     def leader(self, brokers: Mapping[bytes, Broker], partition: int) -> Leader:
-        """Where clients should send requests for this partition: to this node if its leader is not known, or
-        does not accept them."""
+        """Return where clients should send requests for this partition: to this node if its leader is not
+        known, or does not accept them."""
         status = self._node.engine.leader_status(partition)
         leader = status.leader or b""
         if not self._node.get(Reachability).is_reachable(leader):
@@ -77,8 +77,8 @@ class Brokers:
         return Leader(brokers.get(leader, self.me).id, status.term)
 
     def answers_for_all(self, rows: Reader, partition: int) -> bool:
-        """Whether this node answers what clients ask every node, because they put the answers together: the
-        leader does, or one of the others if it cannot."""
+        """Return whether this node answers what clients ask every node, because they put the answers
+        together: the leader does, or one of the others if it cannot."""
         reachable = [
             node_id for node_id in self.all(rows) if self._node.get(Reachability).is_reachable(node_id)
         ]

@@ -31,8 +31,8 @@ class FoundTopics(dict[str, TopicInfo]):
     is_complete = True
 
     def absence(self, undecided: Code) -> Code:
-        """The code for a topic that was not found. `undecided`: for one that may exist, because this node
-        lags and no leader says more. Clients must try again, and not give up the topic."""
+        """Return the code for a topic that was not found. `undecided`: for one that may exist, because this
+        node lags and no leader says more. Clients must try again, and not give up the topic."""
         return Code.UNKNOWN_TOPIC if self.is_complete else undecided
 
 
@@ -51,8 +51,8 @@ class KafkaServer:
         return Caller(self.node, call.signed, address=call.host)
 
     def find(self, rows: Reader, name: str, user: int, *, writes: bool = False) -> TopicInfo | None:
-        """A topic that the user may read, or with `writes` read or write. Built-in ones are left out: their
-        offsets would tell how much happens on the site."""
+        """Return a topic that the user may read, or with `writes` read or write. Built-in ones are left out:
+        their offsets would tell how much happens on the site."""
         try:
             topic = self.node.get(Topics).find(rows, name, user, writes=writes)
         except Refused:
@@ -60,26 +60,26 @@ class KafkaServer:
         return topic if topic.built_in is None else None
 
     async def find_all(self, names: Iterable[str], user: int, *, writes: bool = False) -> FoundTopics:
-        """The topics with these names that the user may read. Those that were created on another node a
-        moment ago are found, too."""
+        """Return the topics with these names that the user may read. Those that were created on another node
+        a moment ago are found, too."""
         node, missing = self.node, list(dict.fromkeys(names))
-        found = FoundTopics()
+        visible = FoundTopics()
         for is_last in (False, True):
             for some in in_turns(missing):
                 with node.database.read() as rows:
                     for name in some:
                         if topic := self.find(rows, name, user, writes=writes):
-                            found[name] = topic
+                            visible[name] = topic
                 if len(some) < len(missing):
                     await trio.lowlevel.checkpoint()
-            missing = [name for name in missing if name not in found]
+            missing = [name for name in missing if name not in visible]
             if not missing:
-                found.is_complete = True
+                visible.is_complete = True
             if is_last or not missing:
                 break
             homes = {node.get(Topics).home(name) for name in missing}
-            found.is_complete = await node.database.catch_up(None, tuple(homes))
-        return found
+            visible.is_complete = await node.database.catch_up(None, tuple(homes))
+        return visible
 
     async def pace(self, limit: str, key: str, count: int = 1) -> None:
         """Count requests of a user or an address, and wait while there are too many. Clients then send fewer,
@@ -103,7 +103,7 @@ class Call:
 
 # --- requests that name many topics or partitions ------------------------------------------------------
 def in_turns(items: Sequence[T]) -> Iterator[Sequence[T]]:
-    """Pieces of a list, for a turn of the event loop each."""
+    """Return pieces of a list, for a turn of the event loop each."""
     return (items[at : at + PER_TURN] for at in range(0, len(items), PER_TURN))
 
 

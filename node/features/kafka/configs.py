@@ -21,7 +21,7 @@ from node.features.kafka.config_messages import (
 )
 from node.features.kafka.errors import EXPECTED, Code, append_code
 from node.features.kafka.messages import CreatableTopic
-from node.features.topics import actions as actions
+from node.features.topics import actions
 from node.features.topics.actions import DEFAULTS
 from node.features.topics.state.rows import OWNER, TopicSettings
 from node.features.topics.state.topics import KEEP_BYTES_MAX, KEEP_MS_MAX
@@ -47,7 +47,7 @@ class InvalidConfig(Exception):
 
 
 def settings_of(topic: CreatableTopic) -> TopicSettings:
-    """The settings of a new topic, which only its owner can use. Raises InvalidConfig."""
+    """Return the settings of a new topic, which only its owner can use. Raises InvalidConfig."""
     settings = TopicSettings(OWNER, OWNER, (), (), DEFAULTS["keep_ms"], DEFAULTS["keep_bytes"], False)
     for config in topic.configs:
         settings = _with(settings, config.name, config.value)
@@ -72,22 +72,26 @@ def _with(settings: TopicSettings, name: str, value: str | None) -> TopicSetting
 async def describe_configs(
     server: KafkaServer, call: Call, request: DescribeConfigsRequest
 ) -> DescribeConfigsResponse:
-    """The settings of topics. Nodes have none that clients could see."""
-    found = await server.find_all([one.resource_name for one in request.resources], call.user, writes=True)
+    """Return the settings of topics. Nodes have none that clients could see."""
+    topics = await server.find_all(
+        [resource.resource_name for resource in request.resources], call.user, writes=True
+    )
     results = []
-    for place, one in enumerate(request.resources):
+    for place, requested in enumerate(request.resources):
         await pause_at(place)
         code, configs = Code.NONE, tuple[DescribeConfigsResourceResult, ...]()
-        if one.resource_type == TOPIC and one.resource_name in found:
-            configs = tuple(_configs(found[one.resource_name].settings, one.configuration_keys))
-        elif one.resource_type == TOPIC:
-            code = found.absence(Code.REQUEST_TIMED_OUT)
-        results.append(DescribeConfigsResult(code, None, one.resource_type, one.resource_name, configs))
+        if requested.resource_type == TOPIC and requested.resource_name in topics:
+            configs = tuple(_configs(topics[requested.resource_name].settings, requested.configuration_keys))
+        elif requested.resource_type == TOPIC:
+            code = topics.absence(Code.REQUEST_TIMED_OUT)
+        results.append(
+            DescribeConfigsResult(code, None, requested.resource_type, requested.resource_name, configs)
+        )
     return DescribeConfigsResponse(0, tuple(results))
 
 
 def _configs(settings: TopicSettings, names: Sequence[str] | None) -> Iterator[DescribeConfigsResourceResult]:
-    """All of them without `names`."""
+    """Yield the settings with these names, or all without `names`."""
     policy = "compact" if settings.is_compacted else "delete"
     for name, value, kind in (
         ("cleanup.policy", policy, LIST),
@@ -105,7 +109,7 @@ async def alter_configs(
     """Settings that a request does not name get their defaults."""
 
     def change(settings: TopicSettings, resource: AlterConfigsResource) -> TopicSettings:
-        given = {**_DEFAULTS, **{one.name: one.value for one in resource.configs}}
+        given = {**_DEFAULTS, **{config.name: config.value for config in resource.configs}}
         for name, value in given.items():
             settings = _with(settings, name, value)
         return settings
@@ -117,11 +121,11 @@ async def incremental_alter_configs(
     server: KafkaServer, call: Call, request: IncrementalAlterConfigsRequest
 ) -> AlterConfigsResponse:
     def change(settings: TopicSettings, resource: IncrementalAlterConfigsResource) -> TopicSettings:
-        for one in resource.configs:
-            if one.config_operation not in (SET, RESET):
-                raise InvalidConfig(f"{one.name[:SHOWN_MAX]}: this setting can only be replaced")
-            value = one.value if one.config_operation == SET else _DEFAULTS.get(one.name)
-            settings = _with(settings, one.name, value)
+        for config in resource.configs:
+            if config.config_operation not in (SET, RESET):
+                raise InvalidConfig(f"{config.name[:SHOWN_MAX]}: this setting can only be replaced")
+            value = config.value if config.config_operation == SET else _DEFAULTS.get(config.name)
+            settings = _with(settings, config.name, value)
         return settings
 
     return await _alter(server, call, request.resources, change, request.validate_only)
@@ -134,23 +138,23 @@ async def _alter(
     change: Callable[[TopicSettings, R], TopicSettings],
     validate_only: bool,
 ) -> AlterConfigsResponse:
-    found = await server.find_all([one.resource_name for one in resources], call.user, writes=True)
+    topics = await server.find_all([resource.resource_name for resource in resources], call.user, writes=True)
     results = []
-    for one in resources:
+    for target in resources:
         await server.pace("writes", f"user:{call.user}")
-        code, detail, topic = Code.NONE, None, found.get(one.resource_name)
-        if one.resource_type != TOPIC:
+        code, detail, topic = Code.NONE, None, topics.get(target.resource_name)
+        if target.resource_type != TOPIC:
             code, detail = Code.INVALID_REQUEST, "only topics have settings that clients can change"
         elif topic is None:
-            code = found.absence(Code.REQUEST_TIMED_OUT)
+            code = topics.absence(Code.REQUEST_TIMED_OUT)
         else:
             try:
-                settings = change(topic.settings, one)
+                settings = change(topic.settings, target)
                 if not validate_only:
                     await actions.change_topic(server.caller(call), topic, topic.description, settings)
             except InvalidConfig as error:
                 code, detail = Code.INVALID_CONFIG, str(error)
             except EXPECTED as error:
                 code, detail = append_code(error), str(error)
-        results.append(AlterConfigsResourceResponse(code, detail, one.resource_type, one.resource_name))
+        results.append(AlterConfigsResourceResponse(code, detail, target.resource_type, target.resource_name))
     return AlterConfigsResponse(0, tuple(results))

@@ -284,7 +284,7 @@ class Connection:
         return self._waiting
 
     async def _respond(self, call: Call, request: Any, cost: int) -> tuple[Message, Held | None]:
-        """The response, and the memory that it uses."""
+        """Return the response, and the memory that it uses."""
         if isinstance(request, FetchRequest):
             await self._server.pace("topic_reads", f"user:{call.user}", cost)
             response, held = await fetch(self._server, call, request)
@@ -363,7 +363,7 @@ class Connection:
 
 
 def encode(api: Api, version: int, number: int, response: Message) -> Parts:
-    """An answer with its length and head."""
+    """Return an answer with its length and head."""
     is_flexible = version >= api.flexible
     out: Parts = [b"", number.to_bytes(4, "big", signed=True)]
     if is_flexible and api.key != API_VERSIONS:  # whose clients do not know yet which versions there are
@@ -379,4 +379,6 @@ def _versions(code: Code) -> ApiVersionsResponse:
 
 
 def _failed(response: ProduceResponse) -> bool:
-    return any(one.error_code for topic in response.responses for one in topic.partition_responses)
+    return any(
+        partition.error_code for topic in response.responses for partition in topic.partition_responses
+    )

@@ -83,8 +83,8 @@ _GROUPS: Final = {
 
 
 def batch_code(error: BadBatch) -> Code:
-    """The code for a batch that is not stored. Only damaged ones are sent again; a client may split one that
-    is too large."""
+    """Return the code for a batch that is not stored. Only damaged ones are sent again; a client may split
+    one that is too large."""
     match error:
         case InvalidTime():
             return Code.INVALID_TIME
@@ -96,7 +96,7 @@ def batch_code(error: BadBatch) -> Code:
 
 
 def append_code(error: BaseException) -> Code:
-    """The code for an append that failed."""
+    """Return the code for an append that failed."""
     match error:
         case Refused(code="conflict"):
             is_old = error.detail.startswith("epoch")
@@ -115,7 +115,7 @@ def append_code(error: BaseException) -> Code:
 
 
 def group_code(error: BaseException) -> Code:
-    """The code for a request about a group that failed. Clients look for another coordinator, and try
+    """Return the code for a request about a group that failed. Clients look for another coordinator, and try
     again. With COORDINATOR_NOT_AVAILABLE, some would give up when they ask for offsets."""
     if isinstance(error, Refused):
         return _GROUPS.get(error.code, Code.UNKNOWN)

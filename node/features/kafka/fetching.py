@@ -42,26 +42,30 @@ Places = list[tuple[TopicInfo | None, FetchPartition]]
 
 async def fetch(server: KafkaServer, call: Call, request: FetchRequest) -> tuple[FetchResponse, Held]:
     """Returns the response, and the memory that it occupies. Raises Malformed."""
-    check_places((topic.topic, one.partition) for topic in request.topics for one in topic.partitions)
+    check_places(
+        (topic.topic, partition.partition) for topic in request.topics for partition in topic.partitions
+    )
     names = [topic.topic for topic in request.topics]
-    found = await server.find_all(names, call.user)
-    places = [(found.get(topic.topic), one) for topic in request.topics for one in topic.partitions]
+    readable = await server.find_all(names, call.user)
+    places = [
+        (readable.get(topic.topic), partition) for topic in request.topics for partition in topic.partitions
+    ]
     await _wait(server, request, places)
     limit = min(max(request.max_bytes, 0), FETCH_BYTES_MAX)
     held = await server.responses.take(limit, call.user)
     size = 0
     try:
-        found = await server.find_all(names, call.user)  # rights may have ended while the client waited
+        readable = await server.find_all(names, call.user)  # rights may have ended while the client waited
         topics = []
         for turn, topic in enumerate(request.topics):
             await pause_at(turn)
             partitions = []
-            for place, one in enumerate(topic.partitions):
+            for place, queried in enumerate(topic.partitions):
                 await pause_at(place)
-                if known := found.get(topic.topic):
-                    data = await _read(server, call, known, one, limit - size, is_first=size == 0)
+                if known := readable.get(topic.topic):
+                    data = await _read(server, call, known, queried, limit - size, is_first=size == 0)
                 else:
-                    data = PartitionData(one.partition, found.absence(Code.NOT_LEADER))
+                    data = PartitionData(queried.partition, readable.absence(Code.NOT_LEADER))
                 size += len(data.records or b"")
                 partitions.append(data)
             topics.append(FetchableTopicResponse(topic.topic, tuple(partitions)))
@@ -76,7 +80,11 @@ async def _wait(server: KafkaServer, request: FetchRequest, places: Places) -> N
     """Wait for new records, or until the client wants an answer."""
     topics = server.node.get(Topics)
     deadline = trio.current_time() + min(max(request.max_wait_ms, 0) / 1000, WAIT_S_MAX)
-    logs = [topic.log_id(one.partition) for topic, one in places if topic and _exists(topic, one.partition)]
+    logs = [
+        topic.log_id(partition.partition)
+        for topic, partition in places
+        if topic and _exists(topic, partition.partition)
+    ]
     while (left_s := deadline - trio.current_time()) > 0:
         with topics.signals.expect(logs) as appended:
             if await _has_news(server, places):
@@ -88,14 +96,14 @@ async def _wait(server: KafkaServer, request: FetchRequest, places: Places) -> N
 
 
 async def _has_news(server: KafkaServer, places: Places) -> bool:
-    """Whether there are records for the client, or it must learn of an error."""
+    """Return whether there are records for the client, or it must learn of an error."""
     topics = server.node.get(Topics)
     for some in in_turns(places):
         with server.node.database.read() as rows:
-            for topic, one in some:
-                if topic is None or not _exists(topic, one.partition):
+            for topic, partition in some:
+                if topic is None or not _exists(topic, partition.partition):
                     return True
-                if one.fetch_offset != topics.bounds(rows, topic, one.partition).next:
+                if partition.fetch_offset != topics.bounds(rows, topic, partition.partition).next:
                     return True
         if len(some) < len(places):
             await trio.lowlevel.checkpoint()
@@ -107,10 +115,10 @@ def _exists(topic: TopicInfo, number: int) -> bool:
 
 
 async def _read(
-    server: KafkaServer, call: Call, topic: TopicInfo, one: FetchPartition, room: int, *, is_first: bool
+    server: KafkaServer, call: Call, topic: TopicInfo, partition: FetchPartition, room: int, *, is_first: bool
 ) -> PartitionData:
     """At least one batch for the first partition that has any, so that clients make progress."""
-    number, offset = one.partition, one.fetch_offset
+    number, offset = partition.partition, partition.fetch_offset
     if not _exists(topic, number):
         return PartitionData(number, Code.UNKNOWN_TOPIC)
     bounds = await _bounds(server, topic, number, offset)
@@ -120,7 +128,7 @@ async def _read(
         return PartitionData(number, Code.OFFSET_OUT_OF_RANGE, log_start_offset=bounds.first)
     records = b""
     if offset < bounds.next and (room > 0 or is_first):
-        limit = min(max(one.partition_max_bytes, 0), room, PAGE_BYTES)
+        limit = min(max(partition.partition_max_bytes, 0), room, PAGE_BYTES)
         try:
             page = await server.node.get(Topics).read(topic, number, offset, call.user, limit, kafka_bytes)
             records = await _convert(server, page)
@@ -138,8 +146,8 @@ async def _convert(server: KafkaServer, page: Fetched) -> bytes:
 
 
 async def _bounds(server: KafkaServer, topic: TopicInfo, number: int, offset: int) -> Bounds | None:
-    """The offsets that exist. A client may know newer ones from another node than this one has; None if no
-    leader says whether they exist. Told that they do not, clients would begin anew."""
+    """Return the offsets that exist. A client may know newer ones from another node than this one has; None
+    if no leader says whether they exist. Told that they do not, clients would begin anew."""
     node = server.node
     with node.database.read() as rows:
         bounds = node.get(Topics).bounds(rows, topic, number)
@@ -154,26 +162,28 @@ async def _bounds(server: KafkaServer, topic: TopicInfo, number: int, offset: in
 
 # --- offsets by time -----------------------------------------------------------------------------------
 async def list_offsets(server: KafkaServer, call: Call, request: ListOffsetsRequest) -> ListOffsetsResponse:
-    check_places((topic.name, one.partition_index) for topic in request.topics for one in topic.partitions)
-    found = await server.find_all((topic.name for topic in request.topics), call.user)
+    check_places(
+        (topic.name, partition.partition_index) for topic in request.topics for partition in topic.partitions
+    )
+    readable = await server.find_all((topic.name for topic in request.topics), call.user)
     topics = []
     for topic in request.topics:
         partitions = []
-        for one in topic.partitions:
+        for queried in topic.partitions:
             await trio.lowlevel.checkpoint()
-            if known := found.get(topic.name):
-                partitions.append(await _find_offset(server, call, known, one))
+            if known := readable.get(topic.name):
+                partitions.append(await _find_offset(server, call, known, queried))
             else:
-                code = found.absence(Code.NOT_LEADER)
-                partitions.append(ListOffsetsPartitionResponse(one.partition_index, code))
+                code = readable.absence(Code.NOT_LEADER)
+                partitions.append(ListOffsetsPartitionResponse(queried.partition_index, code))
         topics.append(ListOffsetsTopicResponse(topic.name, tuple(partitions)))
     return ListOffsetsResponse(0, tuple(topics))
 
 
 async def _find_offset(
-    server: KafkaServer, call: Call, topic: TopicInfo, one: ListOffsetsPartition
+    server: KafkaServer, call: Call, topic: TopicInfo, partition: ListOffsetsPartition
 ) -> ListOffsetsPartitionResponse:
-    number, at_ms, node = one.partition_index, one.timestamp, server.node
+    number, at_ms, node = partition.partition_index, partition.timestamp, server.node
     if not _exists(topic, number):
         return ListOffsetsPartitionResponse(number, Code.UNKNOWN_TOPIC)
     home = partition_of(topic.log_id(number))

@@ -37,8 +37,9 @@ CONSUMER: Final = "consumer"  # the type of groups that only store offsets
 
 
 async def list_groups(server: KafkaServer, call: Call, request: ListGroupsRequest) -> ListGroupsResponse:
-    """The groups of the account. Tools ask all nodes and put the answers together, so one node lists them."""
-    groups, wanted, home = [], set(request.states_filter), home_of_groups(call.user)
+    """Return the groups of the account. Tools ask all nodes and put the answers together, so one node lists
+    them."""
+    groups, states, home = [], set(request.states_filter), home_of_groups(call.user)
     with server.node.database.read() as rows:
         if not server.brokers.answers_for_all(rows, home):
             return ListGroupsResponse(0, Code.NONE, ())
@@ -48,7 +49,7 @@ async def list_groups(server: KafkaServer, call: Call, request: ListGroupsReques
         for key, id in GROUP_NAMES.scan(rows, call.user, 0):
             group = kafka_groups.read(rows, id)
             state = STATES[group.phase]
-            if not wanted or state in wanted:
+            if not states or state in states:
                 groups.append(ListedGroup(key.name, group.protocol_type or CONSUMER, state))
     return ListGroupsResponse(0, Code.NONE, tuple(groups))
 
@@ -66,7 +67,9 @@ async def describe_groups(
                 group = _describe(rows, call.user, name)
             if not is_current:
                 group = DescribedGroup(Code.NOT_COORDINATOR, name, "")
-            left -= sum(len(one.member_metadata) + len(one.member_assignment) for one in group.members)
+            left -= sum(
+                len(member.member_metadata) + len(member.member_assignment) for member in group.members
+            )
         else:
             group = DescribedGroup(Code.MESSAGE_TOO_LARGE, name, "")
         groups.append(group)
@@ -81,11 +84,11 @@ def _describe(rows: Reader, user: int, name: str) -> DescribedGroup:
     group = kafka_groups.read(rows, id)
     members = tuple(
         DescribedGroupMember(
-            member, instance_of(member), one.client, one.host,
-            next((known.metadata for known in one.protocols if known.name == group.protocol), b""),
-            one.assignment,
+            member, instance_of(member), details.client, details.host,
+            next((known.metadata for known in details.protocols if known.name == group.protocol), b""),
+            details.assignment,
         )
-        for member, one in kafka_groups.members_of(rows, id).items()
+        for member, details in kafka_groups.members_of(rows, id).items()
     )  # fmt: skip
     state, kind = STATES[group.phase], group.protocol_type or CONSUMER
     return DescribedGroup(Code.NONE, name, state, kind, group.protocol, members)

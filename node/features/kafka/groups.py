@@ -74,17 +74,17 @@ async def find_coordinator(
     with server.node.database.read() as rows:
         brokers = server.brokers.all(rows)
     leader = server.brokers.leader(brokers, home_of_groups(call.user)).broker
-    place = next(one for one in brokers.values() if one.id == leader)
+    place = next(broker for broker in brokers.values() if broker.id == leader)
     answers = tuple(Coordinator(key, *place, Code.NONE, None) for key in request.coordinator_keys)
     return FindCoordinatorResponse(0, Code.NONE, None, *place, answers)
 
 
 def group_id(rows: Reader, user: int, name: str) -> int:
     """Raises Refused."""
-    found = find_group(rows, user, 0, name)
-    if found is None or found[1].kind != KIND:
+    named = find_group(rows, user, 0, name)
+    if named is None or named[1].kind != KIND:
         raise Refused("not_found", f"there is no group {name}")
-    return found[0]
+    return named[0]
 
 
 class Member:
@@ -102,8 +102,8 @@ class Member:
         return await change_group(self.caller, command, result)
 
     async def find(self, group: str) -> int:
-        """The id of a group. Raises Refused, and Unavailable if no leader says for LEADER_WAIT_S whether the
-        group exists: clients would take it for new, and begin anew."""
+        """Return the id of a group. Raises Refused, and Unavailable if no leader says for LEADER_WAIT_S
+        whether the group exists: clients would take it for new, and begin anew."""
         if len(self.name.encode()) > MEMBER_ID_MAX:
             raise Refused(UNKNOWN_MEMBER, "no member has such a long name")
         with trio.move_on_after(LEADER_WAIT_S) as wait:
@@ -120,17 +120,17 @@ class Member:
             return predecessors(instance, members_of(rows, group), self.name)
 
     def code(self, error: BaseException, group_name: str, instance: str | None) -> Code:
-        """The code for a request of this member that failed."""
+        """Return the code for a request of this member that failed."""
         code = group_code(error)
         if code is Code.UNKNOWN_MEMBER and instance:
             with self._node.database.read() as rows:
-                found = find_group(rows, self.user, 0, group_name)
-            if found is not None and self.others(found[0], instance):
+                named = find_group(rows, self.user, 0, group_name)
+            if named is not None and self.others(named[0], instance):
                 return Code.FENCED_INSTANCE
         return code
 
     def look(self, group: int) -> tuple[KafkaGroup, dict[str, KafkaMember]]:
-        """The group and its members. Raises Refused if this is none of them any more."""
+        """Return the group and its members. Raises Refused if this is none of them any more."""
         with self._node.database.read() as rows:
             state, members = read(rows, group), dict(members_of(rows, group))
         if self.name not in members:
@@ -167,7 +167,7 @@ async def join_group(server: KafkaServer, call: Call, request: JoinGroupRequest)
         request.session_timeout_ms,
         request.rebalance_timeout_ms if call.version else request.session_timeout_ms,
         request.protocol_type,
-        tuple(Protocol(one.name, bytes(one.metadata)) for one in request.protocols),
+        tuple(Protocol(protocol.name, bytes(protocol.metadata)) for protocol in request.protocols),
     )  # fmt: skip
     try:
         check_join(command)
@@ -205,11 +205,13 @@ async def _join(server: KafkaServer, member: Member, command: JoinKafkaGroup) ->
 
 
 def _joined(state: KafkaGroup, members: dict[str, KafkaMember], name: str) -> JoinGroupResponse:
-    """The answer for a member. Only the leader gets the names of the others, because it makes the
+    """Return the answer for a member. Only the leader gets the names of the others, because it makes the
     assignments."""
 
     def metadata(member: KafkaMember) -> bytes:
-        return next((one.metadata for one in member.protocols if one.name == state.protocol), b"")
+        return next(
+            (protocol.metadata for protocol in member.protocols if protocol.name == state.protocol), b""
+        )
 
     others = members if name == state.leader else {}
     return JoinGroupResponse(
@@ -219,7 +221,7 @@ def _joined(state: KafkaGroup, members: dict[str, KafkaMember], name: str) -> Jo
         leader=state.leader,
         member_id=name,
         members=tuple(
-            JoinGroupResponseMember(id, instance_of(id), metadata(one)) for id, one in others.items()
+            JoinGroupResponseMember(id, instance_of(id), metadata(other)) for id, other in others.items()
         ),
     )
 
@@ -230,7 +232,7 @@ async def sync_group(server: KafkaServer, call: Call, request: SyncGroupRequest)
     try:
         group = await member.find(request.group_id)
         if request.assignments:
-            assignments = tuple((one.member_id, bytes(one.assignment)) for one in request.assignments)
+            assignments = tuple((share.member_id, bytes(share.assignment)) for share in request.assignments)
             command = SyncKafkaGroup(call.user, group, member.name, request.generation_id, assignments)
             check_sync(command)
             await member.do(command, type(None))
@@ -270,17 +272,19 @@ async def heartbeat(server: KafkaServer, call: Call, request: HeartbeatRequest) 
 
 
 async def leave_group(server: KafkaServer, call: Call, request: LeaveGroupRequest) -> LeaveGroupResponse:
-    names = [one.member_id for one in request.members] or [request.member_id]
+    names = [leaving.member_id for leaving in request.members] or [request.member_id]
     member, code = Member(server, call, names[0]), Code.NONE
     try:
         group = await member.find(request.group_id)
-        for one in request.members:
-            if one.group_instance_id and not one.member_id:  # as admins name members
-                names += member.others(group, one.group_instance_id)
+        for named in request.members:
+            if named.group_instance_id and not named.member_id:  # as admins name members
+                names += member.others(group, named.group_instance_id)
         command = LeaveKafkaGroup(call.user, group, tuple(filter(None, names)))
         check_leave(command)
         await member.do(command, type(None))
     except EXPECTED as error:
         code = group_code(error)
-    left = tuple(MemberResponse(one.member_id, one.group_instance_id, code) for one in request.members)
+    left = tuple(
+        MemberResponse(leaving.member_id, leaving.group_instance_id, code) for leaving in request.members
+    )
     return LeaveGroupResponse(error_code=code, members=left)

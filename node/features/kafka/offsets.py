@@ -46,16 +46,18 @@ NOTES_BYTES_MAX: Final = 256 << 10  # in one command, which has room for five ti
 async def offset_commit(
     server: KafkaServer, call: Call, request: OffsetCommitRequest
 ) -> OffsetCommitResponse:
-    check_places((topic.name, one.partition_index) for topic in request.topics for one in topic.partitions)
-    found = await server.find_all((topic.name for topic in request.topics), call.user)
-    offsets = [one for topic in request.topics for one in _offsets(topic, found.get(topic.name))]
-    absence = found.absence(Code.NOT_COORDINATOR)
+    check_places(
+        (topic.name, partition.partition_index) for topic in request.topics for partition in topic.partitions
+    )
+    readable = await server.find_all((topic.name for topic in request.topics), call.user)
+    offsets = [offset for topic in request.topics for offset in _offsets(topic, readable.get(topic.name))]
+    absence = readable.absence(Code.NOT_COORDINATOR)
     code = await _commit(server, call, request, offsets)
 
     def result(topic: OffsetCommitRequestTopic, number: int, note: str | None) -> Code:
-        if topic.name not in found:
+        if topic.name not in readable:
             return absence
-        if not 0 <= number < found[topic.name].logs:
+        if not 0 <= number < readable[topic.name].logs:
             return Code.UNKNOWN_TOPIC
         return Code.OFFSET_METADATA_TOO_LARGE if len(note or "") > NOTE_MAX else code
 
@@ -63,20 +65,21 @@ async def offset_commit(
     for topic in request.topics:
         results = [
             OffsetCommitResponsePartition(
-                one.partition_index, result(topic, one.partition_index, one.committed_metadata)
+                partition.partition_index,
+                result(topic, partition.partition_index, partition.committed_metadata),
             )
-            for one in topic.partitions
+            for partition in topic.partitions
         ]
         topics.append(OffsetCommitResponseTopic(topic.name, tuple(results)))
     return OffsetCommitResponse(0, tuple(topics))
 
 
-def _offsets(topic: OffsetCommitRequestTopic, found: TopicInfo | None) -> Iterator[LogOffset]:
-    for one in topic.partitions:
-        note = one.committed_metadata or ""
-        is_valid = found is not None and 0 <= one.partition_index < found.logs and len(note) <= NOTE_MAX
-        if found is not None and is_valid and one.committed_offset >= 0:
-            yield LogOffset(found.id, one.partition_index, one.committed_offset, note)
+def _offsets(topic: OffsetCommitRequestTopic, known: TopicInfo | None) -> Iterator[LogOffset]:
+    for partition in topic.partitions:
+        note = partition.committed_metadata or ""
+        is_valid = known is not None and 0 <= partition.partition_index < known.logs and len(note) <= NOTE_MAX
+        if known is not None and is_valid and partition.committed_offset >= 0:
+            yield LogOffset(known.id, partition.partition_index, partition.committed_offset, note)
 
 
 async def _commit(
@@ -101,7 +104,7 @@ async def _commit(
 
 
 def pieces(offsets: Iterable[LogOffset]) -> Iterator[tuple[LogOffset, ...]]:
-    """As many offsets as one command may have."""
+    """Yield as many offsets as one command may have."""
     piece: list[LogOffset] = []
     left = NOTES_BYTES_MAX
     for offset in offsets:
@@ -117,24 +120,24 @@ def pieces(offsets: Iterable[LogOffset]) -> Iterator[tuple[LogOffset, ...]]:
 
 # --- reading -------------------------------------------------------------------------------------------
 async def offset_fetch(server: KafkaServer, call: Call, request: OffsetFetchRequest) -> OffsetFetchResponse:
-    wanted = request.groups or (OffsetFetchRequestGroup(request.group_id, request.topics),)
+    queries = request.groups or (OffsetFetchRequestGroup(request.group_id, request.topics),)
     check_places(
-        (f"{group.group_id} {topic.name}", one)
-        for group in wanted
+        (f"{group.group_id} {topic.name}", number)
+        for group in queries
         for topic in group.topics or ()
-        for one in topic.partition_indexes
+        for number in topic.partition_indexes
     )
-    if len({group.group_id for group in wanted}) < len(wanted):
+    if len({group.group_id for group in queries}) < len(queries):
         raise Malformed("a request names the same group twice")
     groups: list[OffsetFetchResponseGroup] = []
     left, failed = FETCHED_BYTES_MAX, Code.NONE
-    for one in wanted:
+    for query in queries:
         if left <= 0:
             failed = Code.MESSAGE_TOO_LARGE
         if failed:  # without a leader, each further group would wait again
-            groups.append(OffsetFetchResponseGroup(one.group_id, (), failed))
+            groups.append(OffsetFetchResponseGroup(query.group_id, (), failed))
             continue
-        group = await _fetch(server, call, one)
+        group = await _fetch(server, call, query)
         failed = Code(group.error_code)
         left -= sum(_size(partition) for topic in group.topics for partition in topic.partitions)
         groups.append(group)
@@ -157,11 +160,11 @@ async def _fetch(
             return OffsetFetchResponseGroup(request.group_id, (), group_code(error))
         committed = {}  # nothing was committed yet
     if request.topics is None:
-        wanted = [(name, list(logs)) for name, logs in committed.items()]
+        requested = [(name, list(logs)) for name, logs in committed.items()]
     else:
-        wanted = [(topic.name, list(topic.partition_indexes)) for topic in request.topics]
+        requested = [(topic.name, list(topic.partition_indexes)) for topic in request.topics]
     topics = []
-    for name, numbers in wanted:
+    for name, numbers in requested:
         logs = committed.get(name, {})
         partitions = tuple(_fetched(number, logs.get(number)) for number in numbers)
         topics.append(OffsetFetchResponseTopic(name, partitions))
@@ -169,8 +172,8 @@ async def _fetch(
 
 
 async def _committed(server: KafkaServer, group: int) -> dict[str, dict[int, Offset]]:
-    """The offsets of a group by the name of the topic, and by partition. Raises Unavailable if this node does
-    not know a topic yet, and no leader says whether it was deleted."""
+    """Return the offsets of a group by the name of the topic, and by partition. Raises Unavailable if this
+    node does not know a topic yet, and no leader says whether it was deleted."""
     by_topic: dict[int, dict[int, Offset]] = defaultdict(dict)
     database = server.node.database
     with database.read() as rows:

@@ -37,7 +37,8 @@ CHECKED_AT_ONCE: Final = 500  # records, if they are not compressed: 0.6 ms. A t
 async def init_producer_id(
     _: KafkaServer, __: Call, request: InitProducerIdRequest
 ) -> InitProducerIdResponse:
-    """The number with which a producer marks its batches. It is random, so no node has to remember it."""
+    """Return the number with which a producer marks its batches. It is random, so no node has to remember
+    it."""
     if request.transactional_id is not None:
         return InitProducerIdResponse(error_code=Code.TRANSACTIONAL_ID_NOT_ALLOWED)
     return InitProducerIdResponse(producer_id=int.from_bytes(os.urandom(8), "big") >> 1, producer_epoch=0)
@@ -72,7 +73,7 @@ class Producer:
     def take_turns(self, request: ProduceRequest) -> dict[Place, Turn]:
         """Call this in the order of the requests. `append` may then run for several at once. Raises
         Malformed."""
-        places = [(topic.name, one.index) for topic in request.topic_data for one in topic.partition_data]
+        places = [(topic.name, data.index) for topic in request.topic_data for data in topic.partition_data]
         check_places(places)
         turns = {place: Turn(self._last.get(place)) for place in places}
         self._last |= turns
@@ -82,14 +83,14 @@ class Producer:
         """Returns when all batches are stored, or cannot be."""
         try:
             names = [topic.name for topic in request.topic_data]
-            found = await self._server.find_all(names, call.user, writes=True)
+            topics = await self._server.find_all(names, call.user, writes=True)
             results: dict[Place, PartitionProduceResponse] = {}
 
             async def append(topic: str, data: PartitionProduceData) -> None:
                 place = topic, data.index
-                code = _check(request, found, topic, data) if call.may_publish else Code.POLICY_VIOLATION
+                code = _check(request, topics, topic, data) if call.may_publish else Code.POLICY_VIOLATION
                 if code is Code.NONE:
-                    results[place] = await self._append(call, request, found[topic], data, turns[place])
+                    results[place] = await self._append(call, request, topics[topic], data, turns[place])
                 else:
                     results[place] = PartitionProduceResponse(data.index, code)
 
@@ -175,11 +176,11 @@ class Producer:
             await trio.sleep(SLOW_DOWN_S)
 
 
-def _check(request: ProduceRequest, found: FoundTopics, name: str, data: PartitionProduceData) -> Code:
+def _check(request: ProduceRequest, topics: FoundTopics, name: str, data: PartitionProduceData) -> Code:
     if request.transactional_id is not None:
         return Code.TRANSACTIONAL_ID_NOT_ALLOWED
     if request.acks not in ACKS:
         return Code.INVALID_REQUIRED_ACKS
-    if name not in found:
-        return found.absence(Code.NOT_LEADER)
-    return Code.NONE if 0 <= data.index < found[name].logs else Code.UNKNOWN_TOPIC
+    if name not in topics:
+        return topics.absence(Code.NOT_LEADER)
+    return Code.NONE if 0 <= data.index < topics[name].logs else Code.UNKNOWN_TOPIC

@@ -43,12 +43,12 @@ def make_verifier(password: str, salt: bytes) -> Verifier:
 
 
 def username_of(message: bytes) -> str:
-    """The name in the client's first message. Raises BadExchange."""
+    """Return the name in the client's first message. Raises BadExchange."""
     return _parse_first(message)[1]
 
 
 def _parse_first(message: bytes) -> tuple[str, str, str]:
-    """The message without its prefix, the username and the client's nonce."""
+    """Return the message without its prefix, the username and the client's nonce."""
     try:
         prefix, _, bare = message.decode().split(",", 2)
         fields = _fields(bare)
@@ -72,8 +72,8 @@ def start(message: bytes, own_nonce: str, salt: bytes) -> tuple[Started, bytes]:
 
 
 def finish(started: Started, message: bytes, verifiers: Mapping[int, Verifier]) -> tuple[int, bytes] | None:
-    """The key of the verifier whose password the client has proved to know, and the server's own proof; None
-    if there is none. Raises BadExchange."""
+    """Return the key of the verifier whose password the client has proved to know, and the server's own
+    proof; None if there is none. Raises BadExchange."""
     try:
         without_proof, _, encoded = message.decode().rpartition(",p=")
         nonce, proof = _fields(without_proof)["r"], b64decode(encoded, validate=True)
@@ -85,7 +85,7 @@ def finish(started: Started, message: bytes, verifiers: Mapping[int, Verifier]) 
     said = f"{started.so_far},{without_proof}".encode()
     for key, (stored_key, server_key) in verifiers.items():
         signature = hmac.digest(stored_key, said, _HASH)
-        client_key = bytes(one ^ other for one, other in zip(signature, proof, strict=True))
+        client_key = bytes(byte ^ other for byte, other in zip(signature, proof, strict=True))
         if hmac.compare_digest(hashlib.sha256(client_key).digest(), stored_key):
             return key, b"v=" + b64encode(hmac.digest(server_key, said, _HASH))
     return None

@@ -58,27 +58,27 @@ class Verifiers:
         self._made: dict[tuple[int, bytes], Verifier] = {}  # by the id of the key, and the salt
 
     def salt(self, username: str) -> bytes:
-        """The same on all nodes, and also for names that do not exist."""
+        """Return a salt that is the same on all nodes, and also for names that do not exist."""
         return self._node.signer.secret(_SALT, username.lower())[:_SALT_BYTES]
 
     async def of(self, username: str) -> tuple[int, Mapping[int, Verifier], bool]:
-        """The account with this name, the verifiers of its keys, and whether these are all of them."""
+        """Return the account with this name, the verifiers of its keys, and whether these are all of them."""
         node = self._node
         is_current = await node.database.catch_up(None, (node.partition_of_name(username),))
         with node.database.read() as rows:
             user = node.find_user(rows, username) or 0
             keys = list(keys_of(rows, user)) if user else []
-        found, salt = {}, self.salt(username)
+        verifiers, salt = {}, self.salt(username)
         await _receive_keys(node)
         for key in keys:
             if (key, salt) not in self._made:
                 text = api_keys.key_text(node.signer, user, key)
-                made = await trio.to_thread.run_sync(scram.make_verifier, text, salt)
+                verifier = await trio.to_thread.run_sync(scram.make_verifier, text, salt)
                 if len(self._made) >= VERIFIERS_KEPT_MAX:
                     del self._made[next(iter(self._made))]
-                self._made[key, salt] = made
-            found[key] = self._made[key, salt]
-        return user, found, is_current
+                self._made[key, salt] = verifier
+            verifiers[key] = self._made[key, salt]
+        return user, verifiers, is_current
 
 
 async def _receive_keys(node: Node) -> None:
@@ -143,12 +143,12 @@ class SignIn:
 
     async def _check_proof(self, started: Started, message: bytes) -> bytes | None:
         user, verifiers, is_current = await self._verifiers.of(started.username)
-        found = scram.finish(started, message, verifiers)
-        if found is None and not is_current:
+        proven = scram.finish(started, message, verifiers)
+        if proven is None and not is_current:
             raise Undecided("a key that is not known here, while there is no leader")
-        if found is None or not self._accept(Account(user, found[0])):
+        if proven is None or not self._accept(Account(user, proven[0])):
             return None
-        return found[1]
+        return proven[1]
 
     async def _check_plain(self, message: bytes) -> bytes | None:
         await _receive_keys(self._node)
@@ -168,7 +168,7 @@ class SignIn:
         return self.is_valid()
 
     def is_valid(self) -> bool:
-        """Whether the client has signed in, and its key still exists."""
+        """Return whether the client has signed in, and its key still exists."""
         if self.account is None:
             return False
         version = self._node.database.version(partition_of(self.account.user))
@@ -182,7 +182,7 @@ class SignIn:
         return True
 
     def may_publish(self) -> bool:
-        """Whether the user has accepted the site's present texts."""
+        """Return whether the user has accepted the site's present texts."""
         return (
             self.signed is not None
             and self.signed.accepted_texts >= self._node.site.view().accepted_version_min

@@ -21,7 +21,7 @@ def new_id(instance: str) -> str:
 
 
 def instance_of(member: str) -> str | None:
-    """The name that the client with this id has kept; None if it has none."""
+    """Return the name that the client with this id has kept; None if it has none."""
     at = len(member) - _UUID_CHARACTERS - len(_MARK)
     return member[:at] if at > 0 and member[at] == _MARK else None
 

@@ -6,12 +6,13 @@ from node.features.topics.log_reads import Fetched
 
 
 def kafka_bytes(batch: Stored) -> int:
-    """What a batch costs: those of Kafka's clients are passed on as they are, and others are made anew."""
+    """Return what a batch costs: those of Kafka's clients are passed on as they are, and others are made
+    anew."""
     return stored_bytes(batch) if batch.format == KAFKA else reader_bytes(batch)
 
 
 def page_for_kafka(page: Fetched, epoch: int) -> bytes:
-    """All batches of a page. Raises msgspec.DecodeError."""
+    """Return all batches of a page. Raises msgspec.DecodeError."""
     ends = [*(batch.first for batch in page.batches[1:]), page.next]
     return b"".join(for_kafka(batch, end, epoch) for batch, end in zip(page.batches, ends, strict=False))
 

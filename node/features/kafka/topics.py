@@ -21,7 +21,7 @@ from node.features.kafka.messages import (
     MetadataResponsePartition,
     MetadataResponseTopic,
 )
-from node.features.topics import actions as actions
+from node.features.topics import actions
 from node.features.topics.service import TopicInfo
 from node.features.topics.state.rows import own_topic_names
 from node.features.topics.state.topics import check_name
@@ -51,7 +51,7 @@ async def metadata(server: KafkaServer, call: Call, request: MetadataRequest) ->
         # The response has no code for this. It may lack the newest topics, and clients repeat the request.
         log.info("topics_listed_while_behind")
     names = own_names(server, call.user) if wants_all else list(named)
-    found = await server.find_all(names, call.user, writes=True)
+    visible = await server.find_all(names, call.user, writes=True)
     with server.node.database.read() as rows:
         brokers = server.brokers.all(rows)
     everybody = tuple(broker.id for broker in brokers.values())
@@ -61,16 +61,16 @@ async def metadata(server: KafkaServer, call: Call, request: MetadataRequest) ->
         return MetadataResponsePartition(0, number, leader, epoch, everybody, everybody)
 
     def describe(name: str) -> MetadataResponseTopic:
-        topic = found.get(name)
+        topic = visible.get(name)
         if topic is None:
-            return MetadataResponseTopic(found.absence(Code.LEADER_NOT_AVAILABLE), name, False, ())
+            return MetadataResponseTopic(visible.absence(Code.LEADER_NOT_AVAILABLE), name, False, ())
         partitions = tuple(partition(topic, number) for number in range(topic.logs))
         return MetadataResponseTopic(Code.NONE, name, False, partitions)
 
     topics = []
     for place, name in enumerate(names):
         await pause_at(place)
-        if not wants_all or name in found:
+        if not wants_all or name in visible:
             topics.append(describe(name))
     listed = tuple(_listed(broker) for broker in brokers.values())
     return MetadataResponse(0, listed, CLUSTER, server.brokers.me.id, tuple(topics))
@@ -119,16 +119,16 @@ async def delete_topics(
     server: KafkaServer, call: Call, request: DeleteTopicsRequest
 ) -> DeleteTopicsResponse:
     names = dict.fromkeys([*request.topic_names, *(topic.name or "" for topic in request.topics)])
-    found = await server.find_all(names, call.user)
+    topics = await server.find_all(names, call.user)
     results = []
     for name in names:
         await server.pace("writes", f"user:{call.user}")
         code, detail = Code.NONE, None
-        if name not in found:
-            code = found.absence(Code.REQUEST_TIMED_OUT)
+        if name not in topics:
+            code = topics.absence(Code.REQUEST_TIMED_OUT)
         else:
             try:
-                await actions.delete_topic(server.caller(call), found[name])
+                await actions.delete_topic(server.caller(call), topics[name])
             except EXPECTED as error:
                 code, detail = append_code(error), str(error)
         results.append(DeletableTopicResult(name, NO_ID, code, detail))

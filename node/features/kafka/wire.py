@@ -93,7 +93,7 @@ class Source:
         self.elements = ELEMENTS_MAX  # that may still follow
 
     def varint(self) -> int:
-        """An unsigned number with seven bits in each byte, the lowest first."""
+        """Return an unsigned number with seven bits in each byte, the lowest first."""
         value = shift = 0
         while True:
             byte = self.data[self.at]
@@ -159,7 +159,7 @@ NO_TAGS: Final = varint(0)
 
 @cache
 def codec(kind: type[Message], version: int, flexible: bool) -> Codec:
-    """The functions for one version of a message."""
+    """Return the functions for one version of a message."""
     hints = get_type_hints(kind, include_extras=True)
     fields = msgspec.structs.fields(kind)
     reads: list[Read] = []
@@ -168,21 +168,21 @@ def codec(kind: type[Message], version: int, flexible: bool) -> Codec:
         hint = hints[field.name]
         exists = next((note for note in _notes(hint) if isinstance(note, Versions)), Versions(0))
         if exists.first <= version <= exists.last:
-            one = _field(hint, version, flexible)
-            reads.append(one.read)
-            writes.append((attrgetter(field.name), one.write))
+            field_codec = _field(hint, version, flexible)
+            reads.append(field_codec.read)
+            writes.append((attrgetter(field.name), field_codec.write))
         else:
             reads.append(_constant(_empty(hint) if field.default is msgspec.NODEFAULT else field.default))
 
     def read(source: Source) -> Any:
-        values = [one(source) for one in reads]
+        values = [read_field(source) for read_field in reads]
         if flexible:
             source.skip_tags()
         return kind(*values)
 
     def write(value: Any, out: Parts) -> None:
-        for get, one in writes:
-            one(get(value), out)
+        for get, write_field in writes:
+            write_field(get(value), out)
         if flexible:
             out.append(NO_TAGS)
 
@@ -274,9 +274,9 @@ def _bytes(note: _Bytes, is_nullable: bool, flexible: bool) -> Codec:
     return Codec(read, write)
 
 
-def _list(one: Codec, is_nullable: bool, flexible: bool) -> Codec:
+def _list(item_codec: Codec, is_nullable: bool, flexible: bool) -> Codec:
     read_length, pack_length = _length(True, is_nullable, flexible)
-    read_one, write_one = one
+    read_one, write_one = item_codec
 
     def read(source: Source) -> Any:
         length = read_length(source)
@@ -297,6 +297,6 @@ def _list(one: Codec, is_nullable: bool, flexible: bool) -> Codec:
 
 
 def _null(is_nullable: bool) -> int:
-    """The length that stands for null. Where none is allowed, it would crash some clients."""
+    """Return the length that stands for null. Where none is allowed, it would crash some clients."""
     assert is_nullable, "this field must not be null"
     return -1

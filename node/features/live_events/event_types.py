@@ -1,4 +1,9 @@
-"""Defines the parts of an event type. `__init__.py` explains how to add one. Pure."""
+"""Defines the parts of an event type; pure.
+
+To add a type, pass an `EventType` to `LiveEvents.add_types` in the feature's `install`, and add its name to
+`event_source.js`. Its `content` runs when the event is delivered, also to a client that was away, so it must
+read the present rows and check visibility again. `social_events.py` has examples.
+"""
 
 from collections.abc import Callable, Iterable
 from typing import Any, NamedTuple
@@ -26,7 +31,7 @@ class View(NamedTuple):
     avatar_url: AvatarUrl
 
     def person(self, user: int, viewer: int) -> ShortUser | None:
-        """The user as lists show them to the viewer; None if they are hidden from each other."""
+        """Return the user as lists show them to the viewer; None if they are hidden from each other."""
         if user != viewer and not visible_entries(self.rows, viewer, iter([(0, user, None)]), 1)[0]:
             return None
         return short_users(self.rows, [user], self.avatar_url).get(user)

@@ -39,7 +39,7 @@ async def find_missed(
     since: Positions,
     until: Positions,
 ) -> list[MissedEvent]:
-    """The user's events between two positions, ordered by time. Raises TooMuch."""
+    """Return the user's events between two positions, ordered by time. Raises TooMuch."""
     parts = [
         (partition, first, end)
         for partition, (first, end) in enumerate(zip(since.offsets, until.offsets, strict=True))
@@ -50,7 +50,7 @@ async def find_missed(
         raise TooMuch
     with read() as rows:
         following = frozenset(read_following(rows, user))
-    found: list[MissedEvent] = []
+    missed: list[MissedEvent] = []
     for partition, first, end in parts:
         latest_ms = 0  # the times of a partition's records come from several clocks, and its order must stay
         while first < end:
@@ -64,16 +64,16 @@ async def find_missed(
                         break
                     latest_ms = max(latest_ms, record.at_ms)
                     change = changes.decode(record.body)
-                    found += [
+                    missed += [
                         MissedEvent(latest_ms, partition, key.offset, kind, change)
                         for kind in types.get(type(change), ())
                         if _concerns(rows, kind, change, user, following)
                     ]
-            if len(found) > EVENTS_MAX:
+            if len(missed) > EVENTS_MAX:
                 raise TooMuch
             first = records[-1][0].offset + 1
             await trio.lowlevel.checkpoint()
-    return sorted(found, key=lambda event: event[:3])
+    return sorted(missed, key=lambda event: event[:3])
 
 
 def _concerns(rows: Reader, kind: EventType, change: Any, user: int, following: Collection[int]) -> bool:

@@ -37,9 +37,9 @@ class Positions:
         return self._offsets
 
     def copy(self) -> "Positions":
-        made = Positions(())
-        made._offsets, made._parts = [*self._offsets], [*self._parts]
-        return made
+        duplicate = Positions(())
+        duplicate._offsets, duplicate._parts = [*self._offsets], [*self._parts]
+        return duplicate
 
     def encode(self) -> bytes:
         return b"".join(self._parts)

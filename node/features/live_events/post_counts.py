@@ -39,7 +39,7 @@ class ChangedPosts:
             self._authors[change.post] = change.author
 
     def take(self) -> Iterator[tuple[int, int]]:
-        """The next posts, with their authors."""
+        """Yield the next posts, with their authors."""
         for post in list(self._authors)[:POSTS_MAX]:
             yield post, self._authors.pop(post)
 

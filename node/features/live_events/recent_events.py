@@ -58,7 +58,8 @@ class RecentEvents:
         return all(offset >= first for offset, first in zip(since.offsets, self._floor, strict=True))
 
     def after(self, since: Positions, user: int, following: Collection[int]) -> list[RecentEvent]:
-        """The user's events after these positions, in order. `following`: the authors whom they follow."""
+        """Return the user's events after these positions, in order. `following`: the authors whom they
+        follow."""
         keys: list[int | FollowersOf] = [user, FollowersOf(user)]
         if len(following) < len(self._by_recipient):
             keys += map(FollowersOf, following)
@@ -66,10 +67,10 @@ class RecentEvents:
             keys += [
                 key for key in self._by_recipient if isinstance(key, FollowersOf) and key.author in following
             ]
-        found = [
+        later = [
             event
             for key in dict.fromkeys(keys)
             for event in self._by_recipient.get(key, ())
             if event.offset >= since[event.partition]
         ]
-        return sorted(found, key=lambda event: event.number)
+        return sorted(later, key=lambda event: event.number)

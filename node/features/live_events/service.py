@@ -241,42 +241,42 @@ class LiveEvents:
 
     def _send_count(self, view: View, post: int, user: int) -> None:
         content = counts_of(view, post, user)
-        streams = [one for one in self._streams.get(user, ()) if one.begins < inf] if content else []
+        streams = [stream for stream in self._streams.get(user, ()) if stream.begins < inf] if content else []
         for stream in streams:
             if self._check(view.rows, stream):
                 stream.write(_lines(NAME, content))
 
     async def _connected_followers(self, author: int) -> list[int]:
-        """The author and the followers who have a stream here. Reads the followers, or looks for each
+        """Return the author and the followers who have a stream here. Reads the followers, or looks for each
         stream's user among them, whichever is less."""
         if not self._streams:
             return []
-        found = [author] if author in self._streams else []
+        connected = [author] if author in self._streams else []
         with self._read() as rows:
             counts = COUNTS.get(rows, CountsKey(author))
         if counts is None or not counts.followers:
-            return found
+            return connected
         if counts.followers > len(self._streams):
             users = iter(list(self._streams))
             while part := [FollowerKey(author, user) for user in islice(users, ROWS_PER_TURN)]:
                 with self._read() as rows:
-                    found += [key.viewer for key in FOLLOWERS.get_many(rows, part)]
+                    connected += [key.viewer for key in FOLLOWERS.get_many(rows, part)]
                 await trio.lowlevel.checkpoint()
-            return found
+            return connected
         last: FollowerKey | None = None
         while True:
             with self._read() as rows:
                 scan = FOLLOWERS.scan(rows, author, beyond=last)
                 keys = [key for key, _ in islice(scan, ROWS_PER_TURN)]
-            found += [key.viewer for key in keys if key.viewer in self._streams]
+            connected += [key.viewer for key in keys if key.viewer in self._streams]
             if len(keys) < ROWS_PER_TURN:
-                return found
+                return connected
             last = keys[-1]
             await trio.lowlevel.checkpoint()
 
     def _deliver(self, view: View, event: RecentEvent, user: int) -> None:
-        streams = [one for one in self._streams.get(user, ()) if self._gets(one, event)]
-        streams = [one for one in streams if self._check(view.rows, one)]
+        streams = [stream for stream in self._streams.get(user, ()) if self._gets(stream, event)]
+        streams = [stream for stream in streams if self._check(view.rows, stream)]
         data = _render(view, event.type, event.change, user) if streams else None
         if data is None:
             return
@@ -466,7 +466,7 @@ def _errors_logged(stream: EventStream | None = None) -> Iterator[None]:
 
 
 def _render(view: View, kind: EventType, change: Any, user: int) -> bytes | None:
-    """The lines of an event without its id; None if the user may not see it any more."""
+    """Return the lines of an event without its id; None if the user may not see it any more."""
     content = kind.content(view, change, user)
     if content is None:
         return None

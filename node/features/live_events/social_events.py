@@ -67,7 +67,7 @@ def _published(view: View, change: changes.Published, viewer: int) -> PostEvent 
 
 
 def _gone(view: View, change: changes.PostGone, viewer: int) -> RemovedEvent | None:
-    """Only for those who could see the post. Its row may be deleted already."""
+    """Return an event only for those who could see the post. Its row may be deleted already."""
     if change.audience not in audiences(view.rows, change.author, viewer):
         return None
     return _removed(view, change.post, viewer)
@@ -82,7 +82,7 @@ def _withdrawn(view: View, change: changes.Withdrawn, viewer: int) -> RemovedEve
 
 
 def _narrowed(view: View, change: changes.AudienceNarrowed, viewer: int) -> RemovedEvent | None:
-    """Only for those who could see the post before."""
+    """Return an event only for those who could see the post before."""
     if change.before not in audiences(view.rows, change.author, viewer):
         return None
     return _removed(view, change.post, viewer)

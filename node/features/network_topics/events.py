@@ -13,7 +13,7 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
-from node.features.moderation import case_commands as cases
+from node.features.moderation import case_commands
 from node.features.moderation.case_commands import CASE_ITEMS, CASE_REPORTS, CaseItemKey, CaseReportKey
 from node.features.posts.reads import visible_users
 from node.social import changes
@@ -123,7 +123,7 @@ class Readership(NamedTuple):
     site: str  # the address before each path
 
     def person(self, user: int) -> Person | None:
-        """None if the reader may not see the account, or muted it."""
+        """Return the user, or None if the reader may not see the account, or muted it."""
         if user != self.viewer and not visible_users(self.rows, self.viewer, {user}):
             return None
         account = USERS.get(self.rows, UserKey(user))
@@ -141,12 +141,12 @@ def is_operator(rows: Reader, user: int) -> bool:
 
 
 def type_of(change: changes.Change | changes.Unknown) -> str:
-    """The type of the events that such a record becomes; empty if it becomes none."""
+    """Return the type of the events that such a record becomes; empty if it becomes none."""
     return _EVENTS[type(change)][0] if type(change) in _EVENTS else ""
 
 
 def people_of(change: changes.Change | changes.Unknown) -> tuple[int, ...] | None:
-    """The only people who can get the event; None if others can, too."""
+    """Return the only people who can get the event; None if others can, too."""
     match change:
         case changes.Posted():
             return (change.author,)
@@ -158,7 +158,8 @@ def people_of(change: changes.Change | changes.Unknown) -> tuple[int, ...] | Non
 
 
 def render(reader: Readership, change: changes.Change | changes.Unknown, at_ms: int) -> Event | None:
-    """The event as the reader may see it; None if there is none for them. `at_ms`: when it happened."""
+    """Return the event as the reader may see it; None if there is none for them. `at_ms`: when it
+    happened."""
     return _EVENTS[type(change)][1](reader, change, at_ms) if type(change) in _EVENTS else None
 
 
@@ -219,7 +220,7 @@ def _could_see(reader: Readership, change: changes.PostGone, at_ms: int) -> bool
 
 
 def _narrowed(reader: Readership, change: changes.AudienceNarrowed, _: int) -> Event | None:
-    """A deletion for people who were in the audience before, and are not any more."""
+    """Return a deletion for people who were in the audience before, and are not any more."""
     rows, viewer = reader.rows, reader.viewer
     if (
         find_post(rows, change.post, viewer) is not None
@@ -246,7 +247,7 @@ def _comment_gone(reader: Readership, change: changes.CommentWithdrawn, _: int) 
 
 
 def _account_deleted(_reader: Readership, change: changes.AccountDeleted, _: int) -> Event | None:
-    """A deletion for everybody, because whoever has stored something of the account must delete it."""
+    """Return a deletion for everybody, because whoever has stored something of the account must delete it."""
     return _deleted("account", change.user, change.user)
 
 
@@ -309,17 +310,17 @@ def _profile_changed(reader: Readership, change: changes.ProfileChanged, _: int)
 def _reported(reader: Readership, change: changes.Reported, _: int) -> Event | None:
     if not reader.is_operator:
         return None
-    rows, case = reader.rows, cases.find(reader.rows, change.case)
+    rows, case = reader.rows, case_commands.find(reader.rows, change.case)
     item = CASE_ITEMS.get(rows, CaseItemKey(change.case, change.item))
     report = CASE_REPORTS.get(rows, CaseReportKey(change.case, change.by, change.source, change.item))
-    if case is None or item is None or cases.is_about(rows, change.case, case, reader.viewer):
+    if case is None or item is None or case_commands.is_about(rows, change.case, case, reader.viewer):
         return None
     value = ReportValue(
         kind=item.kind,
         id=str(change.item),
         user_id=str(case.account),
         category=report.category if report else OTHER,
-        source=cases.SOURCE_NAMES.get(change.source, UNKNOWN),
+        source=case_commands.SOURCE_NAMES.get(change.source, UNKNOWN),
         text=report.text if report else "",
         case_id=str(change.case),
         url=f"{reader.site}/admin/queue/{change.case}",

@@ -59,7 +59,7 @@ class NetworkTopic:
     async def read(self, number: int, offset: int, viewer: int, bytes_max: int) -> Fetched:
         """Read what the viewer may see now: until there is a record, or up to the end."""
         await trio.lowlevel.checkpoint()  # readers ask for many partitions, one after the other
-        found: list[tuple[int, Record]] = []
+        records: list[tuple[int, Record]] = []
         size = 0
         for _ in range(0, RECORDS_MAX, RECORDS_PER_TURN):
             with self._read() as rows:
@@ -69,21 +69,21 @@ class NetworkTopic:
                 for place, record in self._records(reader, number, offset):
                     offset = place + 1
                     if record is not None:
-                        found.append((place, record))
+                        records.append((place, record))
                         size += len(record.value or b"") + EVENT_BYTES
                         if size >= bytes_max:
                             break
             if size >= bytes_max or offset < before + RECORDS_PER_TURN:
                 break
             await trio.lowlevel.checkpoint()
-        if not found:
+        if not records:
             return Fetched([], offset)
-        first = found[0][0]
-        data = encode_sparse((place - first, record) for place, record in found)
-        return Fetched([Stored(first, len(found), found[0][1].at_ms, SPARSE, data)], offset)
+        first = records[0][0]
+        data = encode_sparse((place - first, record) for place, record in records)
+        return Fetched([Stored(first, len(records), records[0][1].at_ms, SPARSE, data)], offset)
 
     def _records(self, reader: Readership, number: int, offset: int) -> Iterator[tuple[int, Record | None]]:
-        """The next offsets of the stream, with a record where there is one for the reader."""
+        """Yield the next offsets of the stream, with a record where there is one for the reader."""
         scan = STREAMS.scan(reader.rows, number, beyond=StreamKey(number, max(offset, 1) - 1))
         for key, row in islice(scan, RECORDS_PER_TURN):
             change = changes.decode(row.body)
@@ -98,14 +98,14 @@ class NetworkTopic:
 
 
 def types_in(name: str) -> frozenset[str]:
-    """The types of events in the built-in topic with this name."""
+    """Return the types of events in the built-in topic with this name."""
     return frozenset([name.partition(".")[2]] if "." in name else TYPES)
 
 
 def network_topics(
     read: Callable[[], Snapshot], site: Callable[[], str], partitions: int
 ) -> dict[str, TopicInfo]:
-    """All built-in topics by name."""
+    """Return all built-in topics by name."""
     described = {NETWORK: "Everything that happens in the network, as far as you may see it"}
     described |= {f"{NETWORK}.{name}": text for name, text in TYPES.items()}
     return {

@@ -35,12 +35,12 @@ def _user(_: Reader, change: changes.Notified | changes.NotificationsRead) -> tu
 
 
 def _notified(view: View, change: changes.Notified, viewer: int) -> NotificationEvent | None:
-    found = find_notified(view.rows, viewer, change.notification)
-    user = view.person(found.user, viewer) if found else None
-    if found is None or user is None:
+    notification = find_notified(view.rows, viewer, change.notification)
+    user = view.person(notification.user, viewer) if notification else None
+    if notification is None or user is None:
         return None
-    post_id = str(found.post) if found.post else None
-    return NotificationEvent(str(change.notification), found.kind, user, post_id)
+    post_id = str(notification.post) if notification.post else None
+    return NotificationEvent(str(change.notification), notification.kind, user, post_id)
 
 
 def _read(view: View, _: changes.NotificationsRead, viewer: int) -> ReadEvent:

@@ -6,7 +6,7 @@ from typing import Any
 import msgspec
 
 from node.features.accounts import push_subscription_commands as push_subscriptions
-from node.features.notifications import setting_commands as notification_settings
+from node.features.notifications import setting_commands
 from node.features.notifications.reads import OF_OTHERS, EventList, is_shown
 from node.features.posts.reads import visible_users
 from node.social import stored_notifications
@@ -16,9 +16,9 @@ from storage.ids import time_of
 from storage.rows import Reader
 
 
-@section("notification_settings", notification_settings.NOTIFICATION_SETTINGS, own=True)
+@section("notification_settings", setting_commands.NOTIFICATION_SETTINGS, own=True)
 def settings_of_notifications(rows: Reader, user: int) -> Iterator[Any]:
-    chosen = notification_settings.read(rows, user)
+    chosen = setting_commands.read(rows, user)
     people = usernames(rows, {other for other in chosen.people_off if is_visible(rows, other, user)})
     yield {**msgspec.to_builtins(chosen), "people_off": sorted(people.values())}
 
@@ -29,19 +29,23 @@ def settings_of_notifications(rows: Reader, user: int) -> Iterator[Any]:
 def notifications(rows: Reader, user: int) -> Iterator[Any]:
     """Without likes, comments and follows, which other sections contain."""
     stored = EventList("mention", stored_notifications.STORED_NOTIFICATIONS, user)
-    for key, one in stored_notifications.STORED_NOTIFICATIONS.scan(rows, user):
+    for key, notification in stored_notifications.STORED_NOTIFICATIONS.scan(rows, user):
         event = stored.read(rows, key.notification)
         if event.kind in OF_OTHERS and not visible_users(rows, user, {event.user}):
             continue
         if is_shown(rows, user, event) is None:
             continue
-        by = username_of(rows, one.by) if is_visible(rows, one.by, user) else ""
-        post = link(one.post) if one.post else None
-        yield {"type": one.kind, "by": by, "post": post, "at": rfc3339(time_of(key.notification))}
+        by = username_of(rows, notification.by) if is_visible(rows, notification.by, user) else ""
+        post = link(notification.post) if notification.post else None
+        yield {"type": notification.kind, "by": by, "post": post, "at": rfc3339(time_of(key.notification))}
 
 
 @section("push_messages", push_subscriptions.PUSH_SUBSCRIPTIONS)
 def push_messages(rows: Reader, user: int) -> Iterator[Any]:
     """Devices that get push messages, without their keys."""
-    for key, one in push_subscriptions.subscriptions_of(rows, user):
-        yield {"session": str(key.session), "address": one.endpoint, "since": rfc3339(one.made_ms)}
+    for key, subscription in push_subscriptions.subscriptions_of(rows, user):
+        yield {
+            "session": str(key.session),
+            "address": subscription.endpoint,
+            "since": rfc3339(subscription.made_ms),
+        }

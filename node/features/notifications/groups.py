@@ -44,16 +44,16 @@ class EntryPage(NamedTuple):
 
 
 def entries_page(rows: Reader, user: int, after: int | None, limit: int) -> EntryPage:
-    found: list[Entry] = []
+    page: list[Entry] = []
     for entry in entries(rows, user, ID_MAX if after is None else after):
-        if len(found) == limit:
-            return EntryPage(tuple(found), found[-1].newest.place)
-        found.append(entry)
-    return EntryPage(tuple(found), None)
+        if len(page) == limit:
+            return EntryPage(tuple(page), page[-1].newest.place)
+        page.append(entry)
+    return EntryPage(tuple(page), None)
 
 
 def count_unread(rows: Reader, user: int) -> int:
-    """The number of unread entries, at most UNREAD_MAX."""
+    """Return the number of unread entries, at most UNREAD_MAX."""
     state, count = read_state(rows, user), 0
     for entry in entries(rows, user, ID_MAX, beyond=state.up_to):
         count += entry.is_unread
@@ -67,7 +67,7 @@ def read_state(rows: Reader, user: int) -> ReadState:
 
 
 def entries(rows: Reader, user: int, before: int, beyond: int = 0) -> Iterator[Entry]:
-    """The entries before one place and newer than another, newest first."""
+    """Return the entries before one place and newer than another, newest first."""
     return without_repeated(_entries(rows, user, before, beyond), lambda entry: entry.newest)
 
 
@@ -77,9 +77,9 @@ def _entries(rows: Reader, user: int, before: int, beyond: int) -> Iterator[Entr
     # The rows of a heap: the negative place, the number of the list, and the entry, once it is known.
     lists = event_lists(rows, user)
     heads: list[tuple[int, int, Entry | None]] = []
-    for number, one in enumerate(lists):
-        if (found := one.next(rows, before)) and found[0] > beyond:
-            heads.append((-found[0], number, None))
+    for number, listed in enumerate(lists):
+        if (head := listed.next(rows, before)) and head[0] > beyond:
+            heads.append((-head[0], number, None))
     heapq.heapify(heads)
     entries_read = 0
     while heads and entries_read < ENTRIES_READ_MAX:
@@ -95,8 +95,8 @@ def _entries(rows: Reader, user: int, before: int, beyond: int) -> Iterator[Entr
                 entry = None  # it was on an earlier page
         else:
             rest = _start_of(source, place)
-        if (found := source.next(rows, rest)) and found[0] > beyond:
-            heapq.heappush(heads, (-found[0], number, None))
+        if (head := source.next(rows, rest)) and head[0] > beyond:
+            heapq.heappush(heads, (-head[0], number, None))
         if entry is not None:
             newest = entry.newest
             read = state.up_to if entry.others else max(state.up_to, read_of.get(newest.user, 0))
@@ -104,30 +104,32 @@ def _entries(rows: Reader, user: int, before: int, beyond: int) -> Iterator[Entr
 
 
 def _start_of(source: EventList, place: int) -> int:
-    """The place before which the next entry of the list begins."""
+    """Return the place before which the next entry of the list begins."""
     if source.kind not in GROUPED:
         return place
     return first_id(time_of(place) // DAY_MS * DAY_MS)
 
 
 def first_id(time_ms: int) -> int:
-    """The smallest id of this time."""
+    """Return the smallest id of this time."""
     return compose(max(0, time_ms - EPOCH_MS), 0, 0)
 
 
 def _read_entry(rows: Reader, user: int, source: EventList, place: int) -> tuple[Entry | None, int]:
-    """The entry that contains this event, or None if the user may see no part of it, and the place before
-    which the next one begins."""
+    """Return the entry that contains this event, or None if the user may see no part of it, and the place
+    before which the next one begins."""
     start = _start_of(source, place)
     if source.kind not in GROUPED:
-        found = source.read(rows, place)
-        is_known = found.kind not in OF_OTHERS or visible_users(rows, user, {found.user} - {user})
-        shown = is_shown(rows, user, found) if is_known else None
+        notification = source.read(rows, place)
+        is_known = notification.kind not in OF_OTHERS or visible_users(
+            rows, user, {notification.user} - {user}
+        )
+        shown = is_shown(rows, user, notification) if is_known else None
         return (Entry(shown, 0, False) if shown else None), start
     places = source.places(rows, start, first_id((time_of(place) // DAY_MS + 1) * DAY_MS), COUNTED_MAX + 1)
-    checked = [source.read(rows, one) for one in places[:CHECKED_MAX]]
-    known = visible_users(rows, user, {one.user for one in checked} - {user, NOBODY})
-    seen = [one for one in checked if one.user in known]
+    checked = [source.read(rows, position) for position in places[:CHECKED_MAX]]
+    known = visible_users(rows, user, {notification.user for notification in checked} - {user, NOBODY})
+    seen = [notification for notification in checked if notification.user in known]
     if not seen:
         return None, start
     return Entry(seen[0], len(places) - len(checked) + len(seen) - 1, False), start

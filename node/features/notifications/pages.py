@@ -53,11 +53,11 @@ async def save(node: Node, web: Web, request: Request, caller: Caller) -> Respon
     people = [name.removeprefix("off_") for name in fields if name.startswith("off_")]
     if name := fields.get("person", "").strip().removeprefix("@"):
         with node.database.read() as rows:
-            found = node.find_user(rows, name)
-            is_visible = found is not None and account_access(rows, found, request.viewer).account
+            person = node.find_user(rows, name)
+            is_visible = person is not None and account_access(rows, person, request.viewer).account
         if not is_visible:
             return _page(node, web, request, t("push_nobody", name=name), 422)
-        people.append(str(found))
+        people.append(str(person))
     topics = {topic: fields[f"topic_{topic}"] for topic in TOPICS if fields.get(f"topic_{topic}") in FROM}
     quiet = _quiet_hours(fields) if "quiet" in fields else None
     try:

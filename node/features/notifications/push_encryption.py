@@ -19,7 +19,7 @@ LAST_RECORD: Final = b"\x02"  # delimiter after the content
 
 
 def parse_key(key: bytes) -> ec.EllipticCurvePublicKey:
-    """The public key of a browser. Raises ValueError if it is not a point of P-256."""
+    """Return the public key of a browser. Raises ValueError if it is not a point of P-256."""
     if len(key) != KEY_BYTES:
         raise ValueError(f"a key of {len(key)} bytes, want {KEY_BYTES}")
     return ec.EllipticCurvePublicKey.from_encoded_point(ec.SECP256R1(), key)
@@ -37,8 +37,8 @@ def encrypt(
     salt: bytes | None = None,
     sender: ec.EllipticCurvePrivateKey | None = None,
 ) -> bytes:
-    """The body of a request to the push service. `key` and `auth` come from the browser. Only tests pass the
-    rest, which must be new for each message."""
+    """Return the body of a request to the push service. `key` and `auth` come from the browser. Only tests
+    pass the rest, which must be new for each message."""
     assert len(content) <= CONTENT_BYTES_MAX
     salt = salt or os.urandom(SALT_BYTES)
     sender = sender or ec.generate_private_key(ec.SECP256R1())
@@ -53,7 +53,7 @@ def encrypt(
 def derive_keys(
     secret: bytes, auth: bytes, salt: bytes, receiver: bytes, sender: bytes
 ) -> tuple[bytes, bytes]:
-    """The key and the nonce of the record, from the shared secret of both keys (RFC 8291 §3.4)."""
+    """Return the key and the nonce of the record, from the shared secret of both keys (RFC 8291 §3.4)."""
     info = b"WebPush: info\x00" + receiver + sender
     material = HKDF(SHA256(), 32, auth, info).derive(secret)
     content_key = HKDF(SHA256(), 16, salt, b"Content-Encoding: aes128gcm\x00").derive(material)

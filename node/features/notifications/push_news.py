@@ -70,21 +70,21 @@ class News(NamedTuple):
 def find_news(
     rows: Reader, user: int, device: PushSubscription, settings: NotificationSettings, now_ms: int
 ) -> list[News]:
-    """The oldest first, at most NEWS_MAX: the newest ones."""
+    """Return the newest NEWS_MAX items, the oldest first."""
     since = first_id(now_ms - OLD_MS)
     beyond = max(since, device.up_to, read_state(rows, user).up_to)
-    found = [*_notifications(rows, user, beyond), *_requests(rows, user, beyond)]
-    found += _messages(rows, user, device, now_ms)
-    wanted = [one for one in found if _is_wanted(rows, user, settings, one)]
-    return sorted(wanted, key=lambda one: one.place)[-NEWS_MAX:]
+    candidates = [*_notifications(rows, user, beyond), *_requests(rows, user, beyond)]
+    candidates += _messages(rows, user, device, now_ms)
+    news = [candidate for candidate in candidates if _is_wanted(rows, user, settings, candidate)]
+    return sorted(news, key=lambda item: item.place)[-NEWS_MAX:]
 
 
 def due_ms(device: PushSubscription, news: Iterable[News]) -> int:
-    """When a device should get this, if it is not claimed."""
+    """Return when a device should get this, if it is not claimed."""
     times = []
-    for one in news:
-        at = time_of(one.place)
-        waits = one.kind in CAN_WAIT
+    for item in news:
+        at = time_of(item.place)
+        waits = item.kind in CAN_WAIT
         times.append(max(at + GATHER_MS, device.sent_ms + PATIENCE_MS) if waits else at + SOON_MS)
     return max(device.due_ms, min(times))
 
@@ -92,10 +92,15 @@ def due_ms(device: PushSubscription, news: Iterable[News]) -> int:
 def sent_messages(
     rows: Reader, user: int, device: PushSubscription, sent: Iterable[News]
 ) -> tuple[tuple[int, int], ...]:
-    """The new value of `PushSubscription.messages`: without conversations that were read since."""
-    numbers = {**dict(device.messages), **{one.conversation: one.number for one in sent if one.conversation}}
-    waiting = [one.id for one in conversations_of(rows, user) if unread(one.conversation, one.me)]
-    return tuple((one, numbers[one]) for one in waiting if one in numbers)[:MESSAGES_MAX]
+    """Return the new value of `PushSubscription.messages`: without conversations that were read since."""
+    numbers = {
+        **dict(device.messages),
+        **{item.conversation: item.number for item in sent if item.conversation},
+    }
+    waiting = [listed.id for listed in conversations_of(rows, user) if unread(listed.conversation, listed.me)]
+    return tuple(
+        (conversation, numbers[conversation]) for conversation in waiting if conversation in numbers
+    )[:MESSAGES_MAX]
 
 
 def _notifications(rows: Reader, user: int, beyond: int) -> Iterator[News]:
@@ -117,19 +122,19 @@ def _notifications(rows: Reader, user: int, beyond: int) -> Iterator[News]:
 
 def _requests(rows: Reader, user: int, beyond: int) -> Iterator[News]:
     """Requests to follow the user, which are in a list of their own."""
-    found: list[tuple[int, int]] = []
+    requests: list[tuple[int, int]] = []
     for key, end in FOLLOW_REQUEST_LIST.scan(rows, user):
-        if key.version <= beyond or len(found) == REQUESTS_READ_MAX:
+        if key.version <= beyond or len(requests) == REQUESTS_READ_MAX:
             break
-        found.append((key.version, end.user))
-    known = visible_users(rows, user, {by for _, by in found}) if found else set()
-    return (News("request", place, by) for place, by in found if by in known)
+        requests.append((key.version, end.user))
+    known = visible_users(rows, user, {by for _, by in requests}) if requests else set()
+    return (News("request", place, by) for place, by in requests if by in known)
 
 
 def _messages(rows: Reader, user: int, device: PushSubscription, now_ms: int) -> Iterator[News]:
     sent = dict(device.messages)
     oldest_ms = max(device.made_ms, now_ms - OLD_MS)
-    waiting = [one for one in conversations_of(rows, user) if unread(one.conversation, one.me)]
+    waiting = [entry for entry in conversations_of(rows, user) if unread(entry.conversation, entry.me)]
     for listed in waiting[:MESSAGES_MAX]:
         me, conversation = listed.me, listed.conversation
         known = sent.get(listed.id, 0)
@@ -137,7 +142,7 @@ def _messages(rows: Reader, user: int, device: PushSubscription, now_ms: int) ->
             continue
         if me.standing != ACCEPTED or me.muted_until_ms > now_ms or not is_visible(rows, user, conversation):
             continue
-        new = [one for one in unread_messages(rows, user, listed) if not one[1].event]
+        new = [message for message in unread_messages(rows, user, listed) if not message[1].event]
         if not new or new[0][1].number <= known:  # only the group has changed
             continue
         place, message = new[0]
@@ -153,11 +158,11 @@ def _messages(rows: Reader, user: int, device: PushSubscription, now_ms: int) ->
         )
 
 
-def _is_wanted(rows: Reader, user: int, settings: NotificationSettings, one: News) -> bool:
-    topic = one.topic
-    if topic in settings.off or one.by in settings.people_off:
+def _is_wanted(rows: Reader, user: int, settings: NotificationSettings, news: News) -> bool:
+    topic = news.topic
+    if topic in settings.off or news.by in settings.people_off:
         return False
-    if topic not in settings.followed_only or one.by == NOBODY:
+    if topic not in settings.followed_only or news.by == NOBODY:
         return True
-    edge = FOLLOWING.get(rows, FollowingKey(user, one.by))
+    edge = FOLLOWING.get(rows, FollowingKey(user, news.by))
     return edge is not None and edge.granted

@@ -29,7 +29,7 @@ from node.features.accounts.push_subscription_commands import (
     ReportPush,
     SetPushKey,
 )
-from node.features.notifications import setting_commands as notification_settings
+from node.features.notifications import setting_commands
 from node.features.notifications.push_encryption import encrypt
 from node.features.notifications.push_news import News, due_ms, find_news, sent_messages
 from node.features.notifications.push_texts import URGENCY, Content, make_content
@@ -156,7 +156,7 @@ class PushSender:
         """Skips people who know a message already, such as its sender: they have nothing unread."""
         if not self._spoken:
             return
-        now, keys = now_ms(), [ConversationKey(one) for one in self._spoken]
+        now, keys = now_ms(), [ConversationKey(conversation) for conversation in self._spoken]
         self._spoken.clear()
         with self._database.read() as rows:
             for conversation in CONVERSATIONS.get_many(rows, keys).values():
@@ -209,9 +209,9 @@ class PushSender:
             if user in self._busy:
                 continue
             del self._waiting[user]
-            if found := self._sessions_of(user):
+            if sessions := self._sessions_of(user):
                 self._busy.add(user)
-                nursery.start_soon(self._push_to_user, user, found)
+                nursery.start_soon(self._push_to_user, user, sessions)
                 await trio.sleep(0)
 
     async def _store_key(self) -> None:
@@ -228,7 +228,7 @@ class PushSender:
             log.info("push_key_postponed", reason=str(error))
 
     def _sessions_of(self, user: int) -> list[int]:
-        """The sessions with a subscription."""
+        """Return the sessions with a subscription."""
         with self._database.read() as rows:
             return [key.session for key, _ in push_subscriptions.subscriptions_of(rows, user)]
 
@@ -282,11 +282,11 @@ class PushSender:
                 del self._node[service]
 
     def _when(self, rows: Reader, user: int, session: int, device: PushSubscription) -> int:
-        """When the device gets its next message; 0 if there is nothing new."""
+        """Return when the device gets its next message; 0 if there is nothing new."""
         now = now_ms()
         if not _is_signed_in(rows, user, session, now):
             return 0
-        settings = notification_settings.read(rows, user)
+        settings = setting_commands.read(rows, user)
         news = find_news(rows, user, device, settings, now)
         return max(due_ms(device, news), quiet_until(settings, now)) if news else 0
 
@@ -294,15 +294,15 @@ class PushSender:
         """Send what is new now, and return the report."""
         words = self.catalogue.choose(device.language, None).named(self._site.view().name)
         with self._database.read() as rows:
-            settings = notification_settings.read(rows, user)
+            settings = setting_commands.read(rows, user)
             news = find_news(rows, user, device, settings, now_ms())
-            contents = [make_content(rows, user, one, words, self._avatar_url) for one in news]
+            contents = [make_content(rows, user, item, words, self._avatar_url) for item in news]
         sent: list[News] = []
         outcome, due = "sent" if news else "nothing", 0
-        for one, content in zip(news, contents, strict=True):
+        for news_item, content in zip(news, contents, strict=True):
             try:
                 if content is not None:
-                    urgency = URGENCY.get(one.kind) or URGENCY.get(one.topic, "normal")
+                    urgency = URGENCY.get(news_item.kind) or URGENCY.get(news_item.topic, "normal")
                     await self.send(device, content, urgency)
             except Refusal as refusal:
                 is_hopeless = refusal.status in range(400, 429) and device.failures + 1 >= REFUSALS_MAX
@@ -312,10 +312,10 @@ class PushSender:
                 service = urlsplit(device.endpoint).netloc  # the rest of the address is a secret
                 log.info("push_not_sent", service=service, outcome=outcome, reason=str(refusal))
                 break
-            sent.append(one)
+            sent.append(news_item)
         with self._database.read() as rows:
             messages = sent_messages(rows, user, device, sent)
-        up_to = max((one.place for one in sent if not one.conversation), default=0)
+        up_to = max((item.place for item in sent if not item.conversation), default=0)
         return ReportPush(user, session, device.claims + 1, outcome, up_to, messages, due)
 
     async def send(self, device: PushSubscription, content: Content, urgency: str) -> None:
@@ -354,6 +354,6 @@ def _topic_key(device: PushSubscription) -> bytes:
 
 
 def _is_signed_in(rows: Reader, user: int, session: int, now: int) -> bool:
-    account, found = USERS.get(rows, UserKey(user)), SESSIONS.get(rows, SessionKey(user, session))
+    account, session_row = USERS.get(rows, UserKey(user)), SESSIONS.get(rows, SessionKey(user, session))
     is_active = account is not None and account.state == "active"
-    return is_active and found is not None and found.expires_ms > now
+    return is_active and session_row is not None and session_row.expires_ms > now

@@ -47,16 +47,20 @@ class PushView(msgspec.Struct, frozen=True):
 
 
 def view_settings(node: ReadNode, rows: Reader, viewer: int) -> SettingsView:
-    found = setting_commands.read(rows, viewer)
+    settings = setting_commands.read(rows, viewer)
     topics: dict[str, From] = {
-        topic: "off" if topic in found.off else "following" if topic in found.followed_only else "everyone"
+        topic: "off"
+        if topic in settings.off
+        else "following"
+        if topic in settings.followed_only
+        else "everyone"
         for topic in TOPICS
     }
     quiet = None
-    if found.quiet_from != found.quiet_to:
-        times = (f"{minute // 60:02}:{minute % 60:02}" for minute in (found.quiet_from, found.quiet_to))
-        quiet = QuietHours(start=next(times), end=next(times), time_zone=found.time_zone or "UTC")
-    visible = [one for one in found.people_off if account_access(rows, one, viewer).account]
+    if settings.quiet_from != settings.quiet_to:
+        times = (f"{minute // 60:02}:{minute % 60:02}" for minute in (settings.quiet_from, settings.quiet_to))
+        quiet = QuietHours(start=next(times), end=next(times), time_zone=settings.time_zone or "UTC")
+    visible = [person for person in settings.people_off if account_access(rows, person, viewer).account]
     people = short_users(rows, visible, node.avatar_url)
     return SettingsView(topics, quiet, tuple(people.values()))
 
@@ -67,9 +71,9 @@ def view_push(rows: Reader, viewer: int, session: int) -> PushView:
         DeviceView(
             str(place.session),
             session_details.read(rows, viewer, place.session).device,
-            rfc3339(one.made_ms),
+            rfc3339(subscription.made_ms),
             place.session == session,
         )
-        for place, one in push_subscriptions.subscriptions_of(rows, viewer)
+        for place, subscription in push_subscriptions.subscriptions_of(rows, viewer)
     ]
     return PushView(to_text(key) if key else None, tuple(devices))

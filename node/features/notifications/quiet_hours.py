@@ -13,7 +13,7 @@ from node.features.notifications.setting_commands import NotificationSettings
 
 @lru_cache(maxsize=500)
 def find_zone(name: str) -> ZoneInfo | None:
-    """The time zone of this name, such as Europe/Berlin; None if there is none."""
+    """Return the time zone of this name, such as Europe/Berlin; None if there is none."""
     try:
         return ZoneInfo(name) if name else None
     except (ZoneInfoNotFoundError, ValueError, OSError):
@@ -21,7 +21,7 @@ def find_zone(name: str) -> ZoneInfo | None:
 
 
 def quiet_until(settings: NotificationSettings, now_ms: int) -> int:
-    """The end of the present quiet hours in Unix ms; 0 if there are none now."""
+    """Return the end of the present quiet hours in Unix ms; 0 if there are none now."""
     start, end = settings.quiet_from, settings.quiet_to
     if start == end:
         return 0

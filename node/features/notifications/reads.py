@@ -86,14 +86,14 @@ class EventList(NamedTuple):
             return ID_MAX - int.from_bytes(raw[-8:], "big"), value
         return None
 
-    def places(self, rows: Reader, first: int, beyond: int, most: int) -> list[int]:
-        """The places from `first` on and below `beyond`, newest first."""
+    def places(self, rows: Reader, first: int, beyond: int, limit: int) -> list[int]:
+        """Return the places from `first` on and below `beyond`, newest first."""
         key = self.table.key
         start, stop = key(self.owner, beyond).encode() + b"\x00", key(self.owner, first).encode() + b"\x00"
-        return [ID_MAX - int.from_bytes(raw[-8:], "big") for raw, _ in islice(rows.scan(start, stop), most)]
+        return [ID_MAX - int.from_bytes(raw[-8:], "big") for raw, _ in islice(rows.scan(start, stop), limit)]
 
     def read(self, rows: Reader, place: int) -> Notification:
-        """The event at a place of the list."""
+        """Return the event at a place of the list."""
         value = rows.get(self.table.key(self.owner, place).encode())
         assert value is not None
         return self.decode(place, value)
@@ -118,7 +118,7 @@ class EventList(NamedTuple):
 
 
 def _decision(place: int, user: int, notice: Notice) -> Notification:
-    """A decision of moderators. The removal of one post or comment looks as it did before there were
+    """Return a decision of moderators. The removal of one post or comment looks as it did before there were
     others."""
     subject = notice.items[0] if len(notice.items) == 1 else None
     if subject is None or subject.kind not in (POST, COMMENT) or not {REMOVE, DELETE} & set(notice.actions):
@@ -133,42 +133,52 @@ def notifications_page(rows: Reader, user: int, after: int | None, limit: int) -
     cursor: the reader's own comments are skipped, too."""
     merged = _happened(rows, user, ID_MAX if after is None else after)
     happened = (
-        shown for one in without_repeated(merged, lambda one: one) if (shown := is_shown(rows, user, one))
+        shown
+        for same in without_repeated(merged, lambda candidate: candidate)
+        if (shown := is_shown(rows, user, same))
     )
     # What concerns the reader alone may not be hidden by anything.
-    entries = ((one.place, one.user if one.kind in OF_OTHERS else NOBODY, one) for one in happened)
-    found, last = visible_entries(rows, user, entries, limit, but=user)
-    return NotificationPage(tuple([one for _, _, one in found]), last)
+    entries = (
+        (notification.place, notification.user if notification.kind in OF_OTHERS else NOBODY, notification)
+        for notification in happened
+    )
+    visible, last = visible_entries(rows, user, entries, limit, but=user)
+    return NotificationPage(tuple([notification for _, _, notification in visible]), last)
 
 
-def without_repeated(found: Iterable[T], notification: Callable[[T], Notification]) -> Iterator[T]:
-    """Only the newest reaction of each person to a story: it may have been taken back and given again."""
+def without_repeated(entries: Iterable[T], notification: Callable[[T], Notification]) -> Iterator[T]:
+    """Yield only the newest reaction of each person to a story: it may have been taken back and given
+    again."""
     reactions: set[tuple[int, int]] = set()
-    for entry in found:
-        one = notification(entry)
-        if one.kind == REACTION:
-            if (one.user, one.subject) in reactions:
+    for entry in entries:
+        current = notification(entry)
+        if current.kind == REACTION:
+            if (current.user, current.subject) in reactions:
                 continue
-            reactions.add((one.user, one.subject))
+            reactions.add((current.user, current.subject))
         yield entry
 
 
-def is_shown(rows: Reader, user: int, one: Notification) -> Notification | None:
-    """The notification with its present text; None if the reader may not see its post or comment any more.
-    The caller has checked the user who acted."""
-    if one.kind in ABOUT_COMMENTS and one.subject:
-        comment = COMMENTS.get(rows, CommentKey(one.post, one.subject))
+def is_shown(rows: Reader, user: int, notification: Notification) -> Notification | None:
+    """Return the notification with its present text; None if the reader may not see its post or comment any
+    more. The caller has checked the user who acted."""
+    if notification.kind in ABOUT_COMMENTS and notification.subject:
+        comment = COMMENTS.get(rows, CommentKey(notification.post, notification.subject))
         if comment is None:
             return None
-        one = one._replace(text=comment.text)
-    if one.kind == REACTION:  # it may have been taken back, or changed
-        view = STORY_VIEWS.get(rows, StoryViewKey(one.subject, one.user))
+        notification = notification._replace(text=comment.text)
+    if notification.kind == REACTION:  # it may have been taken back, or changed
+        view = STORY_VIEWS.get(rows, StoryViewKey(notification.subject, notification.user))
         if view is None or not view.reaction:
             return None
-        one = one._replace(text=view.reaction)
-    if one.kind in STORED_KINDS and one.post and find_post(rows, one.post, user) is None:
+        notification = notification._replace(text=view.reaction)
+    if (
+        notification.kind in STORED_KINDS
+        and notification.post
+        and find_post(rows, notification.post, user) is None
+    ):
         return None
-    return one
+    return notification
 
 
 def event_lists(rows: Reader, user: int) -> list[EventList]:
@@ -180,7 +190,7 @@ def event_lists(rows: Reader, user: int) -> list[EventList]:
 
 
 def _own_rows(user: int) -> list[EventList]:
-    """The lists whose entries are only notifications."""
+    """Return the lists whose entries are only notifications."""
     return [
         EventList("removal", REMOVALS, user), EventList("archive", ARCHIVE_NEWS, user),
         EventList("accepted", STORED_NOTIFICATIONS, user), EventList("decision", NOTICES, user),
@@ -189,11 +199,11 @@ def _own_rows(user: int) -> list[EventList]:
 
 
 def find_notified(rows: Reader, user: int, place: int) -> Notification | None:
-    """What a record `changes.Notified` is about; None if it is gone, or if the user may not see it."""
-    for one in _own_rows(user):
-        value = rows.get(one.table.key(user, place).encode())
+    """Return what a record `changes.Notified` is about; None if it is gone, or if the user may not see it."""
+    for source in _own_rows(user):
+        value = rows.get(source.table.key(user, place).encode())
         if value is not None:
-            return is_shown(rows, user, one.decode(place, value))
+            return is_shown(rows, user, source.decode(place, value))
     return None
 
 
@@ -201,7 +211,7 @@ def _happened(rows: Reader, user: int, before: int) -> Iterator[Notification]:
     """Merge the newest entries of all lists with a heap. Each one is a short scan, so no LMDB cursor stays
     open."""
     lists = event_lists(rows, user)
-    heads = [(-found[0], found[1], one) for one in lists if (found := one.next(rows, before))]
+    heads = [(-head[0], head[1], source) for source in lists if (head := source.next(rows, before))]
     heapq.heapify(heads)
     while heads:
         negative, value, newest = heads[0]

@@ -21,7 +21,8 @@ TOKENS_MAX: Final = 100  # push services with a token in memory; there are five 
 
 
 def contact_of(sender: str, public_url: str) -> str:
-    """The site's mail address or its URL. Apple accepts only mailto: and https:, and no local names."""
+    """Return the site's mail address or its URL. Apple accepts only mailto: and https:, and no local
+    names."""
     if _is_public_name(sender.rpartition("@")[2]):
         return f"mailto:{sender}"
     host = urlsplit(public_url).hostname or ""
@@ -46,7 +47,7 @@ class Vapid:
         self.public_key = point_of(self._key.public_key())
 
     def authorization(self, endpoint: str, now: int) -> str:
-        """The header for a request to this address. `now` is in seconds since 1970."""
+        """Return the header for a request to this address. `now` is in seconds since 1970."""
         parts = urlsplit(endpoint)
         origin = f"{parts.scheme}://{parts.netloc}"
         until, token = self._tokens.get(origin, (0, ""))
@@ -62,5 +63,5 @@ class Vapid:
 
 
 def to_text(data: bytes) -> str:
-    """As browsers write keys: base64url without padding."""
+    """Return the bytes as browsers write keys: base64url without padding."""
     return urlsafe_b64encode(data).rstrip(b"=").decode()

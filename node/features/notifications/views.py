@@ -38,7 +38,7 @@ class NotificationView(msgspec.Struct, frozen=True):
 def find_entries(
     rows: Reader, renderer: Renderer, user: int, after: int | None, limit: int
 ) -> tuple[tuple[NotificationView, ...], int | None]:
-    """A page of the grouped list, like `find_notifications`."""
+    """Return a page of the grouped list, like `find_notifications`."""
     page = entries_page(rows, user, after, limit)
     return _views(rows, renderer, user, page.entries), page.after
 
@@ -46,9 +46,16 @@ def find_entries(
 def _views(
     rows: Reader, renderer: Renderer, user: int, entries: Sequence[Entry]
 ) -> tuple[NotificationView, ...]:
-    found = [entry.newest for entry in entries]
-    users = short_users(rows, [one.user for one in found], renderer.avatar_url)
-    posts = POSTS.get_many(rows, {PostKey(one.post) for one in found if one.post and not one.removal})
+    newest = [entry.newest for entry in entries]
+    users = short_users(rows, [notification.user for notification in newest], renderer.avatar_url)
+    posts = POSTS.get_many(
+        rows,
+        {
+            PostKey(notification.post)
+            for notification in newest
+            if notification.post and not notification.removal
+        },
+    )
     authors, now = USERS.get_many(rows, {UserKey(post.author) for post in posts.values()}), now_ms()
     thumbnails = {
         key.post: renderer.thumbnail_url(post, user, is_closed(authors[UserKey(post.author)]), now)
@@ -56,25 +63,27 @@ def _views(
     }
     return tuple(
         NotificationView(
-            id=str(one.place),
-            type=one.kind,
-            user=users[one.user],
-            post_id=str(one.post) if one.post else None,
-            thumbnail_url=thumbnails.get(one.post),
-            text=one.text or None,
-            created_at=rfc3339(time_of(one.place)),
-            removed=one.removal.text if one.removal else None,
-            subject_id=str(one.subject) if one.subject else None,
+            id=str(notification.place),
+            type=notification.kind,
+            user=users[notification.user],
+            post_id=str(notification.post) if notification.post else None,
+            thumbnail_url=thumbnails.get(notification.post),
+            text=notification.text or None,
+            created_at=rfc3339(time_of(notification.place)),
+            removed=notification.removal.text if notification.removal else None,
+            subject_id=str(notification.subject) if notification.subject else None,
             others=others,
             unread=is_unread,
         )
-        for one, others, is_unread in entries
+        for notification, others, is_unread in entries
     )
 
 
 def find_notifications(
     rows: Reader, renderer: Renderer, user: int, after: int | None, limit: int
 ) -> tuple[tuple[NotificationView, ...], int | None]:
-    """A page of notifications, and the position after which the next page begins; None at the end."""
+    """Return a page of notifications, and the position after which the next page begins; None at the end."""
     page = notifications_page(rows, user, after, limit)
-    return _views(rows, renderer, user, [Entry(one, 0, False) for one in page.notifications]), page.after
+    return _views(
+        rows, renderer, user, [Entry(notification, 0, False) for notification in page.notifications]
+    ), page.after

@@ -16,21 +16,21 @@ STAFF: Final = ("moderator", "admin")
 
 
 def topic_names(node: Node, rows: Reader, viewer: int) -> list[str]:
-    """The topics that the page offers: the viewer's, and those of admins and moderators. Everybody can create
-    topics, so names by others do not appear on a page for all; their links work."""
-    found = set(own_topic_names(rows, viewer))
+    """Return the topics that the page offers: the viewer's, and those of admins and moderators. Everybody can
+    create topics, so names by others do not appear on a page for all; their links work."""
+    names = set(own_topic_names(rows, viewer))
     searched = 0
     for partition in range(node.partitions):
         for key, named in TOPIC_NAMES.scan(rows, partition):
             searched += 1
             if searched > NAMES_MAX:
-                return sorted(found)[:TOPICS_MAX]
+                return sorted(names)[:TOPICS_MAX]
             topic = TOPICS.get(rows, TopicKey(named.topic))
             owner = USERS.get(rows, UserKey(topic.owner)) if topic else None
             if owner is None or owner.role not in STAFF:
                 continue
             try:
-                found.add(node.get(Topics).find(rows, key.name, viewer).name)
+                names.add(node.get(Topics).find(rows, key.name, viewer).name)
             except Refused:
                 continue
-    return sorted(found)[:TOPICS_MAX]
+    return sorted(names)[:TOPICS_MAX]

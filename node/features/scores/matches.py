@@ -69,7 +69,7 @@ def text_of(value: Any) -> str:
 
 
 def fields_of(record: Record) -> Fields | None:
-    """None if the value is not a JSON object."""
+    """Return the fields of a record, or None if the value is not a JSON object."""
     try:
         return _decode(record.value or b"")
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):

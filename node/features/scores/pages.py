@@ -52,7 +52,7 @@ async def live_page(node: Node, web: Web, request: Request, viewer: int) -> Resp
     with node.database.read() as rows:
         names = topic_names(node, rows, viewer)
     others = await other_places(node, request)
-    found: dict[str, Match] = {}
+    matches: dict[str, Match] = {}
     state, is_known = State([], ""), False
     if name:
         try:
@@ -61,10 +61,10 @@ async def live_page(node: Node, web: Web, request: Request, viewer: int) -> Resp
             pass
         else:
             is_known = True
-            found, state = await read_state(node, topic, viewer, request)
+            matches, state = await read_state(node, topic, viewer, request)
     response = web.page(
         request, "live.html", 200 if is_known or not name else 404, topic=name, topics=names,
-        is_known=is_known, matches=in_order(found), shown=state.matches, others=" ".join(others),
+        is_known=is_known, matches=in_order(matches), shown=state.matches, others=" ".join(others),
         chosen={match.key for match in state.matches}, state=msgspec.json.encode(state).decode(),
     )  # fmt: skip
     return allow_connections(response, others)
@@ -78,8 +78,8 @@ async def live_state(node: Node, request: Request, viewer: int) -> Response:
 
 
 async def other_places(node: Node, request: Request) -> tuple[str, ...]:
-    """The URLs of other nodes. Without a public URL, these may be addresses within a network, which are only
-    for people with an account, as in `GET /v1/site/addresses`."""
+    """Return the URLs of other nodes. Without a public URL, these may be addresses within a network, which
+    are only for people with an account, as in `GET /v1/site/addresses`."""
     urls = await node.urls.others()
     is_open = request.signed is not None or bool(node.settings.http.public_url)
     return urls if is_open else tuple(url for url in urls if is_on_this_machine(url))
@@ -88,9 +88,9 @@ async def other_places(node: Node, request: Request) -> tuple[str, ...]:
 def allow_connections(response: Response, urls: tuple[str, ...]) -> Response:
     """Let the scripts of a page connect to other nodes."""
     origins = [f"{url.scheme}://{url.netloc}" for url in map(urlsplit, urls)]
-    more = "".join(f" {origin}" for origin in origins if _ORIGIN.fullmatch(origin))
+    sources = "".join(f" {origin}" for origin in origins if _ORIGIN.fullmatch(origin))
     response.headers = [
-        (name, value.replace("connect-src 'self'", f"connect-src 'self'{more}"))
+        (name, value.replace("connect-src 'self'", f"connect-src 'self'{sources}"))
         if name == "Content-Security-Policy"
         else (name, value)
         for name, value in response.headers
@@ -99,8 +99,8 @@ def allow_connections(response: Response, urls: tuple[str, ...]) -> Response:
 
 
 async def find_shown(node: Node, name: str, viewer: int) -> TopicInfo:
-    """A topic that the page can show. Those of the site have no matches, and their positions are secret.
-    Raises Refused `not_found`."""
+    """Return a topic that the page can show. Those of the site have no matches, and their positions are
+    secret. Raises Refused `not_found`."""
     topic = await find_topic(node, name, viewer)
     if topic.built_in:
         raise topic_not_found(name)
@@ -110,21 +110,21 @@ async def find_shown(node: Node, name: str, viewer: int) -> TopicInfo:
 async def read_state(
     node: Node, topic: TopicInfo, viewer: int, request: Request
 ) -> tuple[dict[str, Match], State]:
-    """All matches in the newest records, and the state of the chosen ones."""
+    """Return all matches in the newest records, and the state of the chosen ones."""
     position: dict[int, int] = {}
-    found: dict[str, Match] = {}
+    matches: dict[str, Match] = {}
     for number in range(topic.logs):
         newest = await _newest(node, topic, number, viewer)
         position[number] = newest.next
-        add_batches(found, newest.batches)
+        add_batches(matches, newest.batches)
         await trio.lowlevel.checkpoint()
     chosen = chosen_keys(request)
-    shown = [found.get(key) or Match(key, entries=[]) for key in chosen] or in_order(found)[:SHOWN_FIRST]
-    return found, State(shown, positions.encode(position))
+    shown = [matches.get(key) or Match(key, entries=[]) for key in chosen] or in_order(matches)[:SHOWN_FIRST]
+    return matches, State(shown, positions.encode(position))
 
 
-def in_order(found: dict[str, Match]) -> list[Match]:
-    return sorted(found.values(), key=lambda match: match.name.lower())
+def in_order(matches: dict[str, Match]) -> list[Match]:
+    return sorted(matches.values(), key=lambda match: match.name.lower())
 
 
 def chosen_keys(request: Request) -> list[str]:
@@ -133,7 +133,7 @@ def chosen_keys(request: Request) -> list[str]:
 
 
 async def _newest(node: Node, topic: TopicInfo, number: int, viewer: int) -> Fetched:
-    """The newest records of a partition, up to its end."""
+    """Return the newest records of a partition, up to its end."""
     with node.database.read() as rows:
         first, end = node.get(Topics).bounds(rows, topic, number)
     bytes_max = max(READ_BYTES // topic.logs, PARTITION_BYTES_MIN)

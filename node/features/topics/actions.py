@@ -105,6 +105,6 @@ async def store_file(caller: Caller, topic: TopicInfo, received: Received) -> Ad
 
 
 def _blob_name(received: Received) -> bytes:
-    """The name that the blob will have."""
+    """Return the name that the blob will have."""
     staged = received.staged
     return list_name(staged.part_list().encode()) if isinstance(staged, StagedParts) else received.hash

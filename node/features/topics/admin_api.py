@@ -32,7 +32,9 @@ class LaggingGroups(msgspec.Struct, frozen=True):
     query=LagQuery, answers={200: LaggingGroups},
 )  # fmt: skip
 def lagging_groups(node: Node, rows: Reader, query: LagQuery) -> Response:
-    found = sorted(measure_all(rows, node.partitions), key=lambda one: -one.lag)
+    lags = sorted(measure_all(rows, node.partitions), key=lambda measured: -measured.lag)
     return render(
-        LaggingGroups(tuple(view_lagging_group(rows, one) for one in found[: query.limit] if one.lag))
+        LaggingGroups(
+            tuple(view_lagging_group(rows, measured) for measured in lags[: query.limit] if measured.lag)
+        )
     )

@@ -6,7 +6,7 @@ from typing import Annotated, Final, Literal
 import msgspec
 from msgspec import Meta
 
-from node.features.topics import actions as actions
+from node.features.topics import actions
 from node.features.topics.lookup import find_topic
 from node.features.topics.requests import PATH, with_cors
 from node.features.topics.service import TopicInfo, Topics
@@ -100,11 +100,11 @@ class TopicList(msgspec.Struct, frozen=True):
 
 @routes.add("GET", PATH, "Your topics, and those of the site that you may read", answers={200: TopicList})
 def list_topics(node: Node, rows: Reader, viewer: int) -> Response:
-    found = [node.get(Topics).find(rows, name, viewer) for name in own_topic_names(rows, viewer)]
+    topics = [node.get(Topics).find(rows, name, viewer) for name in own_topic_names(rows, viewer)]
     built_in = node.get(Topics).built_in.values()
-    found += [topic for topic in built_in if may_read(topic.settings, topic.owner, viewer)]
-    found.sort(key=lambda topic: topic.name)
-    return render(TopicList(tuple(_view(node, rows, topic, viewer) for topic in found)))
+    topics += [topic for topic in built_in if may_read(topic.settings, topic.owner, viewer)]
+    topics.sort(key=lambda topic: topic.name)
+    return render(TopicList(tuple(_view(node, rows, topic, viewer) for topic in topics)))
 
 
 @routes.add(

@@ -54,12 +54,12 @@ _decode_sparse: Final = msgspec.msgpack.Decoder(list[tuple[int, Record]]).decode
 
 
 def encode(records: Sequence[Record]) -> bytes:
-    """The data of a PACKED batch."""
+    """Return the data of a PACKED batch."""
     return _encode(records)
 
 
 def encode_sparse(records: Iterable[tuple[int, Record]]) -> bytes:
-    """The data of a SPARSE batch. The number of each record is its offset after the first one."""
+    """Return the data of a SPARSE batch. The number of each record is its offset after the first one."""
     return _encode(list(records))
 
 
@@ -79,7 +79,7 @@ class Compressed(NamedTuple):
 
 
 def compress(format: int, data: bytes) -> Compressed:
-    """How to store a batch: compressed, if that saves a tenth."""
+    """Return how to store a batch: compressed, if that saves a tenth."""
     if format in (PACKED, SPARSE) and len(data) >= COMPRESSED_BYTES_MIN:
         deflated = isal_zlib.compress(data, COMPRESSION, _RAW)
         if len(deflated) < len(data) - len(data) // 10:
@@ -97,7 +97,8 @@ def _inflate(data: bytes, size: int) -> bytes:
 
 
 def decode(batch: Stored) -> Iterator[tuple[int, Record]]:
-    """The records with their offsets. Raises msgspec.DecodeError for damaged data, which clients can send."""
+    """Return the records with their offsets. Raises msgspec.DecodeError for damaged data, which clients can
+    send."""
     format, data = batch.format, batch.data
     if format & DEFLATED:
         format, data = format - DEFLATED, _inflate(data, batch.inflated)

@@ -130,7 +130,7 @@ class NewestRecords:
                     self._offsets[_digest(record.key)] = offset
 
     def keeps(self, offset: int, record: Record, at_ms: int) -> bool:
-        """Whether a record remains. Those without a key do, and those whose key is not known."""
+        """Return whether a record remains. Those without a key do, and those whose key is not known."""
         if record.key is None:
             return True
         if offset < self._offsets.get(_digest(record.key), 0):
@@ -139,7 +139,8 @@ class NewestRecords:
 
 
 def mergeable(sizes: Sequence[int], bytes_max: int) -> int:
-    """How many of the newest segments should be merged; 0 if none. `sizes` has theirs, the newest first.
+    """Return how many of the newest segments should be merged; 0 if none. `sizes` has theirs, the newest
+    first.
 
     An older one is only included if it is not much larger than the newer ones together. So each record is
     written again only three times."""

@@ -36,7 +36,7 @@ _encode: Final = msgspec.json.Encoder().encode
 
 
 def chunks(position: Position, records: Iterable[RecordView], seal: Seal | None = None) -> Iterator[Chunk]:
-    """The events of records that follow a position. `seal` is needed for built-in topics."""
+    """Yield the events of records that follow a position. `seal` is needed for built-in topics."""
     before, after = position, dict(position)
     parts = {number: f"{number}:{offset}" for number, offset in position.items()}
     events: list[RecordEvent] = []
@@ -61,7 +61,7 @@ def chunks(position: Position, records: Iterable[RecordView], seal: Seal | None 
 
 
 def id_line(position: Position, seal: Seal | None = None) -> bytes:
-    """An id without an event: a client that connects again continues there."""
+    """Return an id without an event: a client that connects again continues there."""
     return b"id: %b\n\n" % (positions.encode(position) if seal is None else seal(position)).encode()
 
 

@@ -94,8 +94,8 @@ async def read_file(node: Node, request: Request, viewer: int, name: str, file: 
 
 
 async def _find_parts(node: Node, topic: TopicInfo, digest: bytes) -> PartList | None:
-    """The parts of a file; None if it is stored as one. Raises Problem not_found, but only after a look at
-    the newest data: another node may just have stored it."""
+    """Return the parts of a file; None if it is stored as one. Raises Problem not_found, but only after a
+    look at the newest data: another node may just have stored it."""
     for is_last in (False, True):
         with node.database.read() as rows:
             blob = blobs.served(rows, digest) if has_file(rows, topic.id, digest) else None

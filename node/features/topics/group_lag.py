@@ -41,7 +41,8 @@ class KindLag(msgspec.Struct):
 
 
 def measure_all(rows: Reader, partitions: int) -> Iterator[GroupLag]:
-    """The first GROUPS_MEASURED_MAX groups. One that reads several topics comes once for each of them."""
+    """Yield the first GROUPS_MEASURED_MAX groups. One that reads several topics comes once for each of
+    them."""
     keys = (key for partition in range(partitions) for key, _ in TOPIC_GROUPS.scan(rows, partition))
     left = LOGS_MEASURED_MAX
     for key in islice(keys, GROUPS_MEASURED_MAX):
@@ -57,29 +58,29 @@ def measure_all(rows: Reader, partitions: int) -> Iterator[GroupLag]:
 
 
 def measure_kinds(rows: Reader, partitions: int) -> dict[str, KindLag]:
-    """The number of groups of each kind, and the lag of the slowest one."""
-    found = {kind: KindLag() for kind in (*KINDS.values(), kafka_groups.KIND)}
+    """Return the number of groups of each kind, and the lag of the slowest one."""
+    kinds = {kind: KindLag() for kind in (*KINDS.values(), kafka_groups.KIND)}
     counted: set[int] = set()
-    for one in measure_all(rows, partitions):
-        kind = found.setdefault(one.kind, KindLag())
-        kind.groups += one.id not in counted
-        kind.lag_max = max(kind.lag_max, one.lag)
-        counted.add(one.id)
-    return found
+    for measured in measure_all(rows, partitions):
+        kind = kinds.setdefault(measured.kind, KindLag())
+        kind.groups += measured.id not in counted
+        kind.lag_max = max(kind.lag_max, measured.lag)
+        counted.add(measured.id)
+    return kinds
 
 
-def count_members(rows: Reader, one: GroupLag) -> int | None:
-    """How many members a group has now; None for work queues, which have none."""
-    if one.group.kind == queues.KIND:
+def count_members(rows: Reader, measured: GroupLag) -> int | None:
+    """Return how many members a group has now; None for work queues, which have none."""
+    if measured.group.kind == queues.KIND:
         return None
-    if one.group.kind == kafka_groups.KIND:
-        return len(kafka_groups.members_of(rows, one.id))
-    found = groups.read(rows, one.id)
-    return len(found.members) if found else 0
+    if measured.group.kind == kafka_groups.KIND:
+        return len(kafka_groups.members_of(rows, measured.id))
+    membership = groups.read(rows, measured.id)
+    return len(membership.members) if membership else 0
 
 
 def _lag(rows: Reader, group_id: int, group: Group, topic: int, logs: int) -> tuple[int, int]:
-    """The lag, and when the group committed last. Kafka's groups may read only some partitions."""
+    """Return the lag, and when the group committed last. Kafka's groups may read only some partitions."""
     committed, lag = offsets_of(rows, group_id, topic), 0
     for number in range(logs) if group.topic else committed:
         log = LOGS.get(rows, LogKey(log_id(topic, number)))

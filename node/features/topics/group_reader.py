@@ -49,31 +49,33 @@ class _State(NamedTuple):
     lease_ends: float  # trio's time
 
     def must_renew(self, reserve: float) -> bool:
-        """Whether less than this part of the lease remains."""
+        """Return whether less than this part of the lease remains."""
         return self.lease_ends - trio.current_time() < reserve * self.lease_s
 
 
 def id_of(topic: TopicInfo) -> int:
-    """The number of the topic in the rows of groups."""
+    """Return the number of the topic in the rows of groups."""
     return topic.id or built_in_id(topic.name)
 
 
 def _look(rows: Reader, topics: Topics, topic: TopicInfo, group: int, number: int) -> _State:
     """Raises Refused `conflict` if the membership has ended."""
-    found = groups.read(rows, group)
-    member = groups.find_member(found, number)
-    if found is None or member is None:
+    membership = groups.read(rows, group)
+    member = groups.find_member(membership, number)
+    if membership is None or member is None:
         raise Refused("conflict", groups.ENDED)
     committed = offsets_of(rows, group, id_of(topic))
     position = {
         log: max(topics.bounds(rows, topic, log).first, committed[log].next if log in committed else 0)
         for log in sorted(
-            logs_of(found, number), key=lambda log: committed[log].at_ms if log in committed else 0
+            logs_of(membership, number), key=lambda log: committed[log].at_ms if log in committed else 0
         )
     }
-    is_leaving = any(one.member == number != one.next for one in found.shares)
+    is_leaving = any(share.member == number != share.next for share in membership.shares)
     left_s = (groups.lease_end(rows, group, member) - now_ms()) / 1000
-    return _State(found.epoch, position, is_leaving, member.lease_ms / 1000, trio.current_time() + left_s)
+    return _State(
+        membership.epoch, position, is_leaving, member.lease_ms / 1000, trio.current_time() + left_s
+    )
 
 
 async def read_own(

@@ -60,19 +60,21 @@ class LaggingGroup(msgspec.Struct, frozen=True):
 
 
 def member_text(group: int, number: int) -> str:
-    """The id of a member. It contains that of the group, so it is not valid after a reset."""
+    """Return the id of a member. It contains that of the group, so it is not valid after a reset."""
     return f"{group}-{number}"
 
 
 def groups_seen(
     rows: Reader, topic: TopicInfo, viewer: int, own: int, partitions: int
 ) -> Iterator[tuple[int, Group]]:
-    """The viewer's groups, which are in the partition `own`. The owner of the topic sees up to OTHERS_MAX of
-    others, too."""
-    yield from (one for one in groups_of(rows, own, id_of(topic)) if one[1].owner == viewer)
+    """Yield the viewer's groups, which are in the partition `own`. The owner of the topic sees up to
+    OTHERS_MAX of others, too."""
+    yield from (entry for entry in groups_of(rows, own, id_of(topic)) if entry[1].owner == viewer)
     if topic.owner == viewer:
-        found = chain.from_iterable(groups_of(rows, number, id_of(topic)) for number in range(partitions))
-        yield from islice((one for one in found if one[1].owner != viewer), OTHERS_MAX)
+        all_groups = chain.from_iterable(
+            groups_of(rows, number, id_of(topic)) for number in range(partitions)
+        )
+        yield from islice((entry for entry in all_groups if entry[1].owner != viewer), OTHERS_MAX)
 
 
 def view_group(
@@ -86,7 +88,7 @@ def view_group(
         kind=KINDS.get(group.kind, group.kind),
         owner=owner,
         created_at=rfc3339(group.created_ms),
-        lag=None if topic.built_in else sum(one.lag for one in partitions),
+        lag=None if topic.built_in else sum(partition.lag for partition in partitions),
         partitions=partitions,
         members=members,
         unfinished=queue.unfinished,
@@ -97,18 +99,22 @@ def view_group(
 def _members(
     rows: Reader, topic: TopicInfo, group_id: int, group: Group
 ) -> tuple[tuple[GroupMember, ...], dict[int, str]]:
-    """The members, and who has each partition."""
+    """Return the members, and who has each partition."""
     if group.kind == kafka_groups.KIND:
         known = kafka_groups.members_of(rows, group_id)
         assigned = {
-            log: name for name, one in known.items() for log in partitions_of(one.assignment, topic.name)
+            log: name
+            for name, member in known.items()
+            for log in partitions_of(member.assignment, topic.name)
         }
-        return tuple(GroupMember(name, one.client) for name, one in known.items()), assigned
-    found = groups.read(rows, group_id)
-    if found is None:
+        return tuple(GroupMember(name, member.client) for name, member in known.items()), assigned
+    membership = groups.read(rows, group_id)
+    if membership is None:
         return (), {}
-    members = tuple(GroupMember(member_text(group_id, one.number), one.name) for one in found.members)
-    holders = {log: one.member for log, one in enumerate(found.shares) if one.member}
+    members = tuple(
+        GroupMember(member_text(group_id, member.number), member.name) for member in membership.members
+    )
+    holders = {log: share.member for log, share in enumerate(membership.shares) if share.member}
     return members, {log: member_text(group_id, number) for log, number in holders.items()}
 
 
@@ -131,7 +137,7 @@ def partitions_of(assignment: bytes, topic: str) -> tuple[int, ...]:
     Members agree on this among themselves, and the node only stores the bytes. Consumers use the format of
     Kafka's `ConsumerProtocolAssignment`. Bytes in another format yield no partitions.
     """
-    wanted, at = topic.encode(), 6  # after the version and the number of topics
+    topic_name, at = topic.encode(), 6  # after the version and the number of topics
     try:
         (topics,) = unpack_from(">i", assignment, 2)
         for _ in range(topics):
@@ -139,7 +145,7 @@ def partitions_of(assignment: bytes, topic: str) -> tuple[int, ...]:
             name = assignment[at + 2 : at + 2 + size]
             at += 2 + size
             (count,) = unpack_from(">i", assignment, at)
-            if name == wanted:
+            if name == topic_name:
                 return unpack_from(f">{count}i", assignment, at + 4)
             at += 4 + 4 * max(0, count)
     except error:
@@ -148,23 +154,23 @@ def partitions_of(assignment: bytes, topic: str) -> tuple[int, ...]:
 
 
 def view_groups(
-    node: Node, rows: Reader, topic: TopicInfo, found: list[tuple[int, Group]]
+    node: Node, rows: Reader, topic: TopicInfo, listed: list[tuple[int, Group]]
 ) -> tuple[GroupView, ...]:
-    owners = people.short_users(rows, {group.owner for _, group in found}, node.avatar_url)
+    owners = people.short_users(rows, {group.owner for _, group in listed}, node.avatar_url)
     return tuple(
         view_group(rows, node.get(Topics), topic, group_id, group, owners.get(group.owner))
-        for group_id, group in sorted(found, key=lambda one: (one[1].name, one[0]))
+        for group_id, group in sorted(listed, key=lambda entry: (entry[1].name, entry[0]))
     )
 
 
-def view_lagging_group(rows: Reader, one: GroupLag) -> LaggingGroup:
-    owner = USERS.get(rows, UserKey(one.group.owner))
+def view_lagging_group(rows: Reader, measured: GroupLag) -> LaggingGroup:
+    owner = USERS.get(rows, UserKey(measured.group.owner))
     return LaggingGroup(
-        topic=one.topic.name if one.topic else "",
-        name=one.group.name,
-        kind=one.kind,
+        topic=measured.topic.name if measured.topic else "",
+        name=measured.group.name,
+        kind=measured.kind,
         owner=owner.username if owner else "",
-        lag=one.lag,
-        members=count_members(rows, one),
-        committed_at=rfc3339(one.committed_ms) if one.committed_ms else None,
+        lag=measured.lag,
+        members=count_members(rows, measured),
+        committed_at=rfc3339(measured.committed_ms) if measured.committed_ms else None,
     )

@@ -94,8 +94,8 @@ class GroupList(msgspec.Struct, frozen=True):
 async def list_groups(node: Node, viewer: int, name: str) -> Response:
     topic = await find_topic(node, name, viewer)
     with node.database.read() as rows:
-        found = list(groups_seen(rows, topic, viewer, partition_of(viewer), node.partitions))
-        return render(GroupList(view_groups(node, rows, topic, found)))
+        groups = list(groups_seen(rows, topic, viewer, partition_of(viewer), node.partitions))
+        return render(GroupList(view_groups(node, rows, topic, groups)))
 
 
 @routes.add("GET", f"{GROUPS}/<group>", "A group", answers={200: GroupView}, problems=("not_found",))

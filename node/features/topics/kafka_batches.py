@@ -191,7 +191,7 @@ def _check_headers(body: bytes, at: int, value: int) -> int:
 
 
 def place(data: bytes, first: int, epoch: int) -> bytearray:
-    """The batch with the offset that its first record got."""
+    """Return the batch with the offset that its first record got."""
     placed = bytearray(data)
     _OFFSET.pack_into(placed, 0, first)
     _EPOCH.pack_into(placed, _EPOCH_AT, epoch)
@@ -200,8 +200,8 @@ def place(data: bytes, first: int, epoch: int) -> bytearray:
 
 # --- writing -------------------------------------------------------------------------------------------
 def encode(records: Iterable[tuple[int, Fields]], first: int, end: int, at_ms: int, epoch: int = 0) -> bytes:
-    """A batch that covers the offsets from `first` to before `end`. `at_ms`: the time of records without
-    one."""
+    """Return a batch that covers the offsets from `first` to before `end`. `at_ms`: the time of records
+    without one."""
     out, count, newest_ms = bytearray(), 0, at_ms
     for offset, record in records:
         record_ms = record.at_ms or at_ms
@@ -230,7 +230,7 @@ def encode(records: Iterable[tuple[int, Fields]], first: int, end: int, at_ms: i
 
 
 def _signed(value: int) -> bytes:
-    """A number of up to 64 bits in groups of seven, the lowest first; its sign is the lowest bit."""
+    """Return a number of up to 64 bits in groups of seven, the lowest first; its sign is the lowest bit."""
     value = value << 1 if value >= 0 else (-value << 1) - 1
     if value < 0x80:
         return value.to_bytes(1, "big")
@@ -252,8 +252,8 @@ def _add(body: bytearray, value: bytes | None) -> None:
 
 # --- reading -------------------------------------------------------------------------------------------
 def decode(data: bytes, first: int, record: Callable[..., T]) -> Iterator[tuple[int, T]]:
-    """The records with their offsets, which grow and do not leave the batch. Raises msgspec.DecodeError:
-    stored batches may contain anything."""
+    """Yield the records with their offsets, which grow and do not leave the batch. Raises
+    msgspec.DecodeError: stored batches may contain anything."""
     try:
         header = _HEADER.unpack_from(data)
         attributes, last, first_ms, count = header[5], header[6], header[7], header[12]
@@ -279,13 +279,13 @@ def _records(
         headers, at = _read_signed(body, at)
         if headers > HEADERS_MAX:
             raise ValueError(f"{headers} headers")
-        found = []
+        pairs = []
         for _ in range(headers):
             name, at = _read_bytes(body, at)
             content, at = _read_bytes(body, at)
-            found.append(((name or b"").decode(), content or b""))
+            pairs.append(((name or b"").decode(), content or b""))
         at_ms = min(max(0, first_ms + elapsed_ms), TIME_MS_MAX)
-        yield first + number, record(key, value, tuple(found), at_ms)
+        yield first + number, record(key, value, tuple(pairs), at_ms)
 
 
 def _read_signed(body: bytes, at: int) -> tuple[int, int]:

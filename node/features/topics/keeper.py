@@ -118,27 +118,27 @@ class LogKeeper:
                     nursery.start_soon(self._look_after, log_id)
 
     def _due(self, partitions: Sequence[int]) -> list[int]:
-        """Logs that need something now, as many as may be looked after at a time."""
+        """Return logs that need something now, as many as may be looked after at a time."""
         now = trio.current_time()
         self._delayed = {log_id: at for log_id, at in self._delayed.items() if at > now}
         free = LOGS_PARALLEL_MAX - len(self._busy)
-        found: list[int] = []
+        log_ids: list[int] = []
         due = due_partitions(self._database, partitions, next_due_ms)
         with self._database.read() as rows:
             for partition in due:
-                found += due_logs(rows, partition, now_ms())
-        ready = [log_id for log_id in found if log_id not in self._busy and log_id not in self._delayed]
+                log_ids += due_logs(rows, partition, now_ms())
+        ready = [log_id for log_id in log_ids if log_id not in self._busy and log_id not in self._delayed]
         self._changed.update(map(partition_of, ready[free:]))  # looked at again when a task ends
         return ready[:free]
 
     async def _look_after(self, log_id: int) -> None:
         try:
             before: Log | None = None
-            while (found := self._read_log(log_id)) is not None and found.due_ms <= now_ms():
-                if found == before:
+            while (log_row := self._read_log(log_id)) is not None and log_row.due_ms <= now_ms():
+                if log_row == before:
                     raise Refused("conflict", "the log is still due, although nothing is left to do")
-                await self._step(log_id, found)
-                before = found
+                await self._step(log_id, log_row)
+                before = log_row
         except Refused as refusal:  # it was deleted, or another leader was faster
             log.info("log_not_changed", log=log_id, reason=refusal.detail)
             self._delayed[log_id] = trio.current_time() + RETRY_DELAY_S
@@ -156,21 +156,21 @@ class LogKeeper:
         if not self._database.router.engine.leads(partition_of(log_id)):
             return None
         with self._database.read() as rows:
-            found = LOGS.get(rows, LogKey(log_id))
-        return found if found is not None and found.due_ms else None
+            log_row = LOGS.get(rows, LogKey(log_id))
+        return log_row if log_row is not None and log_row.due_ms else None
 
-    async def _step(self, log_id: int, found: Log) -> None:
+    async def _step(self, log_id: int, log_row: Log) -> None:
         with self._database.read() as rows:
-            upkeep = upkeep_of(rows, log_id, found)
+            upkeep = upkeep_of(rows, log_id, log_row)
         now = now_ms()
 
         def is_due(at_ms: int | None) -> bool:
             return at_ms is not None and at_ms <= now
 
         if is_due(upkeep.seal_ms) and not is_due(upkeep.trim_ms):
-            await self._seal(log_id, found)
-            if not found.settings.is_compacted:
-                await self._merge(log_id, found)
+            await self._seal(log_id, log_row)
+            if not log_row.settings.is_compacted:
+                await self._merge(log_id, log_row)
             elif self._has_much_new(log_id):
                 await self._compact(log_id)
         elif is_due(upkeep.compact_ms) and not is_due(upkeep.trim_ms):
@@ -183,16 +183,16 @@ class LogKeeper:
         await self._database.visible(partition_of(log_id))
 
     # --- segments --------------------------------------------------------------------------------------
-    async def _seal(self, log_id: int, found: Log) -> None:
-        sealed = await trio.to_thread.run_sync(self._build, log_id, found)
-        segment = await self._store(sealed.writer, sealed.end, found.owner)
-        command = SealSegment(log_id, found.sealed, sealed.rows, sealed.row_bytes, segment)
+    async def _seal(self, log_id: int, log_row: Log) -> None:
+        sealed = await trio.to_thread.run_sync(self._build, log_id, log_row)
+        segment = await self._store(sealed.writer, sealed.end, log_row.owner)
+        command = SealSegment(log_id, log_row.sealed, sealed.rows, sealed.row_bytes, segment)
         await self._do(log_id, command)
-        log.debug("segment_sealed", log=log_id, first=found.sealed, end=sealed.end, bytes=segment.size)
+        log.debug("segment_sealed", log=log_id, first=log_row.sealed, end=sealed.end, bytes=segment.size)
 
-    def _build(self, log_id: int, found: Log) -> Sealed:
+    def _build(self, log_id: int, log_row: Log) -> Sealed:
         with self._database.read() as rows:
-            return build_segment(rows, log_id, found.sealed, span_ms(found.settings))
+            return build_segment(rows, log_id, log_row.sealed, span_ms(log_row.settings))
 
     async def _store(self, writer: SegmentWriter, end: int, owner: int) -> Segment:
         content = await trio.to_thread.run_sync(b"".join, writer.parts)  # 8 MiB take some milliseconds
@@ -205,13 +205,13 @@ class LogKeeper:
         stored = await self._receiver.store(typed, owner, is_original=False)
         return writer.segment(end, stored.hash, stored.media)
 
-    async def _merge(self, log_id: int, found: Log) -> None:
+    async def _merge(self, log_id: int, log_row: Log) -> None:
         """Merge the newest segments, if they are short."""
         with self._database.read() as rows:
             segments = islice(SEGMENTS.scan(rows, log_id, reverse=True), NEWEST_SEGMENTS)
             newest = [(key.first, segment) for key, segment in segments]
-        since_ms = newest[0][1].last_ms - span_ms(found.settings) if newest else 0
-        newest = [one for one in newest if one[1].first_ms >= since_ms]
+        since_ms = newest[0][1].last_ms - span_ms(log_row.settings) if newest else 0
+        newest = [entry for entry in newest if entry[1].first_ms >= since_ms]
         count = mergeable([segment.size for _, segment in newest], FILE_BYTES_MAX)
         if count:
             await self._replace(log_id, newest[count - 1 :: -1], None)
@@ -228,13 +228,13 @@ class LogKeeper:
         if len(old) == 1 and not joiner.removed:
             return
         with self._database.read() as rows:
-            found = LOGS.get(rows, LogKey(log_id))
-        if found is None:
+            log_row = LOGS.get(rows, LogKey(log_id))
+        if log_row is None:
             return
         ends = [*(writer.first for writer in builder.writers[1:]), old[-1][1].end]
         builder.writers[-1].last_ms = old[-1][1].last_ms
         new = [
-            await self._store(writer, end, found.owner)
+            await self._store(writer, end, log_row.owner)
             for writer, end in zip(builder.writers, ends, strict=True)
         ]
         blobs = tuple(segment.blob for _, segment in old)
@@ -245,44 +245,44 @@ class LogKeeper:
 
     # --- compaction ------------------------------------------------------------------------------------
     def _has_much_new(self, log_id: int) -> bool:
-        """Whether at least half of the segments' bytes were added since the last compaction. So each record
-        is read only a few times."""
+        """Return whether at least half of the segments' bytes were added since the last compaction. So each
+        record is read only a few times."""
         with self._database.read() as rows:
-            found = LOGS.get(rows, LogKey(log_id))
-            if found is None:
+            log_row = LOGS.get(rows, LogKey(log_id))
+            if log_row is None:
                 return False
-            new = sum(segment.size for _, segment in scan_segments(rows, log_id, found.compacted))
-        return 2 * new >= found.segment_bytes
+            new = sum(segment.size for _, segment in scan_segments(rows, log_id, log_row.compacted))
+        return 2 * new >= log_row.segment_bytes
 
     async def _compact(self, log_id: int) -> None:
         """Remove the records that others have replaced, from as many new segments as the memory for their
         keys allows, and from all older ones."""
         with self._database.read() as rows:
-            found = LOGS.get(rows, LogKey(log_id))
-            if found is None:
+            log_row = LOGS.get(rows, LogKey(log_id))
+            if log_row is None:
                 return
             segments = [(key.first, _without_index(segment)) for key, segment in SEGMENTS.scan(rows, log_id)]
-        newest, below = NewestRecords(now_ms() - DELETIONS_KEPT_MS), found.compacted
+        newest, below = NewestRecords(now_ms() - DELETIONS_KEPT_MS), log_row.compacted
         for first, segment in segments:
-            if first >= found.compacted and not newest.is_full:
+            if first >= log_row.compacted and not newest.is_full:
                 data = await self._reader.load(segment)
                 await trio.to_thread.run_sync(_remember_all, newest, data)
                 below = segment.end
         group: list[Covered] = []
-        for one in [one for one in segments if one[1].end <= below]:
+        for entry in [older for older in segments if older[1].end <= below]:
             size = sum(segment.size for _, segment in group)
-            if group and (size + one[1].size > FILE_BYTES_MAX or len(group) == REPLACED_MAX):
+            if group and (size + entry[1].size > FILE_BYTES_MAX or len(group) == REPLACED_MAX):
                 await self._replace(log_id, group, newest.keeps)
                 group = []
-            group.append(one)
+            group.append(entry)
         if group:
             await self._replace(log_id, group, newest.keeps)
         await self._do(log_id, MarkCompacted(log_id, below))
 
 
 def build_segment(rows: Reader, log_id: int, first: int, longest_ms: int) -> Sealed:
-    """The next rows of a log, from the offset `first` on, as many as fit into a segment that covers at most
-    this time."""
+    """Return the next rows of a log, from the offset `first` on, as many as fit into a segment that covers at
+    most this time."""
     sizes: list[tuple[int, int]] = []  # the first offset and the bytes of each row
     builder: SegmentBuilder | None = None
     joiner: BatchJoiner | None = None

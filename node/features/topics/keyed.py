@@ -14,7 +14,7 @@ _SEED: Final = 0x9747B28C
 
 @lru_cache(maxsize=1 << 16)
 def log_of(key: bytes, logs: int) -> int:
-    """The number of the log, from 0."""
+    """Return the number of the log, from 0."""
     return (murmur2(key) & 0x7FFFFFFF) % logs
 
 

@@ -45,14 +45,14 @@ class LogCounter:
             stop = after(start)
             try:
                 with self._database.read() as rows:
-                    while (found := next(rows.scan(start, stop), None)) is not None:
-                        start = after(found[0][:_LOG_END])
-                        one = LOGS.get(rows, LogKey(int.from_bytes(found[0][3:_LOG_END], "big")))
-                        if one is not None:  # else it is being deleted
+                    while (first_row := next(rows.scan(start, stop), None)) is not None:
+                        start = after(first_row[0][:_LOG_END])
+                        log_row = LOGS.get(rows, LogKey(int.from_bytes(first_row[0][3:_LOG_END], "big")))
+                        if log_row is not None:  # else it is being deleted
                             logs += 1
-                            waiting += one.batch_bytes
-                            segments += one.segments
-                            size += one.segment_bytes
+                            waiting += log_row.batch_bytes
+                            segments += log_row.segments
+                            size += log_row.segment_bytes
             except DAMAGE as damage:  # `shard_watch` reports it, and has it repaired
                 log.debug("logs_not_counted", partition=partition, reason=str(damage))
         return LogCounts(logs, waiting, segments, size)

@@ -35,12 +35,12 @@ async def read_page(
     if until is None:
         with database.read() as rows:
             until = {number: topics.bounds(rows, topic, number).next for number in position}
-    found: list[RecordView] = []
+    records: list[RecordView] = []
     after, left = dict(position), PAGE_BYTES
     for number in position:
         while after[number] < until[number]:
-            if len(found) >= limit or left <= 0:
-                return Page(found, positions.begin_with(after, number + 1), has_more=True)
+            if len(records) >= limit or left <= 0:
+                return Page(records, positions.begin_with(after, number + 1), has_more=True)
             at = after[number]
             fetched = await topics.read(topic, number, at, viewer, max(left, BYTES_READ_MIN))
             for batch in fetched.batches:
@@ -48,12 +48,12 @@ async def read_page(
                     at = until[number]
                     break
                 left -= reader_bytes(batch)
-                at = add_views(found, number, batch, at, keys, limit)
-                if len(found) >= limit:
+                at = add_views(records, number, batch, at, keys, limit)
+                if len(records) >= limit:
                     break
             else:
                 at = max(at, fetched.next)
             if at == after[number]:  # deleted meanwhile, or not on this node yet
                 break
             after[number] = at
-    return Page(found, after, any(after[number] < until[number] for number in after))
+    return Page(records, after, any(after[number] < until[number] for number in after))

@@ -42,20 +42,20 @@ class LogReader:
     async def read(
         self, log_id: int, offset: int, bytes_max: int, measure: Measure = reader_bytes
     ) -> Fetched:
-        """Batches from `offset` on, or from the oldest one. Empty only at the end of the log. Raises Refused
-        `unavailable`."""
+        """Return batches from `offset` on, or from the oldest one. Empty only at the end of the log. Raises
+        Refused `unavailable`."""
         await trio.lowlevel.checkpoint()  # some readers go through a whole log, and need 10 ms for each page
         reason = ""
         for _ in range(ATTEMPTS):
             while True:
                 with self._database.read() as rows:
-                    found = LOGS.get(rows, LogKey(log_id))
-                    if found is None:
+                    log_row = LOGS.get(rows, LogKey(log_id))
+                    if log_row is None:
                         return Fetched([], offset)
-                    offset = max(offset, found.first)
-                    if offset >= found.next:
+                    offset = max(offset, log_row.first)
+                    if offset >= log_row.next:
                         return Fetched([], offset)
-                    if offset >= found.sealed:
+                    if offset >= log_row.sealed:
                         return read_batches(rows, log_id, offset, bytes_max, measure)
                     covering = segment_with(rows, log_id, offset)
                 if covering is None:
@@ -82,7 +82,7 @@ class LogReader:
         return read_window(data, part, offset, bytes_max, measure)
 
     async def load(self, segment: Segment) -> bytes:
-        """All batches of a segment. Raises FileMissing."""
+        """Return all batches of a segment. Raises FileMissing."""
         return await self._read_file(segment.blob, len(HEADER), segment.size - len(HEADER))
 
     async def _read_file(self, blob: bytes, position: int, size: int) -> bytes:

@@ -23,36 +23,36 @@ class Fetched(NamedTuple):
 def read_batches(
     rows: Reader, log: int, offset: int, bytes_max: int, measure: Measure = reader_bytes
 ) -> Fetched:
-    """Batches from `offset` on: as many as `bytes_max` allows, but at least one if there is any."""
-    found, _ = _fitting((stored(*row) for row in _scan(rows, log, offset)), bytes_max, measure)
-    return Fetched(found, found[-1].first + found[-1].count if found else offset)
+    """Return batches from `offset` on: as many as `bytes_max` allows, but at least one if there is any."""
+    batches, _ = _fitting((stored(*row) for row in _scan(rows, log, offset)), bytes_max, measure)
+    return Fetched(batches, batches[-1].first + batches[-1].count if batches else offset)
 
 
 def read_window(
     data: bytes, part: Window, offset: int, bytes_max: int, measure: Measure = reader_bytes
 ) -> Fetched:
-    """The same for a part of a segment. Empty if compaction has removed its records from `offset` on. Raises
-    SegmentDamaged."""
+    """Return batches like `read_batches`, from a part of a segment. Empty if compaction has removed its
+    records from `offset` on. Raises SegmentDamaged."""
     reaching = dropwhile(lambda batch: not _reaches(batch, offset), decode_batches(data))
-    found, following = _fitting(reaching, bytes_max, measure)
-    return Fetched(found, part.next if following is None else following)
+    batches, following = _fitting(reaching, bytes_max, measure)
+    return Fetched(batches, part.next if following is None else following)
 
 
 def _fitting(batches: Iterable[Stored], bytes_max: int, measure: Measure) -> tuple[list[Stored], int | None]:
-    """The first batches, and the offset of the next one if there is no room for it."""
-    found: list[Stored] = []
+    """Return the first batches, and the offset of the next one if there is no room for it."""
+    fitting: list[Stored] = []
     size = 0
     for batch in batches:
         size += measure(batch)
-        if found and size > bytes_max:
-            return found, batch.first
-        found.append(batch)
-    return found, None
+        if fitting and size > bytes_max:
+            return fitting, batch.first
+        fitting.append(batch)
+    return fitting, None
 
 
 def _reaches(batch: Stored, offset: int) -> bool:
-    """Whether the batch has a record with this offset or a later one. It may not, if compaction has removed
-    the records that followed."""
+    """Return whether the batch has a record with this offset or a later one. It may not, if compaction has
+    removed the records that followed."""
     if batch.format & ~DEFLATED != SPARSE:
         return offset < batch.first + batch.count
     return any(number >= offset for number, _ in decode(batch))
@@ -63,8 +63,8 @@ def stored(key: BatchKey, batch: Batch) -> Stored:
 
 
 def _scan(rows: Reader, log: int, offset: int) -> Iterator[tuple[BatchKey, Batch]]:
-    """The batches from the one with this offset on. Most readers ask for the beginning of a batch, which
-    needs no search."""
+    """Yield the batches from the one with this offset on. Most readers ask for the beginning of a batch,
+    which needs no search."""
     following = BATCHES.scan(rows, log, beyond=BatchKey(log, offset - 1) if offset else None)
     first = next(following, None)
     if first is None or first[0].first != offset:
@@ -77,37 +77,37 @@ def _scan(rows: Reader, log: int, offset: int) -> Iterator[tuple[BatchKey, Batch
 
 
 def offset_at(rows: Reader, log: int, first: int, end: int, at_ms: int) -> int:
-    """The first offset of the batch that was appended at this time or later, between two offsets; `end` if
-    there is none. Searches in halves, because times never go back."""
+    """Return the first offset of the batch that was appended at this time or later, between two offsets;
+    `end` if there is none. Searches in halves, because times never go back."""
     while first < end:
         middle = (first + end) // 2
-        found = next(BATCHES.scan(rows, log, beyond=BatchKey(log, middle + 1), reverse=True), None)
-        if found is not None and found[1].at_ms >= at_ms:
-            end = min(found[0].first, middle)
+        row = next(BATCHES.scan(rows, log, beyond=BatchKey(log, middle + 1), reverse=True), None)
+        if row is not None and row[1].at_ms >= at_ms:
+            end = min(row[0].first, middle)
         else:
-            first = max(found[0].first + found[1].count, middle + 1) if found else middle + 1
+            first = max(row[0].first + row[1].count, middle + 1) if row else middle + 1
     return end
 
 
 def segment_with(rows: Reader, log: int, offset: int) -> tuple[int, Segment] | None:
-    """The segment that covers an offset, after its first offset."""
-    found = next(SEGMENTS.scan(rows, log, beyond=SegmentKey(log, offset + 1), reverse=True), None)
-    return (found[0].first, found[1]) if found is not None and offset < found[1].end else None
+    """Return the segment that covers an offset, after its first offset."""
+    row = next(SEGMENTS.scan(rows, log, beyond=SegmentKey(log, offset + 1), reverse=True), None)
+    return (row[0].first, row[1]) if row is not None and offset < row[1].end else None
 
 
 def offset_since_time(rows: Reader, log_id: int, log: Log, at_ms: int) -> int:
     """Like `offset_at`, for all records of a log. Short batches are joined in segments, so a few older
     records may come first there."""
-    found: tuple[int, Segment] | None = None
+    earliest: tuple[int, Segment] | None = None
     first, end = log.first, log.sealed
     while first < end:
         covering = segment_with(rows, log_id, (first + end) // 2)
         if covering is None:  # its rows are damaged or missing, which reading reports
             break
         if covering[1].last_ms >= at_ms:
-            found, end = covering, covering[0]
+            earliest, end = covering, covering[0]
         else:
             first = covering[1].end
-    if found is not None:
-        return offset_since(*found, at_ms)
+    if earliest is not None:
+        return offset_since(*earliest, at_ms)
     return offset_at(rows, log_id, log.sealed, log.next, at_ms)

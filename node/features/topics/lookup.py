@@ -12,8 +12,8 @@ from storage.rows import Reader
 
 
 async def find_topic(node: Node, name: str, viewer: int, *, writes: bool = False) -> TopicInfo:
-    """A topic that the viewer may read, or with `writes` read or write. Raises Refused `not_found`, but only
-    after a look at the newest data: other nodes may just have created it."""
+    """Return a topic that the viewer may read, or with `writes` read or write. Raises Refused `not_found`,
+    but only after a look at the newest data: other nodes may just have created it."""
     for is_last in (False, True):
         try:
             with node.database.read() as rows:
@@ -26,16 +26,16 @@ async def find_topic(node: Node, name: str, viewer: int, *, writes: bool = False
 
 
 def own_group(rows: Reader, topic: TopicInfo, viewer: int, name: str) -> tuple[int, Group]:
-    """The viewer's group with this name: one of this topic, or one of Kafka's, which read several. Raises
-    Problem not_found."""
-    found = find_group(rows, viewer, id_of(topic), name) or find_group(rows, viewer, 0, name)
-    if found is None:
+    """Return the viewer's group with this name: one of this topic, or one of Kafka's, which read several.
+    Raises Problem not_found."""
+    group = find_group(rows, viewer, id_of(topic), name) or find_group(rows, viewer, 0, name)
+    if group is None:
         raise Problem("not_found", f"you have no group {name[:100]} of the topic {topic.name}")
-    return found
+    return group
 
 
 def find_member(node: Node, topic: TopicInfo, viewer: int, group: str, member: str) -> tuple[int, int]:
-    """The id of the group, and the number of its member. Raises Problem not_found, conflict."""
+    """Return the id of the group, and the number of its member. Raises Problem not_found, conflict."""
     with node.database.read() as rows:
         group_id, _ = own_group(rows, topic, viewer, group)
     of, _, number = member.partition("-")

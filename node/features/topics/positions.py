@@ -36,7 +36,7 @@ def decode(text: str, partitions: int) -> Position:
 
 
 def pack(position: Mapping[int, int], partitions: int) -> list[int]:
-    """The first partition, then the offset of each one in the order of their numbers."""
+    """Return the first partition, then the offset of each one in the order of their numbers."""
     return [next(iter(position), 0), *(position.get(number, _NOT_READ) for number in range(partitions))]
 
 
@@ -44,12 +44,13 @@ def unpack(numbers: Sequence[int], partitions: int) -> Position:
     """Raises ValueError for numbers of another topic."""
     if len(numbers) != partitions + 1:
         raise ValueError(f"{len(numbers) - 1} offsets for {partitions} partitions")
-    found = {number: offset for number, offset in enumerate(numbers[1:]) if offset != _NOT_READ}
-    return begin_with(found, numbers[0])
+    position = {number: offset for number, offset in enumerate(numbers[1:]) if offset != _NOT_READ}
+    return begin_with(position, numbers[0])
 
 
 def begin_with(position: Mapping[int, int], first: int) -> Position:
-    """The same position, so that the next page begins with the partition `first`, or the one after it."""
+    """Return the same position, so that the next page begins with the partition `first`, or the one after
+    it."""
     return {number: position[number] for number in _in_turn(position, first)}
 
 

@@ -99,13 +99,13 @@ class QueueTaker:
                         return_ms = next_return_ms(rows, order.group)
                     is_due = return_ms is not None and return_ms <= now_ms()
                     # A request that is repeated gets the records that it already has.
-                    found = None
+                    claimed = None
                     if new or is_due or (is_first and retry is not None):
-                        found = await self._propose(order, runs(new), retry, f"take/{step}")
+                        claimed = await self._propose(order, runs(new), retry, f"take/{step}")
                 is_first = False
-                if found is not None:
+                if claimed is not None:
                     step += 1
-                    if work := await self._read(topic, order, found, new):
+                    if work := await self._read(topic, order, claimed, new):
                         return work
                     continue  # all of them were deleted from the topic, or have failed too often
                 if trio.current_time() >= deadline or stopping.is_set():
@@ -123,8 +123,8 @@ class QueueTaker:
     async def _find_new(
         self, topic: TopicInfo, order: Order, turn: _Turn
     ) -> tuple[dict[Place, RecordView], bool]:
-        """The next records that nobody has taken yet. If there are none, the second value says whether to
-        search on."""
+        """Return the next records that nobody has taken yet. If there are none, the second value says whether
+        to search on."""
         first, position = next(self._first), Position()
         with self._database.read() as rows:
             self._topics.check_again(rows, topic, order.user, order.session)
@@ -140,7 +140,7 @@ class QueueTaker:
                 self._topics, self._database, topic, order.user, position, limit=order.most
             )
             if page.records:
-                return {(one.partition, one.offset): one for one in page.records}, True
+                return {(view.partition, view.offset): view for view in page.records}, True
             turn.searched |= page.position
             if not page.has_more or page.position == position:
                 return {}, False
@@ -150,7 +150,7 @@ class QueueTaker:
     async def _propose(
         self, order: Order, available: tuple[Available, ...], retry: Retry | None, step: str
     ) -> tuple[Taken, ...] | None:
-        """None if there was nothing to take."""
+        """Return the records that were taken, or None if there was nothing to take."""
         home = partition_of(order.group)
         command = TakeRecords(
             order.user, order.group, order.most, order.hold_ms, order.attempts_max, available
@@ -170,60 +170,70 @@ class QueueTaker:
     async def _read(
         self, topic: TopicInfo, order: Order, taken: Sequence[Taken], new: Mapping[Place, RecordView]
     ) -> list[Work]:
-        """The content of the records. Those that do not exist any more are done, and those that would make
-        the response too large are returned to the queue."""
-        others = [one for one in taken if (one.log, one.offset) not in new]
+        """Return the content of the records. Those that do not exist any more are done, and those that would
+        make the response too large are returned to the queue."""
+        others = [record for record in taken if (record.log, record.offset) not in new]
         read, unread = await self._contents(topic, order.user, others)
-        found = {**new, **read}
-        gone = [one for one in taken if (one.log, one.offset) not in found and one not in unread]
+        contents = {**new, **read}
+        gone = [
+            record for record in taken if (record.log, record.offset) not in contents and record not in unread
+        ]
         for records, result in ((gone, DONE), (unread, RELEASE)):
             if records:
-                held = tuple(Held(one.log, one.offset, one.at_ms) for one in records)
+                held = tuple(Held(record.log, record.offset, record.at_ms) for record in records)
                 command = FinishRecords(order.user, order.group, held, result)
                 await self._database.do(partition_of(order.group), command, tuple[Held, ...], grows=False)
-        return [Work(one, found[one.log, one.offset]) for one in taken if (one.log, one.offset) in found]
+        return [
+            Work(record, contents[record.log, record.offset])
+            for record in taken
+            if (record.log, record.offset) in contents
+        ]
 
     async def _contents(
         self, topic: TopicInfo, viewer: int, taken: Iterable[Taken]
     ) -> tuple[Mapping[Place, RecordView], list[Taken]]:
-        """The records by partition and offset, and those for which there was no room."""
-        found: dict[Place, RecordView] = {}
+        """Return the records by partition and offset, and those for which there was no room."""
+        contents: dict[Place, RecordView] = {}
         unread: list[Taken] = []
         left = PAGE_BYTES
-        in_order = sorted(taken, key=lambda one: (one.log, one.offset))
-        for log, group in groupby(in_order, key=lambda one: one.log):
+        in_order = sorted(taken, key=lambda record: (record.log, record.offset))
+        for log, group in groupby(in_order, key=lambda record: record.log):
             with self._database.read() as rows:
                 _, end = self._topics.bounds(rows, topic, log)
             every = list(group)
-            wanted = [one for one in every if one.offset < end]
-            unread += every[len(wanted) :]  # another node had them first
-            while wanted:
-                if found and left <= 0:
-                    unread += wanted
+            pending = [record for record in every if record.offset < end]
+            unread += every[len(pending) :]  # another node had them first
+            while pending:
+                if contents and left <= 0:
+                    unread += pending
                     break
-                first = wanted[0].offset
+                first = pending[0].offset
                 fetched = await self._topics.read(topic, log, first, viewer, READ_BYTES)
                 after = first + 1
                 for batch in fetched.batches:
-                    inside = [one.offset for one in wanted if first <= one.offset < batch.first + batch.count]
+                    inside = [
+                        record.offset
+                        for record in pending
+                        if first <= record.offset < batch.first + batch.count
+                    ]
                     if not inside:
                         continue
                     views: list[RecordView] = []
                     add_views(views, log, batch, inside[0], None, inside[-1] - inside[0] + 1)
-                    found |= {(log, view.offset): view for view in views if view.offset in inside}
+                    contents |= {(log, view.offset): view for view in views if view.offset in inside}
                     left -= reader_bytes(batch) * len(inside) // max(1, batch.count)
                     first = batch.first + batch.count
                 after = max(after, fetched.next)  # what it lacks up to there does not exist any more
-                wanted = [one for one in wanted if one.offset >= after]
-        return found, unread
+                pending = [record for record in pending if record.offset >= after]
+        return contents, unread
 
 
 def runs(places: Iterable[Place]) -> tuple[Available, ...]:
     """Successive offsets as one range each."""
-    found: list[Available] = []
+    ranges: list[Available] = []
     for log, offset in places:
-        if found and (found[-1].log, found[-1].next) == (log, offset):
-            found[-1] = Available(log, found[-1].first, offset + 1)
+        if ranges and (ranges[-1].log, ranges[-1].next) == (log, offset):
+            ranges[-1] = Available(log, ranges[-1].first, offset + 1)
         else:
-            found.append(Available(log, offset, offset + 1))
-    return tuple(found)
+            ranges.append(Available(log, offset, offset + 1))
+    return tuple(ranges)

@@ -104,8 +104,10 @@ async def take(
     )
     views = [view for _, view in work]
     shown = zip(work, hide_offsets(views) if topic.built_in else views, strict=True)
-    found = [TakenRecord(_name(node, topic, viewer, one), one.attempts, view) for (one, _), view in shown]
-    return render(TakenRecords(tuple(found)))
+    records = [
+        TakenRecord(_name(node, topic, viewer, taken), taken.attempts, view) for (taken, _), view in shown
+    ]
+    return render(TakenRecords(tuple(records)))
 
 
 async def _open_queue(caller: Caller, topic: TopicInfo, name: str, start: str) -> int:
@@ -167,8 +169,8 @@ async def _finish(
 
 
 # --- the id of a record that a worker has ----------------------------------------------------------------
-def _name(node: Node, topic: TopicInfo, viewer: int, one: Taken) -> str:
-    numbers = [one.log, one.offset, one.at_ms]
+def _name(node: Node, topic: TopicInfo, viewer: int, taken: Taken) -> str:
+    numbers = [taken.log, taken.offset, taken.at_ms]
     if topic.built_in:
         return node.cursors.seal(numbers, reader=viewer, name=f"queue/{topic.name}", now=now_s())
     return "-".join(map(str, numbers))
@@ -180,7 +182,9 @@ def _held(node: Node, topic: TopicInfo, viewer: int, text: str) -> Held:
         name = f"queue/{topic.name}"
         return Held(*node.cursors.open(text, tuple[int, int, int], reader=viewer, name=name, now=now_s()))
     numbers = text.split("-")
-    if len(numbers) != 3 or not all(one.isascii() and one.isdecimal() and len(one) < 19 for one in numbers):
+    if len(numbers) != 3 or not all(
+        part.isascii() and part.isdecimal() and len(part) < 19 for part in numbers
+    ):
         raise Problem("invalid_field", f"ids: {text!r} is not the id of a record that was taken")
     log, offset, at_ms = map(int, numbers)
     if log >= topic.logs:

@@ -171,7 +171,7 @@ async def _read(
 
 # --- what a request reads ------------------------------------------------------------------------------
 def keys_of(request: Request) -> frozenset[bytes] | None:
-    """The keys in the query; None for all. Raises Problem invalid_field."""
+    """Return the keys in the query; None for all. Raises Problem invalid_field."""
     if b"key=" not in request.query_string:
         return None
     arguments = parse_qsl(request.query_string.decode("latin-1"), keep_blank_values=True)
@@ -182,7 +182,7 @@ def keys_of(request: Request) -> frozenset[bytes] | None:
 
 
 def _numbers(topic: TopicInfo, query: ReadQuery, keys: Collection[bytes] | None) -> list[int]:
-    """The partitions to read."""
+    """Return the partitions to read."""
     if query.partition is not None:
         if query.partition >= topic.logs:
             detail = f"partition: this topic has the partitions 0 to {topic.logs - 1}"
@@ -194,8 +194,9 @@ def _numbers(topic: TopicInfo, query: ReadQuery, keys: Collection[bytes] | None)
 
 
 async def _existing(node: Node, topic: TopicInfo, position: Position) -> Position:
-    """The same position, but not after the end of a partition. There are two reasons for such a place: this
-    node lags, or the topic was deleted and made again. Then its first records would never be returned."""
+    """Return the same position, but not after the end of a partition. There are two reasons for such a place:
+    this node lags, or the topic was deleted and made again. Then its first records would never be
+    returned."""
 
     def beyond() -> Position:
         with node.database.read() as rows:

@@ -33,12 +33,12 @@ def with_cors(topic: TopicInfo, response: Response) -> Response:
 
 
 def partitions_of_topic(topic: TopicInfo, numbers: list[int]) -> list[int]:
-    """The partitions of the cluster that have these logs."""
+    """Return the partitions of the cluster that have these logs."""
     return numbers if topic.built_in else [partition_of(topic.log_id(number)) for number in numbers]
 
 
 def start_position(node: Node, topic: TopicInfo, viewer: int, numbers: list[int], text: str) -> Position:
-    """Where to begin reading these partitions. Raises Problem invalid_field, invalid_cursor."""
+    """Return where to begin reading these partitions. Raises Problem invalid_field, invalid_cursor."""
     topics, given = node.get(Topics), _parse(node, topic, viewer, text)
     with node.database.read() as rows:
         if isinstance(given, int):
@@ -52,7 +52,7 @@ def start_position(node: Node, topic: TopicInfo, viewer: int, numbers: list[int]
 
 
 def _parse(node: Node, topic: TopicInfo, viewer: int, text: str) -> Position | int:
-    """The offsets in `from`, or its time in milliseconds."""
+    """Return the offsets in `from`, or its time in milliseconds."""
     if text in (FIRST, NOW):
         return {}
     try:
@@ -69,7 +69,7 @@ def _parse(node: Node, topic: TopicInfo, viewer: int, text: str) -> Position | i
 
 
 def seal(node: Node, topic: TopicInfo, viewer: int, position: Position) -> str:
-    """The position as clients get it."""
+    """Return the position as clients get it."""
     if not topic.built_in:
         return positions.encode(position)
     numbers = positions.pack(position, topic.logs)
@@ -87,10 +87,10 @@ From = Annotated[str, Meta(min_length=1, max_length=POSITION_MAX)]
 
 
 async def offsets_from(node: Node, topic: TopicInfo, viewer: int, text: str) -> tuple[int, ...]:
-    """The offset in each partition, where there are records or will be the next ones. Raises Problem
+    """Return the offset in each partition, where there are records or will be the next ones. Raises Problem
     invalid_field, invalid_cursor."""
     numbers, is_current = list(range(topic.logs)), True
-    if not topic.built_in:  # a node that lags would start_position too early
+    if not topic.built_in:  # a node that lags would begin too early
         is_current = await node.database.catch_up(None, partitions_of_topic(topic, numbers))
     position = start_position(node, topic, viewer, numbers, text)
     if not is_current:

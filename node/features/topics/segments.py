@@ -51,7 +51,7 @@ class SegmentWriter:
         self._positions: list[int] = []
 
     def has_room(self, size: int) -> bool:
-        """Whether a batch with `size` bytes still fits."""
+        """Return whether a batch with `size` bytes still fits."""
         return self.size + HEAD_BYTES + size <= FILE_BYTES_MAX
 
     def add(self, batch: Stored) -> None:
@@ -66,7 +66,7 @@ class SegmentWriter:
         self.size += HEAD_BYTES + len(batch.data)
 
     def segment(self, end: int, blob: bytes, reference: int) -> Segment:
-        """The row, after the file was stored."""
+        """Return the row, after the file was stored."""
         return Segment(
             end,
             self.first_ms,
@@ -106,8 +106,8 @@ class Window(NamedTuple):
 
 
 def window(first: int, segment: Segment, offset: int, bytes_max: int) -> Window | None:
-    """The batches from `offset` on: as many as `bytes_max` allows, but at least one. None if the segment has
-    no more. `first` is its first offset."""
+    """Return the batches from `offset` on: as many as `bytes_max` allows, but at least one. None if the
+    segment has no more. `first` is its first offset."""
     offsets = list(accumulate(segment.offsets, initial=first))[1:]
     if not offsets:
         return None
@@ -119,14 +119,15 @@ def window(first: int, segment: Segment, offset: int, bytes_max: int) -> Window 
 
 
 def offset_since(first: int, segment: Segment, at_ms: int) -> int:
-    """The first offset of the batch that was appended at this time or later; the end if there is none."""
+    """Return the first offset of the batch that was appended at this time or later; the end if there is
+    none."""
     times = list(accumulate(segment.times, initial=segment.first_ms))[1:]
     number = bisect_left(times, at_ms)
     return first + sum(segment.offsets[: number + 1]) if number < len(times) else segment.end
 
 
 def decode_batches(data: bytes) -> Iterator[Stored]:
-    """The batches of a window, or of a whole file without its header. Raises SegmentDamaged."""
+    """Yield the batches of a window, or of a whole file without its header. Raises SegmentDamaged."""
     at, end = 0, len(data)
     while at < end:
         start = at + HEAD_BYTES

@@ -16,7 +16,7 @@ import trio
 
 from cluster.clock import now_ms
 from cluster.partition.commands import Refused
-from node.features.topics import log_reads as log_rows
+from node.features.topics import log_reads
 from node.features.topics.batches import KAFKA, PACKED, compress, reader_bytes
 from node.features.topics.log_counts import LogCounter
 from node.features.topics.log_reader import LogReader
@@ -107,20 +107,20 @@ class Topics:
         self._partition_of_name = partition_of_name
 
     def home(self, name: str) -> int:
-        """The partition of the topic with this name."""
+        """Return the partition of the topic with this name."""
         return self._partition_of_name(name)
 
     def find(self, rows: Reader, name: str, viewer: int, *, writes: bool = False) -> TopicInfo:
-        """A topic that the viewer may read, or with `writes` read or write. Raises Refused `not_found`, also
-        if the owner is suspended, or if one of the two blocks the other."""
+        """Return a topic that the viewer may read, or with `writes` read or write. Raises Refused
+        `not_found`, also if the owner is suspended, or if one of the two blocks the other."""
         if built_in := self.built_in.get(name):
             if may_read(built_in.settings, built_in.owner, viewer):
                 return built_in
             raise topic_not_found(name)
-        found = find_topic(rows, self.home(name), name)
-        if found is None:
+        named = find_topic(rows, self.home(name), name)
+        if named is None:
             raise topic_not_found(name)
-        topic_id, topic = found
+        topic_id, topic = named
         is_permitted = may_read(topic.settings, topic.owner, viewer) or (
             writes and may_write(topic.settings, topic.owner, viewer)
         )
@@ -212,12 +212,12 @@ class Topics:
         return {number: self.bounds(rows, topic, number) for number in range(topic.logs)}
 
     def offset_at(self, rows: Reader, topic: TopicInfo, number: int, at_ms: int) -> int:
-        """The offset from which on the records were appended at this time or later."""
+        """Return the offset from which on the records were appended at this time or later."""
         if topic.built_in:
             return topic.built_in.offset_at(rows, number, at_ms)
         log_id = topic.log_id(number)
         log = LOGS.get(rows, LogKey(log_id))
-        return log_rows.offset_since_time(rows, log_id, log, at_ms) if log else 0
+        return log_reads.offset_since_time(rows, log_id, log, at_ms) if log else 0
 
     async def read(
         self,
@@ -228,9 +228,9 @@ class Topics:
         bytes_max: int = PAGE_BYTES,
         measure: Measure = reader_bytes,
     ) -> Fetched:
-        """Batches of a log from `offset` on, or from the oldest that exists. Empty at the end. The caller has
-        checked with `find` that the viewer may read the topic. Raises Refused `unavailable` if no node can
-        supply older records now. `measure`: what counts towards `bytes_max`."""
+        """Return batches of a log from `offset` on, or from the oldest that exists. Empty at the end. The
+        caller has checked with `find` that the viewer may read the topic. Raises Refused `unavailable` if no
+        node can supply older records now. `measure`: what counts towards `bytes_max`."""
         if topic.built_in:
             return await topic.built_in.read(number, offset, viewer, bytes_max)
         return await self.logs.read(topic.log_id(number), offset, bytes_max, measure)

@@ -101,18 +101,20 @@ class SharedAppends:
             if len(group) == 1:
                 group[0].result = await self._append(group[0].command)
             else:
-                done = await self._append_group(AppendBatches(log, tuple(one.command for one in group)))
-                for one, outcome in zip(group, done.result, strict=True):
+                done = await self._append_group(
+                    AppendBatches(log, tuple(waiting.command for waiting in group))
+                )
+                for queued, outcome in zip(group, done.result, strict=True):
                     if outcome.appended is None:
-                        one.error = Refused(outcome.code, outcome.detail)
+                        queued.error = Refused(outcome.code, outcome.detail)
                     else:
-                        one.result = CommandResult(outcome.appended, done.partition, done.index, (), ())
+                        queued.result = CommandResult(outcome.appended, done.partition, done.index, (), ())
         except Exception as error:  # noqa: BLE001 - the writers get it
-            for one in group:
-                one.error = error
+            for queued in group:
+                queued.error = error
         finally:
-            for one in group:
-                if one.result is None and one.error is None:
-                    one.error = Overloaded("the node is stopping")
-                one.done.set()
+            for queued in group:
+                if queued.result is None and queued.error is None:
+                    queued.error = Overloaded("the node is stopping")
+                queued.done.set()
             self._continue(log)

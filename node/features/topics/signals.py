@@ -79,9 +79,9 @@ class AppendSignals:
 
     @contextmanager
     def expect(self, logs: Iterable[int]) -> Iterator[trio.Event]:
-        """An event that is set once records are appended to one of the logs. Begin this before reading them,
-        so that no append is missed. The id of a group stands for changes
-        of its members, and for records that are back in a queue."""
+        """Yield an event that is set once records are appended to one of the logs. Begin this before reading
+        them, so that no append is missed. The id of a group stands for changes of its members, and for
+        records that are back in a queue."""
         event = trio.Event()
         with self._calling(dict.fromkeys(logs, event.set)):
             yield event

@@ -67,7 +67,7 @@ class TopicReader:
         self.feed.ended(self, reason)
 
     def at(self, position: Position) -> Position:
-        """The part of a position that this reader needs."""
+        """Return the part of a position that this reader needs."""
         return {number: position[number] for number in self.position}
 
 
@@ -141,7 +141,7 @@ class TopicStreams:
         return self._by_client.get(who, 0) < STREAMS_PER_CLIENT_MAX
 
     def _site_readers(self) -> list[str]:
-        """Who reads topics of the site, once for each stream."""
+        """Return who reads topics of the site, once for each stream."""
         return [reader.who for reader in self._all() if reader.feed.topic.built_in]
 
     def _all(self) -> list[TopicReader]:

@@ -38,7 +38,7 @@ _NO_HEADERS: Final[dict[str, str]] = {}
 
 
 def add_views(
-    found: list[RecordView],
+    views: list[RecordView],
     partition: int,
     batch: Stored,
     offset: int,
@@ -49,7 +49,7 @@ def add_views(
     Returns the offset at which to continue."""
     after = max(offset, batch.first + batch.count)
     appended_at = _time(batch.at_ms)
-    add, room, at = found.append, limit - len(found), 0
+    add, room, at = views.append, limit - len(views), 0
     try:
         for at, record in decode(batch):
             if at < offset or (keys is not None and record.key not in keys):
@@ -76,14 +76,14 @@ def add_views(
 
 
 def hide_offsets(records: list[RecordView]) -> list[RecordView]:
-    """The records of a topic of the site, whose offsets would tell how much happens there."""
-    return [msgspec.structs.replace(one, offset=HIDDEN) for one in records]
+    """Return the records of a topic of the site, whose offsets would tell how much happens there."""
+    return [msgspec.structs.replace(record, offset=HIDDEN) for record in records]
 
 
 def _view_bytes(
     partition: int, offset: int, key: bytes | None, value: bytes | None, headers: dict[str, str], time: str
 ) -> RecordView:
-    """A record whose key is no text, or whose value is no JSON."""
+    """Return a record whose key is no text, or whose value is no JSON."""
     name = None if key is None else _as_text(key)
     shown = NULL if value is None else _as_json(value)
     return RecordView(

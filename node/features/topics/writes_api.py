@@ -119,8 +119,8 @@ async def write_records(
             raise Problem(error.code, error.detail, {"Retry-After": FULL_RETRY_AFTER_S}) from None
     _add_tokens(request, done)
     appended = [
-        AppendedRecords(number, one.result.first, one.result.first + len(records) - 1)
-        for (number, records), one in zip(batches.items(), done, strict=True)
+        AppendedRecords(number, batch.result.first, batch.result.first + len(records) - 1)
+        for (number, records), batch in zip(batches.items(), done, strict=True)
     ]
     return render(WrittenRecords(tuple(appended)), 201)
 
@@ -132,17 +132,17 @@ def _by_partition(topic: TopicInfo, body: NewRecords, retry: Retry | None) -> di
         raise Problem("invalid_field", f"partition: this topic has the partitions 0 to {logs - 1}")
     # A retry must choose the same partition.
     unkeyed = (int.from_bytes(retry.base[:4], "big") if retry else next(_turns)) % logs
-    found: dict[int, list[Record]] = {}
+    batches: dict[int, list[Record]] = {}
     for place, new in enumerate(body.records):
         record = _record(new, place)
         if fixed is not None:
             number = fixed
         else:
             number = unkeyed if record.key is None else log_of(record.key, logs)
-        found.setdefault(number, []).append(record)
-    if body.expected_last is not None and len(found) > 1:
+        batches.setdefault(number, []).append(record)
+    if body.expected_last is not None and len(batches) > 1:
         raise Problem("invalid_field", "expected_last: these records belong to several partitions")
-    return found
+    return batches
 
 
 def _record(new: NewRecord, place: int) -> Record:
@@ -175,6 +175,6 @@ def _encode(number: int, records: list[Record]) -> bytes:
 def _add_tokens(request: Request, done: Sequence[CommandResult[Appended]]) -> None:
     """Send the tokens of all commands as one."""
     token = request.header("heliograph-token") or done[0].token
-    for one in done:
-        token = join_tokens(one.token, token)
+    for batch in done:
+        token = join_tokens(batch.token, token)
     request.answer_headers[TOKEN_HEADER] = token

@@ -33,10 +33,10 @@ TEST: Final = "test"  # the type of a test message
 
 def find_webhook(rows: Reader, user: int, hook: int) -> Webhook:
     """Raises Problem not_found."""
-    found = commands.find(rows, user, hook)
-    if found is None:
+    webhook = commands.find(rows, user, hook)
+    if webhook is None:
         raise Problem("not_found", f"you have no webhook {hook}")
-    return found
+    return webhook
 
 
 async def create_webhook(

@@ -216,23 +216,23 @@ def delete_webhook(apply: Apply, command: DeleteWebhook) -> None:
 
 
 def _own(apply: Apply, owner: int, hook: int) -> Webhook:
-    found = WEBHOOKS.get(apply, WebhookKey(apply.partition, owner, hook))
-    if found is None:
+    webhook = WEBHOOKS.get(apply, WebhookKey(apply.partition, owner, hook))
+    if webhook is None:
         raise Refused("not_found", f"you have no webhook {hook}")
-    return found
+    return webhook
 
 
 def _put(apply: Apply, owner: int, hook: int, after: Webhook) -> None:
     WEBHOOKS.put(apply, WebhookKey(apply.partition, owner, hook), replace(after, changes=after.changes + 1))
 
 
-def delete_webhooks_piece(apply: Apply, owner: int, most: int) -> bool:
-    """Delete up to `most` webhooks of an account that is being deleted. Returns whether there were none, so
+def delete_webhooks_piece(apply: Apply, owner: int, limit: int) -> bool:
+    """Delete up to `limit` webhooks of an account that is being deleted. Returns whether there were none, so
     that this apply has room for something else."""
-    found = [key.hook for key, _ in islice(WEBHOOKS.scan(apply, apply.partition, owner), most)]
-    for hook in found:
+    hooks = [key.hook for key, _ in islice(WEBHOOKS.scan(apply, apply.partition, owner), limit)]
+    for hook in hooks:
         delete_rows(apply, owner, hook)
-    return not found
+    return not hooks
 
 
 # --- what the delivering node does ---------------------------------------------------------------------
@@ -251,9 +251,9 @@ def save_deliveries(apply: Apply, command: SaveDeliveries) -> bool:
             UNDELIVERED.delete(apply, place)
     for log, offset, waiting in command.put:
         UNDELIVERED.put(apply, UndeliveredKey(partition, hook, log, offset), waiting)
-    for one in command.given_up:
-        work = DeliverAgain(owner, hook, one.log, one.offset, one.key)
-        apply.give_up(encode(work), "unavailable", f"webhook {hook}: {one.reason[:REASON_MAX]}")
+    for letter in command.given_up:
+        work = DeliverAgain(owner, hook, letter.log, letter.offset, letter.key)
+        apply.give_up(encode(work), "unavailable", f"webhook {hook}: {letter.reason[:REASON_MAX]}")
     letters = before.letters + len(command.given_up)
     state = replace(command.state, saves=before.saves + 1, letters=letters)
     WEBHOOK_STATES.put(apply, key, state)
@@ -279,10 +279,10 @@ def deliver_again(apply: Apply, work: DeliverAgain) -> None:
 
 def forget_undelivered(apply: Apply, work: ForgetUndelivered) -> ForgetUndelivered | None:
     scan = UNDELIVERED.scan(apply, apply.partition, work.hook)
-    found = [key for key, _ in islice(scan, SAVED_MAX)]
-    for key in found:
+    keys = [key for key, _ in islice(scan, SAVED_MAX)]
+    for key in keys:
         UNDELIVERED.delete(apply, key)
-    return work if len(found) == SAVED_MAX else None
+    return work if len(keys) == SAVED_MAX else None
 
 
 # --- reads ---------------------------------------------------------------------------------------------
@@ -295,8 +295,8 @@ def state_of(rows: Reader, owner: int, hook: int) -> WebhookState | None:
 
 
 def results_of(rows: Reader, owner: int, hook: int) -> tuple[Result, ...]:
-    found = WEBHOOK_RESULTS.get(rows, WebhookResultsKey(partition_of(owner), owner, hook))
-    return found.results if found else ()
+    row = WEBHOOK_RESULTS.get(rows, WebhookResultsKey(partition_of(owner), owner, hook))
+    return row.results if row else ()
 
 
 def undelivered_of(rows: Reader, owner: int, hook: int) -> list[tuple[int, int, Undelivered]]:

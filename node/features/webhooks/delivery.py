@@ -133,7 +133,7 @@ class Delivery:
         return True
 
     def _look_up(self) -> TopicInfo | None:
-        """None if the owner may not read it any more, or if it does not exist."""
+        """Return the topic, or None if the owner may not read it any more, or if it does not exist."""
         with self._database.read() as rows:
             owner = USERS.get(rows, UserKey(self.owner))
             if owner is None or owner.state != "active":
@@ -146,7 +146,7 @@ class Delivery:
                 return None
 
     def _is_new(self, topic: TopicInfo) -> bool:
-        """Whether the topic was deleted and made again."""
+        """Return whether the topic was deleted and made again."""
         return topic.id != self._topic_id or topic.logs != len(self._schedule.next)
 
     def _follow(self, topic: TopicInfo) -> bool:
@@ -173,13 +173,13 @@ class Delivery:
         if topic.built_in is None:
             with self._database.read() as rows:
                 ends = [self._topics.bounds(rows, topic, number).next for number in range(topic.logs)]
-        found = [number for number, end in enumerate(ends) if end > positions[number]]
-        if topic.built_in and not found:
+        numbers = [number for number, end in enumerate(ends) if end > positions[number]]
+        if topic.built_in and not numbers:
             kinds = types_in(topic.name)
             self._kinds = kinds & set(self._webhook.types) if self._webhook.types else kinds
             self._is_watching = True
             self._watch.join(self)
-        return found
+        return numbers
 
     def note(self, partition: int, offset: int, kind: str) -> None:
         """Called by the watch."""
@@ -238,7 +238,7 @@ class Delivery:
         schedule.next[number] = max(schedule.next[number], fetched.next)
 
     async def _find(self, topic: TopicInfo, place: Place) -> _Fresh | None:
-        """The record at a place, as its owner may see it now."""
+        """Return the record at a place, as its owner may see it now."""
         fresh = self._fresh.pop(place, None)
         if fresh is not None:
             self._fresh_bytes -= len(fresh.record.value or b"")
@@ -255,22 +255,22 @@ class Delivery:
     async def _deliver(self, topic: TopicInfo, place: Place) -> None:
         schedule = self._schedule
         try:
-            found = await self._find(topic, place)
+            fresh = await self._find(topic, place)
         except UNREADABLE as error:
             schedule.postpone(place, now_ms())
             log.info("webhook_record_unreadable", hook=self._hook, reason=str(error))
-            found = None
+            fresh = None
         else:
-            if found is None:
+            if fresh is None:
                 schedule.drop(place)
-        if found is not None:
-            await self._send(topic, place, found)
+        if fresh is not None:
+            await self._send(topic, place, fresh)
         self._is_dirty = True
         self._wake.set()
 
-    async def _send(self, topic: TopicInfo, place: Place, found: _Fresh) -> None:
+    async def _send(self, topic: TopicInfo, place: Place, fresh: _Fresh) -> None:
         id = message_id(self._sender.key, self._hook, topic.id, *place)
-        body = body_of(topic.name, found.record, found.appended_ms)
+        body = body_of(topic.name, fresh.record, fresh.appended_ms)
         outcome = await self._sender.send(self.owner, self._webhook, id, body)
         now, word = now_ms(), "delivered"
         if outcome.is_delivered:
@@ -281,13 +281,13 @@ class Delivery:
             if outcome.status == HTTP_GONE:
                 self._schedule.pause(GONE)
         reason = outcome.reason[:REASON_MAX]
-        result = Result(now, id, type_of(found.record), word, outcome.status, reason, outcome.took_ms)
+        result = Result(now, id, type_of(fresh.record), word, outcome.status, reason, outcome.took_ms)
         self._results.appendleft(result)
         self._sender.counts[word] += 1
 
     # --- saving ----------------------------------------------------------------------------------------
     def _save_at(self) -> float:
-        """When the progress has to be saved, Unix ms."""
+        """Return when the progress has to be saved, Unix ms."""
         if self._is_dirty:
             return self._saved_ms + SAVE_MS if self._schedule.is_sending else 0
         return self._saved_ms + IDLE_SAVE_MS

@@ -12,14 +12,14 @@ from storage.rows import Reader
 @section("webhooks", WEBHOOKS, own=True)
 def webhooks_made(rows: Reader, user: int) -> Iterator[Any]:
     """Without their secrets."""
-    for _, one in webhooks_of(rows, user):
+    for _, webhook in webhooks_of(rows, user):
         yield {
-            "url": one.url,
-            "topic": one.topic,
-            "types": one.types,
-            "keys": one.keys,
-            "description": one.description,
-            "made_at": rfc3339(one.made_ms),
+            "url": webhook.url,
+            "topic": webhook.topic,
+            "types": webhook.types,
+            "keys": webhook.keys,
+            "description": webhook.description,
+            "made_at": rfc3339(webhook.made_ms),
         }
 
 

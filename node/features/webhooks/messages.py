@@ -28,8 +28,8 @@ class Body(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 def type_of(record: Record) -> str:
-    found = dict(record.headers).get(TYPE)
-    return found.decode("utf-8", "replace") if found else NO_TYPE
+    header = dict(record.headers).get(TYPE)
+    return header.decode("utf-8", "replace") if header else NO_TYPE
 
 
 def key_of(record: Record) -> str:
@@ -49,7 +49,7 @@ def order_of(record: Record) -> int:
 
 
 def message_id(key: bytes, hook: int, topic: int, log: int, offset: int) -> str:
-    """The id of a message, the same for each attempt. Nobody can tell the offset from it."""
+    """Return the id of a message, the same for each attempt. Nobody can tell the offset from it."""
     return "msg_" + blake3(b"%d/%d/%d/%d" % (hook, topic, log, offset), key=key).hexdigest(12)
 
 

@@ -44,9 +44,9 @@ def webhooks_page(node: Node, web: Web, request: Request) -> Response:
 
 def _list(node: Node, web: Web, request: Request, fields: dict[str, str], error: str = "") -> Response:
     with node.database.read() as rows:
-        found = own_webhooks(rows, request.viewer)
+        webhooks = own_webhooks(rows, request.viewer)
     return web.page(
-        request, "webhooks.html", 422 if error else 200, found=found, fields=fields, error=error,
+        request, "webhooks.html", 422 if error else 200, found=webhooks, fields=fields, error=error,
         states=STATES, topic=NETWORK,
     )  # fmt: skip
 
@@ -54,13 +54,13 @@ def _list(node: Node, web: Web, request: Request, fields: dict[str, str], error:
 @routes.add("POST", PAGE, "Make a webhook")
 async def make_webhook(node: Node, web: Web, request: Request, caller: Caller) -> Response:
     fields, t = await web.session_form(request, *STALE), web.words(request)
-    wanted = {
+    values = {
         "url": fields.get("url", "").strip(),
         "topic": fields.get("topic", "").strip() or NETWORK,
         "types": [name.strip() for name in fields.get("types", "").split(",") if name.strip()],
     }
     try:
-        new = msgspec.convert(wanted, NewWebhook)
+        new = msgspec.convert(values, NewWebhook)
         hook = await actions.create_webhook(caller, new.url, new.topic, types=new.types)
     except (msgspec.ValidationError, Problem):
         return _list(node, web, request, fields, t("webhook_wrong"))
@@ -68,8 +68,8 @@ async def make_webhook(node: Node, web: Web, request: Request, caller: Caller) -
         if refusal.code not in PROBLEMS:
             raise
         return _list(node, web, request, fields, t(PROBLEMS[refusal.code]))
-    made = webhook_with_secret(node, request.viewer, hook)
-    return private_page(web, request, "webhook_secret.html", made=made)
+    created = webhook_with_secret(node, request.viewer, hook)
+    return private_page(web, request, "webhook_secret.html", made=created)
 
 
 @routes.add("GET", f"{PAGE}/<id:webhook_id>", "A webhook with the latest attempts")
@@ -82,8 +82,8 @@ def _details(
 ) -> Response:
     """Raises Problem not_found."""
     with node.database.read() as rows:
-        found = webhook_with_attempts(rows, request.viewer, hook)
-    return web.page(request, "webhook.html", one=found, tested=tested, states=STATES, outcomes=OUTCOMES)
+        webhook = webhook_with_attempts(rows, request.viewer, hook)
+    return web.page(request, "webhook.html", one=webhook, tested=tested, states=STATES, outcomes=OUTCOMES)
 
 
 @routes.add("POST", f"{PAGE}/<id:webhook_id>", "Test, pause, resume or delete a webhook")

@@ -120,17 +120,17 @@ class WebhookRunner:
         for partition in to_read:
             try:
                 with self._database.read() as rows:
-                    found = dict(WEBHOOKS.scan(rows, partition))
+                    webhooks = dict(WEBHOOKS.scan(rows, partition))
             except DAMAGE as damage:  # `shard_watch` reports it, and has it repaired
                 log.debug("webhooks_unreadable", partition=partition, reason=str(damage))
                 self._led.discard(partition)
                 continue
-            active = {key: row for key, row in found.items() if not row.paused}
+            active = {key: row for key, row in webhooks.items() if not row.paused}
             for key in [key for key in self._running if key.partition == partition]:
                 if active.get(key) != self._running[key][0]:
                     self._end(key)
-                    if key in found and found[key].paused in (FAILING, GONE):
-                        nursery.start_soon(self._tell_owner, key, found[key])
+                    if key in webhooks and webhooks[key].paused in (FAILING, GONE):
+                        nursery.start_soon(self._tell_owner, key, webhooks[key])
             for key, webhook in active.items():
                 if key in self._running:
                     continue

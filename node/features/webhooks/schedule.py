@@ -78,7 +78,7 @@ class Schedule:
         self._sending: set[_Name] = set()
         self._rows: dict[Place, Undelivered] = {}  # as they are stored
         self._given_up: list[GivenUp] = []
-        for log, offset, row in sorted(undelivered, key=lambda one: one[:2]):
+        for log, offset, row in sorted(undelivered, key=lambda entry: entry[:2]):
             place = Place(log, offset)
             self._rows[place] = row
             self._append(place, row.key)
@@ -90,7 +90,7 @@ class Schedule:
     # --- new records -----------------------------------------------------------------------------------
     @property
     def room(self) -> int:
-        """How many records can be added."""
+        """Return how many records can be added."""
         return UNDELIVERED_MAX - len(self._of)
 
     def add(self, place: Place, key: int) -> None:
@@ -111,7 +111,7 @@ class Schedule:
     # --- sending ---------------------------------------------------------------------------------------
     @property
     def is_down(self) -> bool:
-        """Whether the receiver seems to accept nothing at all."""
+        """Return whether the receiver seems to accept nothing at all."""
         return self.failures >= DOWN_AFTER
 
     @property
@@ -119,7 +119,7 @@ class Schedule:
         return bool(self._sending)
 
     def start(self, now: int) -> Place | None:
-        """The next record to send, if there is one now."""
+        """Return the next record to send, if there is one now."""
         if self.paused or len(self._sending) >= (1 if self.is_down else PARALLEL_MAX):
             return None
         if self.is_down and now < self._probe_ms:
@@ -135,7 +135,7 @@ class Schedule:
         return self._chains[name].places[0]
 
     def next_ms(self) -> int | None:
-        """When `start` has something to do, unless something happens before; None: never."""
+        """Return when `start` has something to do, unless something happens before; None: never."""
         if self.paused or not (self._ready or self._later):
             return None
         if len(self._sending) >= (1 if self.is_down else PARALLEL_MAX):
@@ -214,17 +214,17 @@ class Schedule:
 
     # --- saving ----------------------------------------------------------------------------------------
     def to_save(self) -> Saved:
-        """The records that failed, and those behind them, get rows. Before all others, the saved positions
-        stop."""
-        wanted = self._wanted_rows()
+        """Return the rows for the records that failed, and for those behind them. Before all others, the
+        saved positions stop."""
+        current = self._wanted_rows()
         positions = list(self.next)
         for place in self._of:
-            if place not in wanted:
+            if place not in current:
                 positions[place.log] = min(positions[place.log], place.offset)
         put = [
-            (place.log, place.offset, row) for place, row in wanted.items() if self._rows.get(place) != row
+            (place.log, place.offset, row) for place, row in current.items() if self._rows.get(place) != row
         ]
-        done = [(place.log, place.offset) for place in self._rows if place not in wanted]
+        done = [(place.log, place.offset) for place in self._rows if place not in current]
         # What does not fit into one command is saved by the next. Positions must not pass rows that are not
         # stored yet.
         for log, offset, _ in put[SAVED_MAX:]:

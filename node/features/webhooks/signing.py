@@ -20,7 +20,7 @@ _USE: Final = "webhooks"
 
 
 def secret_of(signer: Signer, webhook: Webhook, number: int, issued_ms: int) -> bytes:
-    """The secret with this number, which was made at this time."""
+    """Return the secret with this number, which was made at this time."""
     key = next(signer.keys_for(_USE, issued_ms))
     return blake3(webhook.salt + number.to_bytes(8, "big"), key=key).digest()
 
@@ -30,12 +30,12 @@ def _present_secret(signer: Signer, webhook: Webhook) -> bytes:
 
 
 def secret_text(signer: Signer, webhook: Webhook) -> str:
-    """The present secret, as libraries for webhooks expect it."""
+    """Return the present secret, as libraries for webhooks expect it."""
     return PREFIX + b64encode(_present_secret(signer, webhook)).decode()
 
 
 def sign(signer: Signer, webhook: Webhook, message_id: str, at_ms: int, body: bytes) -> dict[str, str]:
-    """The headers with the signature of a message that is sent at this time."""
+    """Return the headers with the signature of a message that is sent at this time."""
     at_s = at_ms // 1000
     secrets = [_present_secret(signer, webhook)]
     if webhook.secret > 1 and at_ms < webhook.replaced_ms + BOTH_MS:

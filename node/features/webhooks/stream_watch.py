@@ -36,7 +36,7 @@ class StreamWatch:
 
     def leave(self, reader: StreamReader) -> None:
         """Does nothing for one that has not joined."""
-        others = [one for one in self._readers.pop(reader.owner, ()) if one is not reader]
+        others = [other for other in self._readers.pop(reader.owner, ()) if other is not reader]
         if others:
             self._readers[reader.owner] = others
 

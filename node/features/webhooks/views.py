@@ -86,10 +86,10 @@ def webhook_with_attempts(rows: Reader, user: int, hook: int) -> WebhookWithAtte
     fields = _fields(hook, find_webhook(rows, user, hook), commands.state_of(rows, user, hook))
     attempts = tuple(
         DeliveryAttempt(
-            rfc3339(one.at_ms), one.message, one.type, one.outcome, one.status or None, one.reason or None,
-            one.took_ms,
+            rfc3339(attempt.at_ms), attempt.message, attempt.type, attempt.outcome,
+            attempt.status or None, attempt.reason or None, attempt.took_ms,
         )
-        for one in commands.results_of(rows, user, hook)
+        for attempt in commands.results_of(rows, user, hook)
     )  # fmt: skip
     waiting = len(commands.undelivered_of(rows, user, hook))
     return WebhookWithAttempts(**fields, waiting_count=waiting, attempts=attempts)

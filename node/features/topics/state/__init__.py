@@ -1,1 +1,1 @@
-"""Topics in the state machine: their rows and commands. `node/topics/` reads and writes them."""
+"""The rows and commands of topics, as a pure state machine."""

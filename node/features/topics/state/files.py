@@ -187,8 +187,8 @@ def expire_files(apply: Apply, _: ExpireTopicFiles) -> int:
     return FILES_PER_PIECE - left
 
 
-def _oldest(apply: Apply, topic: int, most: int) -> list[TopicFileAgeKey]:
-    return [key for key, _ in islice(TOPIC_FILE_AGES.scan(apply, topic), most)]
+def _oldest(apply: Apply, topic: int, limit: int) -> list[TopicFileAgeKey]:
+    return [key for key, _ in islice(TOPIC_FILE_AGES.scan(apply, topic), limit)]
 
 
 def _delete(apply: Apply, age: TopicFileAgeKey) -> int:
@@ -232,7 +232,7 @@ def has_file(rows: Reader, topic: int, blob: bytes) -> bool:
 
 
 def next_expiry_ms(rows: Reader, partition: int) -> int | None:
-    """When the next file of a partition is to be deleted."""
+    """Return when the next file of a partition is to be deleted."""
     return next((key.at_ms for key, _ in DUE_TOPIC_FILES.scan(rows, partition)), None)
 
 

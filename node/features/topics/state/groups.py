@@ -135,70 +135,75 @@ def join_group(apply: Apply, command: JoinGroup) -> Joined:
     if not LEASE_MS_MIN <= command.lease_ms <= LEASE_MS_MAX:
         raise Refused("invalid_field", "lease_s: want 5 to 3600 seconds")
     group_id = _group_to_join(apply, command)
-    found = read(apply, group_id) or Membership(0, (), (Share(NOBODY, 0, NOBODY),) * command.logs, ())
-    replaced = [one.number for one in found.members if command.member and one.name == command.member]
-    if len(found.members) - len(replaced) >= MEMBERS_MAX:
+    membership = read(apply, group_id) or Membership(0, (), (Share(NOBODY, 0, NOBODY),) * command.logs, ())
+    replaced = [
+        other.number for other in membership.members if command.member and other.name == command.member
+    ]
+    if len(membership.members) - len(replaced) >= MEMBERS_MAX:
         raise Refused("conflict", f"this group has {MEMBERS_MAX} members already")
-    epoch = found.epoch + 1
+    epoch = membership.epoch + 1
     for number in replaced:
         LEASES.delete(apply, LeaseKey(group_id, number))
-    members = tuple(one for one in found.members if one.number not in replaced)
+    members = tuple(other for other in membership.members if other.number not in replaced)
     members += (Member(epoch, command.member, command.lease_ms),)
     # A process that was started again gets the partitions of its predecessor at once.
-    shares = tuple(Share(epoch, epoch, epoch) if one.member in replaced else one for one in found.shares)
-    _store(apply, group_id, replace(found, epoch=epoch, members=members, shares=shares))
+    shares = tuple(
+        Share(epoch, epoch, epoch) if held.member in replaced else held for held in membership.shares
+    )
+    _store(apply, group_id, replace(membership, epoch=epoch, members=members, shares=shares))
     _renew(apply, group_id, members[-1])
     return Joined(group_id, epoch, epoch)
 
 
 def _group_to_join(apply: Apply, command: JoinGroup) -> int:
-    found = find_group(apply, command.user, command.topic, command.group)
-    if found is not None:
-        group_id, group = found
+    existing = find_group(apply, command.user, command.topic, command.group)
+    if existing is not None:
+        group_id, group = existing
         own_group(apply, command.user, group_id)
         if group.kind != KIND:
             raise Refused("conflict", f"{command.group} is not a consumer group; choose another name")
         return group_id
     check_name(command.group)
-    made = make_group(
+    new_id = make_group(
         apply, command.user, KIND, topic=command.topic, topic_name=command.topic_name, name=command.group
     )
     for log, offset in enumerate(command.start[: command.logs]):
-        put_offset(apply, made, LogOffset(command.topic, log, offset))
-    return made
+        put_offset(apply, new_id, LogOffset(command.topic, log, offset))
+    return new_id
 
 
 def renew_lease(apply: Apply, command: RenewLease) -> int:
     own_group(apply, command.user, command.group)
-    found, member = _require(apply, command.group, command.member)
+    membership, member = _require(apply, command.group, command.member)
     _renew(apply, command.group, member)
-    if not (command.is_idle and any(_is_leaving(one, member.number) for one in found.shares)):
-        return found.epoch
-    epoch = found.epoch + 1
+    if not (command.is_idle and any(_is_leaving(held, member.number) for held in membership.shares)):
+        return membership.epoch
+    epoch = membership.epoch + 1
     shares = tuple(
-        Share(one.next, epoch, one.next) if _is_leaving(one, member.number) else one for one in found.shares
+        Share(held.next, epoch, held.next) if _is_leaving(held, member.number) else held
+        for held in membership.shares
     )
-    GROUP_MEMBERS.put(apply, MembershipKey(command.group), replace(found, epoch=epoch, shares=shares))
+    GROUP_MEMBERS.put(apply, MembershipKey(command.group), replace(membership, epoch=epoch, shares=shares))
     return epoch
 
 
-def _is_leaving(one: Share, member: int) -> bool:
-    return one.member == member != one.next
+def _is_leaving(held: Share, member: int) -> bool:
+    return held.member == member != held.next
 
 
 def leave_group(apply: Apply, command: LeaveGroup) -> None:
     own_group(apply, command.user, command.group)
-    found = read(apply, command.group)
-    if found is not None and any(one.number == command.member for one in found.members):
-        _remove(apply, command.group, found, [command.member])
+    membership = read(apply, command.group)
+    if membership is not None and any(member.number == command.member for member in membership.members):
+        _remove(apply, command.group, membership, [command.member])
 
 
 def _require(apply: Apply, group: int, number: int) -> tuple[Membership, Member]:
-    found = read(apply, group)
-    member = find_member(found, number)
-    if found is None or member is None:
+    membership = read(apply, group)
+    member = find_member(membership, number)
+    if membership is None or member is None:
         raise Refused("conflict", ENDED)
-    return found, member
+    return membership, member
 
 
 def _renew(apply: Apply, group: int, member: Member) -> None:
@@ -207,36 +212,40 @@ def _renew(apply: Apply, group: int, member: Member) -> None:
     look_by(apply, group, until_ms)
 
 
-def _remove(apply: Apply, group: int, found: Membership, numbers: Sequence[int]) -> None:
-    gone = [one for one in found.members if one.number in numbers]
+def _remove(apply: Apply, group: int, membership: Membership, numbers: Sequence[int]) -> None:
+    gone = [member for member in membership.members if member.number in numbers]
     for member in gone:
         LEASES.delete(apply, LeaseKey(group, member.number))
-    former = tuple(one for one in found.former if all(one.name != member.name for member in gone))
-    former += tuple(Former(one.name, logs_of(found, one.number)) for one in gone if one.name)
-    members = tuple(one for one in found.members if one.number not in numbers)
-    _store(apply, group, Membership(found.epoch + 1, members, found.shares, former[-FORMER_MAX:]))
-
-
-def _store(apply: Apply, group: int, found: Membership) -> None:
-    """Share the logs among the present members, and store the result."""
-    numbers = [one.number for one in found.members]
-    had = {one.name: one.logs for one in found.former}
-    wishes = {one.number: had[one.name] for one in found.members if one.name in had}
-    due = share([one.member for one in found.shares], numbers, wishes)
-    shares = tuple(
-        Share(one.member, one.since, member) if one.member in numbers else Share(member, found.epoch, member)
-        for one, member in zip(found.shares, due, strict=True)
+    former = tuple(
+        earlier for earlier in membership.former if all(earlier.name != member.name for member in gone)
     )
-    GROUP_MEMBERS.put(apply, MembershipKey(group), replace(found, shares=shares))
+    former += tuple(Former(member.name, logs_of(membership, member.number)) for member in gone if member.name)
+    members = tuple(member for member in membership.members if member.number not in numbers)
+    _store(apply, group, Membership(membership.epoch + 1, members, membership.shares, former[-FORMER_MAX:]))
+
+
+def _store(apply: Apply, group: int, membership: Membership) -> None:
+    """Share the logs among the present members, and store the result."""
+    numbers = [member.number for member in membership.members]
+    had = {former.name: former.logs for former in membership.former}
+    wishes = {member.number: had[member.name] for member in membership.members if member.name in had}
+    due = share([held.member for held in membership.shares], numbers, wishes)
+    shares = tuple(
+        Share(held.member, held.since, member)
+        if held.member in numbers
+        else Share(member, membership.epoch, member)
+        for held, member in zip(membership.shares, due, strict=True)
+    )
+    GROUP_MEMBERS.put(apply, MembershipKey(group), replace(membership, shares=shares))
 
 
 # --- rules of this kind of group -------------------------------------------------------------------------
 def check_commit(apply: Apply, command: CommitOffsets) -> None:
     """Checks that the member has these partitions, and renews its lease."""
     number = int(command.member) if command.member.isdecimal() else 0
-    found, member = _require(apply, command.group, number)
+    membership, member = _require(apply, command.group, number)
     for offset in command.offsets:
-        log = found.shares[offset.log] if offset.log < len(found.shares) else None
+        log = membership.shares[offset.log] if offset.log < len(membership.shares) else None
         if log is None or log.member != number or log.since > command.epoch:
             detail = (
                 f"partition {offset.log} was given to another member after epoch {command.epoch}, so nothing "
@@ -247,15 +256,16 @@ def check_commit(apply: Apply, command: CommitOffsets) -> None:
 
 
 def sweep(apply: Apply, group: int, led_since_ms: int) -> int | None:
-    found = read(apply, group)
-    if found is None:
+    membership = read(apply, group)
+    if membership is None:
         return None
     ends = {
-        one.number: max(lease_end(apply, group, one), led_since_ms + one.lease_ms) for one in found.members
+        member.number: max(lease_end(apply, group, member), led_since_ms + member.lease_ms)
+        for member in membership.members
     }
     gone = [number for number, at_ms in ends.items() if at_ms <= apply.now]
     if gone:
-        _remove(apply, group, found, gone)
+        _remove(apply, group, membership, gone)
     return min((at_ms for at_ms in ends.values() if at_ms > apply.now), default=None)
 
 
@@ -267,8 +277,12 @@ def read(rows: Reader, group: int) -> Membership | None:
     return GROUP_MEMBERS.get(rows, MembershipKey(group))
 
 
-def find_member(found: Membership | None, number: int) -> Member | None:
-    return next((one for one in found.members if one.number == number), None) if found else None
+def find_member(membership: Membership | None, number: int) -> Member | None:
+    return (
+        next((member for member in membership.members if member.number == number), None)
+        if membership
+        else None
+    )
 
 
 def lease_end(rows: Reader, group: int, member: Member) -> int:
@@ -276,9 +290,9 @@ def lease_end(rows: Reader, group: int, member: Member) -> int:
     return lease.until_ms if lease else 0
 
 
-def logs_of(found: Membership, member: int) -> tuple[int, ...]:
-    """The logs that a member has now."""
-    return tuple(log for log, one in enumerate(found.shares) if one.member == member)
+def logs_of(membership: Membership, member: int) -> tuple[int, ...]:
+    """Return the logs that a member has now."""
+    return tuple(log for log, held in enumerate(membership.shares) if held.member == member)
 
 
 _Functions = dict[type, Callable[..., Any]]

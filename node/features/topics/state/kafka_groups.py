@@ -147,12 +147,12 @@ def join_kafka_group(apply: Apply, command: JoinKafkaGroup) -> int:
     group_id = _group_named(apply, command.user, command.group)
     group, members = read(apply, group_id), members_of(apply, group_id)
     before = members.get(command.member)
-    others = {name: one for name, one in members.items() if name != command.member}
+    others = {name: other for name, other in members.items() if name != command.member}
     if before is None and len(others) >= MEMBERS_MAX:
         raise Refused(GROUP_FULL, f"a group has at most {MEMBERS_MAX} members")
-    if sum(_size(one) for one in others.values()) + _size(command) > GROUP_BYTES_MAX:
+    if sum(_size(other) for other in others.values()) + _size(command) > GROUP_BYTES_MAX:
         raise Refused(GROUP_FULL, f"the protocols of a group have at most {GROUP_BYTES_MAX} bytes")
-    names = {one.name for one in command.protocols}
+    names = {protocol.name for protocol in command.protocols}
     if others and (command.protocol_type != group.protocol_type or not names & _common(others)):
         raise Refused(NO_COMMON_PROTOCOL, "the other members of the group use other protocols")
     member = KafkaMember(
@@ -209,14 +209,14 @@ def check_leave(command: LeaveKafkaGroup) -> None:
 
 
 def _size(member: JoinKafkaGroup | KafkaMember) -> int:
-    return sum(len(one.name.encode()) + len(one.metadata) for one in member.protocols)
+    return sum(len(protocol.name.encode()) + len(protocol.metadata) for protocol in member.protocols)
 
 
 def _group_named(apply: Apply, user: int, name: str) -> int:
-    found = find_group(apply, user, 0, name)
-    if found is None:
+    existing = find_group(apply, user, 0, name)
+    if existing is None:
         return make_group(apply, user, KIND, topic=0, topic_name="", name=name)
-    group_id, _ = found
+    group_id, _ = existing
     own_group(apply, user, group_id)
     return group_id
 
@@ -261,7 +261,7 @@ def leave_kafka_group(apply: Apply, command: LeaveKafkaGroup) -> None:
 # --- rounds --------------------------------------------------------------------------------------------
 def _new_round(apply: Apply, group: KafkaGroup, members: Mapping[str, KafkaMember]) -> KafkaGroup:
     begins_ms = apply.now + (FIRST_ROUND_MS if group.phase == EMPTY else 0)
-    ends_ms = apply.now + max(one.rebalance_ms for one in members.values())
+    ends_ms = apply.now + max(member.rebalance_ms for member in members.values())
     return replace(group, phase=JOINING, joined=(), begins_ms=begins_ms, ends_ms=max(begins_ms, ends_ms))
 
 
@@ -269,14 +269,16 @@ def _advance(apply: Apply, group_id: int, group: KafkaGroup, members: Mapping[st
     """Store the group, after ending its round if that is due."""
     if group.phase == SYNCING and apply.now >= group.ends_ms and group.leader in members:
         KAFKA_MEMBERS.delete(apply, KafkaMemberKey(group_id, group.leader))  # it made no assignment
-        members = {name: one for name, one in members.items() if name != group.leader}
+        members = {name: member for name, member in members.items() if name != group.leader}
         group = _new_round(apply, group, members) if members else replace(group, phase=EMPTY)
     elif group.phase == JOINING and apply.now >= group.begins_ms:
         late = members.keys() - set(group.joined)
         if not late or apply.now >= group.ends_ms:
             for name in sorted(late):
                 KAFKA_MEMBERS.delete(apply, KafkaMemberKey(group_id, name))
-            group = _end_round(apply, group, {name: one for name, one in members.items() if name not in late})
+            group = _end_round(
+                apply, group, {name: member for name, member in members.items() if name not in late}
+            )
     if group != read(apply, group_id):
         KAFKA_GROUPS.put(apply, KafkaGroupKey(group_id), group)
 
@@ -289,14 +291,16 @@ def _end_round(apply: Apply, group: KafkaGroup, members: Mapping[str, KafkaMembe
         group.leader if group.leader in members else next(name for name in group.joined if name in members)
     )
     common = _common(members)
-    protocol = next(one.name for one in members[leader].protocols if one.name in common)
-    ends_ms = apply.now + max(one.rebalance_ms for one in members.values())
+    protocol = next(offered.name for offered in members[leader].protocols if offered.name in common)
+    ends_ms = apply.now + max(member.rebalance_ms for member in members.values())
     return KafkaGroup(SYNCING, generation, group.protocol_type, protocol, leader, ends_ms=ends_ms)
 
 
 def _common(members: Mapping[str, KafkaMember]) -> set[str]:
-    """The protocols that all members support."""
-    return set.intersection(*({one.name for one in member.protocols} for member in members.values()))
+    """Return the protocols that all members support."""
+    return set.intersection(
+        *({protocol.name for protocol in member.protocols} for member in members.values())
+    )
 
 
 def _remove(apply: Apply, group_id: int, names: set[str]) -> None:
@@ -306,7 +310,7 @@ def _remove(apply: Apply, group_id: int, names: set[str]) -> None:
         return
     for name in gone:
         KAFKA_MEMBERS.delete(apply, KafkaMemberKey(group_id, name))
-    left = {name: one for name, one in members.items() if name not in names}
+    left = {name: member for name, member in members.items() if name not in names}
     group = read(apply, group_id)
     if not left:
         group = KafkaGroup(EMPTY, group.generation + 1)
@@ -319,7 +323,7 @@ def _remove(apply: Apply, group_id: int, names: set[str]) -> None:
 
 # --- rules of this kind of group -------------------------------------------------------------------------
 def check_member(rows: Reader, group_id: int, member: str, generation: int) -> KafkaGroup:
-    """The group, if the member belongs to this generation. Raises Refused."""
+    """Return the group, if the member belongs to this generation. Raises Refused."""
     group = read(rows, group_id)
     if not KAFKA_MEMBERS.has(rows, KafkaMemberKey(group_id, member)):
         raise _unknown(member)
@@ -345,8 +349,8 @@ def check_commit(apply: Apply, command: CommitOffsets) -> None:
 def sweep(apply: Apply, group_id: int, led_since_ms: int) -> int | None:
     silent = {
         name
-        for name, one in members_of(apply, group_id).items()
-        if max(one.until_ms, led_since_ms + one.session_ms) <= apply.now
+        for name, member in members_of(apply, group_id).items()
+        if max(member.until_ms, led_since_ms + member.session_ms) <= apply.now
     }
     _remove(apply, group_id, silent)
     members = members_of(apply, group_id)
@@ -354,7 +358,7 @@ def sweep(apply: Apply, group_id: int, led_since_ms: int) -> int | None:
         return None
     _advance(apply, group_id, read(apply, group_id), members)
     group, members = read(apply, group_id), members_of(apply, group_id)
-    due = [max(one.until_ms, led_since_ms + one.session_ms) for one in members.values()]
+    due = [max(member.until_ms, led_since_ms + member.session_ms) for member in members.values()]
     if group.phase in (JOINING, SYNCING):
         due.append(group.ends_ms)
     return min(due, default=None)

@@ -181,7 +181,7 @@ def check_waiting(log: Log) -> None:
 
 # --- producers -----------------------------------------------------------------------------------------
 def _sent_before(apply: Apply, log: int, sequence: Sequence, count: int) -> ProducedBatch | None:
-    """The batch, if it was appended before. Raises Refused if it is neither that nor the next one."""
+    """Return the batch, if it was appended before. Raises Refused if it is neither that nor the next one."""
     producer = PRODUCERS.get(apply, ProducerKey(log, sequence.producer))
     if producer is None or sequence.epoch > producer.epoch:
         if sequence.first == 0 or producer is None:
@@ -199,8 +199,8 @@ def _sent_before(apply: Apply, log: int, sequence: Sequence, count: int) -> Prod
     return None
 
 
-def _out_of_order(expected: int, found: int) -> Refused:
-    return Refused("conflict", f"sequence: want {expected}, not {found}")
+def _out_of_order(expected: int, actual: int) -> Refused:
+    return Refused("conflict", f"sequence: want {expected}, not {actual}")
 
 
 def _remember(apply: Apply, log: Log, log_id: int, sequence: Sequence, count: int) -> int:

@@ -204,12 +204,12 @@ def check_name(name: str) -> None:
 
 
 def own_group(apply: Apply, user: int, group: int) -> Group:
-    """The group, if it belongs to the user. Raises Refused `unauthenticated`, `not_found`."""
+    """Return the group, if it belongs to the user. Raises Refused `unauthenticated`, `not_found`."""
     require_active_user(apply, user)
-    found = GROUPS.get(apply, GroupKey(group))
-    if found is None or found.owner != user:
+    row = GROUPS.get(apply, GroupKey(group))
+    if row is None or row.owner != user:
         raise Refused("not_found", "this group was deleted or reset; join it again")
-    return found
+    return row
 
 
 def look_by(apply: Apply, group_id: int, at_ms: int) -> None:
@@ -306,12 +306,12 @@ def reset_group(apply: Apply, command: ResetGroup) -> int:
     if not group.topic:
         raise Refused("conflict", "this group reads several topics; commit other offsets with its own tools")
     end_group(apply, command.group, group)
-    made = make_group(
+    new_id = make_group(
         apply, group.owner, group.kind, topic=group.topic, topic_name=group.topic_name, name=group.name
     )
     for offset in command.offsets[:OFFSETS_MAX]:
-        put_offset(apply, made, offset)
-    return made
+        put_offset(apply, new_id, offset)
+    return new_id
 
 
 # --- what time changes -----------------------------------------------------------------------------------
@@ -324,7 +324,9 @@ def sweep_groups(apply: Apply, command: SweepGroups) -> int:
             break
         at_ms = KINDS[group.kind].sweep(apply, group_id, command.led_since_ms)
         if at_ms is None:
-            used_ms = max((one.at_ms for _, one in OFFSETS.scan(apply, group_id)), default=group.created_ms)
+            used_ms = max(
+                (offset.at_ms for _, offset in OFFSETS.scan(apply, group_id)), default=group.created_ms
+            )
             at_ms = used_ms + UNUSED_MS
             if at_ms <= apply.now:
                 end_group(apply, group_id, group)
@@ -335,20 +337,20 @@ def sweep_groups(apply: Apply, command: SweepGroups) -> int:
 
 # --- reads -----------------------------------------------------------------------------------------------
 def next_due_ms(rows: Reader, partition: int) -> int | None:
-    """When the next group of this partition has to be swept."""
+    """Return when the next group of this partition has to be swept."""
     first = next(GROUPS_DUE.scan(rows, partition), None)
     return first[0].at_ms if first else None
 
 
 def find_group(rows: Reader, owner: int, topic: int, name: str) -> tuple[int, Group] | None:
-    """The group with this name, and its id."""
+    """Return the group with this name, and its id."""
     group_id = GROUP_NAMES.get(rows, GroupNameKey(owner, topic, name))
     group = GROUPS.get(rows, GroupKey(group_id)) if group_id else None
     return (group_id, group) if group_id and group else None
 
 
 def groups_of(rows: Reader, partition: int, topic: int) -> Iterator[tuple[int, Group]]:
-    """The groups in this partition that read a topic, with their ids."""
+    """Yield the groups in this partition that read a topic, with their ids."""
     for key, _ in TOPIC_GROUPS.scan(rows, partition, topic):
         group = GROUPS.get(rows, GroupKey(key.group))
         if group is not None:
@@ -361,12 +363,12 @@ def offsets_of(rows: Reader, group: int, topic: int) -> Mapping[int, Offset]:
 
 
 def built_in_id(name: str) -> int:
-    """The number that stands for a built-in topic, which has no id, in the rows of groups."""
+    """Return the number that stands for a built-in topic, which has no id, in the rows of groups."""
     return _BUILT_IN | int.from_bytes(blake3(name.encode()).digest(length=8), "big")
 
 
 def home_of_groups(owner: int) -> int:
-    """The partition of the groups of an account."""
+    """Return the partition of the groups of an account."""
     return partition_of(owner)
 
 

@@ -17,9 +17,9 @@ def share(present: Sequence[int], members: Sequence[int], wishes: Mapping[int, S
     if not members:
         return [NOBODY] * len(present)
     counts = Counter(present)
-    least, more = divmod(len(present), len(members))
+    least, remainder = divmod(len(present), len(members))
     by_count = sorted(members, key=lambda member: (-counts[member], member))
-    due = {member: least + (place < more) for place, member in enumerate(by_count)}
+    due = {member: least + (place < remainder) for place, member in enumerate(by_count)}
     wished = {
         log: True for member in members if counts[member] < due[member] for log in wishes.get(member, ())
     }

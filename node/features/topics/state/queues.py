@@ -174,18 +174,18 @@ class LettersMade(msgspec.Struct, array_like=True, frozen=True, tag=926):
 
 
 def open_queue(apply: Apply, command: OpenQueue) -> int:
-    found = find_group(apply, command.user, command.topic, command.group)
-    if found is not None:
-        own_group(apply, command.user, found[0])
-        require_queue(found[1])
-        return found[0]
+    existing = find_group(apply, command.user, command.topic, command.group)
+    if existing is not None:
+        own_group(apply, command.user, existing[0])
+        require_queue(existing[1])
+        return existing[0]
     check_name(command.group)
-    made = make_group(
+    new_id = make_group(
         apply, command.user, KIND, topic=command.topic, topic_name=command.topic_name, name=command.group
     )
     for log, offset in enumerate(command.start):
-        put_offset(apply, made, LogOffset(command.topic, log, offset))
-    return made
+        put_offset(apply, new_id, LogOffset(command.topic, log, offset))
+    return new_id
 
 
 def require_queue(group: Group) -> None:
@@ -204,38 +204,38 @@ def take_records(apply: Apply, command: TakeRecords) -> tuple[Taken, ...]:
     group_id, group = command.group, own_group(apply, command.user, command.group)
     require_queue(group)
     queue = read(apply, group_id)
-    found: list[tuple[int, int, int]] = []  # log, offset, attempts
+    chosen: list[tuple[int, int, int]] = []  # log, offset, attempts
     failed: list[tuple[UnfinishedKey, UnfinishedRecord]] = []
     scan = islice(UNFINISHED_RECORDS.scan(apply, group_id), command.count + LETTERS_PER_TAKE_MAX)
     for key, record in list(scan):
-        if key.at_ms > apply.now or len(found) == command.count:
+        if key.at_ms > apply.now or len(chosen) == command.count:
             break
         if record.attempts < command.attempts_max:
             UNFINISHED_RECORDS.delete(apply, key)
-            found.append((key.log, key.offset, record.attempts + 1))
+            chosen.append((key.log, key.offset, record.attempts + 1))
         elif len(failed) < LETTERS_PER_TAKE_MAX:
             failed.append((key, record))
     unfinished = queue.unfinished
     offsets = offsets_of(apply, group_id, group.topic)
-    for log, first, after in [(one.log, one.first, one.next) for one in command.available]:
+    for log, first, after in [(run.log, run.first, run.next) for run in command.available]:
         begin = max(first, offsets[log].next if log in offsets else 0)
-        count = min(after - begin, command.count - len(found), UNFINISHED_MAX - unfinished)
+        count = min(after - begin, command.count - len(chosen), UNFINISHED_MAX - unfinished)
         if count > 0:
-            found += [(log, offset, 1) for offset in range(begin, begin + count)]
+            chosen += [(log, offset, 1) for offset in range(begin, begin + count)]
             unfinished += count
             put_offset(apply, group_id, LogOffset(group.topic, log, begin + count))
-    if not found and not failed:
+    if not chosen and not failed:
         if unfinished >= UNFINISHED_MAX and command.available:
             detail = f"{unfinished} records of this queue are taken or wait for a retry; finish some first"
             raise Refused("conflict", detail)
         raise Refused("unavailable", "this queue has no records for you at the moment")
     at_ms = apply.now + command.hold_ms
-    for log, offset, attempts in found:
+    for log, offset, attempts in chosen:
         key = UnfinishedKey(group_id, at_ms, log, offset)
         UNFINISHED_RECORDS.put(apply, key, UnfinishedRecord(attempts, True))
     queue = _give_up(apply, group_id, replace(queue, unfinished=unfinished), failed, _TIMES_OUT)
     QUEUES.put(apply, QueueKey(group_id), queue)
-    return tuple(Taken(log, offset, at_ms, attempts) for log, offset, attempts in found)
+    return tuple(Taken(log, offset, at_ms, attempts) for log, offset, attempts in chosen)
 
 
 def finish_records(apply: Apply, command: FinishRecords) -> tuple[Held, ...]:
@@ -332,7 +332,7 @@ KINDS[KIND] = GroupKind(check_commit, lambda _apply, _group, _led_since_ms: None
 
 # --- reads -----------------------------------------------------------------------------------------------
 def next_return_ms(rows: Reader, group: int) -> int | None:
-    """When the next unfinished record is available again."""
+    """Return when the next unfinished record is available again."""
     first = next(UNFINISHED_RECORDS.scan(rows, group), None)
     return first[0].at_ms if first else None
 

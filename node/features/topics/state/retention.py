@@ -93,14 +93,14 @@ def _trim_rows(apply: Apply, log_id: int, log: Log) -> Log:
 
 def forget_producers(apply: Apply, work: ForgetProducers) -> ForgetProducers | None:
     after = ProducerKey(work.log, work.beyond) if work.beyond else None
-    found = list(islice(PRODUCERS.scan(apply, work.log, beyond=after), PRODUCERS_PER_PIECE))
-    old = [key for key, producer in found if producer.at_ms <= work.before_ms]
+    producers = list(islice(PRODUCERS.scan(apply, work.log, beyond=after), PRODUCERS_PER_PIECE))
+    old = [key for key, producer in producers if producer.at_ms <= work.before_ms]
     for key in old:
         PRODUCERS.delete(apply, key)
     log = LOGS.get(apply, LogKey(work.log))
     if log is not None and old:
         put_log(apply, work.log, replace(log, producers=log.producers - len(old)))
-    return replace(work, beyond=found[-1][0].producer) if len(found) == PRODUCERS_PER_PIECE else None
+    return replace(work, beyond=producers[-1][0].producer) if len(producers) == PRODUCERS_PER_PIECE else None
 
 
 _Functions = dict[type, Callable[..., Any]]

@@ -191,7 +191,7 @@ DUE_LOGS: Final = Table(DueLogKey, Codec(Present))
 
 # --- what follows from them ----------------------------------------------------------------------------
 def log_id(topic: int, number: int) -> int:
-    """The id of a topic's log."""
+    """Return the id of a topic's log."""
     digest = blake3(topic.to_bytes(8, "big") + number.to_bytes(2, "big")).digest(length=8)
     value = int.from_bytes(digest, "big")
     time = _LOG_TIMES | (value >> 10) % (1 << _LOG_BITS)
@@ -220,19 +220,19 @@ def check_writer(settings: TopicSettings, owner: int, user: int, topic: str | in
 
 
 def size_of(logs: int, settings: TopicSettings) -> int:
-    """How many bytes the records of a topic may have, and its files as well."""
+    """Return how many bytes the records of a topic may have, and its files as well."""
     return logs * settings.keep_bytes
 
 
 def find_topic(rows: Reader, partition: int, name: str) -> tuple[int, Topic] | None:
-    """The topic with this name, and its id. `partition` is that of the name."""
+    """Return the topic with this name, and its id. `partition` is that of the name."""
     named = TOPIC_NAMES.get(rows, TopicNameKey(partition, name))
     topic = TOPICS.get(rows, TopicKey(named.topic)) if named else None
     return (named.topic, topic) if named and topic else None
 
 
 def topic_not_found(name: str | int) -> Refused:
-    """The error for a topic that does not exist, or that the user may not read."""
+    """Return the error for a topic that does not exist, or that the user may not read."""
     return Refused("not_found", f"there is no topic {name}")
 
 

@@ -166,11 +166,11 @@ def create_topic(apply: Apply, command: CreateTopic) -> int:
     row = Topic(command.name, command.owner, command.description, command.logs, apply.now, command.settings)
     TOPICS.put(apply, TopicKey(topic), row)
     _make_logs(apply, topic, row)
-    made = TopicMade(
+    message = TopicMade(
         topic, command.owner, size_of(command.logs, command.settings),
         command.topics_max, command.bytes_max, command.creators,
     )  # fmt: skip
-    apply.send(partition_of(command.owner), encode(made))
+    apply.send(partition_of(command.owner), encode(message))
     return topic
 
 
@@ -318,14 +318,14 @@ def end_topic(apply: Apply, _: int, message: EndTopic) -> None:
         apply.send(home, encode(CommentHeld(topic.owner, message.decision, message.topic, topic.name, "")))
 
 
-def delete_topics_piece(apply: Apply, owner: int, most: int) -> bool:
-    """Delete up to `most` topics of an account that is being deleted. Returns whether there were none, so
+def delete_topics_piece(apply: Apply, owner: int, limit: int) -> bool:
+    """Delete up to `limit` topics of an account that is being deleted. Returns whether there were none, so
     that this apply has room for something else."""
-    found = [key for key, _ in islice(OWN_TOPICS.scan(apply, owner), most)]
-    for key in found:
+    keys = [key for key, _ in islice(OWN_TOPICS.scan(apply, owner), limit)]
+    for key in keys:
         OWN_TOPICS.delete(apply, key)
         apply.send(partition_of(key.topic), encode(EndTopic(key.topic)))
-    return not found
+    return not keys
 
 
 _Functions = dict[type, Callable[..., Any]]

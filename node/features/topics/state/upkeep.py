@@ -61,10 +61,8 @@ class Upkeep(NamedTuple):
 
 
 def upkeep_of(rows: Reader, log_id: int, log: Log) -> Upkeep:
-    segment = next((found for _, found in SEGMENTS.scan(rows, log_id)), None) if log.segments else None
-    batch = (
-        next((found for _, found in scan_batches(rows, log_id, log.sealed)), None) if log.batches else None
-    )
+    segment = next((row for _, row in SEGMENTS.scan(rows, log_id)), None) if log.segments else None
+    batch = next((row for _, row in scan_batches(rows, log_id, log.sealed)), None) if log.batches else None
     return Upkeep(
         _trim_ms(log, segment, batch),
         _seal_ms(log, batch),
@@ -74,7 +72,7 @@ def upkeep_of(rows: Reader, log_id: int, log: Log) -> Upkeep:
 
 
 def scan_batches(rows: Reader, log_id: int, sealed: int) -> Iterator[tuple[BatchKey, Batch]]:
-    """The rows that are in no segment yet. Older ones may wait to be deleted."""
+    """Return the rows that are in no segment yet. Older ones may wait to be deleted."""
     return BATCHES.scan(rows, log_id, beyond=BatchKey(log_id, sealed - 1) if sealed else None)
 
 
@@ -85,15 +83,15 @@ def _trim_ms(log: Log, segment: Segment | None, batch: Batch | None) -> int | No
 
 
 def expiry_ms(log: Log, size: int, newest_ms: int) -> int | None:
-    """When the oldest records of a log are to be deleted: they have `size` bytes, and were appended until
-    `newest_ms`."""
+    """Return when the oldest records of a log are to be deleted: they have `size` bytes, and were appended
+    until `newest_ms`."""
     if log.segment_bytes + log.batch_bytes - size >= log.settings.keep_bytes:
         return log.newest_ms
     return None if log.settings.is_compacted else newest_ms + log.settings.keep_ms
 
 
 def is_full(log: Log) -> bool:
-    """Whether the rows are enough for a segment."""
+    """Return whether the rows are enough for a segment."""
     return log.batch_bytes >= SEGMENT_BYTES or log.batches >= SEGMENT_ROWS
 
 
@@ -107,7 +105,7 @@ def _seal_ms(log: Log, batch: Batch | None) -> int | None:
 
 
 def _wait_ms(log: Log) -> int | None:
-    """How long rows may wait until they are moved to a segment. None: until they fill one."""
+    """Return how long rows may wait until they are moved to a segment. None: until they fill one."""
     if log.segments and log.batch_bytes >= WAITING_BYTES_MIN:
         return SEAL_AFTER_MS
     if log.settings.is_compacted:
@@ -116,19 +114,19 @@ def _wait_ms(log: Log) -> int | None:
 
 
 def span_ms(settings: TopicSettings) -> int:
-    """The time that a segment may cover."""
+    """Return the time that a segment may cover."""
     return ANY_MS if settings.is_compacted else settings.keep_ms // SPANS
 
 
 def _compact_ms(rows: Reader, log_id: int, log: Log) -> int | None:
     if not log.settings.is_compacted or not log.segments:
         return None
-    new = next((found for _, found in scan_segments(rows, log_id, log.compacted)), None)
+    new = next((row for _, row in scan_segments(rows, log_id, log.compacted)), None)
     return new.first_ms + COMPACT_AFTER_MS if new is not None else None
 
 
 def scan_segments(rows: Reader, log_id: int, start: int) -> Iterator[tuple[SegmentKey, Segment]]:
-    """The segments from this offset on, which is the beginning of one."""
+    """Return the segments from this offset on, which is the beginning of one."""
     return SEGMENTS.scan(rows, log_id, beyond=SegmentKey(log_id, start - 1) if start else None)
 
 
@@ -174,15 +172,15 @@ def change_settings(apply: Apply, log_id: int, log: Log, settings: TopicSettings
 
 
 def next_due_ms(rows: Reader, partition: int) -> int | None:
-    """When the next log of a partition is due."""
+    """Return when the next log of a partition is due."""
     return next((key.at_ms for key, _ in DUE_LOGS.scan(rows, partition)), None)
 
 
 def due_logs(rows: Reader, partition: int, now: int) -> list[int]:
-    """The logs of a partition that are due, the most urgent first."""
-    found: list[int] = []
+    """Return the logs of a partition that are due, the most urgent first."""
+    log_ids: list[int] = []
     for key, _ in DUE_LOGS.scan(rows, partition):
         if key.at_ms > now:
             break
-        found.append(key.log)
-    return found
+        log_ids.append(key.log)
+    return log_ids
