@@ -106,8 +106,7 @@ OTHER_CORES = {  # folder of node/ → modules
     "features/sign_up/lists": "columns decoding errors reading usernames writing",
     "features/stories": "tray",
     "features/topics": (
-        "batches compaction event_text group_lag kafka_assignments kafka_batches keyed "
-        "positions segments views "
+        "batches compaction event_text group_lag kafka_batches keyed positions segments views "
     ),
     "features/video": (
         "caption_files control_video fragments index_cache playlists recipes schedule webvtt "

@@ -27,9 +27,7 @@ NONCE_BYTES: Final = 16
 async def create_event(caller: Caller, terms: Terms, seats: Seats) -> int:
     """Create an event, and return its id when it can be read."""
     caller.require_accepted_texts()
-    if terms.closes_ms <= now_ms():  # nobody could ever book; usually a wrong year
-        field = "starts_at" if terms.closes_ms == terms.starts_ms else "closes_at"
-        raise Problem("invalid_field", f"{field}: expected a time in the future")
+    check_not_over("closes_at", terms.closes_ms)
     _check_post(caller, terms.post)
     _check_texts(caller.node, terms)
     nonce = urandom(NONCE_BYTES)
@@ -72,6 +70,12 @@ async def check_in(caller: Caller, event_id: int, code: str) -> tuple[Sale, int,
         raise Problem("not_found", "this is no ticket of this event")
     checked_in = await caller.do(partition_of(event_id), CheckIn(caller.user, event_id, number), CheckedIn)
     return sale, number, checked_in
+
+
+def check_not_over(field: str, closes_ms: int) -> None:
+    """Raise Problem invalid_field if nobody could ever book, which usually means a wrong year."""
+    if closes_ms <= now_ms():
+        raise Problem("invalid_field", f"{field}: expected a time in the future")
 
 
 def _check_post(caller: Caller, post: int) -> None:

@@ -8,6 +8,7 @@ from msgspec import Meta
 
 from cluster.clock import now_ms
 from node.features.booking import box_office
+from node.features.booking.actions import check_not_over
 from node.features.booking.event_commands import PLACE_MAX, TEXT_MAX, TITLE_MAX, Seats
 from node.features.booking.rows import PlanRow, Terms
 from node.features.booking.seat_actions import Granted, NoSeats, NotServed, Wish, reserve_seats
@@ -128,13 +129,15 @@ EVENT: Final = f"{EVENTS}/<id:event_id>"
 def parse_new_event(body: NewEvent) -> tuple[Terms, Seats]:
     """Raises Problem invalid_field."""
     starts_ms = moment_ms("starts_at", body.starts_at)
+    closes_ms = moment_ms("closes_at", body.closes_at) if body.closes_at else starts_ms
+    check_not_over("closes_at" if body.closes_at else "starts_at", closes_ms)  # names the field that was sent
     terms = Terms(
         title=body.title.strip(),
         text=body.text,
         place=body.place,
         starts_ms=starts_ms,
         opens_ms=moment_ms("opens_at", body.opens_at) if body.opens_at else min(now_ms(), starts_ms - 1),
-        closes_ms=moment_ms("closes_at", body.closes_at) if body.closes_at else starts_ms,
+        closes_ms=closes_ms,
         per_account=body.per_account,
         hold_ms=body.hold_s * 1000,
         offer_ms=body.offer_s * 1000,
