@@ -39,7 +39,6 @@ from node.runtime.node import Node, ReadNode
 from storage.rows import Reader
 
 routes = Routes("booking")
-find_visible = reads.find_visible  # `moderation/pages.py` imports it from here
 
 
 class EventQuery(PageQuery, frozen=True):

@@ -7,7 +7,7 @@ from typing import Final
 import msgspec
 
 from cluster.partition.commands import Refused
-from node.features.booking import api as booking
+from node.features.booking.reads import find_visible
 from node.features.moderation import api as moderation
 from node.features.moderation import case_commands as cases
 from node.features.moderation.api import CaseDecision, CaseQuery, CasesQuery, DecisionsQuery, DirectDecision
@@ -244,7 +244,7 @@ def event_removal_page(
         organiser = USERS.get(rows, UserKey(author_of(rows, EVENT, event_id)))
         title = ""
         with suppress(Refused):  # moderators see other people's closed events only if somebody reports them
-            title = booking.find_visible(rows, event_id, request.viewer)[0].terms.title
+            title = find_visible(rows, event_id, request.viewer)[0].terms.title
     return admin_page(
         web, request, "admin_remove.html", error, kind=EVENT, author=organiser.username if organiser else "",
         reason=reason, text=title, reason_max=REASON_MAX,
