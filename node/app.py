@@ -27,7 +27,7 @@ from node.blobs.worker_files import FETCHES_MAX, PhotoFiles
 from node.engine_start import open_engine
 from node.features.installation import App, install_all
 from node.features.kafka.listener import run_kafka
-from node.features.site.admin_api import first_admin_url
+from node.features.sign_up.invitations import first_admin_url
 from node.http.idempotency import IdempotencyKeys
 from node.images.worker_pool import PoolSettings, open_pools
 from node.membership import join_state

@@ -1,0 +1,1 @@
+"""What handlers use: routes, requests, checks and pagination."""

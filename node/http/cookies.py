@@ -19,10 +19,12 @@ from urllib.parse import urlsplit
 from cluster.clock import now_s
 from cluster.replication.engine import Overloaded
 from cluster.routing.router import Unavailable
+from node.http.callers import caller_of
 from node.http.conditions import SAFE
 from node.http.forwarded import hint, is_over_tls
 from node.http.request import Request
-from node.runtime.node import ForMainProcess, ReadNode
+from node.runtime.caller import Caller
+from node.runtime.node import ForMainProcess, Node, ReadNode
 from node.runtime.problems import Problem
 from node.runtime.refresh_tokens import RefreshToken, Tokens
 from node.runtime.tokens import Claims, Expired, Signer, TokenError
@@ -38,7 +40,6 @@ MASK_BYTES: Final = 16
 # ended elsewhere, this node does not know it yet.
 STALE_S_MAX: Final = 3600
 DEVICE_COOKIE: Final = "heliograph-device"
-DEVICE_S: Final = 365 * 86400  # how long a mark is valid
 
 
 class Sessions(Protocol):
@@ -48,7 +49,7 @@ class Sessions(Protocol):
 
     def is_renewable(self, token: RefreshToken) -> bool: ...
 
-    async def renew(self, request: Request, token: RefreshToken) -> RefreshToken: ...
+    async def renew(self, caller: Caller, token: RefreshToken) -> RefreshToken: ...
 
     def tokens(self, token: RefreshToken) -> Tokens: ...
 
@@ -103,7 +104,7 @@ class Cookies:
             return self._claims_of(token)  # without a leader, a write would wait in vain
         limits.take("writes", keys, now_s())
         try:
-            value = self._value(await self._sessions.renew(request, token))
+            value = self._value(await self._sessions.renew(caller_of(self._node.get(Node), request), token))
         except (Unavailable, Overloaded):
             # The session may still be valid, so the cookie stays.
             if not is_read or not self._sessions.is_renewable(token):
@@ -135,9 +136,9 @@ class Cookies:
         request.answer_headers["Set-Cookie"] = self.sign_in(request, token)
         request.answer_headers[CSRF_HEADER] = self.token(f"session:{token.session}")
 
-    def device(self, request: Request, marks: str) -> str:
+    def device(self, request: Request, marks: str, lifetime_s: int) -> str:
         """The `Set-Cookie` that lets the next sign-in recognize this browser. It stays after signing out."""
-        return self._cookie(request, DEVICE_COOKIE, marks, DEVICE_S)
+        return self._cookie(request, DEVICE_COOKIE, marks, lifetime_s)
 
     def sign_out(self, request: Request) -> str:
         return self._cookie(request, SESSION, "", 0)

@@ -17,7 +17,6 @@ from cluster.partition.keys import META_PARTITION
 from node.runtime.database import Database, Reads
 from node.social import audit, site_texts, validation
 from node.social.audit import Periods
-from node.social.feature_levels import Level
 from node.social.keys import SITE_PARTITION
 from node.social.records import NAMES
 from node.social.validation import INVITATIONS_EACH_MAX
@@ -185,8 +184,7 @@ class SiteReader:
 
 
 class Site(SiteReader):
-    """Also changes the site's settings, on any node. Writes raise the router's errors, and Refused `conflict`
-    while a member of the cluster runs a version without these settings."""
+    """Also changes the site's settings, on any node. Writes raise the router's errors."""
 
     def __init__(self, database: Database, partitions: int) -> None:
         super().__init__(database, partitions)
@@ -197,26 +195,13 @@ class Site(SiteReader):
         await self._database.require_current(META_PARTITION, SITE_PARTITION)
         return self.view()
 
-    def check_level(self, level: int = Level.SITE) -> None:
-        """Raises Refused `conflict` if a member of the cluster could not apply the commands of this level."""
-        if self._database.router.engine.level < level:
-            raise Refused(
-                "conflict",
-                "a node of this cluster runs an older version without this feature: upgrade all nodes",
-            )
-
     async def change(self, changes: SiteChanges, by: int = 0) -> None:
         """Raises Refused `invalid_field`, and then changes nothing."""
         await self._database.require_current(META_PARTITION, SITE_PARTITION)
         settings = self._changed(checked_settings(changes))
         rules = None if changes.rules is None else check_site_rules(changes.rules)
-        is_new = settings.keys() - {_NAME, _SIGN_UP} or changes.sign_up == APPROVAL
-        self.check_level(Level.MODERATION if is_new else Level.SITE)
         if rules is not None and rules != self.view().rules:
-            if self._database.level >= Level.MODERATION:
-                await self.publish_text(by, site_texts.RULES, rules, important=False)
-            else:
-                settings[_RULES] = rules
+            await self.publish_text(by, site_texts.RULES, rules, important=False)
         await self._store(settings)
 
     def _changed(self, settings: dict[str, str]) -> dict[str, str]:
@@ -233,7 +218,6 @@ class Site(SiteReader):
     async def publish_text(self, by: int, name: str, text: str, *, important: bool) -> int:
         """Publish a new version of a text and return its number. An empty text removes it. Raises Refused
         `invalid_field`."""
-        self.check_level(Level.MODERATION)
         text = validation.plain_lines(text).strip()
         site_texts.check_site_text(name, text)
         command = site_texts.PublishText(by, name, text, important)

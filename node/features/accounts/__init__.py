@@ -1,0 +1,1 @@
+"""Accounts: profiles, the directory, and the rows for signing in."""

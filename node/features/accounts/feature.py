@@ -1,4 +1,4 @@
-"""Installs the feature."""
+"""Installs the routes of profiles and of the directory, and the release of old usernames."""
 
 from node.features.accounts import api, directory_api
 from node.features.accounts.commands import SweepNames, has_rested_names

@@ -1,0 +1,1 @@
+"""The deletion of an account, step by step in a stored order."""

@@ -1,4 +1,4 @@
-"""Installs the feature."""
+"""Installs the route that deletes an account, and the deletion of accounts that waited too long."""
 
 from node.features.accounts.waiting_account_commands import is_due
 from node.features.deletion import api

@@ -1,4 +1,1 @@
-"""Mail to users: `mailer.py` writes it, `sender.py` gives it to the site's mail server.
-
-Everything else works without a mail server, and `Mailer` says whether there is one.
-"""
+"""Mails to users: their addresses, the queue and SMTP."""

@@ -1,4 +1,4 @@
-"""Installs the feature."""
+"""Installs the mailer and the task that sends mails."""
 
 from node.features.installation import App
 from node.features.mail.mailer import Mailer

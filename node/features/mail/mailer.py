@@ -23,7 +23,6 @@ from node.runtime.settings import Http
 from node.runtime.settings import Mail as MailSettings
 from node.runtime.site_settings import SiteReader
 from node.runtime.tokens import Signer
-from node.social.feature_levels import Level
 from node.social.keys import UserKey
 from node.social.records import USERS
 from node.web.i18n import Catalogue, Words
@@ -60,8 +59,8 @@ class Mailer:
 
     @property
     def is_configured(self) -> bool:
-        """Whether this node can send mails now."""
-        return bool(self.settings.host) and self._database.level >= Level.MODERATION
+        """Whether this node has a mail server."""
+        return bool(self.settings.host)
 
     # --- texts -----------------------------------------------------------------------------------------
     @cached_property

@@ -1,0 +1,1 @@
+"""Signing in: passwords, sessions, second factors, recovery and API keys."""

@@ -1,16 +1,16 @@
 """The admins' page for sign-in: links for people who cannot sign in, the second factor of admins, and
 mails."""
 
-from typing import Any, Final
+from typing import Final
 
-from node.features.sign_in.admin_api import mail_status
+from node.features.sign_in.admin_actions import require_admin_factor
 from node.features.sign_in.recovery_actions import AccountRecovery
-from node.http.admin_routes import log_action
+from node.features.sign_in.views import mail_status
 from node.http.request import Request, Response
 from node.http.request_checks import WEB
 from node.http.routes import Routes
-from node.runtime.admin_factor import is_required, require
-from node.runtime.caller import AuditNote
+from node.runtime.admin_factor import is_required
+from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.web.admin_shell import DONE, STALE, admin_page
@@ -27,41 +27,38 @@ def show(node: Node, web: Web, request: Request) -> Response:
 
 
 def sign_in_page(
-    node: Node, web: Web, request: Request, error: str = "", username: str = "", **values: Any
+    node: Node, web: Web, request: Request, error: str = "", username: str = "", link: str = ""
 ) -> Response:
     with node.database.read() as rows:
         mail, required = mail_status(node, rows), is_required(rows)
     return admin_page(
         web, request, "admin_sign_in.html", error, mail=mail, required=required, username=username,
-        link=values.get("link", ""),
+        link=link,
     )  # fmt: skip
 
 
 @routes.add("POST", PATH, "Whether admins need a second factor", admins_only=True)
-async def change_rules(node: Node, web: Web, request: Request) -> Response:
+async def change_rules(node: Node, web: Web, request: Request, caller: Caller) -> Response:
     fields = await web.session_form(request, *STALE)
     is_on = "required" in fields
     try:
-        await require(node, request.signed, is_on=is_on)
+        await require_admin_factor(caller, is_on=is_on)
     except Problem as problem:
         if problem.code != "admin_second_factor":
             raise
         return sign_in_page(node, web, request, web.words(request)("admin_factor_self"))
-    await log_action(
-        node, request, "change_rules", AuditNote("admin_second_factor", "on" if is_on else "off")
-    )
     return web.redirect(f"{PATH}?{DONE}")
 
 
 @routes.add("POST", f"{PATH}/link", "Make a link for somebody who cannot sign in", admins_only=True)
-async def make_link(node: Node, web: Web, request: Request, recovery: AccountRecovery) -> Response:
+async def make_link(
+    node: Node, web: Web, request: Request, caller: Caller, recovery: AccountRecovery
+) -> Response:
     fields = await web.session_form(request, *STALE)
     username, removes_factors = fields.get("username", "").strip().removeprefix("@"), "factors" in fields
     with node.database.read() as rows:
         user = node.find_user(rows, username)
     if user is None:
         return sign_in_page(node, web, request, web.words(request)("not_found"), username)
-    path, _ = await recovery.make_link(user, removes_factors=removes_factors)
-    note = AuditNote(username, "removes the second factor" if removes_factors else "")
-    await log_action(node, request, "make_recovery_link", note)
+    path, _ = await recovery.make_link(caller, user, removes_factors=removes_factors)
     return sign_in_page(node, web, request, "", username, link=web.base(request) + path)

@@ -1,17 +1,22 @@
-"""API routes for signing in with codes and passkeys, and for new passwords."""
+"""API routes for signing in and out, for tokens, and for new passwords."""
 
 from typing import Annotated
 
 from msgspec import Meta
 
 from node.features.mail.address_commands import ADDRESS_MAX
+from node.features.sign_in.entering import device_of
 from node.features.sign_in.recovery_actions import AccountRecovery
 from node.features.sign_in.second_step_actions import PasskeyAnswer, PasskeyRequest, SecondSteps
 from node.features.sign_in.session_actions import Sessions, SignedIn
+from node.http.cookies import Cookies
 from node.http.problems import Body
 from node.http.request import Request, Response, empty, render
 from node.http.routes import Routes
+from node.runtime.caller import Caller
+from node.runtime.node import Node
 from node.runtime.problems import Problem
+from node.runtime.refresh_tokens import RefreshToken, Tokens
 
 routes = Routes("accounts")
 
@@ -45,20 +50,41 @@ class Confirmation(Body, frozen=True):
     link: Annotated[str, Meta(max_length=1000)]  # or its last part
 
 
+class SignIn(Body, frozen=True):
+    username: str
+    password: str
+
+
+class Refresh(Body, frozen=True):
+    refresh_token: str
+
+
+class NewPassword(Body, frozen=True):
+    current: str
+    new: str
+
+
 @routes.add(
     "POST", "/v1/sessions/second-step", "Sign in, the second step: a code or a passkey", body=NextStep,
     answers={201: SignedIn}, sign_in="ignored", limit="sign_in",
     problems=("unauthenticated", "wrong_code", "suspended"),
 )  # fmt: skip
 async def second_step(
-    request: Request, sessions: Sessions, second_steps: SecondSteps, body: NextStep
+    node: Node,
+    request: Request,
+    caller: Caller,
+    sessions: Sessions,
+    second_steps: SecondSteps,
+    body: NextStep,
 ) -> Response:
     if bool(body.code) == (body.passkey is not None):
         raise Problem("invalid_field", "send a code or a passkey")
     if body.passkey is not None:
-        token = await second_steps.sign_in_with_passkey(request, body.passkey, body.token)
+        token = await second_steps.sign_in_with_passkey(
+            caller, device_of(node, request), body.passkey, body.token
+        )
     else:
-        token = await second_steps.sign_in_with_code(request, body.token, body.code)
+        token = await second_steps.sign_in_with_code(caller, device_of(node, request), body.token, body.code)
     return render(await sessions.show(token), 201)
 
 
@@ -66,8 +92,8 @@ async def second_step(
     "GET", "/v1/sessions/passkey", "What a browser needs to ask for a passkey", answers={200: PasskeyRequest},
     sign_in="ignored", problems=("conflict",),
 )  # fmt: skip
-def ask_for_passkey(request: Request, second_steps: SecondSteps) -> Response:
-    return render(second_steps.ask_for_passkey(request)).add("Cache-Control", "no-store")
+def ask_for_passkey(node: Node, request: Request, second_steps: SecondSteps) -> Response:
+    return render(second_steps.ask_for_passkey(device_of(node, request))).add("Cache-Control", "no-store")
 
 
 @routes.add(
@@ -76,9 +102,14 @@ def ask_for_passkey(request: Request, second_steps: SecondSteps) -> Response:
     problems=("unauthenticated", "wrong_code", "suspended", "conflict"),
 )  # fmt: skip
 async def passkey_sign_in(
-    request: Request, sessions: Sessions, second_steps: SecondSteps, body: PasskeySignIn
+    node: Node,
+    request: Request,
+    caller: Caller,
+    sessions: Sessions,
+    second_steps: SecondSteps,
+    body: PasskeySignIn,
 ) -> Response:
-    token = await second_steps.sign_in_with_passkey(request, body.passkey)
+    token = await second_steps.sign_in_with_passkey(caller, device_of(node, request), body.passkey)
     return render(await sessions.show(token), 201)
 
 
@@ -86,8 +117,8 @@ async def passkey_sign_in(
     "POST", "/v1/sessions/forgotten-password", "Mail a link for a new password",
     body=Forgotten, answers={202: None}, sign_in="ignored", limit="sign_in", problems=("conflict",),
 )  # fmt: skip
-async def forgotten_password(request: Request, recovery: AccountRecovery, body: Forgotten) -> Response:
-    await recovery.mail_link(request, body.account)
+async def forgotten_password(caller: Caller, recovery: AccountRecovery, body: Forgotten) -> Response:
+    await recovery.mail_link(caller, body.account)
     return empty(202)
 
 
@@ -96,13 +127,13 @@ async def forgotten_password(request: Request, recovery: AccountRecovery, body: 
     answers={204: None}, sign_in="ignored", limit="sign_in",
     problems=("link_ended", "wrong_code", "second_factor_needed", "invalid_password"),
 )  # fmt: skip
-async def new_password(request: Request, recovery: AccountRecovery, body: Recovered) -> Response:
+async def new_password(caller: Caller, recovery: AccountRecovery, body: Recovered) -> Response:
     if bool(body.link) == bool(body.code):
         raise Problem("invalid_field", "send a link, or a username and a code")
     if body.link:
-        await recovery.use_link(request, body.link, body.password)
+        await recovery.use_link(caller, body.link, body.password)
     else:
-        await recovery.use_code(request, body.username, body.code, body.password)
+        await recovery.use_code(caller, body.username, body.code, body.password)
     return empty()
 
 
@@ -110,6 +141,47 @@ async def new_password(request: Request, recovery: AccountRecovery, body: Recove
     "POST", "/v1/sessions/confirmed-address", "Confirm a mail address with the link in the mail",
     body=Confirmation, answers={204: None}, sign_in="ignored", problems=("link_ended",),
 )  # fmt: skip
-async def confirm_address(request: Request, recovery: AccountRecovery, body: Confirmation) -> Response:
-    await recovery.confirm_address(request, body.link)
+async def confirm_address(caller: Caller, recovery: AccountRecovery, body: Confirmation) -> Response:
+    await recovery.confirm_address(caller, body.link)
+    return empty()
+
+
+@routes.add(
+    "POST", "/v1/sessions", "Sign in", body=SignIn, answers={201: SignedIn}, sign_in="ignored",
+    limit="sign_in",
+    problems=("wrong_credentials", "suspended", "waiting", "application_rejected", "password_needed"),
+)  # fmt: skip
+async def sign_in(node: Node, request: Request, caller: Caller, sessions: Sessions, body: SignIn) -> Response:
+    token = await sessions.sign_in(caller, device_of(node, request), body.username, body.password)
+    return render(await sessions.show(token), 201)
+
+
+@routes.add(
+    "POST", "/v1/sessions/refresh", "Exchange a refresh token for a new pair of tokens", body=Refresh,
+    answers={200: Tokens}, sign_in="ignored", problems=("unauthenticated", "suspended"),
+)  # fmt: skip
+async def refresh_session(
+    node: Node, request: Request, caller: Caller, sessions: Sessions, body: Refresh
+) -> Response:
+    old = RefreshToken.parse(body.refresh_token, node.signer)
+    return render(sessions.tokens(await sessions.refresh(caller, device_of(node, request), old)))
+
+
+@routes.add("DELETE", "/v1/sessions", "Sign out", answers={204: None}, needs_session=True)
+async def end_session(caller: Caller, sessions: Sessions) -> Response:
+    await sessions.end(caller, caller.user, caller.session.session)
+    return empty()
+
+
+@routes.add(
+    "POST", "/v1/users/me/password", "Change the password and end all other sessions", body=NewPassword,
+    answers={204: None}, limit="sign_in", problems=("wrong_credentials", "invalid_password"),
+    idempotent_by_key=True, needs_session=True,
+)  # fmt: skip
+async def change_password(
+    request: Request, caller: Caller, sessions: Sessions, cookies: Cookies, body: NewPassword
+) -> Response:
+    token = await sessions.change_password(caller, body.current, body.new, replaces_session=request.by_cookie)
+    if token is not None:
+        cookies.replace(request, token)
     return empty()

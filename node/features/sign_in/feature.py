@@ -1,4 +1,4 @@
-"""Installs the feature."""
+"""Installs sessions, second factors, recovery and API keys, with their routes and pages."""
 
 from node.features.installation import App
 from node.features.mail.mailer import Mailer
@@ -7,7 +7,6 @@ from node.features.sign_in import (
     admin_pages,
     api,
     api_keys_api,
-    api_keys_pages,
     pages,
     recovery_pages,
     security_api,
@@ -33,7 +32,6 @@ def install(app: App) -> None:
         admin_pages.routes,
         api.routes,
         api_keys_api.routes,
-        api_keys_pages.routes,
         pages.routes,
         recovery_pages.routes,
         security_api.routes,

@@ -7,17 +7,15 @@ that keep none, each account has digests of the addresses from which its owner l
 """
 
 from base64 import urlsafe_b64encode
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from os import urandom
 from typing import Final
 
 import msgspec
 
-from node.http.cookies import DEVICE_COOKIE, DEVICE_S
-from node.http.request import Request
 from node.runtime.tokens import Signer, TokenError
 
-DEVICE_HEADER: Final = "Heliograph-Device"
+DEVICE_S: Final = 365 * 86400  # how long a mark is valid
 ACCOUNTS_MAX: Final = 4  # marks per device: a family may share a browser
 CHARACTERS_MAX: Final = 512  # of the header that are read; four marks have 272
 _PURPOSE: Final = "device"
@@ -26,14 +24,13 @@ _ADDRESS_PURPOSE: Final = "known address"
 _BYTES: Final = 9  # of a name's digest and of a device's number: 12 characters of base64 each
 
 
-def device_marks(request: Request) -> str:
-    """The marks that a request carries: in the header, or in a browser's cookie under either of its names."""
-    cookies = request.cookies
-    return (
-        request.header(DEVICE_HEADER.lower())
-        or cookies.get("__Host-" + DEVICE_COOKIE)
-        or cookies.get(DEVICE_COOKIE, "")
-    )
+class Device(msgspec.Struct, frozen=True):
+    """The program with which somebody signs in."""
+
+    user_agent: str = ""
+    marks: str = ""  # that it got at earlier sign-ins
+    origin: str = ""  # of this site as a browser sees it, for passkeys
+    keep_marks: Callable[[str], None] = lambda _: None  # gets the marks for its next sign-in
 
 
 class Mark(msgspec.Struct, frozen=True):

@@ -9,57 +9,50 @@ from node.features.sign_in.forgotten_passwords import ForgottenPasswords
 from node.features.sign_in.new_passwords import check_length, check_password
 from node.features.sign_in.passwords import Passwords
 from node.features.sign_in.recovery_commands import Made, MakeRecoveryLink, UseRecoveryCode, UseRecoveryLink
-from node.http.consistency import add_token
-from node.http.request import Request
 from node.runtime.account_links import read_token
 from node.runtime.attempts import Attempts
+from node.runtime.caller import Caller
 from node.runtime.database import ALL_DESTINATIONS
 from node.runtime.node import Node
 from node.runtime.problems import Problem
-from node.runtime.rate_limits import refused
 from node.runtime.tokens import TokenError
-from node.social.feature_levels import Level
+from node.social import people
 from node.social.keys import UserKey
 from node.social.records import USERS
 from node.social.validation import folded
 from storage.ids import partition_of
 
 
-def check_level(node: Node) -> None:
-    """Raises Problem conflict while a node of the cluster has a version without this feature."""
-    if node.engine.level < Level.MODERATION:
-        raise Problem("conflict", "all nodes must be upgraded first")
-
-
 class AccountRecovery:
     def __init__(self, node: Node) -> None:
         self._node = node
 
-    async def _count(self, request: Request, *keys: str) -> None:
+    async def _count(self, caller: Caller, *keys: str) -> None:
         """Count an attempt for the client's address and for what it tries to guess. Raises Problem
         rate_limited."""
-        for key in (f"{request.address}:recovery", *keys):
-            verdict = await self._node.get(Attempts).take("sign_in", key)
-            if not verdict.allowed:
-                raise refused("sign_in", verdict)
-            request.answer_headers.update(verdict.headers())
+        for key in (f"{caller.address_key}:recovery", *keys):
+            await self._node.get(Attempts).require(caller, "sign_in", key)
 
-    async def mail_link(self, request: Request, account: str) -> None:
+    async def mail_link(self, caller: Caller, account: str) -> None:
         """Mail a link to the accounts with this username or address. The response never says whether there is
         one. Raises Problem conflict, rate_limited."""
         if not self._node.get(Mailer).is_configured:
             raise Problem("conflict", "this site sends no mails; ask an admin for a link")
-        await self._count(request)
+        await self._count(caller)
         if not self._node.get(ForgottenPasswords).request(account.strip()):
             raise Problem("unavailable", "too many people have forgotten their passwords; try again later")
 
-    async def make_link(self, user: int, *, removes_factors: bool) -> tuple[str, int]:
+    async def make_link(self, caller: Caller, user: int, *, removes_factors: bool) -> tuple[str, int]:
         """A link for an admin: its path on this site, and the time at which it ends. Raises Refused
         not_found."""
-        check_level(self._node)
         command = MakeRecoveryLink(user, removes_factors)
-        made = (await self._node.database.do(partition_of(user), command, Made, grows=False)).result
-        return link_path(self._node.signer, RECOVER, user, made.link), made.until_ms
+        link = await caller.do(partition_of(user), command, Made, grows=False)
+        with self._node.database.read() as rows:
+            username = people.usernames(rows, {user}).get(user, str(user))
+        await caller.audit(
+            "make_recovery_link", username, "removes the second factor" if removes_factors else ""
+        )
+        return link_path(self._node.signer, RECOVER, user, link.link), link.until_ms
 
     def find_link(self, purpose: str, link: str) -> tuple[int, int]:
         """The user and number of a link. Raises Problem link_ended."""
@@ -68,19 +61,18 @@ class AccountRecovery:
         except TokenError:
             raise Problem("link_ended", "this link is not complete, or is from another site") from None
 
-    async def use_link(self, request: Request, link: str, password: str) -> None:
+    async def use_link(self, caller: Caller, link: str, password: str) -> None:
         """Raises Problem invalid_password, link_ended."""
         user, number = self.find_link(RECOVER, link)
-        await self._count(request, f"user:{user}:recovery")
+        await self._count(caller, f"user:{user}:recovery")
         await self._check_password(user, password)
         password_hash = await self._node.get(Passwords).hash(password)
-        await self._change(request, user, UseRecoveryLink(user, number, password_hash))
+        await self._change(caller, user, UseRecoveryLink(user, number, password_hash))
 
-    async def use_code(self, request: Request, username: str, code: str, password: str) -> None:
+    async def use_code(self, caller: Caller, username: str, code: str, password: str) -> None:
         """Raises Problem invalid_password, wrong_code, second_factor_needed."""
-        check_level(self._node)
         check_length(password)
-        await self._count(request, f"name:{folded(username)}:recovery")
+        await self._count(caller, f"name:{folded(username)}:recovery")
         home = self._node.partition_of_name(username)
         await self._node.database.require_current(home)
         with self._node.database.read() as rows:
@@ -89,7 +81,7 @@ class AccountRecovery:
         # All of this takes as long for a username that does not exist.
         password_hash = await self._node.get(Passwords).hash(password)
         digest = recovery_codes.digest(self._node.signer, user, code)
-        await self._change(request, user, UseRecoveryCode(user, digest, password_hash))
+        await self._change(caller, user, UseRecoveryCode(user, digest, password_hash))
 
     async def _check_password(self, user: int, password: str) -> None:
         with self._node.database.read() as rows:
@@ -98,12 +90,12 @@ class AccountRecovery:
         await check_password(password, *names, self._node.site.view().name)
 
     async def _change(
-        self, request: Request, user: int, command: recovery.UseRecoveryLink | recovery.UseRecoveryCode
+        self, caller: Caller, user: int, command: recovery.UseRecoveryLink | recovery.UseRecoveryCode
     ) -> None:
-        add_token(request, await self._node.database.do(partition_of(user), command, grows=False))
+        await caller.do(partition_of(user), command, grows=False)
         await self._node.get(Mailer).notify(user, "password_reset")
 
-    async def confirm_address(self, request: Request, link: str) -> None:
+    async def confirm_address(self, caller: Caller, link: str) -> None:
         """Raises Problem link_ended."""
         node = self._node
         user, number = self.find_link(CONFIRM, link)
@@ -112,6 +104,5 @@ class AccountRecovery:
         notice = node.get(Mailer).letter(language, "address_changed", user)
         command = ConfirmAddress(user, number, notice)
         # The account can be found by its address only after the message to that partition.
-        done = await node.database.do(partition_of(user), command, grows=False, delivered_to=ALL_DESTINATIONS)
-        add_token(request, done)
+        await caller.do(partition_of(user), command, grows=False, delivered_to=ALL_DESTINATIONS)
         node.get(Mailer).hurry()

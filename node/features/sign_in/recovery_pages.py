@@ -10,10 +10,10 @@ from node.http.problem_mapping import problem_of
 from node.http.request import Request, Response
 from node.http.request_checks import WEB
 from node.http.routes import Routes
+from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
-from node.social.keys import UserKey
-from node.social.records import USERS
+from node.social.people import usernames
 from node.web.shell import StaleForm, Web, form_fields
 
 FORGOTTEN: Final = "/sign-in/forgotten"
@@ -67,10 +67,12 @@ def show_ways(
 
 
 @routes.add("POST", FORGOTTEN, "Mail a link for a new password", sign_in="ignored", limit="sign_in")
-async def mail_link(node: Node, web: Web, request: Request, recovery: AccountRecovery) -> Response:
+async def mail_link(
+    node: Node, web: Web, request: Request, caller: Caller, recovery: AccountRecovery
+) -> Response:
     fields = await visitor_form(web, request, FORGOTTEN)
     try:
-        await recovery.mail_link(request, fields.get("account", ""))
+        await recovery.mail_link(caller, fields.get("account", ""))
     except Exception as error:
         text, status = explained(web, request, error)
         if not text:
@@ -84,11 +86,13 @@ async def mail_link(node: Node, web: Web, request: Request, recovery: AccountRec
     "POST", "/sign-in/recovery-code", "Set a new password with a recovery code", sign_in="ignored",
     limit="sign_in",
 )  # fmt: skip
-async def use_code(node: Node, web: Web, request: Request, recovery: AccountRecovery) -> Response:
+async def use_code(
+    node: Node, web: Web, request: Request, caller: Caller, recovery: AccountRecovery
+) -> Response:
     fields = await visitor_form(web, request, FORGOTTEN)
     username = fields.get("username", "")
     try:
-        await recovery.use_code(request, username, fields.get("code", ""), fields.get("password", ""))
+        await recovery.use_code(caller, username, fields.get("code", ""), fields.get("password", ""))
     except Exception as error:
         text, status = explained(web, request, error)
         if not text:
@@ -124,21 +128,23 @@ def new_password_form(
     """Shows the username, so that browsers store the password with it."""
     user, _ = recovery.find_link(RECOVER, link)
     with node.database.read() as rows:
-        account = USERS.get(rows, UserKey(user))
+        username = usernames(rows, {user}).get(user, "")
     return visitor_page(
         web, request, "new_password.html", status, link=link, error=error,
-        username=account.username if account else "",
+        username=username,
     )  # fmt: skip
 
 
 @routes.add(
     "POST", "/sign-in/new-password", "Set a new password with a link", sign_in="ignored", limit="sign_in"
 )
-async def set_password(node: Node, web: Web, request: Request, recovery: AccountRecovery) -> Response:
+async def set_password(
+    node: Node, web: Web, request: Request, caller: Caller, recovery: AccountRecovery
+) -> Response:
     fields = await visitor_form(web, request, FORGOTTEN)
     link = fields.get("link", "")
     try:
-        await recovery.use_link(request, link, fields.get("password", ""))
+        await recovery.use_link(caller, link, fields.get("password", ""))
     except Exception as error:
         text, status = explained(web, request, error)
         if not text:
@@ -155,7 +161,7 @@ def confirm_page(web: Web, request: Request, recovery: AccountRecovery, token: s
 
 
 @routes.add("POST", "/sign-in/address", "Confirm a mail address", sign_in="ignored")
-async def confirm(web: Web, request: Request, recovery: AccountRecovery) -> Response:
+async def confirm(web: Web, request: Request, caller: Caller, recovery: AccountRecovery) -> Response:
     fields = await visitor_form(web, request, "/settings/security")
-    await recovery.confirm_address(request, fields.get("link", ""))
+    await recovery.confirm_address(caller, fields.get("link", ""))
     return web.message(request, web.words(request)("address_confirmed"), "")

@@ -12,6 +12,7 @@ from node.features.accounts import second_factor_commands as second_factors
 from node.features.accounts.second_factor_commands import UsedChallenge
 from node.features.mail.mailer import Mailer
 from node.features.sign_in import recovery_codes, totp
+from node.features.sign_in.known_devices import Device
 from node.features.sign_in.passkeys import (
     SIGN_IN,
     Assertion,
@@ -26,13 +27,10 @@ from node.features.sign_in.passkeys import (
 from node.features.sign_in.second_factor_needed import FirstStep, read_token
 from node.features.sign_in.second_step_commands import OpenWithApp, OpenWithPasskey, OpenWithRecoveryCode
 from node.features.sign_in.session_actions import Entering, Sessions
-from node.http.forwarded import is_over_tls
-from node.http.problems import Body
-from node.http.request import Request
 from node.runtime.attempts import Attempts
-from node.runtime.node import Node, ReadNode
+from node.runtime.caller import Caller
+from node.runtime.node import Node
 from node.runtime.problems import Problem
-from node.runtime.rate_limits import refused
 from node.runtime.refresh_tokens import SECRET_BYTES, RefreshToken
 from node.social.keys import UserKey
 from node.social.records import USERS
@@ -44,7 +42,7 @@ ID_BYTES: Final = 8  # of a user's id in a passkey
 Base64 = Annotated[str, Meta(max_length=TEXT_MAX)]
 
 
-class PasskeyAnswer(Body, frozen=True):
+class PasskeyAnswer(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The `response` of `navigator.credentials.get()`, with each value in base64url."""
 
     id: Base64
@@ -61,13 +59,8 @@ class PasskeyRequest(msgspec.Struct, frozen=True):
     rp_id: str
 
 
-def relying_party(node: ReadNode, request: Request) -> RelyingParty:
-    """This site, as the browser sees it. Raises Problem conflict."""
-    http = node.settings.http
-    origin = http.public_url.removesuffix(http.path).rstrip("/")
-    if not origin:
-        is_secure = bool(http.tls_cert) or is_over_tls(node, request)
-        origin = f"{'https' if is_secure else request.scheme}://{request.host}"
+def relying_party(origin: str) -> RelyingParty:
+    """Return this site as a browser at `origin` sees it. Raises Problem conflict."""
     host = origin.partition("://")[2]
     name = host if host.endswith("]") else host.rpartition(":")[0] or host
     if not can_have_passkeys(name):
@@ -79,21 +72,15 @@ class SecondSteps:
     def __init__(self, node: Node, sessions: Sessions) -> None:
         self._node = node
         self._sessions = sessions
-
-    async def _count(self, request: Request, limit: str, key: str) -> None:
-        """Count an attempt on all nodes together. Raises Problem rate_limited."""
-        verdict = await self._node.get(Attempts).take(limit, key)
-        if not verdict.allowed:
-            raise refused(limit, verdict)
-        request.answer_headers.update(verdict.headers())
+        self._attempts = node.get(Attempts)
 
     # --- codes -----------------------------------------------------------------------------------------
-    async def sign_in_with_code(self, request: Request, token: str, code: str) -> RefreshToken:
+    async def sign_in_with_code(self, caller: Caller, device: Device, token: str, code: str) -> RefreshToken:
         """`code` is one of the authenticator app, or a recovery code. Raises Problem unauthenticated,
         wrong_code, rate_limited."""
         node, first = self._node, read_token(self._node.signer, token)
         user = first.user
-        await self._count(request, "sign_in", f"user:{user}:second_step")
+        await self._attempts.require(caller, "sign_in", f"user:{user}:second_step")
         await node.database.require_current(partition_of(user))
         secret = urandom(SECRET_BYTES)
         end = (blake3(secret).digest(), self._sessions.expires_ms())
@@ -107,48 +94,52 @@ class SecondSteps:
             app = totp.secret_of(node.signer, user, number)
             step = totp.find_step(app, code, now_s()) if number else 0
             command = OpenWithApp(user, first.changed_ms, step, *end)
-        opened = await self._open(request, user, command, secret)
+        opened = await self._open(caller, device, user, command, secret)
         if isinstance(command, OpenWithRecoveryCode):
             await node.get(Mailer).notify(user, "recovery_code_used")
         return opened
 
-    async def _open(self, request: Request, user: int, command: Entering, secret: bytes) -> RefreshToken:
+    async def _open(
+        self, caller: Caller, device: Device, user: int, command: Entering, secret: bytes
+    ) -> RefreshToken:
         """The command also checks suspended accounts, so that the limits on wrong codes apply to them. With
         the right one, a suspended person may read why."""
         with self._node.database.read() as rows:
             account = USERS.get(rows, UserKey(user))
         username = account.username if account else ""
         try:
-            return await self._sessions.enter(request, user, username, command, secret)
+            return await self._sessions.enter(caller, device, user, username, command, secret)
         except Problem as problem:
-            self._sessions.log_failure(request, username, problem.code)
+            self._sessions.log_failure(caller, username, problem.code)
             raise
 
     # --- passkeys --------------------------------------------------------------------------------------
-    def ask_for_passkey(self, request: Request) -> PasskeyRequest:
+    def ask_for_passkey(self, device: Device) -> PasskeyRequest:
         """Raises Problem conflict."""
-        site = relying_party(self._node, request)
+        site = relying_party(device.origin)
         return PasskeyRequest(make_challenge(self._node.signer, SIGN_IN, now_s()), site.id)
 
     async def sign_in_with_passkey(
-        self, request: Request, answer: PasskeyAnswer, token: str = ""
+        self, caller: Caller, device: Device, answer: PasskeyAnswer, token: str = ""
     ) -> RefreshToken:
         """With a `token`, the passkey is the second factor. Raises Problem unauthenticated, wrong_code,
         rate_limited."""
         node = self._node
         if token:
             first = read_token(node.signer, token)
-            await self._count(request, "sign_in", f"user:{first.user}:second_step")
+            await self._attempts.require(caller, "sign_in", f"user:{first.user}:second_step")
         else:
-            await self._count(request, "sign_in_wide", f"{request.address}:passkey")
+            await self._attempts.require(caller, "sign_in_wide", f"{caller.address_key}:passkey")
         try:
             if not token:
                 first = FirstStep(int.from_bytes(from_text(answer.user)[:ID_BYTES], "big"), 0)
-            return await self._check_passkey(request, first, answer)
+            return await self._check_passkey(caller, device, first, answer)
         except BadPasskey as error:
             raise Problem("wrong_code", str(error)) from None
 
-    async def _check_passkey(self, request: Request, first: FirstStep, answer: PasskeyAnswer) -> RefreshToken:
+    async def _check_passkey(
+        self, caller: Caller, device: Device, first: FirstStep, answer: PasskeyAnswer
+    ) -> RefreshToken:
         node, user = self._node, first.user
         given = Assertion(
             from_text(answer.id), from_text(answer.client_data), from_text(answer.authenticator_data),
@@ -165,7 +156,7 @@ class SecondSteps:
         )
         if not found:
             raise BadPasskey("this passkey belongs to no account")
-        site, is_alone = relying_party(node, request), not first.changed_ms
+        site, is_alone = relying_party(device.origin), not first.changed_ms
         proof = check_assertion(node.signer, site, known[found].credential, given, now_s(), verified=is_alone)
         secret = urandom(SECRET_BYTES)
         used = UsedChallenge(proof.challenge.number, proof.challenge.until_ms)
@@ -178,4 +169,4 @@ class SecondSteps:
             blake3(secret).digest(),
             self._sessions.expires_ms(),
         )
-        return await self._open(request, user, command, secret)
+        return await self._open(caller, device, user, command, secret)

@@ -8,21 +8,22 @@ from msgspec import Meta
 from node.features.accounts.second_factor_commands import NAME_MAX
 from node.features.mail.address_commands import ADDRESS_MAX
 from node.features.mail.mailer import Mailer
+from node.features.sign_in.entering import device_of
 from node.features.sign_in.second_step_actions import TEXT_MAX
-from node.features.sign_in.security_actions import (
-    AccountSecurity,
-    AppSetup,
-    PasskeySetup,
-    SecurityView,
-    view_of,
-)
+from node.features.sign_in.security_actions import AccountSecurity, AppSetup, PasskeySetup
 from node.features.sign_in.session_actions import Sessions
-from node.features.sign_in.session_list import SessionList, list_sessions
+from node.features.sign_in.views import (
+    SecurityView,
+    SessionList,
+    current_security_view,
+    list_sessions,
+    security_view,
+)
 from node.http.problems import Body
 from node.http.request import Request, Response, empty, render
 from node.http.routes import Routes
+from node.runtime.caller import Caller
 from node.runtime.node import Node
-from node.social.people import Signed
 from storage.rows import Reader
 
 PATH = "/v1/users/me/security"
@@ -58,16 +59,18 @@ class NewAddress(Body, frozen=True):
 
 @routes.add("GET", PATH, "How you can sign in", answers={200: SecurityView})
 def show_security(node: Node, viewer: int, rows: Reader) -> Response:
-    return render(view_of(node, rows, viewer))
+    return render(security_view(node, rows, viewer))
 
 
 @routes.add(
     "PATCH", PATH, "Whether a passkey is required after the password", body=SecondFactor,
     answers={200: SecurityView}, problems=("session_too_old", "conflict"),
 )  # fmt: skip
-async def change_second_factor(request: Request, security: AccountSecurity, body: SecondFactor) -> Response:
-    await security.ask_for_passkey(request, is_required=body.passkey_after_password)
-    return render(await security.view(request))
+async def change_second_factor(
+    node: Node, caller: Caller, viewer: int, security: AccountSecurity, body: SecondFactor
+) -> Response:
+    await security.ask_for_passkey(caller, is_required=body.passkey_after_password)
+    return render(await current_security_view(node, viewer))
 
 
 # --- authenticator app and recovery codes --------------------------------------------------------------
@@ -75,8 +78,8 @@ async def change_second_factor(request: Request, security: AccountSecurity, body
     "GET", f"{PATH}/authenticator-app", "A new secret for an authenticator app", answers={200: AppSetup},
     problems=("session_too_old", "conflict"),
 )  # fmt: skip
-def new_app(request: Request, security: AccountSecurity) -> Response:
-    return render(security.new_app(request)).add("Cache-Control", "no-store")
+def new_app(caller: Caller, security: AccountSecurity) -> Response:
+    return render(security.new_app(caller)).add("Cache-Control", "no-store")
 
 
 @routes.add(
@@ -84,8 +87,8 @@ def new_app(request: Request, security: AccountSecurity) -> Response:
     body=FirstCode, answers={200: RecoveryCodes}, limit="writes",
     problems=("session_too_old", "wrong_code", "conflict"),
 )  # fmt: skip
-async def set_app(request: Request, security: AccountSecurity, body: FirstCode) -> Response:
-    codes = await security.set_app(request, body.setup, body.code)
+async def set_app(caller: Caller, security: AccountSecurity, body: FirstCode) -> Response:
+    codes = await security.set_app(caller, body.setup, body.code)
     return render(RecoveryCodes(codes)).add("Cache-Control", "no-store")
 
 
@@ -93,8 +96,8 @@ async def set_app(request: Request, security: AccountSecurity, body: FirstCode) 
     "DELETE", f"{PATH}/authenticator-app", "Remove the authenticator app", answers={204: None},
     problems=("session_too_old", "conflict"),
 )  # fmt: skip
-async def remove_app(request: Request, security: AccountSecurity) -> Response:
-    await security.remove_app(request)
+async def remove_app(caller: Caller, security: AccountSecurity) -> Response:
+    await security.remove_app(caller)
     return empty()
 
 
@@ -102,8 +105,8 @@ async def remove_app(request: Request, security: AccountSecurity) -> Response:
     "PUT", f"{PATH}/recovery-codes", "Replace the recovery codes", answers={200: RecoveryCodes},
     problems=("session_too_old", "conflict"),
 )  # fmt: skip
-async def new_codes(request: Request, security: AccountSecurity) -> Response:
-    return render(RecoveryCodes(await security.new_codes(request))).add("Cache-Control", "no-store")
+async def new_codes(caller: Caller, security: AccountSecurity) -> Response:
+    return render(RecoveryCodes(await security.new_codes(caller))).add("Cache-Control", "no-store")
 
 
 # --- passkeys ------------------------------------------------------------------------------------------
@@ -111,25 +114,29 @@ async def new_codes(request: Request, security: AccountSecurity) -> Response:
     "GET", f"{PATH}/passkeys", "What a browser needs to make a passkey", answers={200: PasskeySetup},
     problems=("session_too_old", "conflict"),
 )  # fmt: skip
-def new_passkey(request: Request, security: AccountSecurity) -> Response:
-    return render(security.new_passkey(request)).add("Cache-Control", "no-store")
+def new_passkey(node: Node, request: Request, caller: Caller, security: AccountSecurity) -> Response:
+    return render(security.new_passkey(caller, device_of(node, request))).add("Cache-Control", "no-store")
 
 
 @routes.add(
     "PUT", f"{PATH}/passkeys", "Add a passkey", body=NewPasskey, answers={200: SecurityView},
     problems=("session_too_old", "invalid_field", "conflict"),
 )  # fmt: skip
-async def add_passkey(request: Request, security: AccountSecurity, body: NewPasskey) -> Response:
-    await security.add_passkey(request, body.name, body.client_data, body.attestation)
-    return render(await security.view(request))
+async def add_passkey(
+    node: Node, request: Request, caller: Caller, viewer: int, security: AccountSecurity, body: NewPasskey
+) -> Response:
+    await security.add_passkey(
+        caller, device_of(node, request), body.name, body.client_data, body.attestation
+    )
+    return render(await current_security_view(node, viewer))
 
 
 @routes.add(
     "DELETE", f"{PATH}/passkeys/<id:passkey_id>", "Remove a passkey", answers={204: None},
     problems=("session_too_old", "conflict"),
 )  # fmt: skip
-async def remove_passkey(request: Request, security: AccountSecurity, passkey_id: int) -> Response:
-    await security.remove_passkey(request, passkey_id)
+async def remove_passkey(caller: Caller, security: AccountSecurity, passkey_id: int) -> Response:
+    await security.remove_passkey(caller, passkey_id)
     return empty()
 
 
@@ -138,18 +145,20 @@ async def remove_passkey(request: Request, security: AccountSecurity, passkey_id
     "PUT", f"{PATH}/address", "Set the mail address; it counts once it is confirmed", body=NewAddress,
     answers={200: SecurityView}, problems=("session_too_old", "invalid_field", "conflict"),
 )  # fmt: skip
-async def set_address(node: Node, request: Request, security: AccountSecurity, body: NewAddress) -> Response:
+async def set_address(
+    node: Node, request: Request, caller: Caller, viewer: int, security: AccountSecurity, body: NewAddress
+) -> Response:
     language = node.get(Mailer).language(None, request.header("accept-language"))
-    await security.set_address(request, body.address, language)
-    return render(await security.view(request))
+    await security.set_address(caller, body.address, language)
+    return render(await current_security_view(node, viewer))
 
 
 @routes.add(
     "DELETE", f"{PATH}/address", "Remove the mail address", answers={204: None},
     problems=("session_too_old", "conflict"),
 )  # fmt: skip
-async def remove_address(request: Request, security: AccountSecurity) -> Response:
-    await security.remove_address(request)
+async def remove_address(caller: Caller, security: AccountSecurity) -> Response:
+    await security.remove_address(caller)
     return empty()
 
 
@@ -162,13 +171,12 @@ def show_sessions(request: Request, rows: Reader) -> Response:
 @routes.add(
     "DELETE", "/v1/sessions/<id:session_id>", "End one of your sessions", answers={204: None},
 )  # fmt: skip
-async def end_session(request: Request, sessions: Sessions, session_id: int) -> Response:
-    own = request.session
-    await sessions.end(request, Signed(own.user, session_id, own.role, own.opened_ms))
+async def end_session(caller: Caller, sessions: Sessions, session_id: int) -> Response:
+    await sessions.end(caller, caller.user, session_id)
     return empty()
 
 
 @routes.add("DELETE", "/v1/sessions/others", "End all your sessions except this one", answers={204: None})
-async def end_other_sessions(request: Request, sessions: Sessions) -> Response:
-    await sessions.end_others(request)
+async def end_other_sessions(caller: Caller, sessions: Sessions) -> Response:
+    await sessions.end_others(caller)
     return empty()

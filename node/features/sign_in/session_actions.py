@@ -7,11 +7,13 @@ import msgspec
 from blake3 import blake3
 
 from cluster.clock import now_ms, now_s
+from cluster.partition.commands import Refused
 from node.features.accounts import session_commands as sessions
 from node.features.mail.mailer import Mailer
 from node.features.sign_in.decision_access import suspended
 from node.features.sign_in.device_names import device_name
-from node.features.sign_in.known_devices import DEVICE_HEADER, KnownDevices, device_marks
+from node.features.sign_in.known_devices import Device, KnownDevices
+from node.features.sign_in.new_passwords import check_password
 from node.features.sign_in.passwords import PASSWORD_MAX, Match, Passwords
 from node.features.sign_in.second_factor_needed import SecondFactorNeeded, check_second_factor
 from node.features.sign_in.second_step_commands import (
@@ -22,19 +24,16 @@ from node.features.sign_in.second_step_commands import (
     ReopenSession,
 )
 from node.features.sign_in.waiting_sign_ins import PasswordNeeded, check_not_waiting, check_one_time_password
-from node.http.consistency import add_token
-from node.http.forwarded import readable_address
-from node.http.request import Request
 from node.runtime.attempts import Attempts
+from node.runtime.caller import Caller
 from node.runtime.database import Retry
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.runtime.rate_limits import refused
 from node.runtime.refresh_tokens import SECRET_BYTES, RefreshToken, Tokens, new_secret
 from node.social import people
-from node.social.feature_levels import Level
 from node.social.keys import KnownAddressesKey, SessionKey, UserKey
-from node.social.people import Signed, UserView, is_suspended, rfc3339
+from node.social.people import UserView, is_suspended, rfc3339
 from node.social.records import KNOWN_ADDRESSES, SESSIONS, USERS
 from node.social.validation import folded
 from storage.ids import partition_of
@@ -44,6 +43,7 @@ NAME_CHARACTERS_MAX: Final = 64  # of a typed username, in the keys of rate limi
 # was stolen, the session ends once the owner or the thief comes later than this, or with a token older than
 # the newest two. A thief who keeps in step is not noticed, but has nothing once the password is changed.
 BROWSER_REUSE_S: Final = 24 * 3600.0
+NEVER_MS: Final = -1  # a time at which no password was changed
 
 Entering = sessions.OpenSession | OpenWithApp | OpenWithRecoveryCode | OpenWithPasskey
 
@@ -66,29 +66,30 @@ class Sessions:
         return now_ms() + int(self._node.settings.accounts.refresh_token_s * 1000)
 
     # --- signing in ------------------------------------------------------------------------------------
-    async def sign_in(self, request: Request, username: str, password: str) -> RefreshToken:
+    async def sign_in(self, caller: Caller, device: Device, username: str, password: str) -> RefreshToken:
         """Raises Problem rate_limited, wrong_credentials, suspended, and SecondFactorNeeded."""
         node = self._node
-        await self._count_sign_in(request, folded(username)[:NAME_CHARACTERS_MAX])
+        await self._count_sign_in(caller, device, folded(username)[:NAME_CHARACTERS_MAX])
         # The account or its password may have been changed on another node a moment ago.
         await node.database.require_current(node.partition_of_name(username))
         with node.database.read() as rows:
             user = node.find_user(rows, username)
         try:
-            return await self._check_and_open(request, user or 0, username, password)
+            return await self._check_and_open(caller, device, user or 0, username, password)
         except (SecondFactorNeeded, PasswordNeeded):
             raise  # the password was right
         except Problem as problem:
             # An unknown username may be a password that was typed into the wrong field.
-            self.log_failure(request, folded(username) if user else "", problem.code)
+            self.log_failure(caller, folded(username) if user else "", problem.code)
             raise
 
-    def log_failure(self, request: Request, username: str, reason: str) -> None:
-        address = readable_address(request)
-        self._node.audit.note("failures", "sign_in_failed", subject=username, detail=reason, address=address)
+    def log_failure(self, caller: Caller, username: str, reason: str) -> None:
+        self._node.audit.note(
+            "failures", "sign_in_failed", subject=username, detail=reason, address=caller.address
+        )
 
     async def _check_and_open(
-        self, request: Request, user: int, username: str, password: str
+        self, caller: Caller, device: Device, user: int, username: str, password: str
     ) -> RefreshToken:
         check_one_time_password(self._node, user, password)
         changed_ms = await self._check(user, password)
@@ -101,33 +102,29 @@ class Sessions:
             raise suspended(self._node.signer, user)
         secret = urandom(SECRET_BYTES)
         command = sessions.OpenSession(user, changed_ms, blake3(secret).digest(), self.expires_ms())
-        return await self.enter(request, user, username, command, secret)
+        return await self.enter(caller, device, user, username, command, secret)
 
     async def enter(
-        self, request: Request, user: int, username: str, command: Entering, secret: bytes
+        self, caller: Caller, device: Device, user: int, username: str, command: Entering, secret: bytes
     ) -> RefreshToken:
         """Open a session for somebody who signs in. The device and its address are remembered, so that they
         can sign in even while others try wrong passwords. Mails a notice if neither was known. Raises Problem
         wrong_code, suspended."""
         node, name = self._node, folded(username)[:NAME_CHARACTERS_MAX]
-        knows_device = self._devices.find(device_marks(request), name, now_s()) is not None
-        knows_address = self._knows_address(request, name)
-        client, level = self._client(request, name), node.engine.level
-        if level >= Level.MODERATION:
-            command = msgspec.structs.replace(command, client=client)
-        token = await self._open(request, user, command, secret)
-        self._mark_device(request, name)
-        if Level.MODERATION > level >= Level.SITE and not knows_address:
-            remember = sessions.RememberAddress(user, client.address)
-            await node.database.do(partition_of(user), remember, grows=False)
+        knows_device = self._devices.find(device.marks, name, now_s()) is not None
+        knows_address = self._knows_address(caller, name)
+        client = self._client(caller, device, name)
+        command = msgspec.structs.replace(command, client=client)
+        token = await self._open(caller, user, command, secret)
+        self._mark_device(device, name)
         if not knows_device and not knows_address:
-            device, at = client.device or "?", rfc3339(now_ms())[:16]
-            await node.get(Mailer).notify(user, "new_sign_in", device=device, at=at)
+            device_text, at = client.device or "?", rfc3339(now_ms())[:16]
+            await node.get(Mailer).notify(user, "new_sign_in", device=device_text, at=at)
         return token
 
     async def _open(
         self,
-        request: Request,
+        caller: Caller,
         user: int,
         command: Entering | ReopenSession,
         secret: bytes,
@@ -136,7 +133,7 @@ class Sessions:
         """Open a session with a command that has the hash of `secret`. Raises Problem wrong_code,
         suspended."""
         # Allowed on a full disk: users must sign in to delete something, and a user's sessions are bounded.
-        done = await self._node.database.do(
+        entered = await caller.do(
             partition_of(user),
             command,
             Entered,  # or `Opened`, which lacks its last field
@@ -145,37 +142,22 @@ class Sessions:
             grows=False,
             step=sessions.OpenSession.__name__,
         )
-        add_token(request, done)
-        if done.result.is_suspended:
+        if entered.is_suspended:
             raise suspended(self._node.signer, user)
-        if not done.result.session:
+        if not entered.session:
             raise Problem("wrong_code", "this code is wrong, or was used before")
-        return RefreshToken(user, done.result.session, secret)
+        return RefreshToken(user, entered.session, secret)
 
-    async def _reopen(self, request: Request, changed_ms: int, retry: Retry | None) -> RefreshToken:
-        """Another session for a signed-in user."""
-        session, secret = request.session, new_secret(retry)
-        hashed, expires_ms = blake3(secret).digest(), self.expires_ms()
-        command: sessions.OpenSession | ReopenSession
-        if self._node.engine.level >= Level.MODERATION:
-            command = ReopenSession(session.user, session.session, changed_ms, hashed, expires_ms)
-        else:
-            command = sessions.OpenSession(session.user, changed_ms, hashed, expires_ms)
-        return await self._open(request, session.user, command, secret, retry)
+    async def end(self, caller: Caller, user: int, session: int) -> None:
+        """End a session, if it has not ended yet. The client must have proved that the session is its own
+        user's."""
+        await caller.do(partition_of(user), sessions.EndSession(user, session), grows=False)
 
-    async def end(self, request: Request, session: Signed | RefreshToken) -> None:
-        """End a session, if it has not ended yet."""
-        command = sessions.EndSession(session.user, session.session)
-        home = partition_of(session.user)
-        add_token(request, await self._node.database.do(home, command, grows=False))
-
-    async def end_others(self, request: Request) -> None:
-        """End all sessions of the signed-in user except this one."""
-        command = sessions.EndOtherSessions(request.session.user, request.session.session)
-        if self._node.engine.level < Level.MODERATION:
-            raise Problem("conflict", "all nodes must be upgraded first")
-        home = partition_of(request.session.user)
-        add_token(request, await self._node.database.do(home, command, grows=False))
+    async def end_others(self, caller: Caller) -> None:
+        """End all sessions of the caller except this one."""
+        await caller.do(
+            caller.home, sessions.EndOtherSessions(caller.user, caller.session.session), grows=False
+        )
 
     async def show(self, token: RefreshToken) -> SignedIn:
         """The response to a sign-up or sign-in."""
@@ -186,62 +168,54 @@ class Sessions:
         return SignedIn(user, tokens.access_token, tokens.refresh_token, tokens.token_type, tokens.expires_in)
 
     # --- rate limits and known devices -----------------------------------------------------------------
-    async def _count_sign_in(self, request: Request, name: str) -> None:
+    async def _count_sign_in(self, caller: Caller, device: Device, name: str) -> None:
         """Count an attempt: against the device if it signed in to this account before, otherwise against the
         name and the address. Raises Problem rate_limited."""
-        attempts, address = self._node.get(Attempts), request.address
-        device = self._devices.find(device_marks(request), name, now_s())
-        key = f"device:{device}" if device is not None else f"name:{name}@{address}"
-        verdict = await attempts.take("sign_in", key)
-        if not verdict.allowed:
-            raise refused("sign_in", verdict)
-        request.answer_headers.update(verdict.headers())
-        if device is not None:
+        attempts, address = self._node.get(Attempts), caller.address_key
+        number = self._devices.find(device.marks, name, now_s())
+        key = f"device:{number}" if number is not None else f"name:{name}@{address}"
+        await attempts.require(caller, "sign_in", key)
+        if number is not None:
             return
         # The address comes first, so that one that guessed too often uses up no attempts of the name.
         for wide in (f"{address}:sign_in", f"name:{name}"):
             verdict = await attempts.take("sign_in_wide", wide)
             if not verdict.allowed:
-                if not self._knows_address(request, name):
+                if not self._knows_address(caller, name):
                     raise refused("sign_in_wide", verdict)
                 return
 
-    async def remember_first(self, request: Request, token: RefreshToken, username: str) -> None:
+    async def remember_first(
+        self, caller: Caller, device: Device, token: RefreshToken, username: str
+    ) -> None:
         """Remember the device and the address with which somebody has signed up."""
         name, user = folded(username)[:NAME_CHARACTERS_MAX], token.user
-        self._mark_device(request, name)
-        client, level = self._client(request, name), self._node.engine.level
-        command: msgspec.Struct | None = None
-        if level >= Level.MODERATION:
-            command = sessions.DescribeSession(user, token.session, client.device, client.address)
-        elif level >= Level.SITE:
-            command = sessions.RememberAddress(user, client.address)
-        if command is not None:
-            await self._node.database.do(partition_of(user), command, grows=False)
+        self._mark_device(device, name)
+        client = self._client(caller, device, name)
+        command = sessions.DescribeSession(user, token.session, client.device, client.address)
+        await self._node.database.do(partition_of(user), command, grows=False)
 
-    def _client(self, request: Request, name: str) -> sessions.Client:
-        device = device_name(request.header("user-agent") or "")
-        return sessions.Client(device, self._devices.digest_address(name, request.address))
+    def _client(self, caller: Caller, device: Device, name: str) -> sessions.Client:
+        return sessions.Client(
+            device_name(device.user_agent), self._devices.digest_address(name, caller.address_key)
+        )
 
-    def _mark_device(self, request: Request, name: str) -> None:
-        request.answer_headers[DEVICE_HEADER] = self._devices.add(device_marks(request), name, now_s())
+    def _mark_device(self, device: Device, name: str) -> None:
+        device.keep_marks(self._devices.add(device.marks, name, now_s()))
 
-    def _knows_address(self, request: Request, name: str) -> bool:
+    def _knows_address(self, caller: Caller, name: str) -> bool:
         """Whether the owner of this name recently signed in from the client's address."""
         with self._node.database.read() as rows:
             user = self._node.find_user(rows, name)
             known = KNOWN_ADDRESSES.get(rows, KnownAddressesKey(user)) if user else None
-        return known is not None and self._devices.digest_address(name, request.address) in known.digests
+        return known is not None and self._devices.digest_address(name, caller.address_key) in known.digests
 
     # --- passwords -------------------------------------------------------------------------------------
-    async def confirm_password(self, request: Request, password: str) -> int:
+    async def confirm_password(self, caller: Caller, password: str) -> int:
         """Check the password of the signed-in user. Each session has attempts of its own, so that others
         cannot use them up. Returns as `_check`. Raises Problem rate_limited, wrong_credentials."""
-        session = request.session
-        verdict = await self._node.get(Attempts).take("sign_in", f"session:{session.session}:password")
-        if not verdict.allowed:
-            raise refused("sign_in", verdict)
-        request.answer_headers.update(verdict.headers())
+        session = caller.session
+        await self._node.get(Attempts).require(caller, "sign_in", f"session:{session.session}:password")
         return await self._check(session.user, password)
 
     async def _check(self, user: int, password: str) -> int:
@@ -259,47 +233,70 @@ class Sessions:
 
     async def _renew_hash(self, user: int, changed_ms: int, password: str) -> None:
         """Replace a hash from before passwords were normalised, so that every keyboard works."""
-        if self._node.engine.level >= Level.SITE:
-            command = sessions.RenewHash(user, changed_ms, await self._node.get(Passwords).hash(password))
-            await self._node.database.do(partition_of(user), command, grows=False)
+        command = sessions.RenewHash(user, changed_ms, await self._node.get(Passwords).hash(password))
+        await self._node.database.do(partition_of(user), command, grows=False)
 
     async def change_password(
-        self, request: Request, changed_ms: int, password_hash: str, retry: Retry | None
+        self, caller: Caller, current: str, new: str, *, replaces_session: bool
     ) -> RefreshToken | None:
-        """End all other sessions. A browser also gets a new session in place of its own, because a stolen
-        cookie could follow the old one; returns its token. Raises Refused."""
-        session = request.session
-        # The new session is opened first, so that only the change decides which sessions end. If nobody can
-        # decide, the new one stays behind, but its token was never sent.
-        token = await self._reopen(request, changed_ms, retry) if request.by_cookie else None
-        kept = token.session if token else session.session
-        command = sessions.ChangePassword(session.user, kept, changed_ms, password_hash)
-        done = await self._node.database.do(
-            partition_of(session.user), command, by=session.user, retry=retry, grows=False
-        )
-        add_token(request, done)
+        """Change the password and end all other sessions. With `replaces_session`, return a new session in
+        place of the caller's: a stolen cookie could follow the old one. Raises Problem invalid_password,
+        wrong_credentials, rate_limited."""
+        node = self._node
+        with node.database.read() as rows:
+            user = people.user_view(rows, caller.user, caller.user, node.avatar_url)
+        await check_password(new, user.username, user.display_name, node.site.view().name)
+        try:
+            changed_ms = await self.confirm_password(caller, current)
+        except Problem as problem:
+            # A retry after a success names a password that is not the current one any more. The remembered
+            # result answers it; if there is none, the command is rejected.
+            if caller.retry is None or problem.code != "wrong_credentials":
+                raise
+            changed_ms = NEVER_MS
+        password_hash = await node.get(Passwords).hash(new)
+        try:
+            # The new session is opened first, so that only the change decides which sessions end. If nobody
+            # can decide, the new one stays behind, but its token was never sent.
+            token = await self._reopen(caller, changed_ms) if replaces_session else None
+            kept = token.session if token else caller.session.session
+            command = sessions.ChangePassword(caller.user, kept, changed_ms, password_hash)
+            await caller.do(caller.home, command, grows=False)
+        except Refused as refusal:
+            if refusal.code == "unauthenticated":  # the password was changed during the check
+                raise Problem("wrong_credentials") from None
+            raise
+        await node.get(Mailer).notify(caller.user, "password_changed")
         return token
 
+    async def _reopen(self, caller: Caller, changed_ms: int) -> RefreshToken:
+        """Open another session for a signed-in user."""
+        secret = new_secret(caller.retry)
+        command = ReopenSession(
+            caller.user, caller.session.session, changed_ms, blake3(secret).digest(), self.expires_ms()
+        )
+        return await self._open(caller, caller.user, command, secret, caller.retry)
+
     # --- refresh tokens --------------------------------------------------------------------------------
-    async def refresh(self, request: Request, token: RefreshToken) -> RefreshToken:
+    async def refresh(self, caller: Caller, device: Device, token: RefreshToken) -> RefreshToken:
         """Replace a token; the old one works once more for a short time. Raises Problem unauthenticated,
         suspended."""
         reuse_s = self._node.settings.accounts.refresh_reuse_s
-        replaced = await self._replace(request, token, urandom(SECRET_BYTES), reuse_s)
+        replaced = await self._replace(caller, token, urandom(SECRET_BYTES), reuse_s)
         with self._node.database.read() as rows:
             account = USERS.get(rows, UserKey(token.user))
         if account is not None:  # its device may have signed in before devices were remembered
-            self._mark_device(request, folded(account.username))
+            self._mark_device(device, folded(account.username))
         return replaced
 
-    async def renew(self, request: Request, token: RefreshToken) -> RefreshToken:
+    async def renew(self, caller: Caller, token: RefreshToken) -> RefreshToken:
         """Replace a browser's token. A browser may send several requests in parallel, to different nodes, so
         for a day all requests with the old token get the same new one. Raises Problem unauthenticated,
         suspended."""
-        return await self._replace(request, token, token.successor(self._node.signer), BROWSER_REUSE_S)
+        return await self._replace(caller, token, token.successor(self._node.signer), BROWSER_REUSE_S)
 
     async def _replace(
-        self, request: Request, token: RefreshToken, secret: bytes, reuse_s: float
+        self, caller: Caller, token: RefreshToken, secret: bytes, reuse_s: float
     ) -> RefreshToken:
         database = self._node.database
         with database.read() as rows:
@@ -309,9 +306,8 @@ class Sessions:
             token.user, token.session, token.hash, blake3(secret).digest(), self.expires_ms(),
             int(reuse_s * 1000),
         )  # fmt: skip
-        done = await database.do(partition_of(token.user), command, sessions.Refreshed, grows=False)
-        add_token(request, done)
-        if done.result.revoked:
+        refreshed = await caller.do(partition_of(token.user), command, sessions.Refreshed, grows=False)
+        if refreshed.revoked:
             raise Problem("unauthenticated", "this refresh token was already used; sign in again")
         return RefreshToken(token.user, token.session, secret)
 

@@ -1,0 +1,1 @@
+"""Signing up: invitations, applications and imported lists of people."""

@@ -21,30 +21,34 @@ from node.features.accounts.commands import SignedUp, SignUp
 from node.features.accounts.waiting_account_commands import ANSWER_MAX, EMAIL_MAX
 from node.features.checks.publishing import screen_text
 from node.features.mail.mailer import Mailer
+from node.features.sign_in.known_devices import Device
 from node.features.sign_in.new_passwords import check_length, check_password
 from node.features.sign_in.passwords import Passwords
-from node.features.sign_in.session_actions import Sessions
+from node.features.sign_in.session_actions import BROWSER_REUSE_S, Sessions
 from node.features.sign_up import invitation_commands as invitations
 from node.features.sign_up.imported_account_commands import ClaimAccount
 from node.features.sign_up.invitation_commands import Held
+from node.features.sign_up.invitations import SiteInvitations
 from node.features.sign_up.invited import FoundInvitation, partition_of_link, read_invitation
 from node.features.sign_up.new_account_commands import Application, CreateAccount, Invited
-from node.http.consistency import add_token
-from node.http.forwarded import readable_address
-from node.http.problems import Body
-from node.http.request import Request
-from node.runtime.database import CommandResult, Retry
+from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.runtime.rate_limits import site_key
 from node.runtime.refresh_tokens import RefreshToken, new_secret
-from node.runtime.site_settings import APPROVAL, CLOSED, INVITATION, SiteView
+from node.runtime.site_settings import (
+    APPROVAL,
+    CLOSED,
+    INVITATION,
+    SiteChanges,
+    SiteView,
+    check_site_name,
+    check_site_rules,
+)
 from node.social import people, validation
-from node.social.feature_levels import Level
-from node.social.keys import SessionKey, UserKey
-from node.social.records import SESSIONS, USERS
+from node.social.keys import SessionKey
+from node.social.records import SESSIONS
 from node.social.validation import folded
-from node.web.shell import LANGUAGE
 from storage.ids import partition_of
 
 ATTEMPT_BYTES: Final = 16
@@ -52,7 +56,7 @@ ATTEMPT_BYTES: Final = 16
 SIGN_UP_SCOPE: Final = 1 << 23
 
 
-class NewUser(Body, frozen=True):
+class NewUser(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     username: str
     password: str
     display_name: str = ""
@@ -86,53 +90,53 @@ class SignUps:
         self._sessions = sessions
         self.watchers: list[Callable[[int], Awaitable[None]]] = []  # get each account that nobody invited
 
-    async def check(self, request: Request, wanted: NewUser) -> Checked:
+    async def check(self, caller: Caller, new_user: NewUser) -> Checked:
         """Check everything that can be checked before the account is created, and hash the password. Raises
         Problem."""
         node = self._node
-        check_length(wanted.password)
-        _check_texts(wanted, node.engine.level)
-        if screen_text(node, wanted.username, wanted.display_name):  # an account needs a name at once
+        check_length(new_user.password)
+        _check_texts(new_user, node.engine.level)
+        if screen_text(node, new_user.username, new_user.display_name):  # an account needs a name at once
             raise Problem("text_not_allowed", "this name is not allowed on this site; choose another one")
         site = await node.site.current_view()
-        invitation = await self._check_invitation(request, site, wanted)
+        invitation = await self._check_invitation(caller, site, new_user)
         is_application = site.sign_up == APPROVAL and invitation is None
-        if is_application and wanted.answer is None:
+        if is_application and new_user.answer is None:
             asked = f": {site.question}" if site.question else ""
             raise Problem("answer_needed", f"moderators approve new accounts; send an `answer`{asked}")
-        if wanted.accepted_texts < site.accepted_version_min:
+        if new_user.accepted_texts < site.accepted_version_min:
             raise Problem("texts_not_accepted", TEXTS_NOT_ACCEPTED)
         # An attempt with a weak password does not count as a sign-up, but checking the password takes time.
-        node.limits.take("writes", [request.address], now_s())
-        await check_password(wanted.password, wanted.username, wanted.display_name, site.name)
+        node.limits.take("writes", [caller.address_key], now_s())
+        await check_password(new_user.password, new_user.username, new_user.display_name, site.name)
         if invitation is not None and not invitation.ended:
             key = f"invitation:{invitation.id or invitation.account}"
             node.limits.take("sign_in_wide", [key], now_s())
         else:
-            self._count_address(request)
-        password_hash = await node.get(Passwords).hash(wanted.password)
-        accepted = min(wanted.accepted_texts, site.texts_version)
+            self._count_address(caller)
+        password_hash = await node.get(Passwords).hash(new_user.password)
+        accepted = min(new_user.accepted_texts, site.texts_version)
         return Checked(password_hash, accepted, invitation, is_application)
 
     async def _check_invitation(
-        self, request: Request, site: SiteView, wanted: NewUser
+        self, caller: Caller, site: SiteView, new_user: NewUser
     ) -> FoundInvitation | None:
         """The invitation, which may have ended: then only a retry can succeed, because it finds the account
         that it has created. Only invalid links count against the rate limit. Raises Problem sign_up_closed,
         invitation_needed, invitation_unknown, invalid_field, rate_limited."""
         node, found = self._node, None
-        if wanted.invitation:
-            partition = partition_of_link(wanted.invitation)
+        if new_user.invitation:
+            partition = partition_of_link(new_user.invitation)
             if partition is not None and partition < node.partitions:
                 await node.database.require_current(partition)
             with node.database.read() as rows:
-                found = read_invitation(node, rows, wanted.invitation)
-                account = USERS.get(rows, UserKey(found.account)) if found.account else None
+                found = read_invitation(node, rows, new_user.invitation)
+                account = found.personal_account(rows)
             if not found.id and not found.account:
-                self._count_address(request)
+                self._count_address(caller)
                 raise Problem("invitation_unknown", "this is not an invitation to this site")
             if account is not None:
-                if folded(account.username) != folded(wanted.username):
+                if folded(account.username) != folded(new_user.username):
                     raise Problem("invalid_field", f"username: this link is for {account.username}")
                 return found  # its account exists, whoever may sign up
         if site.sign_up == CLOSED and not (found and found.is_for_first_admin):
@@ -140,122 +144,122 @@ class SignUps:
         if site.sign_up == INVITATION and found is None:
             raise Problem("invitation_needed", "ask a member of this site for an invitation link")
         if found is None or found.ended:
-            for limit, key in _address_limits(request):
+            for limit, key in _address_limits(caller):
                 node.limits.check(limit, [key], now_s())
         return found
 
-    def _count_address(self, request: Request) -> None:
+    def _count_address(self, caller: Caller) -> None:
         limits = self._node.limits
-        for limit, key in _address_limits(request):
+        for limit, key in _address_limits(caller):
             limits.check(limit, [key], now_s())
-        for limit, key in _address_limits(request):
+        for limit, key in _address_limits(caller):
             verdict = limits.take(limit, [key], now_s())
             if limit == "sign_up":
-                request.answer_headers.update(verdict.headers())
+                caller.on_limit(verdict)
 
     async def sign_up(
         self,
-        request: Request,
-        wanted: NewUser,
+        caller: Caller,
+        device: Device,
+        new_user: NewUser,
         checked: Checked,
-        retry: Retry | None,
+        language: str,
         reuse_s: float | None = None,
     ) -> RefreshToken | None:
         """Create an account and open its first session; None if a moderator must approve the account. A retry
-        gets the same session. Raises Refused, Problem username_taken."""
-        secret = new_secret(retry)
+        gets the same session. `language` is for the mail about the moderator's decision. Raises Refused,
+        Problem username_taken."""
+        secret = new_secret(caller.retry)
         command = SignUp(
-            wanted.username, wanted.display_name, checked.password_hash, blake3(secret).digest(),
+            new_user.username, new_user.display_name, checked.password_hash, blake3(secret).digest(),
             self._sessions.expires_ms(),
         )  # fmt: skip
-        application = self._application(request, wanted) if checked.is_application else None
-        done = await self._create(request, command, checked, application, retry)
-        add_token(request, done)
+        application = self._application(new_user, language) if checked.is_application else None
+        signed_up = await self._create(caller, command, checked, application)
         if application is not None:
             return None
-        token = RefreshToken(done.result.user, done.result.session, secret)
-        if retry is not None:
+        token = RefreshToken(signed_up.user, signed_up.session, secret)
+        if caller.retry is not None:
             await self._check_unchanged(token, reuse_s or self._node.settings.accounts.refresh_reuse_s)
-        await self._sessions.remember_first(request, token, wanted.username)
+        await self._sessions.remember_first(caller, device, token, new_user.username)
         return token
 
-    def _application(self, request: Request, wanted: NewUser) -> Application:
+    async def set_up_site(
+        self, caller: Caller, device: Device, new_user: NewUser, changes: SiteChanges, language: str
+    ) -> RefreshToken | None:
+        """Create the account of the first admin, open a session for a browser, and save the site's first
+        settings. Raises Problem invitation_used, and what `check` and `sign_up` raise."""
+        check_site_name(changes.name or "")
+        check_site_rules(changes.rules or "")
+        site_invitations = self._node.get(SiteInvitations)
+        if site_invitations.first_admin_invitation() != site_invitations.find_invitation(new_user.invitation):
+            raise Problem("invitation_used", "this site has already been set up")
+        checked = await self.check(caller, new_user)
+        token = await self.sign_up(caller, device, new_user, checked, language, BROWSER_REUSE_S)
+        await self._node.site.change(changes, token.user if token else 0)
+        return token
+
+    def _application(self, new_user: NewUser, language: str) -> Application:
         mail = self._node.get(Mailer)
-        address = mail.find_address(wanted.email) if wanted.email else None
-        if wanted.email and address is None:
+        address = mail.find_address(new_user.email) if new_user.email else None
+        if new_user.email and address is None:
             raise Problem("invalid_field", "email: this is not a mail address")
-        language = mail.language(request.cookies.get(LANGUAGE), request.header("accept-language"))
-        return Application(wanted.answer or "", address.text if address else "", language)
+        return Application(new_user.answer or "", address.text if address else "", language)
 
     async def _create(
         self,
-        request: Request,
+        caller: Caller,
         command: SignUp,
         checked: Checked,
         application: Application | None,
-        retry: Retry | None,
-    ) -> CommandResult[SignedUp]:
+    ) -> SignedUp:
         node, invitation = self._node, checked.invitation
         home = node.partition_of_name(command.username)
         if invitation is not None and invitation.account:
-            done = await self._claim(invitation.account, command, checked, retry)
+            signed_up = await self._claim(caller, invitation.account, command, checked)
         elif invitation is not None:
-            done = await self._create_invited(home, command, checked, invitation, retry)
-        elif node.engine.level >= Level.MODERATION:
-            create = CreateAccount(command, checked.accepted_texts, None, application)
-            done = await node.database.do(
-                home, create, SignedUp, by=SIGN_UP_SCOPE, retry=retry, step=SignUp.__name__
-            )
+            signed_up = await self._create_invited(caller, home, command, checked, invitation)
         else:
-            done = await node.database.do(home, command, SignedUp, by=SIGN_UP_SCOPE, retry=retry)
+            create = CreateAccount(command, checked.accepted_texts, None, application)
+            signed_up = await caller.do(home, create, SignedUp, by=SIGN_UP_SCOPE, step=SignUp.__name__)
         node.audit.note(
-            "sign_ups", "apply" if application else "sign_up", actor=done.result.user,
-            subject=command.username, address=readable_address(request),
+            "sign_ups", "apply" if application else "sign_up", actor=signed_up.user,
+            subject=command.username, address=caller.address,
             detail=str(invitation.id or "") if invitation else "",
         )  # fmt: skip
         if invitation is None and application is None:
             for watch in self.watchers:
-                await watch(done.result.user)
-        return done
+                await watch(signed_up.user)
+        return signed_up
 
-    async def _claim(
-        self, account: int, command: SignUp, checked: Checked, retry: Retry | None
-    ) -> CommandResult[SignedUp]:
+    async def _claim(self, caller: Caller, account: int, command: SignUp, checked: Checked) -> SignedUp:
         """Give the account of an imported list its first password."""
         claim = ClaimAccount(
             account, command.password_hash, checked.accepted_texts, command.refresh_hash, command.expires_ms
         )
-        return await self._node.database.do(
-            partition_of(account), claim, SignedUp, by=SIGN_UP_SCOPE, retry=retry
-        )
+        return await caller.do(partition_of(account), claim, SignedUp, by=SIGN_UP_SCOPE)
 
     async def _create_invited(
         self,
+        caller: Caller,
         home: int,
         command: SignUp,
         checked: Checked,
         found: FoundInvitation,
-        retry: Retry | None,
-    ) -> CommandResult[SignedUp]:
+    ) -> SignedUp:
         """Create an account with an invitation. The two may be in different partitions, so one use of the
         invitation is reserved first."""
         database, id = self._node.database, found.id
-        place = partition_of(id)
-        self._node.site.check_level()
-        attempt = retry.command_id("invitation") if retry else urandom(ATTEMPT_BYTES)
-        held = (await database.do(place, invitations.HoldInvitation(id, attempt), Held)).result
-        create: CreateAccount | invitations.SignUpInvited
-        if database.level >= Level.MODERATION:
-            by = found.row.by if found.row else 0
-            invited = Invited(id, attempt, held.until_ms, held.role, by)
-            create = CreateAccount(command, checked.accepted_texts, invited, None)
-        else:
-            create = invitations.SignUpInvited(command, id, attempt, held)
+        invitation_home = partition_of(id)
+        attempt = caller.retry.command_id("invitation") if caller.retry else urandom(ATTEMPT_BYTES)
+        held = (await database.do(invitation_home, invitations.HoldInvitation(id, attempt), Held)).result
+        invited = Invited(id, attempt, held.until_ms, held.role, found.row.by if found.row else 0)
+        create = CreateAccount(command, checked.accepted_texts, invited, None)
         step = invitations.SignUpInvited.__name__
         try:
-            return await database.do(home, create, SignedUp, by=SIGN_UP_SCOPE, retry=retry, step=step)
+            return await caller.do(home, create, SignedUp, by=SIGN_UP_SCOPE, step=step)
         except Refused:
-            await database.do(place, invitations.ReleaseInvitation(id, attempt), grows=False)
+            await database.do(invitation_home, invitations.ReleaseInvitation(id, attempt), grows=False)
             raise
 
     async def _check_unchanged(self, token: RefreshToken, reuse_s: float) -> None:
@@ -283,16 +287,16 @@ TEXTS_NOT_ACCEPTED: Final = (
 )
 
 
-def _address_limits(request: Request) -> list[tuple[str, str]]:
+def _address_limits(caller: Caller) -> list[tuple[str, str]]:
     """(limit, key) of the client's address, and for IPv6 also of the site's network around it."""
-    wide = site_key(request.address)
-    return [("sign_up", request.address), *([("sign_up_wide", wide)] if wide else [])]
+    wide = site_key(caller.address_key)
+    return [("sign_up", caller.address_key), *([("sign_up_wide", wide)] if wide else [])]
 
 
-def _check_texts(wanted: NewUser, level: int) -> None:
+def _check_texts(new_user: NewUser, level: int) -> None:
     """Raises Problem invalid_field."""
     try:
-        validation.check_new_username(wanted.username, level)
-        validation.check_display_name(wanted.display_name)
+        validation.check_new_username(new_user.username, level)
+        validation.check_display_name(new_user.display_name)
     except Refused as refusal:
         raise Problem("invalid_field", refusal.detail) from None

@@ -4,13 +4,12 @@ from typing import Final
 
 from cluster.partition.commands import Refused
 from node.features.accounts.waiting_account_commands import REASON_MAX
-from node.features.sign_up import applications_api as applications
-from node.features.sign_up import origins_api as account_origins
-from node.features.sign_up.applications_api import ApplicationsQuery
-from node.http.admin_routes import log_action
+from node.features.sign_up.application_actions import decide_applicants
+from node.features.sign_up.views import read_applications, read_origin
 from node.http.request import Request, Response
 from node.http.request_checks import WEB
 from node.http.routes import Routes
+from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.web.admin_shell import DONE, admin_page, error_text
@@ -30,8 +29,7 @@ def show_applications(node: Node, web: Web, request: Request) -> Response:
 
 def applications_page(node: Node, web: Web, request: Request, error: str = "") -> Response:
     with node.database.read() as rows:
-        query = ApplicationsQuery(after=request.query.get("after", ""))
-        found = applications.read_applications(node, rows, query)
+        found = read_applications(node, rows, request.query.get("after", ""))
     site = node.site.view()
     return admin_page(
         web, request, "admin_applications.html", error, found=found, reason_max=REASON_MAX,
@@ -40,7 +38,7 @@ def applications_page(node: Node, web: Web, request: Request, error: str = "") -
 
 
 @routes.add("POST", APPLICATIONS, "Approve or reject sign-ups", moderators_only=True)
-async def decide_applications(node: Node, web: Web, request: Request) -> Response:
+async def decide_applications(node: Node, web: Web, request: Request, caller: Caller) -> Response:
     fields = await web.session_form(request, APPLICATIONS, "admin_applications")
     users = tuple(name.removeprefix(CHOSEN) for name in fields if name.startswith(CHOSEN))
     approve = fields.get("do") == "approve"
@@ -48,11 +46,9 @@ async def decide_applications(node: Node, web: Web, request: Request) -> Respons
     if not users:
         return applications_page(node, web, request, web.words(request)("applications_choose"))
     try:
-        await applications.decide(node, request, users, approve=approve, reason=reason)
+        await decide_applicants(caller, users, approve=approve, reason=reason)
     except Refused as refusal:
         return applications_page(node, web, request, error_text(web, request, refusal))
-    event = "approve_applications" if approve else "reject_applications"
-    await log_action(node, request, event, request.note)
     return web.redirect(f"{APPLICATIONS}?{DONE}")
 
 
@@ -63,4 +59,4 @@ def show_origin(node: Node, web: Web, request: Request, rows: Reader, username: 
     user = node.find_user(rows, username)
     if user is None:
         raise Problem("not_found")
-    return admin_page(web, request, "admin_origin.html", origin=account_origins.read_origin(rows, user))
+    return admin_page(web, request, "admin_origin.html", origin=read_origin(rows, user))

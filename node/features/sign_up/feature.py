@@ -1,4 +1,4 @@
-"""Installs the feature."""
+"""Installs sign-up, invitations, applications and lists of people, with their routes and pages."""
 
 from node.features.installation import App
 from node.features.sign_in.session_actions import Sessions
@@ -24,6 +24,7 @@ def install(app: App) -> None:
         applications_api.routes,
         applications_pages.routes,
         invitations_api.routes,
+        invitations_api.admin_routes,
         invitations_pages.routes,
         lists_api.routes,
         lists_pages.routes,

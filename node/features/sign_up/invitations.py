@@ -8,9 +8,11 @@ from typing import Final
 
 from cluster.clock import now_ms
 from cluster.partition.commands import Refused
+from cluster.replication.waiters import Postponed
 from node.features.sign_up import invitation_commands as invitations
 from node.features.sign_up.invitation_commands import SignUpInvitation
 from node.runtime.account_links import last_part
+from node.runtime.logs import get_logger
 from node.runtime.node import Node
 from node.runtime.site_settings import DAY_MS
 from node.runtime.tokens import TokenError
@@ -20,6 +22,7 @@ from storage.ids import time_of
 _PURPOSE: Final = "sign-up invitation"
 # A token begins with the invitation's id in hexadecimal, of this length. The signature follows.
 _ID_CHARACTERS: Final = 16
+log = get_logger("site")
 
 
 class SiteInvitations:
@@ -89,3 +92,18 @@ class SiteInvitations:
         """Revoke the invitation for the first admin, so that nobody else can become admin with its link."""
         if (found := self.first_admin_invitation()) is not None:
             await self.revoke(found)
+
+
+def setup_url(node: Node, invitation: int) -> str:
+    """The link with which the first admin signs up."""
+    return f"{node.urls.own}/setup/{node.get(SiteInvitations).token(invitation)}"
+
+
+async def first_admin_url(node: Node) -> str:
+    """The link to set up a new site; empty if there is an admin."""
+    try:
+        found = await node.get(SiteInvitations).prepare_setup()
+    except (Refused, Postponed) as error:
+        log.warning("setup_postponed", reason=str(error))  # until the next start
+        return ""
+    return setup_url(node, found) if found is not None else ""

@@ -1,20 +1,32 @@
-"""The page on which members invite people, if the admins allow it."""
+"""The pages on which admins invite people, and members if the admins allow it."""
 
 from typing import Final
 
 from cluster.partition.commands import Refused
-from node.features.sign_up import invitations_api as own_invitations
+from node.features.sign_up import invitation_commands as invitations
+from node.features.sign_up.invitation_actions import (
+    invite_as_admin,
+    invite_as_member,
+    revoke_as_admin,
+    revoke_as_member,
+)
 from node.features.sign_up.invitation_commands import NOTE_MAX
+from node.features.sign_up.views import invitation_views, own_invitations_view
 from node.http.request import Request, Response
 from node.http.request_checks import WEB
 from node.http.routes import Routes
+from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
+from node.runtime.public_urls import is_on_this_machine
+from node.web.admin_shell import DONE, STALE, admin_page, error_text
 from node.web.shell import Web
 
 INVITE: Final = "/settings/invitations"
 
 routes = Routes(WEB)
+INVITATIONS: Final = "/admin/invitations"
+DAYS: Final = (1, 7, 30, 365)  # validities of an invitation that the form offers
 
 
 @routes.add("GET", INVITE, "Your invitations")
@@ -23,7 +35,7 @@ def show_own(node: Node, web: Web, request: Request) -> Response:
 
 
 def own_page(node: Node, web: Web, request: Request, error: str = "") -> Response:
-    found = own_invitations.read_own(node, request.viewer, web.base(request))
+    found = own_invitations_view(node, request.viewer, web.base(request))
     if not found.people_max and not found.invitations:
         raise Problem("not_found")
     return web.page(
@@ -32,10 +44,10 @@ def own_page(node: Node, web: Web, request: Request, error: str = "") -> Respons
 
 
 @routes.add("POST", INVITE, "Invite somebody")
-async def invite(node: Node, web: Web, request: Request) -> Response:
+async def invite(node: Node, web: Web, request: Request, caller: Caller) -> Response:
     fields = await web.session_form(request, INVITE, "own_invitations")
     try:
-        await own_invitations.invite(node, request, fields.get("note", "").strip())
+        await invite_as_member(caller, fields.get("note", "").strip())
     except Refused as refusal:
         key = "invitations_none_left" if refusal.code == "too_many_invitations" else "admin_invalid"
         return own_page(node, web, request, web.words(request)(key))
@@ -43,7 +55,43 @@ async def invite(node: Node, web: Web, request: Request) -> Response:
 
 
 @routes.add("POST", f"{INVITE}/<id:invitation_id>/revoke", "Revoke one of your invitations")
-async def revoke(node: Node, web: Web, request: Request, invitation_id: int) -> Response:
+async def revoke(web: Web, request: Request, caller: Caller, invitation_id: int) -> Response:
     await web.session_form(request, INVITE, "own_invitations")
-    await own_invitations.revoke(node, request, invitation_id)
+    await revoke_as_member(caller, invitation_id)
     return web.redirect(INVITE)
+
+
+@routes.add("GET", INVITATIONS, "Invitations to sign up", admins_only=True)
+def show_invitations(node: Node, web: Web, request: Request) -> Response:
+    return invitations_page(node, web, request, {})
+
+
+def invitations_page(
+    node: Node, web: Web, request: Request, fields: dict[str, str], error: str = ""
+) -> Response:
+    views = invitation_views(node, web.base(request))
+    return admin_page(
+        web, request, "admin_invitations.html", error, invitations=views, fields=fields, days=DAYS,
+        uses_max=invitations.USES_MAX, note_max=invitations.NOTE_MAX, sign_up=node.site.view().sign_up,
+        only_here=is_on_this_machine(web.base(request)),
+    )  # fmt: skip
+
+
+@routes.add("POST", INVITATIONS, "Make an invitation", admins_only=True)
+async def make_invitation(node: Node, web: Web, request: Request, caller: Caller) -> Response:
+    fields = await web.session_form(request, *STALE)
+    uses, days, note = fields.get("uses", ""), fields.get("days", ""), fields.get("note", "").strip()
+    try:
+        if not (uses.isascii() and uses.isdecimal() and len(uses) < 5) or days not in map(str, DAYS):
+            raise Refused("invalid_field", "uses and days are numbers that the form offers")
+        await invite_as_admin(caller, int(uses), int(days), note)
+    except Refused as refusal:
+        return invitations_page(node, web, request, fields, error_text(web, request, refusal))
+    return web.redirect(f"{INVITATIONS}?{DONE}")
+
+
+@routes.add("POST", f"{INVITATIONS}/<id:invitation_id>/revoke", "Revoke an invitation", admins_only=True)
+async def end_invitation(web: Web, request: Request, caller: Caller, invitation_id: int) -> Response:
+    await web.session_form(request, *STALE)
+    await revoke_as_admin(caller, invitation_id)
+    return web.redirect(INVITATIONS)

@@ -19,7 +19,7 @@ from node.runtime.account_links import last_part
 from node.runtime.node import ReadNode
 from node.runtime.tokens import TokenError
 from node.social.keys import UserKey
-from node.social.records import USERS
+from node.social.records import USERS, User
 from storage.ids import partition_of, time_of
 from storage.rows import Reader
 
@@ -36,6 +36,10 @@ class FoundInvitation(msgspec.Struct, frozen=True):
     @property
     def is_for_first_admin(self) -> bool:
         return self.row is not None and self.row.role == "admin"
+
+    def personal_account(self, rows: Reader) -> User | None:
+        """Return the account that a personal link is for."""
+        return USERS.get(rows, UserKey(self.account)) if self.account else None
 
 
 UNKNOWN: Final = FoundInvitation("invitation_unknown")

@@ -7,16 +7,22 @@ from typing import Final
 
 import trio
 
-from node.features.sign_up import lists_api as account_import
 from node.features.sign_up.imported_account_commands import JOINED, NEW
+from node.features.sign_up.list_actions import DAYS, create_accounts, plan_accounts, read_list
+from node.features.sign_up.list_views import (
+    ImportedPerson,
+    explain,
+    findings_of,
+    not_joined,
+    users_not_joined,
+)
 from node.features.sign_up.lists.errors import Finding, NotAList
 from node.features.sign_up.lists.reading import BYTES_MAX
 from node.features.sign_up.lists.writing import write_table
-from node.features.sign_up.lists_api import DAYS, explain, findings_of
-from node.http.admin_routes import log_action
 from node.http.request import Request, Response
 from node.http.request_checks import WEB
 from node.http.routes import Routes
+from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.public_urls import is_on_this_machine
 from node.web.admin_shell import STALE, admin_page
@@ -40,7 +46,7 @@ def choose_list(node: Node, web: Web, request: Request) -> Response:
 
 def choice_page(node: Node, web: Web, request: Request, wrong: Finding | None = None) -> Response:
     with node.database.read() as rows:
-        waiting = len(account_import.users_not_joined(node, rows))
+        waiting = len(users_not_joined(node, rows))
     t, error = web.words(request), ""
     if wrong is not None:
         where = t("import_line", line=wrong.line) + " " if wrong.line else ""
@@ -49,19 +55,18 @@ def choice_page(node: Node, web: Web, request: Request, wrong: Finding | None = 
 
 
 @routes.add("POST", IMPORT, "Check a list, or create the accounts", admins_only=True)
-async def import_list(node: Node, web: Web, request: Request) -> Response:
+async def import_list(node: Node, web: Web, request: Request, caller: Caller) -> Response:
     fields, files = await session_upload(
         web, request, *STALE, files=("list",), bytes_max=FORM_BYTES_MAX + BYTES_MAX
     )
     data = files.get("list", b"")
     try:
-        listed = await account_import.read_list(data)
+        listed = await read_list(data)
     except NotAList as error:
         return choice_page(node, web, request, error.finding)
-    planned = await account_import.plan(node, listed)
+    planned = await plan_accounts(node, listed)
     if fields.get("do") == "create":
-        await account_import.create(node, request, planned, DAYS)
-        await log_action(node, request, "import_accounts", request.note)
+        await create_accounts(caller, planned, DAYS)
         return web.redirect(LINKS)
     t = web.words(request)
     findings = findings_of(listed, planned)
@@ -78,9 +83,9 @@ async def import_list(node: Node, web: Web, request: Request) -> Response:
 @routes.add("GET", LINKS, "The links of people who have not signed in yet, to print", admins_only=True)
 async def show_links(node: Node, web: Web, request: Request) -> Response:
     base = web.base(request)
-    found = await account_import.not_joined(node, base)
+    found = await not_joined(node, base)
     names, group = list(dict.fromkeys(person.group for person in found)), request.query.get("group")
-    groups: dict[str, list[account_import.ImportedPerson]] = {}
+    groups: dict[str, list[ImportedPerson]] = {}
     for person in found:
         if group in (None, person.group):
             groups.setdefault(person.group, []).append(person)
@@ -99,7 +104,7 @@ def qr_codes(links: list[str]) -> dict[str, QrCode]:
 @routes.add("GET", f"{LINKS}.csv", "The same list as a table", admins_only=True)
 async def links_table(node: Node, web: Web, request: Request) -> Response:
     t = web.words(request)
-    found = await account_import.not_joined(node, web.base(request))
+    found = await not_joined(node, web.base(request))
     heads = ("display_name", "import_group", "username", "import_password", "import_url")
     table = [tuple(t(head) for head in heads)]
     table += [(one.display_name, one.group, one.username, one.password, one.url) for one in found]

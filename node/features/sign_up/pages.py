@@ -7,18 +7,18 @@ from blake3 import blake3
 
 from node.features.accounts.waiting_account_commands import ANSWER_MAX
 from node.features.mail.mailer import Mailer
-from node.features.sign_in.pages import enter
-from node.features.sign_in.session_actions import BROWSER_REUSE_S, Sessions
+from node.features.sign_in.entering import device_of, enter
+from node.features.sign_in.session_actions import BROWSER_REUSE_S
 from node.features.sign_up.actions import NewUser, SignUps
-from node.features.sign_up.invitations import SiteInvitations
 from node.features.sign_up.invited import FoundInvitation, read_invitation
+from node.http.callers import caller_of
 from node.http.idempotency import FINGERPRINT_BYTES
 from node.http.request import Request, Response
 from node.http.request_checks import WEB
 from node.http.routes import Routes
+from node.runtime.caller import Caller
 from node.runtime.database import Retry
 from node.runtime.node import Node
-from node.runtime.problems import Problem
 from node.runtime.refresh_tokens import RefreshToken
 from node.runtime.site_settings import (
     APPROVAL,
@@ -29,11 +29,7 @@ from node.runtime.site_settings import (
     OPEN,
     SiteChanges,
     SiteView,
-    check_site_name,
-    check_site_rules,
 )
-from node.social.keys import UserKey
-from node.social.records import USERS
 from node.social.site_texts import ACCEPTED
 from node.web.shell import Web, safe_path, version_in
 
@@ -56,52 +52,40 @@ def setup_page(web: Web, request: Request, token: str) -> Response:
 
 
 @routes.add("POST", "/sign-up", "Sign up", sign_in="ignored", limit="sign_up")
-async def sign_up(node: Node, web: Web, request: Request, sessions: Sessions, sign_ups: SignUps) -> Response:
+async def sign_up(node: Node, web: Web, request: Request, caller: Caller) -> Response:
     async def open_session(fields: dict[str, str]) -> RefreshToken | Response:
-        make = set_up_site if "setup" in fields else make_account
-        token = await make(node, request, sign_ups, fields)
+        token = await make_account(node, web, request, fields)
         if token is not None:
             return token
         t = web.words(request)
         return web.message(request, t("applied"), t("applied_more", name=fields.get("username", "")))
 
-    return await enter(web, request, sessions, open_session, sign_up_form)
+    return await enter(web, request, caller, open_session, sign_up_form)
 
 
-async def make_account(
-    node: Node, request: Request, sign_ups: SignUps, fields: dict[str, str]
-) -> RefreshToken | None:
+async def make_account(node: Node, web: Web, request: Request, fields: dict[str, str]) -> RefreshToken | None:
     """Create an account; None if a moderator must approve it. If a form is sent twice, after a double click
     or a lost response, it creates only one."""
-    wanted = NewUser(
+    new_user = NewUser(
         username=fields.get("username", ""), password=fields.get("password", ""),
         display_name=fields.get("display_name", "").strip(), invitation=fields.get("invitation", ""),
         accepted_texts=version_in(fields),
         answer=fields.get("answer", "").replace("\r\n", "\n").strip()[:ANSWER_MAX] or None,
         email=fields.get("email", "").strip(),
     )  # fmt: skip
-    checked = await sign_ups.check(request, wanted)
     # Each page has a CSRF token of its own, so the token identifies the form.
-    form = "\0".join((fields["csrf"], wanted.username, wanted.password, wanted.display_name))
+    form = "\0".join((fields["csrf"], new_user.username, new_user.password, new_user.display_name))
     key = blake3(form.encode(), key=node.retry_key).digest()
-    retry = Retry(key, key[:FINGERPRINT_BYTES])
-    return await sign_ups.sign_up(request, wanted, checked, retry, BROWSER_REUSE_S)
-
-
-async def set_up_site(
-    node: Node, request: Request, sign_ups: SignUps, fields: dict[str, str]
-) -> RefreshToken | None:
-    """Create the account of the first admin, then save the site's settings from the form."""
-    site = node.site
-    name, rules = check_site_name(fields.get("site_name", "")), check_site_rules(fields.get("site_rules", ""))
-    invitations = node.get(SiteInvitations)
-    if invitations.first_admin_invitation() != invitations.find_invitation(fields.get("invitation", "")):
-        raise Problem("invitation_used", "this site has already been set up")
-    token = await make_account(node, request, sign_ups, fields)
-    by = token.user if token else 0
-    sign_up, readers = fields.get("site_sign_up", OPEN), fields.get("site_readers", EVERYONE)
-    await site.change(SiteChanges(name=name, rules=rules, sign_up=sign_up, readers=readers), by)
-    return token
+    caller, device = caller_of(node, request, Retry(key, key[:FINGERPRINT_BYTES])), device_of(node, request)
+    sign_ups, language = node.get(SignUps), web.words(request).language
+    if "setup" in fields:
+        changes = SiteChanges(
+            name=fields.get("site_name", ""), rules=fields.get("site_rules", ""),
+            sign_up=fields.get("site_sign_up", OPEN), readers=fields.get("site_readers", EVERYONE),
+        )  # fmt: skip
+        return await sign_ups.set_up_site(caller, device, new_user, changes, language)
+    checked = await sign_ups.check(caller, new_user)
+    return await sign_ups.sign_up(caller, device, new_user, checked, language, BROWSER_REUSE_S)
 
 
 def sign_up_form(
@@ -115,7 +99,7 @@ def sign_up_form(
     if link:
         with web.node.database.read() as rows:
             found = read_invitation(web.node, rows, link)
-            account = USERS.get(rows, UserKey(found.account)) if found.account else None
+            account = found.personal_account(rows)
         if account is not None:
             username, display_name = account.username, account.display_name
     heading, closed = why_closed(web, request, site, found)

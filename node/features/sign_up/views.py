@@ -1,15 +1,25 @@
-"""Invitations as the API shows them."""
+"""Invitations, applications and the origins of accounts, as the API and the pages show them."""
 
-from typing import Literal
+import heapq
+from typing import Final, Literal
 
 import msgspec
 
 from cluster.clock import now_ms
+from node.features.accounts import waiting_account_commands as waiting_accounts
+from node.features.sign_up import imported_account_commands as imported_accounts
 from node.features.sign_up import invitation_commands as invitations
 from node.features.sign_up.invitation_commands import SignUpInvitation
 from node.features.sign_up.invitations import SiteInvitations
-from node.runtime.node import Node
-from node.social.people import rfc3339
+from node.runtime.node import Node, ReadNode
+from node.social import site_texts
+from node.social.keys import UserKey
+from node.social.people import rfc3339, usernames
+from node.social.records import USERS
+from node.social.visibility import user_not_found
+from storage.rows import Reader
+
+APPLICATIONS_PAGE: Final = 50
 
 
 class InvitationView(msgspec.Struct, frozen=True):
@@ -22,6 +32,53 @@ class InvitationView(msgspec.Struct, frozen=True):
     created_by: str  # a username; empty for the operator
     created_at: str
     expires_at: str | None
+
+
+class ApplicationView(msgspec.Struct, frozen=True):
+    user_id: str
+    username: str
+    display_name: str
+    answer: str  # to the site's question
+    email: str
+    created_at: str
+    expires_at: str  # the account is deleted then, unless it is approved
+
+
+class Applications(msgspec.Struct, frozen=True):
+    applications: tuple[ApplicationView, ...]  # the oldest first
+    total: int  # of all pages
+    next: str | None  # the `after` of the next page
+
+
+class AcceptedVersion(msgspec.Struct, frozen=True):
+    version: int  # all texts up to this version were accepted
+    at: str
+
+
+class InvitedPerson(msgspec.Struct, frozen=True):
+    id: str
+    username: str
+    state: str
+    created_at: str
+    invited: int  # people whom this person invited
+
+
+class AccountOrigin(msgspec.Struct, frozen=True):
+    id: str
+    username: str
+    created_at: str
+    invited_by: str  # a username; empty for the operator, and without an invitation
+    invitation: str  # its id; empty without one
+    note: str  # on the invitation
+    group: str  # in the list that an admin imported
+    accepted: tuple[AcceptedVersion, ...]  # the newest first
+    invited: tuple[InvitedPerson, ...]
+
+
+class OwnInvitations(msgspec.Struct, frozen=True):
+    invitations: tuple[InvitationView, ...]  # the newest first
+    people_max: int  # whom you may invite in total; 0 if only admins invite
+    people_left: int
 
 
 def invitation_view(node: Node, base: str, invitation: int, row: SignUpInvitation, by: str) -> InvitationView:
@@ -43,3 +100,85 @@ def invitation_view(node: Node, base: str, invitation: int, row: SignUpInvitatio
         created_at=rfc3339(row.made_ms),
         expires_at=rfc3339(row.expires_ms) if row.expires_ms else None,
     )
+
+
+def read_applications(
+    node: ReadNode, rows: Reader, after: str, limit: int = APPLICATIONS_PAGE
+) -> Applications:
+    found = heapq.merge(
+        *(waiting_accounts.undecided(rows, one) for one in range(node.partitions)),
+        key=lambda one: (one[1].since_ms, one[0]),
+    )
+    everybody = list(found)
+    users = [str(user) for user, _ in everybody]
+    start = users.index(after) + 1 if after in users else 0
+    page = everybody[start : start + limit]
+    accounts = USERS.get_many(rows, [UserKey(user) for user, _ in page])
+    views = tuple(
+        ApplicationView(
+            user_id=str(user),
+            username=accounts[UserKey(user)].username,
+            display_name=accounts[UserKey(user)].display_name,
+            answer=waiting.answer,
+            email=waiting.email,
+            created_at=rfc3339(waiting.since_ms),
+            expires_at=rfc3339(waiting.until_ms),
+        )
+        for user, waiting in page
+    )
+    has_more = start + len(page) < len(everybody)
+    return Applications(views, len(everybody), views[-1].user_id if has_more else None)
+
+
+def read_origin(rows: Reader, user: int) -> AccountOrigin:
+    """Raises Refused not_found."""
+    account = USERS.get(rows, UserKey(user))
+    if account is None:
+        raise user_not_found(user)
+    more, imported = account.more, imported_accounts.find(rows, user)
+    invitation = invitations.find(rows, more.invitation) if more and more.invitation else None
+    people = invitations.people_invited_by(rows, user)
+    accounts = USERS.get_many(rows, [UserKey(one) for one in people])
+    return AccountOrigin(
+        id=str(user),
+        username=account.username,
+        created_at=rfc3339(account.created_ms),
+        invited_by=inviter_of(rows, user),
+        invitation=str(more.invitation) if more and more.invitation else "",
+        note=invitation.note if invitation else "",
+        group=imported.group if imported else "",
+        accepted=tuple(
+            AcceptedVersion(number, rfc3339(at_ms)) for number, at_ms in site_texts.acceptances(rows, user)
+        ),
+        invited=tuple(
+            InvitedPerson(
+                str(key.user), one.username, one.state, rfc3339(one.created_ms),
+                len(invitations.people_invited_by(rows, key.user)),
+            )
+            for key, one in accounts.items()
+        ),
+    )  # fmt: skip
+
+
+def inviter_of(rows: Reader, user: int) -> str:
+    """The username of the person who invited the user; empty if there is none."""
+    account = USERS.get(rows, UserKey(user))
+    by = account.more.invited_by if account and account.more else 0
+    inviter = USERS.get(rows, UserKey(by)) if by else None
+    return inviter.username if inviter else ""
+
+
+def own_invitations_view(node: Node, user: int, base: str) -> OwnInvitations:
+    with node.database.read() as rows:
+        found = invitations.made_by(rows, user)
+    most, now = node.site.view().invitations_each, now_ms()
+    taken = sum(row.used or not invitations.why_ended(row, now) for _, row in found)
+    views = tuple(invitation_view(node, base, id, row, "") for id, row in found)
+    return OwnInvitations(views, most, max(0, most - taken))
+
+
+def invitation_views(node: Node, base: str) -> list[InvitationView]:
+    found = node.get(SiteInvitations).invitations()
+    with node.database.read() as rows:
+        names = usernames(rows, {row.by for _, row in found})
+    return [invitation_view(node, base, id, row, names.get(row.by, "")) for id, row in found]

@@ -1,6 +1,6 @@
-"""The pages for admins: the site, invitations, removal of posts and comments, the audit log.
+"""The pages for admins: the site, removal of posts and comments, the audit log.
 
-They are plain forms that work without scripts. The admin API makes and checks the changes.
+They are plain forms that work without scripts.
 """
 
 from typing import Final
@@ -9,26 +9,20 @@ from cluster.partition.commands import Refused
 from node.features.moderation import removal_commands as removals
 from node.features.moderation.removal_actions import remove_content
 from node.features.moderation.removal_reads import author_name, visible_text
-from node.features.sign_up import invitation_commands as invitations
-from node.features.sign_up.invitations import SiteInvitations
-from node.features.site import admin_api as admin_site
-from node.features.site.admin_api import LogQuery, LogStream
-from node.http.admin_routes import log_action
+from node.features.site.actions import change_settings
+from node.features.site.views import LogStream, log_page
 from node.http.request import Request, Response
 from node.http.request_checks import WEB
 from node.http.routes import Routes
-from node.runtime.caller import AuditNote, Caller
+from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
-from node.runtime.public_urls import is_on_this_machine
 from node.runtime.site_settings import MODES, NAME_MAX, QUESTION_MAX, READERS, SiteChanges
 from node.social.validation import INVITATIONS_EACH_MAX
 from node.web.admin_shell import DONE, SITE, STALE, admin_page, error_text
 from node.web.shell import Web
 
-INVITATIONS: Final = "/admin/invitations"
 LOG: Final = "/admin/log"
-DAYS: Final = (1, 7, 30, 365)  # validities of an invitation that the form offers
 STREAMS: Final[tuple[LogStream, ...]] = ("", "admin", "sign_ups", "failures")
 STALE_REMOVAL: Final = ("/admin/queue", "queue")  # the same for moderators
 
@@ -60,7 +54,7 @@ def site_page(web: Web, request: Request, fields: dict[str, str], error: str = "
 
 
 @routes.add("POST", SITE, "Change the site", admins_only=True)
-async def save_site(node: Node, web: Web, request: Request) -> Response:
+async def save_site(web: Web, request: Request, caller: Caller) -> Response:
     fields = await web.session_form(request, *STALE)
     each = fields.get("invitations_each", "")
     changes = SiteChanges(
@@ -69,51 +63,10 @@ async def save_site(node: Node, web: Web, request: Request) -> Response:
         invitations_each=int(each) if each.isascii() and each.isdecimal() and len(each) < 4 else None,
     )  # fmt: skip
     try:
-        await node.site.change(changes, request.viewer)
+        await change_settings(caller, changes)
     except Refused as refusal:
         return site_page(web, request, fields, error_text(web, request, refusal))
-    note = AuditNote(", ".join(changes.names()), changes.sign_up or "")
-    await log_action(node, request, "change_site", note)
     return web.redirect(f"{SITE}?{DONE}")
-
-
-# --- invitations ---------------------------------------------------------------------------------------
-@routes.add("GET", INVITATIONS, "Invitations to sign up", admins_only=True)
-def show_invitations(node: Node, web: Web, request: Request) -> Response:
-    return invitations_page(node, web, request, {})
-
-
-def invitations_page(
-    node: Node, web: Web, request: Request, fields: dict[str, str], error: str = ""
-) -> Response:
-    views = admin_site.invitation_views(node, web.base(request))
-    return admin_page(
-        web, request, "admin_invitations.html", error, invitations=views, fields=fields, days=DAYS,
-        uses_max=invitations.USES_MAX, note_max=invitations.NOTE_MAX, sign_up=node.site.view().sign_up,
-        only_here=is_on_this_machine(web.base(request)),
-    )  # fmt: skip
-
-
-@routes.add("POST", INVITATIONS, "Make an invitation", admins_only=True)
-async def make_invitation(node: Node, web: Web, request: Request) -> Response:
-    fields = await web.session_form(request, *STALE)
-    uses, days, note = fields.get("uses", ""), fields.get("days", ""), fields.get("note", "").strip()
-    try:
-        if not (uses.isascii() and uses.isdecimal() and len(uses) < 5) or days not in map(str, DAYS):
-            raise Refused("invalid_field", "uses and days are numbers that the form offers")
-        made = await node.get(SiteInvitations).invite(request.viewer, int(uses), int(days), note)
-    except Refused as refusal:
-        return invitations_page(node, web, request, fields, error_text(web, request, refusal))
-    await log_action(node, request, "invite", AuditNote(str(made), note))
-    return web.redirect(f"{INVITATIONS}?{DONE}")
-
-
-@routes.add("POST", f"{INVITATIONS}/<id:invitation_id>/revoke", "Revoke an invitation", admins_only=True)
-async def end_invitation(node: Node, web: Web, request: Request, invitation_id: int) -> Response:
-    await web.session_form(request, *STALE)
-    await node.get(SiteInvitations).revoke(invitation_id)
-    await log_action(node, request, "revoke_invitation", AuditNote(str(invitation_id)))
-    return web.redirect(INVITATIONS)
 
 
 # --- removals ------------------------------------------------------------------------------------------
@@ -175,7 +128,7 @@ async def remove(caller: Caller, web: Web, request: Request, kind: str, subject:
 @routes.add("GET", LOG, "The audit log: sign-ups, failed sign-ins and admin actions", admins_only=True)
 def show_log(node: Node, web: Web, request: Request) -> Response:
     stream = next((one for one in STREAMS if one == request.query.get("stream")), STREAMS[0])
-    found = admin_site.log_page(node, LogQuery(stream=stream, after=request.query.get("after", "")))
+    found = log_page(node, stream, request.query.get("after", ""))
     t = web.words(request)
     events = {entry.event for entry in found.entries}
     names = {event: t(f"log_{event}") if f"log_{event}" in t.texts else event for event in events}

@@ -1,4 +1,4 @@
-"""Installs the feature."""
+"""Installs the routes and pages for the site's settings, texts, accounts and audit log."""
 
 from node.features.installation import App, ReadApp
 from node.features.site import (

@@ -12,6 +12,7 @@ import msgspec
 
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
+from node.social.keys import SITE_PARTITION
 from node.social.photo_sizes import LOGO_NAMES
 from storage.keys import U16, Bytes16, Key, Text
 from storage.records import Codec
@@ -53,6 +54,16 @@ def store_logo(apply: Apply, command: StoreLogo) -> None:
 
 def picture(rows: Reader, partition: int, version: bytes, name: str) -> bytes | None:
     return LOGOS.get(rows, LogoKey(partition, version, name))
+
+
+def read_picture(rows: Reader, version: str, name: str) -> bytes | None:
+    try:
+        digest = bytes.fromhex(version)
+    except ValueError:
+        return None
+    if len(digest) != VERSION_BYTES or name not in LOGO_NAMES:
+        return None
+    return picture(rows, SITE_PARTITION, digest, name)
 
 
 _Functions = dict[type, Callable[..., Any]]

@@ -10,13 +10,13 @@ from typing import Any, Final
 import msgspec
 
 from cluster.partition.commands import Refused
-from node.features.site.logo_api import BYTES_MAX, read_picture, store_logo
+from node.features.site.actions import LOGO_BYTES_MAX, change_settings, store_logo
+from node.features.site.logo_commands import read_picture
 from node.features.site.welcome import NewestAuthors, chosen_posts, welcome
-from node.http.admin_routes import log_action
 from node.http.request import Request, Response
 from node.http.request_checks import WEB
 from node.http.routes import Routes
-from node.runtime.caller import AuditNote
+from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.runtime.site_settings import (
@@ -55,9 +55,11 @@ def look_page(web: Web, request: Request, site: SiteView, error: str = "") -> Re
 
 
 @routes.add("POST", LOOK, "Show a preview of the site's look, or save it", admins_only=True)
-async def change_look(node: Node, web: Web, request: Request, newest_authors: NewestAuthors) -> Response:
+async def change_look(
+    node: Node, web: Web, request: Request, caller: Caller, newest_authors: NewestAuthors
+) -> Response:
     fields, files = await session_upload(
-        web, request, *STALE, files=("picture",), bytes_max=BYTES_MAX + TEXT_BYTES_MAX
+        web, request, *STALE, files=("picture",), bytes_max=LOGO_BYTES_MAX + TEXT_BYTES_MAX
     )
     t, site = web.words(request), node.site.view()
     posts = tuple(dict.fromkeys(POST_ID.findall(fields.get("posts", ""))))
@@ -72,7 +74,7 @@ async def change_look(node: Node, web: Web, request: Request, newest_authors: Ne
     try:
         checked_settings(SiteChanges(**wanted))
         if files.get("picture"):
-            wanted["logo"] = await store_logo(node, files["picture"])
+            wanted["logo"] = await store_logo(caller, files["picture"])
     except Refused as refusal:
         return look_page(
             web, request, msgspec.structs.replace(site, **wanted), error_text(web, request, refusal)
@@ -83,8 +85,7 @@ async def change_look(node: Node, web: Web, request: Request, newest_authors: Ne
         return look_page(web, request, msgspec.structs.replace(site, **wanted), t("look_no_picture"))
     changed = msgspec.structs.replace(site, **wanted)
     if fields.get("do") == "save":
-        await node.site.change(SiteChanges(**wanted), request.viewer)
-        await log_action(node, request, "change_site", AuditNote(", ".join(wanted)))
+        await change_settings(caller, SiteChanges(**wanted))
         return web.redirect(f"{LOOK}?{DONE}")
     if fields.get("do") == "edit":
         return look_page(web, request, changed)

@@ -3,12 +3,12 @@
 from typing import Final
 
 from cluster.partition.commands import Refused
-from node.features.site import texts_api as site_texts
-from node.features.site.texts_api import SiteTextView
-from node.http.admin_routes import log_action
+from node.features.site.actions import accept_version, publish_version
+from node.features.site.views import SiteTextView, TextVersion, read_text, version_views
 from node.http.request import Request, Response
 from node.http.request_checks import WEB
 from node.http.routes import Routes
+from node.runtime.caller import Caller
 from node.runtime.node import Node, ReadNode
 from node.runtime.problems import Problem
 from node.runtime.site_settings import SiteView
@@ -39,7 +39,7 @@ def find_text(rows: Reader, site: SiteView, name: str) -> SiteTextView:
         raise Problem("not_found")
     if name == RULES and not site.texts_version:  # from a version that kept only the present rules
         return SiteTextView(RULES, site.rules, 0, rfc3339(0))
-    return site_texts.read_text(rows, name)
+    return read_text(rows, name)
 
 
 # --- accepting -----------------------------------------------------------------------------------------
@@ -54,18 +54,18 @@ def accept_page(node: ReadNode, web: Web, request: Request, rows: Reader) -> Res
 
 
 @routes.add("POST", ACCEPT, "Accept the site's texts")
-async def accept_texts(node: Node, web: Web, request: Request) -> Response:
+async def accept_texts(web: Web, request: Request, caller: Caller) -> Response:
     fields = await web.session_form(request, ACCEPT, "texts_read")
     if version := version_in(fields):
-        await site_texts.accept(node, request, version)
+        await accept_version(caller, version)
     return web.redirect(safe_path(fields.get("next", "/")))
 
 
 # --- for admins ----------------------------------------------------------------------------------------
 @routes.add("GET", TEXTS, "The site's texts", admins_only=True)
 def list_texts(node: Node, web: Web, request: Request, rows: Reader) -> Response:
-    newest: dict[str, site_texts.TextVersion] = {}
-    for version in site_texts.version_views(rows):
+    newest: dict[str, TextVersion] = {}
+    for version in version_views(rows):
         newest.setdefault(version.name, version)
     return admin_page(
         web, request, "admin_texts.html", names=NAMES, pages=PAGES, newest=newest,
@@ -86,7 +86,7 @@ def text_form(
         raise Problem("not_found")
     site = node.site.view()
     with node.database.read() as rows:
-        versions = [one for one in site_texts.version_views(rows) if one.name == name][:VERSIONS_SHOWN]
+        versions = [one for one in version_views(rows) if one.name == name][:VERSIONS_SHOWN]
         if text is None and name == MINIMUM_AGE:
             text = str(site.minimum_age or "")
         elif text is None:
@@ -98,12 +98,11 @@ def text_form(
 
 
 @routes.add("POST", f"{TEXTS}/<name>", "Publish a new version of a text", admins_only=True)
-async def save_text(node: Node, web: Web, request: Request, name: str) -> Response:
+async def save_text(node: Node, web: Web, request: Request, caller: Caller, name: str) -> Response:
     fields = await web.session_form(request, *STALE, bytes_max=FORM_BYTES_MAX)
     text, important = fields.get("text", ""), "important" in fields
     try:
-        await site_texts.publish(node, request, name, text, important=important)
+        await publish_version(caller, name, text, important=important)
     except Refused as refusal:
         return text_form(node, web, request, name, text, error_text(web, request, refusal))
-    await log_action(node, request, "publish_text", request.note)
     return web.redirect(f"{TEXTS}?{DONE}")

@@ -15,8 +15,7 @@ from cluster.partition.keys import META_PARTITION
 from cluster.replication.waiters import Postponed
 from node.features.discovery.index import DiscoveryIndex
 from node.features.mail.sender import Sender
-from node.features.sign_up.invitations import SiteInvitations
-from node.features.site.admin_api import setup_url
+from node.features.sign_up.invitations import SiteInvitations, setup_url
 from node.features.video import support as video_support
 from node.http import forwarded
 from node.http.admin_routes import AdminRoutes

@@ -4,7 +4,7 @@ site's look. All of them work without scripts."""
 import re
 from urllib.parse import quote
 
-from node.features.sign_up.lists_api import group_order
+from node.features.sign_up.list_views import group_order
 from tests.node.node_fixture import PASSWORD, picture
 from tests.node.web.visitors import Elements, Visitor, csrf_of
 

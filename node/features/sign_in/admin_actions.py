@@ -1,0 +1,23 @@
+"""What admins change about signing in."""
+
+from cluster.members import meta
+from cluster.partition.keys import META_PARTITION
+from node.runtime import admin_factor
+from node.runtime.caller import Caller
+from node.runtime.problems import Problem
+from node.social import session_details
+
+
+async def require_admin_factor(caller: Caller, *, is_on: bool) -> None:
+    """Set whether admins and moderators need a second factor. The caller must have one, so that they do not
+    lock themselves out. Raises Problem admin_second_factor."""
+    database = caller.node.database
+    if is_on and caller.signed is not None:
+        with database.read() as rows:
+            if not session_details.read(rows, caller.user, caller.session.session).second_factor:
+                detail = "first set up a second factor for yourself, and sign in with it"
+                raise Problem("admin_second_factor", detail)
+    command = meta.encode(meta.SetSetting(admin_factor.SETTING, admin_factor.ON if is_on else ""))
+    await database.router.execute(META_PARTITION, command, grows=False)
+    await database.visible(META_PARTITION)
+    await caller.audit("change_rules", "admin_second_factor", "on" if is_on else "off")

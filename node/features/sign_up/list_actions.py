@@ -1,0 +1,143 @@
+"""Creates accounts for the people of a list, and the links and one-time passwords with which they sign in.
+
+The first step only reads: it finds the people (`lists/`) and a username for each. The second
+one creates the accounts. Both recognise the people of earlier lists, so a list can be imported several times.
+Commands are sent a few at a time, so that others notice nothing of 2,000 new accounts.
+"""
+
+from itertools import islice
+from typing import Final
+
+import msgspec
+import trio
+
+from cluster.clock import now_ms
+from cluster.partition.commands import Refused
+from node.features.accounts import waiting_account_commands as waiting_accounts
+from node.features.sign_up import imported_account_commands as imported_accounts
+from node.features.sign_up.imported_account_commands import (
+    JOINED,
+    NEW,
+    PERSON_BYTES,
+    WAITING,
+    ImportAccount,
+    ImportedAccount,
+)
+from node.features.sign_up.lists.reading import PeopleList, Person, read_people
+from node.features.sign_up.lists.usernames import proposals
+from node.runtime.caller import Caller
+from node.runtime.node import Node
+from node.runtime.site_settings import DAY_MS
+from node.social import people
+from node.social.keys import NameKey, UserKey
+from node.social.records import NAMES, USERS
+from node.social.validation import folded
+from storage.ids import partition_of
+from storage.rows import Reader
+
+DAYS: Final = 90  # validity of the links: a school hands them out after the holidays
+AT_ONCE_MAX: Final = 8  # commands under way
+PLANNED_AT_ONCE: Final = 50  # people looked up between two pauses
+NAMES_TRIED_MAX: Final = 200
+
+
+class Planned(msgspec.Struct, frozen=True):
+    """A person and their account. `user` is 0 for one that does not exist yet."""
+
+    person: Person
+    username: str
+    state: str
+    digest: bytes  # what is stored to recognise the person
+    user: int = 0
+    namesake: str = ""  # the username of somebody with the same name, who may be the same person
+
+
+async def read_list(data: bytes) -> PeopleList:
+    """Raises NotAList."""
+    return await trio.to_thread.run_sync(read_people, data)
+
+
+async def plan_accounts(node: Node, listed: PeopleList) -> list[Planned]:
+    """Find the account of each person, or a free username."""
+    await node.database.require_current(*range(node.partitions))
+    planned: list[Planned] = []
+    taken = {folded(one.username) for one in listed.people if one.username}
+    found: set[int] = set()  # accounts of people in the list
+    remaining = iter(listed.people)
+    while batch := list(islice(remaining, PLANNED_AT_ONCE)):
+        with node.database.read() as rows:
+            for person in batch:
+                planned.append(_plan_one(node, rows, person, taken, found))
+                taken.add(folded(planned[-1].username))
+                found.add(planned[-1].user)
+        await trio.lowlevel.checkpoint()
+    return planned
+
+
+def _plan_one(node: Node, rows: Reader, person: Person, taken: set[str], found: set[int]) -> Planned:
+    """`taken` and `found`: usernames and accounts of others in the same list. An empty username means that
+    none is free."""
+    digest, *others = _digests(node, person)
+    namesake = ""
+    names = (
+        [person.username]
+        if person.username
+        else islice(proposals(person.first, person.last), NAMES_TRIED_MAX)
+    )
+    for username in names:
+        home = node.partition_of_name(username)
+        user = people.user_named(rows, home, username)
+        if user is not None:
+            known = imported_accounts.find(rows, user)
+            if known is not None and known.person in (digest, *others) and user not in found:
+                is_waiting = waiting_accounts.find(rows, user) is not None
+                return Planned(person, username, WAITING if is_waiting else JOINED, known.person, user)
+            account = USERS.get(rows, UserKey(user))
+            if account is not None and account.display_name.casefold() == person.display_name.casefold():
+                namesake = namesake or username
+            continue
+        is_resting = NAMES.has(rows, NameKey(home, folded(username)))
+        if not is_resting and (person.username or folded(username) not in taken):
+            return Planned(person, username, NEW, digest, namesake=namesake)
+    return Planned(person, "", NEW, digest)
+
+
+async def create_accounts(caller: Caller, planned: list[Planned], days: int) -> list[Planned]:
+    """Create the accounts that do not exist, and let those that wait do so for `days` more days."""
+    node = caller.node
+    until_ms = now_ms() + days * DAY_MS
+    done = list(planned)
+    slots = trio.CapacityLimiter(AT_ONCE_MAX)
+
+    async def create_one(at: int, one: Planned) -> None:
+        async with slots:
+            done[at] = await _create_one(node, caller.user, one, until_ms)
+
+    async with trio.open_nursery() as nursery:
+        for at, one in enumerate(planned):
+            if one.username:
+                nursery.start_soon(create_one, at, one)
+    await node.database.require_visible(*{partition_of(one.user) for one in done if one.user})
+    count = sum(one.state == NEW and one.user != 0 for one in done)
+    await caller.audit("import_accounts", str(count))
+    return done
+
+
+async def _create_one(node: Node, by: int, one: Planned, until_ms: int) -> Planned:
+    person = one.person
+    command = ImportAccount(one.username, person.display_name, one.digest, person.group, by, until_ms)
+    try:
+        home = node.partition_of_name(one.username)
+        made = (await node.database.do(home, command, ImportedAccount)).result
+    except Refused as refusal:
+        if refusal.code != "username_taken":
+            raise
+        return Planned(person, "", NEW, one.digest)  # somebody else took the name a moment ago
+    return Planned(person, one.username, made.state, one.digest, made.user)
+
+
+def _digests(node: Node, person: Person) -> list[bytes]:
+    """What is stored to recognise the person, and what may have been stored of an earlier list. The digests
+    are keyed, because lists have numbers and addresses."""
+    identities = (person.identity, *person.other_identities)
+    return [node.signer.secret("imported person", one)[:PERSON_BYTES] for one in identities]

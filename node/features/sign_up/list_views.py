@@ -1,0 +1,137 @@
+"""The people of imported lists with their links, and what is wrong with a list."""
+
+import re
+from collections.abc import Iterable
+from functools import cache
+from typing import Final
+
+import msgspec
+import trio
+
+from node.features.accounts import waiting_account_commands as waiting_accounts
+from node.features.sign_in.waiting_accounts import one_time_password, personal_token
+from node.features.sign_up import imported_account_commands as imported_accounts
+from node.features.sign_up.imported_account_commands import JOINED, WAITING
+from node.features.sign_up.list_actions import PLANNED_AT_ONCE, Planned
+from node.features.sign_up.lists.errors import Finding
+from node.features.sign_up.lists.reading import PeopleList, Person
+from node.runtime.node import Node
+from node.social.keys import UserKey
+from node.social.records import USERS
+from node.web.i18n import Catalogue, Words
+from storage.rows import Reader
+
+_NUMBER: Final = re.compile(r"\d+")
+
+
+class ImportedPerson(msgspec.Struct, frozen=True):
+    line: int  # of the file; 0 if the person is from an earlier import
+    username: str
+    display_name: str
+    group: str
+    state: str  # "new" | "waiting" (known, has not signed in yet) | "joined"
+    url: str  # with which the person chooses a password; empty for new ones before they are created
+    password: str  # a one-time password, which leads to the same page
+
+
+class ImportProblem(msgspec.Struct, frozen=True):
+    line: int  # 0: the whole file
+    code: str
+    detail: str
+
+
+class Column(msgspec.Struct, frozen=True):
+    heading: str
+    meaning: str  # empty if the column is not used
+
+
+class ImportResult(msgspec.Struct, frozen=True):
+    created: bool
+    encoding: str
+    columns: tuple[Column, ...]
+    people: tuple[ImportedPerson, ...]
+    problems: tuple[ImportProblem, ...]
+
+
+async def import_result(
+    node: Node, listed: PeopleList, planned: list[Planned], *, created: bool
+) -> ImportResult:
+    words = english()
+    shown = await _views(node, node.urls.own, [one for one in planned if one.username])
+    problems = findings_of(listed, planned)
+    return ImportResult(
+        created=created,
+        encoding=listed.encoding,
+        columns=tuple(Column(heading, meaning) for heading, meaning in listed.headings),
+        people=tuple(shown),
+        problems=tuple(ImportProblem(one.line, one.code, explain(one, words)) for one in problems),
+    )
+
+
+def findings_of(listed: PeopleList, planned: Iterable[Planned]) -> list[Finding]:
+    """Return the findings for an admin, in the order of the lines. They include people who get no account
+    because their username belongs to somebody else, and people who may have one already."""
+    found = list(listed.findings)
+    for one in planned:
+        person = one.person
+        if not one.username:
+            values = {"name": person.username or person.display_name}
+            found.append(Finding(person.line, "name_taken", values, is_skipped=True))
+        elif one.namesake:
+            values = {"name": person.display_name, "username": one.namesake}
+            found.append(Finding(person.line, "namesake", values))
+    return sorted(found, key=lambda finding: finding.line)
+
+
+def users_not_joined(node: Node, rows: Reader) -> list[int]:
+    """Everybody from a list who has not chosen a password yet."""
+    partitions = range(node.partitions)
+    return [user for one in partitions for user, _ in waiting_accounts.imported(rows, one)]
+
+
+async def not_joined(node: Node, base: str) -> list[ImportedPerson]:
+    """The same people with their links, ordered by group and name."""
+    planned = []
+    with node.database.read() as rows:
+        accounts = USERS.get_many(rows, [UserKey(user) for user in users_not_joined(node, rows)])
+        for key, account in accounts.items():
+            record = imported_accounts.find(rows, key.user)
+            person = Person(0, "", "", account.display_name, "", record.group if record else "", "")
+            planned.append(Planned(person, account.username, WAITING, b"", key.user))
+    found = await _views(node, base, planned)
+    return sorted(found, key=lambda one: (group_order(one.group), one.display_name.casefold(), one.username))
+
+
+def group_order(group: str) -> str:
+    """The key that sorts class 9b before 10a."""
+    return _NUMBER.sub(lambda found: found[0].zfill(9), group.casefold())
+
+
+async def _views(node: Node, base: str, planned: list[Planned]) -> list[ImportedPerson]:
+    """Compute the links of a few people at a time, so that requests of others get a turn."""
+    found: list[ImportedPerson] = []
+    for start in range(0, len(planned), PLANNED_AT_ONCE):
+        with node.database.read() as rows:
+            batch = planned[start : start + PLANNED_AT_ONCE]
+            found += [_view(node, rows, base, one) for one in batch]
+        await trio.lowlevel.checkpoint()
+    return found
+
+
+def _view(node: Node, rows: Reader, base: str, planned: Planned) -> ImportedPerson:
+    person, url, password = planned.person, "", ""
+    if planned.user and planned.state != JOINED:
+        url = f"{base}/join/{personal_token(node.signer, rows, planned.user)}"
+        password = one_time_password(node.signer, rows, planned.user)
+    return ImportedPerson(
+        person.line, planned.username, person.display_name, person.group, planned.state, url, password
+    )
+
+
+def explain(finding: Finding, words: Words) -> str:
+    return words(f"import_{finding.code}", **finding.values)
+
+
+@cache
+def english() -> Words:
+    return Catalogue().languages["en"]

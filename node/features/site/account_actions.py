@@ -1,0 +1,99 @@
+"""What admins do with accounts.
+
+Accounts that admins create do not count against sign-up limits, and have no session yet.
+"""
+
+import msgspec
+
+from cluster.partition.commands import Refused
+from node.features.accounts.commands import SetRole, SignedUp, SignUp, Suspend, Unsuspend
+from node.features.accounts.session_commands import ResetPassword
+from node.features.deletion.commands import DeleteAccount
+from node.features.mail.mailer import Mailer
+from node.features.sign_in.new_passwords import check_password
+from node.features.sign_in.passwords import Passwords
+from node.features.sign_up.invitations import SiteInvitations
+from node.runtime.caller import Caller
+from node.runtime.problems import Problem
+from node.social import people, validation
+from node.social.keys import UserKey
+from node.social.records import USERS, User
+from node.social.visibility import user_not_found
+from storage.ids import partition_of
+
+
+async def create_account(caller: Caller, username: str, display_name: str, password: str, role: str) -> int:
+    """Create an account and return its id. Raises Problem invalid_username, invalid_password, and Refused
+    username_taken."""
+    node = caller.node
+    try:
+        validation.check_new_username(username, node.engine.level)
+    except Refused as refusal:  # before the password is hashed, which is expensive
+        raise Problem("invalid_username", refusal.detail) from None
+    await check_password(password, username, display_name, node.site.view().name)
+    command = SignUp(username, display_name, await node.get(Passwords).hash(password), b"", 0)
+    user = (await caller.do(node.partition_of_name(username), command, SignedUp)).user
+    if role != "user":
+        await _set_role(caller, user, role)
+    await caller.audit("make_account", username)
+    return user
+
+
+async def suspend_account(caller: Caller, user: int) -> None:
+    """Hide an account and end its sessions. Raises Refused not_found, like the actions below."""
+    await _change(caller, user, Suspend(user))
+    await caller.audit("suspend", _subject(caller, user))
+
+
+async def unsuspend_account(caller: Caller, user: int) -> None:
+    await _change(caller, user, Unsuspend(user))
+    await caller.audit("unsuspend", _subject(caller, user))
+
+
+async def delete_account(caller: Caller, user: int) -> None:
+    """End an account at once; its content is deleted afterwards."""
+    account = await _require_account(caller, user)
+    await _change(caller, user, DeleteAccount(user))
+    await caller.audit("delete", account.username or str(user))
+
+
+async def reset_password(caller: Caller, user: int, password: str) -> None:
+    """Set a new password and end all sessions. Raises Problem invalid_password."""
+    node, account = caller.node, await _require_account(caller, user)
+    await check_password(password, account.username, account.display_name, node.site.view().name)
+    await _change(caller, user, ResetPassword(user, await node.get(Passwords).hash(password)))
+    await node.get(Mailer).notify(user, "password_changed")
+    await caller.audit("give_password", _subject(caller, user))
+
+
+async def change_role(caller: Caller, user: int, role: str) -> None:
+    await _set_role(caller, user, role)
+    await caller.audit("give_role", _subject(caller, user), role)
+
+
+async def _set_role(caller: Caller, user: int, role: str) -> None:
+    await _change(caller, user, SetRole(user, role))
+    if role == "admin":
+        await caller.node.get(
+            SiteInvitations
+        ).end_setup()  # the link for the first admin must not work any more
+
+
+async def _change(caller: Caller, user: int, command: msgspec.Struct) -> None:
+    # Allowed on a full disk, because admins must be able to act then. These commands add almost no data.
+    await caller.do(partition_of(user), command, grows=False)
+
+
+async def _require_account(caller: Caller, user: int) -> User:
+    await caller.node.database.require_visible(partition_of(user))
+    with caller.node.database.read() as rows:
+        account = USERS.get(rows, UserKey(user))
+    if account is None:
+        raise user_not_found(user)
+    return account
+
+
+def _subject(caller: Caller, user: int) -> str:
+    """Return the username for the audit log, where an id would mean nothing once the account is deleted."""
+    with caller.node.database.read() as rows:
+        return people.usernames(rows, {user}).get(user, str(user))

@@ -1,0 +1,80 @@
+"""Changes the site's settings, texts and logo, and accepts its texts. Each action returns when its result can
+be read."""
+
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import Final
+
+import trio
+from blake3 import blake3
+
+from node.features.site.logo_commands import VERSION_BYTES, StoreLogo
+from node.images.jobs import MakeLogo
+from node.images.probe import SUPPORTED_TYPES
+from node.images.variant_specs import ImageRefused
+from node.images.worker_pool import Pool, PoolFull, WorkerDied, WorkerHindered
+from node.runtime.caller import Caller
+from node.runtime.problems import Problem
+from node.runtime.site_settings import SiteChanges
+from node.social.keys import SITE_PARTITION
+from node.social.people import NOBODY
+from node.social.site_texts import AcceptTexts
+
+LOGO_BYTES_MAX: Final = 16 << 20  # of an upload; a photo of the club's flag will do
+
+
+async def store_logo(caller: Caller, data: bytes) -> str:
+    """Store an uploaded picture, which pages do not show yet. Returns its version. Raises Problem
+    unsupported_media, invalid_media."""
+    node = caller.node
+    if not data:
+        raise Problem("unsupported_media", f"the file is empty; send an image: {SUPPORTED_TYPES}")
+    with TemporaryDirectory(dir=node.directory.work, prefix="logo-") as folder:
+        source = Path(folder, "source")
+        await trio.to_thread.run_sync(source.write_bytes, data)
+        try:
+            made = await node.get(Pool).run(MakeLogo(source, Path(folder, "made")))
+        except ImageRefused as refusal:
+            raise Problem("invalid_media", refusal.reason) from None
+        except WorkerDied:
+            raise Problem("invalid_media", "this image cannot be decoded; try another one") from None
+        except (WorkerHindered, PoolFull):
+            raise Problem("unavailable", "many photos are being processed; try again soon") from None
+        pictures = tuple((file.name, file.path.read_bytes()) for file in made.made)
+    hasher = blake3()
+    for name, picture in pictures:
+        hasher.update(name.encode() + b"\0" + picture)
+    version = hasher.digest(length=VERSION_BYTES)
+    shown = bytes.fromhex(node.site.view().logo)
+    await caller.do(SITE_PARTITION, StoreLogo(version, pictures, shown))
+    await node.database.require_visible(SITE_PARTITION)
+    return version.hex()
+
+
+async def replace_logo(caller: Caller, data: bytes) -> str:
+    """Store a picture and show it at once. Returns and raises as `store_logo`."""
+    version = await store_logo(caller, data)
+    await caller.node.site.change(SiteChanges(logo=version), caller.user)
+    await caller.audit("change_logo", "logo")
+    return version
+
+
+async def change_settings(caller: Caller, changes: SiteChanges) -> None:
+    """Change the site's settings. Raises Refused invalid_field, and then changes nothing."""
+    await caller.node.site.change(changes, caller.user)
+    await caller.audit("change_site", ", ".join(changes.names()), changes.sign_up or "")
+
+
+async def publish_version(caller: Caller, name: str, text: str, *, important: bool) -> None:
+    """Publish a new version of a text, which the admin who wrote it accepts. Raises Refused invalid_field."""
+    number = await caller.node.site.publish_text(caller.user, name, text, important=important)
+    if caller.user != NOBODY:
+        await accept_version(caller, number)
+    await caller.audit("publish_text", name, f"version {number}")
+
+
+async def accept_version(caller: Caller, version: int) -> None:
+    """Record that the caller accepts the site's texts up to this version."""
+    newest = (await caller.node.site.current_view()).texts_version
+    await caller.do(caller.home, AcceptTexts(caller.user, min(version, newest)), grows=False)
+    await caller.node.database.visible(caller.home)

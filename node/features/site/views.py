@@ -1,0 +1,159 @@
+"""The site's texts, its accounts and the audit log, as the API and the pages show them."""
+
+from typing import Final, Literal
+
+import msgspec
+
+from cluster.clock import now_ms
+from node.features.sign_up.views import inviter_of
+from node.runtime.node import Node
+from node.runtime.problems import Problem
+from node.runtime.site_settings import retention
+from node.social import audit, people, site_texts
+from node.social.audit import AuditEntry
+from node.social.keys import SITE_PARTITION, TimelineHeadKey, UserKey
+from node.social.people import rfc3339, usernames
+from node.social.records import SESSIONS, TIMELINE_HEADS, USERS
+from node.social.site_texts import SiteText
+from node.social.visibility import is_limited, user_not_found
+from storage.ids import IdError, parse_id
+from storage.rows import Reader
+
+LOG_PAGE: Final = 50
+LogStream = Literal["", "sign_ups", "failures", "admin"]
+
+
+class SiteTextView(msgspec.Struct, frozen=True):
+    name: str  # "rules" | "terms" | "privacy" | "legal-notice" | "minimum-age"
+    text: str
+    version: int  # counts the versions of all texts
+    published_at: str
+
+
+class TextVersion(msgspec.Struct, frozen=True):
+    """A version as admins see it."""
+
+    version: int
+    name: str
+    important: bool  # everybody had to accept the texts again
+    characters: int
+    published_by: str  # a username; empty for the operator
+    published_at: str
+
+
+class LogEntry(msgspec.Struct, frozen=True):
+    id: str
+    at: str
+    event: str  # "sign_up", "sign_in_failed", or an admin's action
+    actor: str  # a username; empty for the operator, and for somebody who is not signed in
+    subject: str
+    detail: str
+    address: str  # empty once it is deleted: after a week, unless the site's settings say otherwise
+    count: int
+
+
+class Log(msgspec.Struct, frozen=True):
+    entries: tuple[LogEntry, ...]  # the newest first
+    next: str | None  # the `after` of the next page
+
+
+class Account(msgspec.Struct, frozen=True):
+    """An account as admins see it, whatever its state."""
+
+    id: str
+    username: str
+    display_name: str
+    role: str  # "user" | "moderator" | "admin"
+    state: str  # "active" | "waiting" | "suspended" | "deleted" (its posts are still being deleted)
+    private: bool
+    created_at: str
+    followers: int
+    following: int
+    posts: int
+    sessions: int
+    original_bytes: int  # of uploaded photos
+    invited_by: str  # a username; empty for the operator, and without an invitation
+    invitation: str  # its id; empty without one
+    limited: bool  # by moderators: only accepted followers see its posts, and no list contains it
+
+
+def read_text(rows: Reader, name: str) -> SiteTextView:
+    """The version in force. Raises Problem not_found if there is none."""
+    found = site_texts.in_force(rows, SITE_PARTITION).texts.get(name)
+    if found is None:
+        raise Problem("not_found")
+    return text_view(*found)
+
+
+def version_views(rows: Reader) -> list[TextVersion]:
+    found = site_texts.versions(rows, SITE_PARTITION)
+    names = USERS.get_many(rows, {UserKey(row.by) for _, row in found if row.by})
+    return [
+        TextVersion(
+            version=number,
+            name=row.name,
+            important=row.important,
+            characters=len(row.text),
+            published_by=names[UserKey(row.by)].username if UserKey(row.by) in names else "",
+            published_at=rfc3339(row.at_ms),
+        )
+        for number, row in found
+    ]
+
+
+def text_view(number: int, row: SiteText) -> SiteTextView:
+    return SiteTextView(row.name, row.text, number, rfc3339(row.at_ms))
+
+
+def log_page(node: Node, stream: LogStream, cursor: str, limit: int = LOG_PAGE) -> Log:
+    """Raises Problem invalid_field."""
+    try:
+        after = parse_id(cursor) if cursor else None
+    except IdError as error:
+        raise Problem("invalid_field", f"after: {error}") from None
+    streams = [audit.STREAMS[stream]] if stream else list(audit.STREAMS.values())
+    with node.database.read() as rows:
+        found, last = audit.entries(rows, streams, after, limit)
+        known_since_ms = now_ms() - retention(rows).addresses
+        names = usernames(rows, {entry.actor for _, entry in found})
+    entries = tuple(_log_entry(id, entry, names.get(entry.actor, ""), known_since_ms) for id, entry in found)
+    return Log(entries, None if last is None else str(last))
+
+
+def _log_entry(id: int, entry: AuditEntry, actor_name: str, known_since_ms: int) -> LogEntry:
+    return LogEntry(
+        id=str(id),
+        at=rfc3339(entry.at_ms),
+        event=entry.event,
+        actor=actor_name or (str(entry.actor) if entry.actor else ""),
+        subject=entry.subject,
+        detail=entry.detail,
+        address=entry.address if entry.at_ms > known_since_ms else "",
+        count=entry.count,
+    )
+
+
+def read_account(rows: Reader, user: int) -> Account:
+    """Raises Refused not_found."""
+    found = USERS.get(rows, UserKey(user))
+    if found is None:
+        raise user_not_found(user)
+    counts = people.counts(rows, user)
+    head = TIMELINE_HEADS.get(rows, TimelineHeadKey(user))
+    return Account(
+        id=str(user),
+        username=found.username,
+        display_name=found.display_name,
+        role=found.role,
+        state=found.state,
+        private=found.private,
+        created_at=rfc3339(found.created_ms),
+        followers=counts.followers,
+        following=counts.following,
+        posts=people.post_count(head, counts),
+        sessions=sum(1 for _ in SESSIONS.scan(rows, user)),
+        original_bytes=counts.uploads,
+        invited_by=inviter_of(rows, user),
+        invitation=str(found.more.invitation) if found.more and found.more.invitation else "",
+        limited=is_limited(found),
+    )
