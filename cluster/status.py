@@ -263,12 +263,12 @@ def leaders(reports: Mapping[str, NodeReport]) -> dict[int, str]:
 
 def lagging(reports: Mapping[str, NodeReport]) -> dict[int, set[str]]:
     """Return the nodes that are behind, for each group that has any."""
-    found: dict[int, set[str]] = {}
+    nodes_by_partition: dict[int, set[str]] = {}
     for report in reports.values():
         for node, partitions in report.behind.items():
             for partition in partitions:
-                found.setdefault(partition, set()).add(node)
-    return found
+                nodes_by_partition.setdefault(partition, set()).add(node)
+    return nodes_by_partition
 
 
 def name_partitions(partitions: Sequence[int]) -> str:
@@ -279,11 +279,11 @@ def name_partitions(partitions: Sequence[int]) -> str:
 
 def _behind(reports: Mapping[str, NodeReport]) -> dict[str, int]:
     """Return the number of groups in which each node is behind."""
-    found: dict[str, int] = {}
+    counts: dict[str, int] = {}
     for report in reports.values():
         for node, partitions in report.behind.items():
-            found[node] = found.get(node, 0) + len(partitions)
-    return found
+            counts[node] = counts.get(node, 0) + len(partitions)
+    return counts
 
 
 def _lag(reports: Mapping[str, NodeReport], gossip: Mapping[str, Description]) -> dict[str, int]:
@@ -291,8 +291,8 @@ def _lag(reports: Mapping[str, NodeReport], gossip: Mapping[str, Description]) -
     them."""
     applied = {node: known.committed for node, known in gossip.items()}
     applied |= {node: report.committed for node, report in reports.items() if report.committed}
-    most = max(applied.values(), default=0)
-    return {node: most - count for node, count in applied.items() if count}
+    newest = max(applied.values(), default=0)
+    return {node: newest - count for node, count in applied.items() if count}
 
 
 def copies_status(owners: Iterable[Collection[str]], reachable: Collection[str], copies: int) -> CopiesStatus:
@@ -305,17 +305,17 @@ def copies_status(owners: Iterable[Collection[str]], reachable: Collection[str],
     return CopiesStatus(copies, len(lacking), min(lacking, default=0), lacking.count(0))
 
 
-def _copy_problems(found: CopiesStatus) -> list[str]:
-    if not found.partitions_lacking:
+def _copy_problems(copies: CopiesStatus) -> list[str]:
+    if not copies.partitions_lacking:
         return []
-    if count := found.partitions_unavailable:
+    if count := copies.partitions_unavailable:
         partitions = _count(count, "partition")
         return [
             f"photographs of {partitions} are unavailable, because no node that stores them is reachable. "
             "Start these nodes again"
         ]
-    partitions = _count(found.partitions_lacking, "partition")
-    return [f"photographs of {partitions} have too few reachable copies: {found.least} of {found.wanted}"]
+    partitions = _count(copies.partitions_lacking, "partition")
+    return [f"photographs of {partitions} have too few reachable copies: {copies.least} of {copies.wanted}"]
 
 
 def _version_notes(members: Sequence[Seen], levels: Mapping[str, int]) -> list[str]:

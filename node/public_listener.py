@@ -15,12 +15,12 @@ from node.web.asset_pages import make_fallback
 from node.web.shell import Web
 
 
-def make_api(node: Node, more: Sequence[Routes] = ()) -> Application:
-    """Return the application of the public listener, with `more` routes."""
+def make_api(node: Node, other_routes: Sequence[Routes] = ()) -> Application:
+    """Return the application of the public listener, with `other_routes` routes."""
     http, web, installed = node.settings.http, node.get(Web), node.get(App).routes
     listener = make_application(http, node.metrics.observe)
     check = RequestChecks(node, web.cookies).check
-    for routes in (*installed, *more):
+    for routes in (*installed, *other_routes):
         answer_problem = partial(routes.on_problem or forwarded.answer_problem, node)
         listener.serve(routes, node.services, check, web.problem if routes.tag == WEB else answer_problem)
     mount_fallback(listener, make_fallback(web, check))

@@ -73,13 +73,13 @@ def confine(limits: Limits) -> None:
         raise OSError(ctypes.get_errno(), "prctl(PR_SET_NO_NEW_PRIVS)")
     if os.getppid() != limits.parent_pid:  # the parent died before the line above
         raise SystemExit(0)
-    for what, most in (
+    for what, limit in (
         (resource.RLIMIT_AS, limits.memory_bytes),
         (resource.RLIMIT_NOFILE, limits.open_files),
         (resource.RLIMIT_FSIZE, limits.file_bytes),
         (resource.RLIMIT_CORE, 0),
     ):
-        resource.setrlimit(what, (most, most))
+        resource.setrlimit(what, (limit, limit))
     os.nice(limits.nice)
     with suppress(OSError):  # some sandboxes know only one policy
         os.sched_setscheduler(0, limits.policy, os.sched_param(0))

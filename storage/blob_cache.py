@@ -66,15 +66,15 @@ class BlobCache:
 
     def load(self) -> None:
         """Find the files of an earlier process. Call `resize` afterwards."""
-        found = []
+        files = []
         for path in self._folder.glob("??/??/*"):
             name, _, index = path.name.partition(".")
             try:
                 status, _ = path.stat(), int(index, 16)
-                found.append((status.st_mtime, bytes.fromhex(name), status.st_size))
+                files.append((status.st_mtime, bytes.fromhex(name), status.st_size))
             except (ValueError, FileNotFoundError):  # another program's file, or one that was just deleted
                 continue
-        for since, digest, size in sorted(found):
+        for since, digest, size in sorted(files):
             with self._lock:
                 self._order.restore(digest, size, since)
 

@@ -218,21 +218,21 @@ class Blobs:
             finishing = threads.map(Staged.finish, [staged for staged, _, _ in uploads])
             # At the same time, because each round of syncs waits for the disk.
             self._make_leaves([digest for _, digest, _ in uploads], threads)
-            found = list(finishing)
-            self._place_finished(uploads, found, threads)
+            finished = list(finishing)
+            self._place_finished(uploads, finished, threads)
         for staged, _, _ in uploads:
             staged.abandon()
-        return [actual == digest for (actual, _), (_, digest, _) in zip(found, uploads, strict=True)]
+        return [actual == digest for (actual, _), (_, digest, _) in zip(finished, uploads, strict=True)]
 
     def _place_finished(
         self,
         uploads: Sequence[tuple[Staged, bytes, int]],
-        found: Sequence[tuple[bytes, int]],
+        finished: Sequence[tuple[bytes, int]],
         threads: ThreadPoolExecutor,
     ) -> None:
         sound = [
             (staged.path, BlobEntry(digest, size, index))
-            for (staged, digest, index), (actual, size) in zip(uploads, found, strict=True)
+            for (staged, digest, index), (actual, size) in zip(uploads, finished, strict=True)
             if actual == digest
         ]
         for path, blob in sound:
@@ -265,13 +265,13 @@ class Blobs:
         if not self._intact(digest):
             return False
         with self._locked(digest):
-            found = self._find(digest)
-            if found is None:
+            path = self._find(digest)
+            if path is None:
                 return False
             leaf = self._make_leaf(digest)
-            if index_in(found) < reserve_index:
+            if index_in(path) < reserve_index:
                 with self.space():
-                    found.rename(leaf / name_of(digest, reserve_index))
+                    path.rename(leaf / name_of(digest, reserve_index))
             # Also without a rename: an earlier process may have died before its sync.
             self._sync_directory(leaf)
         return True
@@ -417,10 +417,10 @@ class Blobs:
     def reserve_index(self, digest: bytes) -> int:
         """Return the index of the file. Raises BlobMissing."""
         with self._locked(digest):
-            found = self._find(digest)
-        if found is None:
+            path = self._find(digest)
+        if path is None:
             raise BlobMissing(f"blob {digest.hex()} is not on this node")
-        return index_in(found)
+        return index_in(path)
 
     def verify(self, digest: bytes) -> int:
         """Read the blob again, even if it was verified before, and return its size in bytes. The scrub uses
@@ -435,10 +435,10 @@ class Blobs:
     def _open_unverified(self, digest: bytes) -> tuple[FileIO, int]:
         """Return the file and its index. Raises BlobMissing."""
         with self._locked(digest):
-            found = self._find(digest)
-            if found is None:
+            path = self._find(digest)
+            if path is None:
                 raise BlobMissing(f"blob {digest.hex()} is not on this node")
-            return _open_for_reading(found), index_in(found)
+            return _open_for_reading(path), index_in(path)
 
     def _verify_open(self, digest: bytes, file: FileIO, index: int) -> None:
         self._check_file(digest, file)
@@ -452,18 +452,18 @@ class Blobs:
         """Read the whole file and return its size. Raises BlobDamaged after moving it to quarantine."""
         try:
             actual, size = _hash(file)
-            found = f"its {size} bytes have the hash {actual.hex()}"
+            damage = f"its {size} bytes have the hash {actual.hex()}"
         except OSError as error:
             if error.errno != errno.EIO:
                 raise
-            actual, found = b"", f"it cannot be read: {error}"  # the disk has lost a part of it
+            actual, damage = b"", f"it cannot be read: {error}"  # the disk has lost a part of it
         if actual != digest:
             with self._state:
                 self._damaged += 1
             if not self._reads_only:
                 with suppress(BlobMissing, BlobsFull):  # another thread has quarantined it, or will
                     self._quarantine_file(digest, os.fstat(file.fileno()).st_ino)
-            raise BlobDamaged(f"blob {digest.hex()}: {found}")
+            raise BlobDamaged(f"blob {digest.hex()}: {damage}")
         return size
 
     # --- removing ---
@@ -475,17 +475,17 @@ class Blobs:
 
     def _quarantine_file(self, digest: bytes, inode: int | None) -> Path:
         with self._locked(digest):
-            found = self._find(digest)
-            if found is None or inode not in (None, found.stat().st_ino):
+            path = self._find(digest)
+            if path is None or inode not in (None, path.stat().st_ino):
                 raise BlobMissing(f"blob {digest.hex()} is missing, or another file has replaced it")
-            target = self._quarantine / f"{found.name}.{secrets.token_hex(4)}"
-            size = found.stat().st_size
+            target = self._quarantine / f"{path.name}.{secrets.token_hex(4)}"
+            size = path.stat().st_size
             self._forget_verified(digest)
             with self.space():
-                found.rename(target)
+                path.rename(target)
             self._count_change(digest, -1, -size)
             self._sync_directory(self._quarantine)
-            self._sync_directory(found.parent)
+            self._sync_directory(path.parent)
         return target
 
     def unlink(self, digest: bytes, collect_index: int, *, written_before: float = math.inf) -> bool:
@@ -493,17 +493,17 @@ class Blobs:
         written before this Unix time. Returns whether it did. Raises BlobsFull, because some file systems
         need space to delete a file."""
         with self._locked(digest):
-            found = self._find(digest)
-            if found is None or index_in(found) >= collect_index:
+            path = self._find(digest)
+            if path is None or index_in(path) >= collect_index:
                 return False
-            if written_before < math.inf and found.stat().st_mtime >= written_before:
+            if written_before < math.inf and path.stat().st_mtime >= written_before:
                 return False
-            size = found.stat().st_size
+            size = path.stat().st_size
             self._forget_verified(digest)
             with self.space():
-                found.unlink()
+                path.unlink()
             self._count_change(digest, -1, -size)
-            self._sync_directory(found.parent)
+            self._sync_directory(path.parent)
         return True
 
     # --- listing ---
@@ -515,7 +515,7 @@ class Blobs:
         iteration may be missed. `wants` is called with the first two bytes of digests, and returns whether
         to list the directory of these blobs."""
         for leaf in self._leaves(after, wants):
-            found: dict[bytes, BlobEntry] = {}
+            entries: dict[bytes, BlobEntry] = {}
             for entry in os.scandir(leaf):
                 digest = digest_in(entry.name)
                 if digest is None:
@@ -527,16 +527,16 @@ class Blobs:
                         blob = BlobEntry(digest, entry.stat().st_size, index_in(entry))
                     except FileNotFoundError:  # renamed or deleted since it was listed
                         blob = self._entry(digest)
-                    known = found.get(digest)
+                    known = entries.get(digest)
                     if blob and (known is None or blob.reserve_index > known.reserve_index):
-                        found[digest] = blob
-            for digest in sorted(found):
-                yield found[digest]
+                        entries[digest] = blob
+            for digest in sorted(entries):
+                yield entries[digest]
 
     def indexes(self, digests: Sequence[bytes]) -> list[int]:
         """Return the index of each of these blobs, 0 for missing ones. Sort the digests, so that each
         directory is listed only once. A blob that is stored or raised during the call may be missed."""
-        found: dict[bytes, int] = {}
+        highest: dict[bytes, int] = {}
         listed: Path | None = None
         for digest in digests:
             leaf = self._leaf(digest)
@@ -545,13 +545,15 @@ class Blobs:
                 with suppress(FileNotFoundError):
                     for entry in os.scandir(leaf):
                         if other := digest_in(entry.name):
-                            found[other] = max(found.get(other, 0), int(entry.name.rpartition(".")[2], 16))
-        return [found.get(digest, 0) for digest in digests]
+                            highest[other] = max(
+                                highest.get(other, 0), int(entry.name.rpartition(".")[2], 16)
+                            )
+        return [highest.get(digest, 0) for digest in digests]
 
     def _entry(self, digest: bytes) -> BlobEntry | None:
         with self._locked(digest):
-            found = self._find(digest)
-            return BlobEntry(digest, found.stat().st_size, index_in(found)) if found else None
+            path = self._find(digest)
+            return BlobEntry(digest, path.stat().st_size, index_in(path)) if path else None
 
     def count(self) -> None:
         """Count the files on the disk for `statistics`. This lists all directories, so run it in a thread

@@ -65,12 +65,12 @@ class EntryOffsets:
 
     def last_indexes(self) -> dict[int, int]:
         """Return the greatest index of each partition in the segment, including void entries."""
-        found: dict[int, int] = {}
+        last: dict[int, int] = {}
         for partition, place in self._places.items():
             ends = [index + count - 1 for index, count, _ in _events(place) if count]
             if ends:
-                found[partition] = max(ends)
-        return found
+                last[partition] = max(ends)
+        return last
 
 
 def find_entries(
@@ -89,10 +89,10 @@ def find_entries(
                 void_from = min(void_from, index)
             elif first < min(index + count, void_from):
                 runs.append((index, min(index + count, void_from), number, position))
-    for wanted in range(first, last + 1):
+    for next_index in range(first, last + 1):
         for index, stop, number, position in runs:
-            if index <= wanted < stop:
-                yield number, segments[number]._places[partition].offsets[position + wanted - index]
+            if index <= next_index < stop:
+                yield number, segments[number]._places[partition].offsets[position + next_index - index]
                 break
         else:
             return

@@ -23,11 +23,11 @@ def file_system_type(path: Path, mounts: str | None = None) -> str:
             mounts = MOUNTS.read_text(errors="surrogateescape")
         except OSError:
             return ""
-    place, found, depth = path.resolve(), "", -1
+    place, kind, depth = path.resolve(), "", -1
     for line in mounts.splitlines():
         before, _, after = line.partition(" - ")
         point = Path(_ESCAPED.sub(lambda code: chr(int(code[1], 8)), before.split(" ")[4]))
         # Of two mounts at one place, the last one applies.
         if place.is_relative_to(point) and len(point.parts) >= depth:
-            found, depth = after.split(" ")[0], len(point.parts)
-    return found
+            kind, depth = after.split(" ")[0], len(point.parts)
+    return kind

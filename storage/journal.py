@@ -192,9 +192,9 @@ class Journal:
         """
         self._check_open()
         segment = self._segments[-1]
-        wanted = _MARK_BYTES + records * (PREFIX_BYTES + VOTE_BYTES) + size + self._room
-        if segment.end + wanted > segment.size:
-            self._add_segment(HEADER_BYTES + wanted)
+        needed = _MARK_BYTES + records * (PREFIX_BYTES + VOTE_BYTES) + size + self._room
+        if segment.end + needed > segment.size:
+            self._add_segment(HEADER_BYTES + needed)
 
     def mark(self) -> int:
         """Write a mark after the last batch. Without it, start-up would mistake damage to this batch for an
@@ -374,10 +374,10 @@ class Journal:
     def _encode_mark(self, segment: Segment) -> bytes:
         return encode_record(segment.header.seed, MARK, 0, segment.end, self._syncs, segment.header.salt)
 
-    def _add_segment(self, wanted: int) -> Segment:
-        """Make the next segment and write there from now on. It has the normal size or `wanted` bytes,
+    def _add_segment(self, needed: int) -> Segment:
+        """Make the next segment and write there from now on. It has the normal size or `needed` bytes,
         whichever is more. If there is no space for that, it is smaller. Raises JournalFull."""
-        normal, small = (max(size, wanted) for size in (self._segment_bytes, SMALL_SEGMENT_BYTES))
+        normal, small = (max(size, needed) for size in (self._segment_bytes, SMALL_SEGMENT_BYTES))
         try:
             return self._make_segment(normal)
         except JournalFull:
@@ -436,9 +436,9 @@ class Journal:
         Raises JournalFull.
         """
         disk = os.statvfs(self._directory)
-        wanted = size + min(LEFT_FREE_BYTES_MAX, size // 4)
+        needed = size + min(LEFT_FREE_BYTES_MAX, size // 4)
         free = disk.f_bavail * disk.f_frsize
-        if free < wanted:
+        if free < needed:
             raise JournalFull(
                 f"{free} bytes free: no space for a segment of {size} bytes in {self._path} and for commits"
             )
@@ -495,9 +495,9 @@ class Journal:
         """Raise JournalDamaged if synced records are missing at the end and may be needed."""
         if self._state is None or (self.skipped and self._state.is_closed):
             return
-        found = (self._segments[-1].header.sequence, self._segments[-1].end) if self._segments else (0, 0)
-        if found < self._state.position:
-            (sequence, end), (known, offset) = found, self._state.position
+        position = (self._segments[-1].header.sequence, self._segments[-1].end) if self._segments else (0, 0)
+        if position < self._state.position:
+            (sequence, end), (known, offset) = position, self._state.position
             self._skip_or_raise(
                 f"{self._path}: the journal ends in segment {sequence} at {end}, but had been synced up to "
                 f"segment {known}, offset {offset}"

@@ -104,21 +104,21 @@ class MemoryJournal:
 
     def make_room(self, records: int, size: int) -> None:
         self._check_open()
-        wanted = _MARK_BYTES + records * (PREFIX_BYTES + VOTE_BYTES) + size
-        self._check_free_space(wanted)
-        if self._sizes[-1] + wanted > self._rooms[-1]:
-            self._rotate(wanted)
+        needed = _MARK_BYTES + records * (PREFIX_BYTES + VOTE_BYTES) + size
+        self._check_free_space(needed)
+        if self._sizes[-1] + needed > self._rooms[-1]:
+            self._rotate(needed)
 
     def read(self, partition: int, first: int, last: int, *, bytes_max: int | None = None) -> list[Entry]:
-        found: dict[int, Entry] = {}
+        by_index: dict[int, Entry] = {}
         for row in (row for segment in self._segments for row in segment):
             if isinstance(row, Entry) and row.partition == partition and first <= row.index <= last:
-                found[row.index] = row
+                by_index[row.index] = row
             elif isinstance(row, Truncation) and row.partition == partition:
-                found = {index: entry for index, entry in found.items() if index < row.index}
+                by_index = {index: entry for index, entry in by_index.items() if index < row.index}
         entries: list[Entry] = []
         size = 0
-        while (entry := found.get(first + len(entries))) is not None:
+        while (entry := by_index.get(first + len(entries))) is not None:
             size += len(entry.command)
             if entries and bytes_max is not None and size > bytes_max:
                 break
@@ -165,10 +165,10 @@ class MemoryJournal:
     def close(self) -> None:
         self._closed = True
 
-    def _rotate(self, wanted: int) -> None:
+    def _rotate(self, needed: int) -> None:
         self._segments.append([])
         self._sizes.append(0)
-        self._rooms.append(max(self._segment_bytes, wanted))
+        self._rooms.append(max(self._segment_bytes, needed))
 
     def _check_free_space(self, size: int) -> None:
         if self.disk_full and self._sizes[-1] + size > self._rooms[-1]:

@@ -79,8 +79,8 @@ class _CommittedRows:
         return value
 
     def get_many(self, keys: Iterable[bytes]) -> dict[bytes, bytes]:
-        found = {key: self.get(key) for key in keys}
-        return {key: value for key, value in found.items() if value is not None}
+        values = {key: self.get(key) for key in keys}
+        return {key: value for key, value in values.items() if value is not None}
 
     def scan(self, start: bytes, stop: bytes, *, reverse: bool = False) -> Iterator[tuple[bytes, bytes]]:
         changed = {key for key in self._before if start <= key < stop}

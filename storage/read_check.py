@@ -25,8 +25,8 @@ def find_gap(transaction: Any, key: bytes) -> tuple[bytes, bytes]:
     ShardDamaged."""
     with transaction.cursor() as first, transaction.cursor() as second:
         after, value = first.item() if first.set_range(key) else (b"", b"")
-        found = first.prev() if after else first.last()
-        before, value_before = first.item() if found else (b"", b"")
+        has_row = first.prev() if after else first.last()
+        before, value_before = first.item() if has_row else (b"", b"")
         is_sound = (
             (not before or (before < key and is_intact(before, value_before)))
             and (not after or (after >= key and is_intact(after, value)))
@@ -47,8 +47,8 @@ def _before(cursor: Any, key: bytes) -> bytes | None:
 
 
 def _from(cursor: Any, key: bytes) -> bytes:
-    found: bytes = cursor.key() if cursor.set_range(key) else b""
-    return found
+    next_key: bytes = cursor.key() if cursor.set_range(key) else b""
+    return next_key
 
 
 def check_absent(transaction: Any, keys: Iterable[bytes]) -> None:

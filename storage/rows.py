@@ -85,8 +85,8 @@ class Overlay:
         return self.get_base(key) if value is _ABSENT else value  # type: ignore[return-value]
 
     def get_many(self, keys: Iterable[bytes]) -> dict[bytes, bytes]:
-        found = {key: self.get(key) for key in keys}
-        return {key: value for key, value in found.items() if value is not None}
+        values = {key: self.get(key) for key in keys}
+        return {key: value for key, value in values.items() if value is not None}
 
     def put(self, key: bytes, value: bytes) -> None:
         rows = self._rows

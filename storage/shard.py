@@ -389,8 +389,8 @@ class _ReadTransaction:
         """Return the existing rows in the order of the keys. Sorted keys are found a third faster."""
         if self._cursor is None:
             self._cursor = self._transaction.cursor()
-        found: list[tuple[bytes, bytes]] = self._cursor.getmulti(keys)
-        return found
+        pairs: list[tuple[bytes, bytes]] = self._cursor.getmulti(keys)
+        return pairs
 
     def scan(self, start: bytes, stop: bytes, *, reverse: bool = False) -> Iterator[tuple[bytes, bytes]]:
         return _scan(self._transaction, start, stop, reverse)
@@ -412,10 +412,10 @@ class _CheckedWrite(WriteTransaction):
 
     def get_many(self, keys: Iterable[bytes]) -> dict[bytes, bytes]:
         keys = list(keys)
-        found = super().get_many(keys)
-        if len(found) < len(keys):
-            check_absent(self._transaction, (key for key in keys if key not in found))
-        return found
+        values = super().get_many(keys)
+        if len(values) < len(keys):
+            check_absent(self._transaction, (key for key in keys if key not in values))
+        return values
 
     def scan(self, start: bytes, stop: bytes, *, reverse: bool = False) -> Iterator[tuple[bytes, bytes]]:
         return scan_checked(self._transaction, start, stop, reverse=reverse)
@@ -432,11 +432,11 @@ class _CheckedRead(_ReadTransaction):
 
     def pairs(self, keys: Iterable[bytes]) -> list[tuple[bytes, bytes]]:
         keys = list(keys)
-        found = super().pairs(keys)
-        if len(found) < len(keys):
-            present = {key for key, _ in found}
+        pairs = super().pairs(keys)
+        if len(pairs) < len(keys):
+            present = {key for key, _ in pairs}
             check_absent(self._transaction, (key for key in keys if key not in present))
-        return found
+        return pairs
 
     def scan(self, start: bytes, stop: bytes, *, reverse: bool = False) -> Iterator[tuple[bytes, bytes]]:
         return scan_checked(self._transaction, start, stop, reverse=reverse)
@@ -458,8 +458,8 @@ def _scan(transaction: Any, start: bytes, stop: bytes, reverse: bool) -> Iterato
                         return
                     yield key, value
             return
-        found = cursor.prev() if cursor.set_range(stop) else cursor.last()
-        if found:
+        has_row = cursor.prev() if cursor.set_range(stop) else cursor.last()
+        if has_row:
             for key, value in cursor.iterprev():
                 if key < start:
                     return
@@ -533,12 +533,12 @@ class Snapshot:
     def get_many(self, keys: Iterable[bytes]) -> dict[bytes, bytes]:
         mask = self._mask
         keys = list(keys)
-        found: list[tuple[bytes, bytes]] = []
+        pairs: list[tuple[bytes, bytes]] = []
         for number in range(mask + 1):
             part = [key for key in keys if key[1] & mask == number] if mask else keys
             if part:
-                found += self._read(part[0]).pairs(part)
-        return dict(found)
+                pairs += self._read(part[0]).pairs(part)
+        return dict(pairs)
 
     def scan(self, start: bytes, stop: bytes, *, reverse: bool = False) -> Iterator[tuple[bytes, bytes]]:
         return self._read(start).scan(start, stop, reverse=reverse)

@@ -162,7 +162,7 @@ def copy_rows(path: Path, copy: Shard) -> None:
 
 
 def _check_rows(transaction: Any, pages: _Pages, expected: int, observer: Observer | None) -> CheckResult:
-    found = damaged = misplaced = 0
+    counted = damaged = misplaced = 0
     is_ordered, last = True, b""
     with transaction.cursor() as cursor, transaction.cursor() as lookups:
         scan = iter(cursor)
@@ -170,27 +170,27 @@ def _check_rows(transaction: Any, pages: _Pages, expected: int, observer: Observ
             keys = [key for key, _ in batch]
             is_ordered = is_ordered and last < keys[0] and all(map(lt, keys, keys[1:]))
             last = keys[-1]
-            found += len(batch)
+            counted += len(batch)
             damaged += sum(not is_intact(key, value) for key, value in batch)
             if lookups.getmulti(keys) != batch or lookups.getmulti(keys[::-1]) != batch[::-1]:
                 misplaced += 1
             if observer is not None:
                 observer.take(batch)
-            if found > expected and pages.may_lack_records:
+            if counted > expected and pages.may_lack_records:
                 break  # a damaged branch page may refer to an earlier page, and the scan would never end
     if not is_ordered:
         structure = "records are out of order"
-    elif found != expected:
-        structure = f"only {found} of {expected} records can be reached"
+    elif counted != expected:
+        structure = f"only {counted} of {expected} records can be reached"
     elif misplaced:
-        structure = f"lookups miss records among {min(misplaced * ROWS_AT_ONCE, found)} of {found}"
+        structure = f"lookups miss records among {min(misplaced * ROWS_AT_ONCE, counted)} of {counted}"
     else:
         structure = pages.reason
     # The list of free pages shows whether records are missing. If it is damaged, only their number can show
     # it.
-    has_all = found == expected if pages.is_free_list_damaged else not pages.may_lack_records
+    has_all = counted == expected if pages.is_free_list_damaged else not pages.may_lack_records
     is_complete = bool(structure) and is_ordered and has_all and not damaged
-    return CheckResult(found, damaged, structure, is_complete, pages.is_usable)
+    return CheckResult(counted, damaged, structure, is_complete, pages.is_usable)
 
 
 # --- the process -------------------------------------------------------------------------------------
@@ -230,16 +230,16 @@ def run(path: str, observer: Observer | None = None) -> None:
         print_line(pages)
 
     try:
-        found = read_shard(Path(path), observer, report)
+        result = read_shard(Path(path), observer, report)
     except lmdb.Error as error:
         if not reported:
             report(check_pages(Path(path)))
         if not isinstance(error, DAMAGED) and not reported[0].findings:
             raise
-        found = CheckResult(structure=reported[0].reason or str(error), is_usable=False)
+        result = CheckResult(structure=reported[0].reason or str(error), is_usable=False)
     if not reported:
         report(_Pages())
-    print_line(found)
+    print_line(result)
 
 
 def print_line(value: Any) -> None:

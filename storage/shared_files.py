@@ -48,10 +48,10 @@ class SharedFiles:
 
     def get(self, digest: bytes) -> SharedFile | None:
         with self._lock:
-            found = self._files.get(digest)
-            if found is not None:
+            shared = self._files.get(digest)
+            if shared is not None:
                 self._files.move_to_end(digest)
-            return found
+            return shared
 
     def add(self, digest: bytes, file: SharedFile) -> None:
         with self._lock:

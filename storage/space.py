@@ -141,9 +141,9 @@ def limits_of(used_bytes: int, disk: DiskSpace, free_bytes: int, limits: SpaceLi
 
 def measure(path: Path) -> DiskSpace:
     """Return the space of the file system at `path`."""
-    found = os.statvfs(path)
+    status = os.statvfs(path)
     return DiskSpace(
-        found.f_blocks * found.f_frsize, found.f_bavail * found.f_frsize, found.f_files, found.f_favail
+        status.f_blocks * status.f_frsize, status.f_bavail * status.f_frsize, status.f_files, status.f_favail
     )
 
 

@@ -68,12 +68,12 @@ class Batches:
 
     # --- fetching --------------------------------------------------------------------------------------
     async def fetch(
-        self, node: bytes, wanted: Sequence[BlobReference], on_stored: Callable[[BlobReference], None]
+        self, node: bytes, references: Sequence[BlobReference], on_stored: Callable[[BlobReference], None]
     ) -> None:
         """Fetch the blobs from this node. Calls `on_stored` for each one that is durable here. An error ends
         the batch and is logged; the caller fetches the rest in another way. Raises BlobsFailed."""
-        receiver = _Receiver(self._blobs, self._disk, wanted, on_stored)
-        request = FetchBlobs(tuple(blob.digest for blob in wanted))
+        receiver = _Receiver(self._blobs, self._disk, references, on_stored)
+        request = FetchBlobs(tuple(blob.digest for blob in references))
         try:
             await self._receive(node, request, receiver)
             await receiver.store()

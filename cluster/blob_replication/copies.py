@@ -143,9 +143,9 @@ def assign_fetches(
 
 def rotated(nodes: Iterable[bytes], turn: int) -> list[bytes]:
     """Return the nodes in a fixed order, which starts with a different node for each `turn`."""
-    found = sorted(nodes)
-    start = turn % len(found) if found else 0
-    return found[start:] + found[:start]
+    ordered = sorted(nodes)
+    start = turn % len(ordered) if ordered else 0
+    return ordered[start:] + ordered[:start]
 
 
 def name(digest: bytes) -> str:

@@ -94,8 +94,8 @@ class ReferenceIndex(Protocol):
         """Return the reference to the blob, if there is one."""
         ...
 
-    def referenced(self, partition: int, beyond: bytes, most: int) -> list[BlobReference]:
-        """Return up to `most` referenced blobs of a partition, sorted by hash, after `beyond`."""
+    def referenced(self, partition: int, beyond: bytes, limit: int) -> list[BlobReference]:
+        """Return up to `limit` referenced blobs of a partition, sorted by hash, after `beyond`."""
         ...
 
 
@@ -202,9 +202,9 @@ class Fetching:
         if links is None:
             return []
         self._turn += 1
-        found = rotated((node for node in self._members(partition) if node != self._me), self._turn)
+        candidates = rotated((node for node in self._members(partition) if node != self._me), self._turn)
         owners = self._owners(partition).nodes
-        return sorted(found, key=lambda node: (not links.reachable(node), node not in owners))
+        return sorted(candidates, key=lambda node: (not links.reachable(node), node not in owners))
 
     def statistics(self) -> FetchingStatistics:
         under_way = len(self._fetches) + len(self._cache_fetches)
@@ -480,8 +480,8 @@ def _read_first(blobs: Blobs, cache: BlobCache, digest: bytes) -> tuple[FileIO, 
 def _read(file: FileIO, count: int) -> bytes:
     """Read `count` bytes; fewer only at the end of the file."""
     data = file.read(count)
-    while len(data) < count and (more := file.read(count - len(data))):
-        data += more
+    while len(data) < count and (chunk := file.read(count - len(data))):
+        data += chunk
     return data
 
 

@@ -185,7 +185,7 @@ class Repair:
         self.hurry()
 
     def statistics(self) -> RepairStatistics:
-        found = self._found
+        by_partition = self._found
         return RepairStatistics(
             self._count,
             self._lock.locked(),
@@ -195,11 +195,11 @@ class Repair:
             self._bytes,
             *self._last,
             self._is_unchecked(),
-            sum(missing.blobs for missing in found.values()),
-            sum(missing.bytes for missing in found.values()),
-            sum(missing.lacking for missing in found.values()),
-            sum(missing.absent for missing in found.values()),
-            sum(missing.absent_bytes for missing in found.values()),
+            sum(missing.blobs for missing in by_partition.values()),
+            sum(missing.bytes for missing in by_partition.values()),
+            sum(missing.lacking for missing in by_partition.values()),
+            sum(missing.absent for missing in by_partition.values()),
+            sum(missing.absent_bytes for missing in by_partition.values()),
         )
 
     def _is_unchecked(self) -> bool:
@@ -250,11 +250,13 @@ class Repair:
             await self._move(await self._search())
         ended = trio.current_time()
         self._count += 1
-        is_paused, found = self._throttle.is_paused, self._found.values()
-        missing = sum(one.lacking if is_paused else one.blobs for one in found)
+        is_paused, shortfalls = self._throttle.is_paused, self._found.values()
+        missing = sum(shortfall.lacking if is_paused else shortfall.blobs for shortfall in shortfalls)
         self._last = (self._now_ms(), ended - began, missing)
         retry_s = max(MISSING_INTERVAL_S, (ended - began) * PAUSE_SHARE)
-        self._rounds.interval_s = min(retry_s, INTERVAL_S) if any(one.blobs for one in found) else INTERVAL_S
+        self._rounds.interval_s = (
+            min(retry_s, INTERVAL_S) if any(shortfall.blobs for shortfall in shortfalls) else INTERVAL_S
+        )
         self._rounds.ended(ended)
         if missing:
             log.warning("blobs_missing", count=missing)
@@ -264,7 +266,7 @@ class Repair:
         copies, and return the others."""
         moves = _Moves()
         owned = self._owned_partitions()
-        self._found = {p: found for p, found in self._found.items() if p in owned}
+        self._found = {p: shortfall for p, shortfall in self._found.items() if p in owned}
         unchecked = [p for p in owned if p not in self._found or self._found[p].blobs]
         searched = {partition: _Missing() for partition in unchecked}
         self._found |= searched
@@ -296,7 +298,9 @@ class Repair:
 
     async def _move(self, known: "_Moves") -> None:
         """Fetch the other missing blobs, until a new search is necessary."""
-        partitions = [partition for partition, found in self._found.items() if found.blobs > found.lacking]
+        partitions = [
+            partition for partition, shortfall in self._found.items() if shortfall.blobs > shortfall.lacking
+        ]
         if not partitions or self._throttle.is_paused:
             return
 
@@ -327,9 +331,9 @@ class Repair:
     def _note_fetched(self, blob: BlobReference, *, is_lacking: bool = False) -> None:
         self._fetched += 1
         self._bytes += blob.size
-        found = self._found.get(self._references.home(blob.digest))
-        if found is not None and found.blobs:
-            found.add(blob.size, is_lacking=is_lacking, sign=-1)
+        shortfall = self._found.get(self._references.home(blob.digest))
+        if shortfall is not None and shortfall.blobs:
+            shortfall.add(blob.size, is_lacking=is_lacking, sign=-1)
 
     async def _fetch_noted(self) -> None:
         noted, self._noted = self._noted, {}
@@ -372,8 +376,8 @@ class Repair:
         async def find() -> None:
             pending: list[BlobReference] = []
             async with to_process, aclosing(missing):
-                async for found in missing:
-                    pending += found
+                async for references in missing:
+                    pending += references
                     while len(pending) >= HASHES_MAX:
                         await to_process.send(await self._locate(pending[:HASHES_MAX]))
                         pending = pending[HASHES_MAX:]
@@ -394,15 +398,15 @@ class Repair:
         portion: list[BlobReference] = []
         for partition in partitions:
             beyond = b""
-            while found := self._references.referenced(partition, beyond, ROWS_AT_ONCE):
-                beyond = found[-1].digest
-                portion += found
+            while references := self._references.referenced(partition, beyond, ROWS_AT_ONCE):
+                beyond = references[-1].digest
+                portion += references
                 if len(portion) >= ROWS_AT_ONCE:
                     if missing := await self._without_file(portion):
                         yield missing
                     portion = []
                     await trio.sleep(PAUSE_S)
-                if len(found) < ROWS_AT_ONCE:
+                if len(references) < ROWS_AT_ONCE:
                     break
             await trio.lowlevel.checkpoint()
         if portion and (missing := await self._without_file(portion)):
@@ -412,14 +416,14 @@ class Repair:
         for start in range(0, len(noted), ROWS_AT_ONCE):
             piece = sorted(noted[start : start + ROWS_AT_ONCE])
             piece = list(filter(self._fetching.owns_blob, piece))
-            found = [reference for digest in piece if (reference := self._references.reference(digest))]
-            if missing := await self._without_file(found):
+            references = [reference for digest in piece if (reference := self._references.reference(digest))]
+            if missing := await self._without_file(references):
                 yield missing
             await trio.sleep(PAUSE_S)
 
-    async def _without_file(self, found: list[BlobReference]) -> list[BlobReference]:
-        digests = [reference.digest for reference in found]
+    async def _without_file(self, references: list[BlobReference]) -> list[BlobReference]:
+        digests = [reference.digest for reference in references]
         indexes = await trio.to_thread.run_sync(self._blobs.indexes, digests)
-        self._checked += len(found)
-        missing = [reference for reference, index in zip(found, indexes, strict=True) if not index]
+        self._checked += len(references)
+        missing = [reference for reference, index in zip(references, indexes, strict=True) if not index]
         return await self._fetching.take_cached(missing)

@@ -31,17 +31,17 @@ def order_sources(
 ) -> list[bytes]:
     """Return the nodes to ask for a blob, the best first. `zone` is that of the node that needs it. Nodes
     without a difference keep their order."""
-    found = list(sources)
-    near = [one for one in found if zone and one.zone == zone and one.node in reachable]
-    caches = [one.node for one in near if one.node not in owners]
+    candidates = list(sources)
+    near = [source for source in candidates if zone and source.zone == zone and source.node in reachable]
+    caches = [source.node for source in near if source.node not in owners]
     # All nodes of a zone ask the same caches for a blob, so they find it there more often.
-    asked = sorted(caches, key=lambda node: blake3(digest + node).digest())[:CACHES_ASKED_MAX]
+    chosen_caches = sorted(caches, key=lambda node: blake3(digest + node).digest())[:CACHES_ASKED_MAX]
 
-    def rank(one: Source) -> tuple[bool, int, bool]:
-        if one.node in owners:
-            group = 0 if one in near else 2
+    def rank(source: Source) -> tuple[bool, int, bool]:
+        if source.node in owners:
+            group = 0 if source in near else 2
         else:
-            group = 1 if one.node in asked else 3
-        return one.node not in reachable, group, one.load_percent > BUSY_PERCENT
+            group = 1 if source.node in chosen_caches else 3
+        return source.node not in reachable, group, source.load_percent > BUSY_PERCENT
 
-    return [one.node for one in sorted(found, key=rank)]
+    return [source.node for source in sorted(candidates, key=rank)]

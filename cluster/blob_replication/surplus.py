@@ -76,9 +76,9 @@ class Surplus:
                 continue
             self._rounds.started()
             began = trio.current_time()
-            found = await self.run_round()
+            outcome = await self.run_round()
             ended = trio.current_time()
-            shortest = UNCONFIRMED_INTERVAL_S if found.left else INTERVAL_S
+            shortest = UNCONFIRMED_INTERVAL_S if outcome.left else INTERVAL_S
             self._rounds.interval_s = max(shortest, (ended - began) * PAUSE_SHARE)
             self._rounds.ended(ended)
 
@@ -157,10 +157,10 @@ def _delete(blobs: Blobs, files: Sequence[Copy], before: float) -> list[Copy]:
     return deleted
 
 
-def _held(blobs: Blobs, wanted: Sequence[tuple[bytes, int]]) -> list[bool]:
+def _held(blobs: Blobs, references: Sequence[tuple[bytes, int]]) -> list[bool]:
     """Return for each blob whether it exists, is intact, and now has at least the given index."""
     held = []
-    for digest, index in wanted:
+    for digest, index in references:
         try:
             held.append(blobs.raise_index(digest, index))
         except BlobsFull:  # `Blobs` counts it

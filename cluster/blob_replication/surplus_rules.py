@@ -126,12 +126,12 @@ class SurplusRules:
                 for file in files:
                     owners = self._owners_of(file.digest)
                     if self._is_surplus(owners.nodes):
-                        asked = owners.confirming
-                        pending.setdefault(asked, []).append(file)
-                        if _is_full(pending[asked]):
-                            left += await self._release(version, asked, pending.pop(asked))
-            for asked, rest in pending.items():
-                left += await self._release(version, asked, rest)
+                        confirming = owners.confirming
+                        pending.setdefault(confirming, []).append(file)
+                        if _is_full(pending[confirming]):
+                            left += await self._release(version, confirming, pending.pop(confirming))
+            for confirming, rest in pending.items():
+                left += await self._release(version, confirming, rest)
         self._rounds += 1
         self._left = left
         if self._uses(version):
@@ -179,15 +179,15 @@ class SurplusRules:
         """Return which of the blobs this node owns and has, intact and under the given index. Raises
         PeerRefused."""
         self._check_version(request.version)
-        wanted = [
+        references = [
             (digest, index)
             for digest, index in request.blobs
             if digest not in self._deleting and self._me in self._owners_of(digest).nodes
         ]
-        digests = [digest for digest, _ in wanted]
+        digests = [digest for digest, _ in references]
         self._confirming.update(digests)
         try:
-            held = await self._effects.hold(wanted)
+            held = await self._effects.hold(references)
         finally:
             self._confirming.subtract(digests)
             self._confirming += Counter()  # forgets those that nobody confirms any more

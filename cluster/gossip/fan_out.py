@@ -226,8 +226,8 @@ class FanOut:
         group = self._logs.group(partition)
         known = self._receivers.get(partition)
         if known is None or known[0] != group:
-            found = receivers(partition, self._me, self._zones, group.voters, group.leader)
-            known = self._receivers[partition] = (group, found)
+            nodes = receivers(partition, self._me, self._zones, group.voters, group.leader)
+            known = self._receivers[partition] = (group, nodes)
         return known[1]
 
     # --- gaps -----------------------------------------------------------------------------------------
@@ -262,16 +262,18 @@ class FanOut:
 
     def tick(self, now: int) -> list[Effect]:
         """Do what is due: fetch missing entries, and compare the indexes with those of another node."""
-        wanted: dict[bytes, list[tuple[int, int]]] = {}
+        gaps_by_source: dict[bytes, list[tuple[int, int]]] = {}
         for number, gap in [item for item in self._gaps.items() if item[1].deadline <= now]:
             index = self._logs.commit_index(number)
             if gap.is_requested or gap.index <= index or self._votes(number):
                 del self._gaps[number]
                 continue
-            wanted.setdefault(gap.source, []).append((number, index))
+            gaps_by_source.setdefault(gap.source, []).append((number, index))
             gap.is_requested, gap.deadline = True, now + self._fetch_timeout_ms(gap.source)
-        self._fetched += len(wanted)
-        effects: list[Effect] = [Send(source, Fetch(tuple(after))) for source, after in wanted.items()]
+        self._fetched += len(gaps_by_source)
+        effects: list[Effect] = [
+            Send(source, Fetch(tuple(after))) for source, after in gaps_by_source.items()
+        ]
         if self._compare_at <= now:
             self._compare_at = now + COMPARE_INTERVAL_MS
             effects += self._compare()

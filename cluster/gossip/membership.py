@@ -209,18 +209,18 @@ class Membership:
     # --- events ---------------------------------------------------------------------------------------
     def set_members(self, nodes: Collection[bytes]) -> None:
         """Set the members of the cluster. Others are forgotten."""
-        wanted = {*nodes, self._me}
-        if wanted == {*self._members, self._me}:
+        new_members = {*nodes, self._me}
+        if new_members == {*self._members, self._me}:
             return
-        for node in [node for node in self._members if node not in wanted]:
+        for node in [node for node in self._members if node not in new_members]:
             del self._members[node]
             self._states.remove(node)
             self._descriptions.remove(node)
             self._suspects.discard(node)
             self._unreachable.discard(node)
-        for node in sorted(wanted - {self._me} - self._members.keys()):
+        for node in sorted(new_members - {self._me} - self._members.keys()):
             self._members[node] = _Member()
-        self._rings = Rings(wanted)
+        self._rings = Rings(new_members)
         self._neighbours = None
         self._to_probe = []
 

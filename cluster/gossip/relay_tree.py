@@ -30,12 +30,12 @@ def receivers(
         start = RELAYS + order.index(me) * FAN_OUT
         return order[start : start + FAN_OUT]
     feeding = sorted(node for node in voters if node in zones and node != leader) or [me]
-    found: list[bytes] = []
+    nodes: list[bytes] = []
     for place, zone in enumerate(sorted(set(zones.values()))):
         local = [node for node in feeding if zones.get(node) == zone] or feeding
         if local[(place + partition) % len(local)] == me:
-            found += _order(partition, zones, voters, zone)[:RELAYS]
-    return found
+            nodes += _order(partition, zones, voters, zone)[:RELAYS]
+    return nodes
 
 
 def _order(partition: int, zones: Mapping[bytes, str], voters: Collection[bytes], zone: str) -> list[bytes]:

@@ -229,9 +229,9 @@ class _Zones:
         self._of = [place.zone for place in table.places]
         self._sizes = {zone: self._of.count(zone) for zone in sorted(set(self._of))}
         self._most = next(
-            most
-            for most in range(1, copies + 1)
-            if sum(min(size, most) for size in self._sizes.values()) >= copies
+            per_zone
+            for per_zone in range(1, copies + 1)
+            if sum(min(size, per_zone) for size in self._sizes.values()) >= copies
         )
         self._least = {zone: min(size, self._most - 1) for zone, size in self._sizes.items()}
         self._must = sum(self._least.values())  # copies that the zones must have together
@@ -271,12 +271,12 @@ class _Zones:
         low = {zone: rows * least for zone, least in self._least.items()}
         high = {zone: rows * min(size, self._most) for zone, size in self._sizes.items()}
         total = rows * self.copies
-        found: dict[int, int] = {}
+        node_quotas: dict[int, int] = {}
         for zone, part in _round(divide(Fraction(total), weights, low, high), total, now).items():
             inside = {n: place.weight for n, place in enumerate(table.places) if place.zone == zone}
             shares = divide(Fraction(part), inside, dict.fromkeys(inside, 0), dict.fromkeys(inside, rows))
-            found |= _round(shares, part, table.loads())
-        return found
+            node_quotas |= _round(shares, part, table.loads())
+        return node_quotas
 
 
 def _round(shares: Mapping[Name, Fraction], total: int, now: Mapping[Name, int]) -> dict[Name, int]:

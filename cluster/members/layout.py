@@ -102,9 +102,9 @@ class _Assignment:
             zone = members[node].zone
             self._sizes[zone] = self._sizes.get(zone, 0) + 1
         self._per_zone = next(
-            most
-            for most in range(1, count + 1)
-            if sum(min(size, most) for size in self._sizes.values()) >= count
+            per_zone
+            for per_zone in range(1, count + 1)
+            if sum(min(size, per_zone) for size in self._sizes.values()) >= count
         )
         self._draws = {partition: rendezvous.draws(partition, self._weights) for partition in partitions}
         self._voters = {partition: self._choose_voters(drawn) for partition, drawn in self._draws.items()}
@@ -128,12 +128,12 @@ class _Assignment:
         """Choose the first nodes of the order, with as few as possible from one zone."""
         chosen: set[bytes] = set()
         order = rendezvous.order(drawn)
-        for most in range(1, self._per_zone + 1):
+        for per_zone in range(1, self._per_zone + 1):
             for node in order:
                 if (
                     len(chosen) < self._count
                     and node not in chosen
-                    and self._count_in_zone(chosen, node) < most
+                    and self._count_in_zone(chosen, node) < per_zone
                 ):
                     chosen.add(node)
         return chosen
@@ -218,11 +218,11 @@ def _loads(holders: Holders, nodes: Iterable[bytes]) -> dict[bytes, int]:
 def _balance(holders: Holders, draws: Draws, shares: Mapping[bytes, Fraction], may_move: MayMove) -> None:
     """Move partitions from nodes above their share to nodes below, until all are within `_TOLERANCE` of it,
     or within the next whole number. Each round reduces the excess; if nothing can be moved, it remains."""
-    most = {node: max(ceil(share), floor(share * (1 + _TOLERANCE))) for node, share in shares.items()}
+    limits = {node: max(ceil(share), floor(share * (1 + _TOLERANCE))) for node, share in shares.items()}
     least = {node: min(floor(share), ceil(share * (1 - _TOLERANCE))) for node, share in shares.items()}
     while True:
         loads = _loads(holders, shares)
-        above = {node: load - most[node] for node, load in loads.items() if load > most[node]}
+        above = {node: load - limits[node] for node, load in loads.items() if load > limits[node]}
         below = {node: least[node] - load for node, load in loads.items() if load < least[node]}
         if not above and not below:
             return
@@ -255,9 +255,11 @@ def _path(
             previous |= dict.fromkeys(reached, old)
             seen.update(reached)
             following += reached
-        found = sorted((node for node in following if node in below), key=lambda node: (-below[node], node))
-        if found:
-            path = [found[0]]
+        receivers = sorted(
+            (node for node in following if node in below), key=lambda node: (-below[node], node)
+        )
+        if receivers:
+            path = [receivers[0]]
             while path[0] in previous:
                 path.insert(0, previous[path[0]])
             return path

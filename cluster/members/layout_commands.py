@@ -90,8 +90,8 @@ def stage_role(apply: Apply, command: StageRole) -> None:
 
 def _is_leaving(apply: Apply, node: bytes) -> bool:
     """Return whether the applied layout drains or removes the node."""
-    found = applied(apply)
-    return found is not None and any(role.leaving for role in found[1].roles if role.node == node)
+    in_force = applied(apply)
+    return in_force is not None and any(role.leaving for role in in_force[1].roles if role.node == node)
 
 
 def _merged(before: StagedRole, change: StagedRole) -> StagedRole:
@@ -134,13 +134,13 @@ def _check_layout(apply: Apply, layout: AppliedLayout) -> None:
         raise Refused("invalid_field", "a layout lists members, in the order of their ids")
     if not layout.voters or len(layout.voters) != len(layout.owners):
         raise Refused("invalid_field", "a layout has voters and owners for each partition")
-    for found in (*layout.voters, layout.meta_voters, *layout.owners):
-        if not found or len(set(found)) != len(found) or max(found) >= len(nodes):
+    for positions in (*layout.voters, layout.meta_voters, *layout.owners):
+        if not positions or len(set(positions)) != len(positions) or max(positions) >= len(nodes):
             raise Refused("invalid_field", "a partition has at least one node, and each only once")
     if layout.substitutes and len(layout.substitutes) != len(layout.owners):
         raise Refused("invalid_field", "a layout has substitutes for each partition, or for none")
-    for found in (layout.lost, *map(bytes.__add__, layout.owners, layout.substitutes)):
-        if len(set(found)) != len(found) or max(found, default=0) >= len(nodes):
+    for positions in (layout.lost, *map(bytes.__add__, layout.owners, layout.substitutes)):
+        if len(set(positions)) != len(positions) or max(positions, default=0) >= len(nodes):
             raise Refused("invalid_field", "a substitute is another node than the owners")
 
 
@@ -160,10 +160,10 @@ def forget_all(rows: Writer) -> None:
 
 def _delete_staged(rows: Writer, nodes: Iterable[bytes]) -> int:
     """Return the number of deleted rows."""
-    found = list(nodes)
-    for node in found:
+    staged_nodes = list(nodes)
+    for node in staged_nodes:
         STAGED.delete(rows, StagedKey(META_PARTITION, node))
-    return len(found)
+    return len(staged_nodes)
 
 
 def increase_version(rows: Writer) -> None:

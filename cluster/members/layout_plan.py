@@ -124,8 +124,8 @@ def make_plan(
         seconds=-(-received // rate.bytes_per_s),
         lacking_partitions=len(lacking),
         lacking_bytes=sum(partition_bytes[partition] for partition in lacking),
-        problems=tuple(_sentence(found) for found in findings if found.kind == LACKS_SPACE),
-        notes=tuple(_sentence(found) for found in findings if found.kind != LACKS_SPACE),
+        problems=tuple(_sentence(finding) for finding in findings if finding.kind == LACKS_SPACE),
+        notes=tuple(_sentence(finding) for finding in findings if finding.kind != LACKS_SPACE),
         findings=findings,
         rate=rate,
     )
@@ -134,21 +134,25 @@ def make_plan(
 def describe_pending(state: LayoutState, staged: Collection[bytes]) -> tuple[str, ...]:
     """Describe how the applied layout differs from the members and their settings, one sentence each.
     `staged`: the nodes with staged changes."""
-    found = []
+    sentences = []
     if staged:
         count = f"{len(staged)} node{'s have' if len(staged) > 1 else ' has'}"
-        found.append(f"{count} staged changes. `heliograph cluster layout plan` shows what they would move")
+        sentences.append(
+            f"{count} staged changes. `heliograph cluster layout plan` shows what they would move"
+        )
     if state.applied is None:
-        return tuple(found)
+        return tuple(sentences)
     if (factor := state.replication_factor) != (used_factor := state.applied.replication_factor):
-        found.append(f"the replication factor is set to {factor}, but the layout uses {used_factor}. {NEXT}")
+        sentences.append(
+            f"the replication factor is set to {factor}, but the layout uses {used_factor}. {NEXT}"
+        )
     roles = {role.node: role for role in state.applied.roles}
     for node, member in sorted(state.members.items()):
         name, role = f"node {node.hex()[:NAME_LETTERS]}", roles.get(node)
         if member.is_edge:
             continue
         if role is None:
-            found.append(f"{name} is not in the layout yet. {NEXT}")
+            sentences.append(f"{name} is not in the layout yet. {NEXT}")
             continue
         for what, used, own, is_set in (
             ("zone", role.zone, member.zone, role.sets_zone),
@@ -156,10 +160,10 @@ def describe_pending(state: LayoutState, staged: Collection[bytes]) -> tuple[str
         ):
             if used != own:
                 why = "An admin has set it" if is_set else NEXT
-                found.append(
+                sentences.append(
                     f"{name} has the {what} {own!r} in its settings, but {used!r} in the layout. {why}"
                 )
-    return tuple(found)
+    return tuple(sentences)
 
 
 class _Comparison:
@@ -202,17 +206,17 @@ class _Comparison:
     def moves(self) -> tuple[Move, ...]:
         """Sum up what each node receives from each other one: from nodes that give a partition away, if there
         are any."""
-        found: dict[tuple[bytes, bytes], list[int]] = {}
+        sizes_by_way: dict[tuple[bytes, bytes], list[int]] = {}
         for partition, owners in self._after.items():
             has = sorted(self._before[partition])
             givers = [node for node in has if node not in owners] or has
             for number, new in enumerate(node for node in owners if node not in has):
                 if givers:
                     way = (givers[(partition + number) % len(givers)], new)
-                    found.setdefault(way, []).append(self._bytes[partition])
+                    sizes_by_way.setdefault(way, []).append(self._bytes[partition])
         return tuple(
             Move(source.hex(), target.hex(), len(sizes), sum(sizes))
-            for (source, target), sizes in sorted(found.items())
+            for (source, target), sizes in sorted(sizes_by_way.items())
         )
 
     def deleted_bytes(self) -> int:

@@ -385,11 +385,11 @@ def _publish_keys(apply: Apply, command: PublishKeys) -> None:
     registered = members(apply)
     if cluster(apply) is not None and command.node not in registered:
         raise Refused("unknown_node", f"node {command.node.hex()} is no member")
-    wanted = {kid for kid, _, _ in command.keys}
+    published_ids = {kid for kid, _, _ in command.keys}
     known = public_keys(apply)
     for kid, row in known.items():
         is_expired = row.node not in registered and 0 < row.until_ms <= apply.now
-        if is_expired or (row.node == command.node and kid not in wanted):
+        if is_expired or (row.node == command.node and kid not in published_ids):
             PUBLIC_KEYS.delete(apply, PublicKeyKey(META_PARTITION, kid))
     for kid, public, until_ms in command.keys:
         before = known.get(kid)

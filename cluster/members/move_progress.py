@@ -66,7 +66,9 @@ def move_progress(
     moving = [node.node_id for node in nodes if not _is_done(node)]
     removed = {node for node in unreachable if leaving.get(node) == REMOVE}
     # These are revoked soon, unless files are missing or another node is unreachable too.
-    is_complete = all(map(leaving.get, unreachable)) and not any(one.blobs_absent for one in reports.values())
+    is_complete = all(map(leaving.get, unreachable)) and not any(
+        report.blobs_absent for report in reports.values()
+    )
     waits_for = sorted({*awaited, *returned, *changing, *moving, *(removed if is_complete else ())})
     is_done = not waits_for
     lacking = copies.partitions_lacking
@@ -116,7 +118,7 @@ def _node_notes(
     replaced: Collection[str],
     leaving: Mapping[str, str],
 ) -> list[str]:
-    found = []
+    notes = []
     for node in sorted({*unreachable, *replaced}):
         if node not in unreachable:
             what = "has returned, and is fetching the photographs that it lacks"
@@ -133,8 +135,8 @@ def _node_notes(
             what = f"is unreachable. After {settings.replace_after_s} s, other nodes store its photographs"
         else:
             what = "is unreachable"
-        found.append(f"node {node[:NAME_LETTERS]} {what}")
-    return found
+        notes.append(f"node {node[:NAME_LETTERS]} {what}")
+    return notes
 
 
 def _absent_notes(reports: Mapping[str, NodeReport]) -> list[str]:
@@ -149,14 +151,14 @@ def _absent_notes(reports: Mapping[str, NodeReport]) -> list[str]:
 def _notes(
     settings: MoveSettings, nodes: Collection[MovingNode], *, is_done: bool, lacking: int
 ) -> list[str]:
-    found = []
+    notes = []
     if settings.is_paused:
-        found.append(f"moving photographs is paused; lost copies are still restored. {RESUME}")
+        notes.append(f"moving photographs is paused; lost copies are still restored. {RESUME}")
     if lacking:
         partitions = f"{lacking} partition{'s have' if lacking > 1 else ' has'}"
-        found.append(f"the photographs of {partitions} too few copies on reachable nodes")
+        notes.append(f"the photographs of {partitions} too few copies on reachable nodes")
     drained = [node for node in nodes if node.is_drained]
-    found += [f"node {node.node_id[:NAME_LETTERS]} is drained and can be switched off" for node in drained]
+    notes += [f"node {node.node_id[:NAME_LETTERS]} is drained and can be switched off" for node in drained]
     if is_done and not drained and not lacking and not any(node.blobs_lacking for node in nodes):
-        found.append("every photograph is where the layout wants it")
-    return found
+        notes.append("every photograph is where the layout wants it")
+    return notes

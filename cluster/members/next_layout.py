@@ -81,10 +81,10 @@ def restored_layout(state: LayoutState) -> AppliedLayout | None:
     partitions, (voters, owners) = len(applied.voters), _assigned(applied)
     owners = {  # the substitutes of a node that has left take its place
         partition: [
-            *(stay := [node for node in found if node in members]),
-            *applied.substitutes_of(partition)[: len(found) - len(stay)],
+            *(stay := [node for node in substitutes if node in members]),
+            *applied.substitutes_of(partition)[: len(substitutes) - len(stay)],
         ]
-        for partition, found in owners.items()
+        for partition, substitutes in owners.items()
     }
     layout = _layout(roles, members, applied.replication_factor, partitions, voters, owners, RESTORED)
     return keep_substitutes(applied, layout)
@@ -116,7 +116,10 @@ def _assigned(applied: AppliedLayout) -> tuple[Nodes, Nodes]:
 
 
 def _replaced(nodes: Nodes, successors: Mapping[bytes, bytes]) -> Nodes:
-    return {partition: [successors.get(node, node) for node in found] for partition, found in nodes.items()}
+    return {
+        partition: [successors.get(node, node) for node in partition_nodes]
+        for partition, partition_nodes in nodes.items()
+    }
 
 
 def _layout(
@@ -139,8 +142,8 @@ def _layout(
         new_voters: Nodes = dict.fromkeys((*everywhere, META_PARTITION), (older,))
     else:
         new_voters = {}
-        for some, most in ((everywhere, replication_factor), (_META, META_VOTERS_MAX)):
-            chosen = assign(some, voters_count(most, len(places)), places, voters)
+        for some, voters_max in ((everywhere, replication_factor), (_META, META_VOTERS_MAX)):
+            chosen = assign(some, voters_count(voters_max, len(places)), places, voters)
             new_voters |= choose_leaders(chosen, places, voters)
     new_owners = assign(everywhere, max(replication_factor, COPIES_MIN), places, owners)
     positions = {role.node: position for position, role in enumerate(roles)}

@@ -140,10 +140,10 @@ class RebalancePlanner:
             return False
         if len(members) == 2:  # with two members, the one that has the vote keeps it
             return len(configuration.voters) == 1
-        wanted = layout.of(number).voters
-        if set(configuration.voters) != set(wanted):
+        target_voters = layout.of(number).voters
+        if set(configuration.voters) != set(target_voters):
             return False
-        return self._me == wanted[0] or number in self._kept_until
+        return self._me == target_voters[0] or number in self._kept_until
 
     def steps(
         self,
@@ -159,8 +159,8 @@ class RebalancePlanner:
         choose = hand_over if self._is_stopping else next_step
         steps: list[tuple[int, Step]] = []
         for number, configuration in groups.items():
-            wanted = self._wanted(number, layout)
-            step = choose(configuration, wanted, members, statistics[number], self._me, alive, unfit)
+            target_voters = self._wanted(number, layout)
+            step = choose(configuration, target_voters, members, statistics[number], self._me, alive, unfit)
             if step is not None and self._is_due(number, step, now):
                 steps.append((number, step))
         return steps

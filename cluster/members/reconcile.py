@@ -47,7 +47,7 @@ Step = AddLearner | Promote | Demote | Remove | Transfer
 
 def next_step(
     configuration: Configuration,
-    wanted: Sequence[bytes],
+    target_voters: Sequence[bytes],
     members: Collection[bytes],
     group: RaftStatistics,
     me: bytes,
@@ -56,16 +56,16 @@ def next_step(
 ) -> Step | None:
     """Return the next step of the leader `me`, or None if there is none now.
 
-    `configuration` is the committed one of the group. `wanted` are the voters of the layout, the preferred
-    leader first; `members` are all nodes of the cluster. `group` shows how far the followers are. Nodes in
-    `unfit` must not lead, whatever the layout says.
+    `configuration` is the committed one of the group. `target_voters` are the voters of the layout, the
+    preferred leader first; `members` are all nodes of the cluster. `group` shows how far the followers are.
+    Nodes in `unfit` must not lead, whatever the layout says.
     """
-    return _Group(configuration, wanted, members, group, me, alive, unfit).step()
+    return _Group(configuration, target_voters, members, group, me, alive, unfit).step()
 
 
 def hand_over(
     configuration: Configuration,
-    wanted: Sequence[bytes],
+    target_voters: Sequence[bytes],
     members: Collection[bytes],
     group: RaftStatistics,
     me: bytes,
@@ -73,7 +73,7 @@ def hand_over(
     unfit: Collection[bytes],
 ) -> Transfer | None:
     """Return how the leader `me`, which is unfit, hands its leadership over; None if no node can take it."""
-    return _Group(configuration, wanted, members, group, me, alive, unfit).hand_over()
+    return _Group(configuration, target_voters, members, group, me, alive, unfit).hand_over()
 
 
 def is_needed(configuration: Configuration, node: bytes, alive: Collection[bytes]) -> bool:
@@ -107,14 +107,14 @@ class _Group:
             return None
         return self._change_learners() or self._change_voters() or self._change_leader()
 
-    def _keep_voter_of_two(self, wanted: Sequence[bytes]) -> Sequence[bytes]:
+    def _keep_voter_of_two(self, target_voters: Sequence[bytes]) -> Sequence[bytes]:
         """With two members, keep the present voter."""
-        if len(self._members) == 2 and len(wanted) == 1 and wanted[0] not in self._voters:
+        if len(self._members) == 2 and len(target_voters) == 1 and target_voters[0] not in self._voters:
             kept = [node for node in self._voters if node in self._members]
-            return [self._me] if self._me in kept else kept[:1] or wanted
-        return wanted
+            return [self._me] if self._me in kept else kept[:1] or target_voters
+        return target_voters
 
-    def _with_fit_leader(self, wanted: Sequence[bytes]) -> Sequence[bytes]:
+    def _with_fit_leader(self, target_voters: Sequence[bytes]) -> Sequence[bytes]:
         """Return the wanted voters. If none of them is fit to lead, a substitute replaces one.
 
         The substitute is this node if it is fit, else another fit voter, else a fit learner that has caught
@@ -122,15 +122,15 @@ class _Group:
         replaced node is one that does not vote yet, or is not alive, so that few steps are needed and the
         choice stays the same after each.
         """
-        if not wanted or any(node not in self._unfit for node in wanted):
-            return wanted
+        if not target_voters or any(node not in self._unfit for node in target_voters):
+            return target_voters
         candidates = (self._me, *self._voters, *self._learners)
         fit = (node for node in candidates if node in self._members and node not in self._unfit)
         substitute = next((node for node in fit if self._is_caught_up(node)), self._me)
-        if substitute not in self._members or substitute in wanted:
-            return wanted
-        replaced = min(reversed(wanted), key=lambda node: (node in self._voters, node in self._alive))
-        return (substitute, *(node for node in wanted if node != replaced))
+        if substitute not in self._members or substitute in target_voters:
+            return target_voters
+        replaced = min(reversed(target_voters), key=lambda node: (node in self._voters, node in self._alive))
+        return (substitute, *(node for node in target_voters if node != replaced))
 
     # --- state ----------------------------------------------------------------------------------------
     def _has_majority(self, voters: Collection[bytes]) -> bool:
@@ -162,17 +162,17 @@ class _Group:
         return AddLearner(new[0]) if new else None
 
     def _change_voters(self) -> Step | None:
-        voters, wanted = self._voters, self._wanted
-        ready = [node for node in wanted if node in self._learners and self._is_caught_up(node)]
-        surplus = sorted((node for node in voters if node not in wanted), key=self._removal_order)
+        voters, target_voters = self._voters, self._wanted
+        ready = [node for node in target_voters if node in self._learners and self._is_caught_up(node)]
+        surplus = sorted((node for node in voters if node not in target_voters), key=self._removal_order)
         former = [node for node in surplus if node not in self._members]
         if len(voters) % 2:
-            swaps = bool(surplus) and len(voters) + 1 > len(wanted)
+            swaps = bool(surplus) and len(voters) + 1 > len(target_voters)
             if ready and (swaps or len(ready) > 1):
                 return Promote(ready[0])
-            leaving = surplus if all(node in voters for node in wanted) else former
+            leaving = surplus if all(node in voters for node in target_voters) else former
             return self._remove_voter(leaving[0]) if leaving else None
-        if len(voters) > len(wanted) and (step := self._remove_voter(surplus[0])):
+        if len(voters) > len(target_voters) and (step := self._remove_voter(surplus[0])):
             return step
         if ready:
             return Promote(ready[0])

@@ -49,29 +49,31 @@ def with_substitutes(
     weights = {node: role.weight for node, role in zip(nodes, layout.roles, strict=True)}
     before = layout.substitutes or (b"",) * len(layout.owners)
     kept = [
-        [node for node in found if node in free and node not in owners][: len(missing.intersection(owners))]
-        for found, owners in zip(before, layout.owners, strict=True)
+        [node for node in substitutes if node in free and node not in owners][
+            : len(missing.intersection(owners))
+        ]
+        for substitutes, owners in zip(before, layout.owners, strict=True)
     ]
     loads = dict.fromkeys(range(len(nodes)), 0)
     for holders in (*layout.owners, *kept):
         for position in holders:
             loads[position] += 1
-    for partition, (owners, found) in enumerate(zip(layout.owners, kept, strict=True)):
-        wanted = len(missing.intersection(owners))
-        candidates = free.difference(owners, found)
-        draws = rendezvous.draws(partition, weights) if len(found) < wanted and candidates else {}
-        while len(found) < wanted and candidates:
-            zones = _zones(layout, {*owners, *found} - missing)
+    for partition, (owners, chosen) in enumerate(zip(layout.owners, kept, strict=True)):
+        needed = len(missing.intersection(owners))
+        candidates = free.difference(owners, chosen)
+        draws = rendezvous.draws(partition, weights) if len(chosen) < needed and candidates else {}
+        while len(chosen) < needed and candidates:
+            zones = _zones(layout, {*owners, *chosen} - missing)
             best = min(
                 candidates,
-                key=lambda one: (
-                    zones.count(layout.roles[one].zone),
-                    loads[one] / layout.roles[one].weight,
-                    draws[nodes[one]],
+                key=lambda position: (
+                    zones.count(layout.roles[position].zone),
+                    loads[position] / layout.roles[position].weight,
+                    draws[nodes[position]],
                 ),
             )
             candidates.remove(best)
-            found.append(best)
+            chosen.append(best)
             loads[best] += 1
     substitutes = tuple(map(bytes, kept)) if any(kept) else ()
     return msgspec.structs.replace(
@@ -84,8 +86,8 @@ def are_replaced(layout: AppliedLayout, lost: Collection[bytes]) -> bool:
     missing = {position for position, role in enumerate(layout.roles) if role.node in lost}
     substitutes = layout.substitutes or (b"",) * len(layout.owners)
     return all(
-        len(missing.intersection(owners)) <= len(found)
-        for owners, found in zip(layout.owners, substitutes, strict=True)
+        len(missing.intersection(owners)) <= len(chosen)
+        for owners, chosen in zip(layout.owners, substitutes, strict=True)
     )
 
 
@@ -95,12 +97,12 @@ def keep_substitutes(before: AppliedLayout, after: AppliedLayout) -> AppliedLayo
     positions = {role.node: position for position, role in enumerate(after.roles)}
 
     def moved(nodes: Iterable[bytes], owners: bytes = b"") -> bytes:
-        found = [positions[node] for node in nodes if node in positions]
-        return bytes(position for position in found if position not in owners)
+        new_positions = [positions[node] for node in nodes if node in positions]
+        return bytes(position for position in new_positions if position not in owners)
 
     substitutes = tuple(
-        moved(before.named(found), owners)
-        for found, owners in zip(before.substitutes, after.owners, strict=False)
+        moved(before.named(substitutes), owners)
+        for substitutes, owners in zip(before.substitutes, after.owners, strict=False)
     )
     return msgspec.structs.replace(after, substitutes=substitutes, lost=moved(before.named(before.lost)))
 

@@ -122,9 +122,9 @@ def delete_expired(rows: Writer, partition: int, now: int) -> None:
         _put(rows, due.scope, before, scope if scope.oldest < scope.next else None)
 
 
-def delete_scope(rows: Writer, scope: int, most: int) -> bool:
-    """Delete up to `most` results of a scope that no longer exists. Returns whether none are left."""
-    for key, order in _first(rows, scope, most):
+def delete_scope(rows: Writer, scope: int, limit: int) -> bool:
+    """Delete up to `limit` results of a scope that no longer exists. Returns whether none are left."""
+    for key, order in _first(rows, scope, limit):
         DEDUP_RESULTS.delete(rows, DedupResultKey(scope, order.id))
         DEDUP_ORDER.delete(rows, key)
     if next(DEDUP_ORDER.scan(rows, scope), None) is not None:
@@ -133,6 +133,6 @@ def delete_scope(rows: Writer, scope: int, most: int) -> bool:
     return True
 
 
-def _first(rows: Reader, scope: int, most: int) -> list[tuple[DedupOrderKey, DedupOrder]]:
+def _first(rows: Reader, scope: int, limit: int) -> list[tuple[DedupOrderKey, DedupOrder]]:
     scan = DEDUP_ORDER.scan(rows, scope)
-    return [row for _, row in zip(range(most), scan, strict=False)]
+    return [row for _, row in zip(range(limit), scan, strict=False)]

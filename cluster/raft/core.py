@@ -202,7 +202,10 @@ class Raft:
             base=log.base,
             window_entries=log.last + 1 - log.window_first,
             window_bytes=log.window_bytes,
-            followers={node: (one.flow.value, one.match, one.next) for node, one in self.progress.items()},
+            followers={
+                node: (follower.flow.value, follower.match, follower.next)
+                for node, follower in self.progress.items()
+            },
         )
 
     # --- roles -------------------------------------------------------------------------------------------
@@ -931,10 +934,13 @@ class Raft:
             return False
         if not log.last == self.commit == log.handed == self.applied_index:
             return False
-        behind = [one for one in self.progress.values() if one.match < log.last]
-        if any(one.missed_checks < MISSED_CHECKS_MAX or one.flow is Flow.SNAPSHOT for one in behind):
+        behind = [follower for follower in self.progress.values() if follower.match < log.last]
+        if any(
+            follower.missed_checks < MISSED_CHECKS_MAX or follower.flow is Flow.SNAPSHOT
+            for follower in behind
+        ):
             return False
-        lagging = {one.node for one in behind}
+        lagging = {follower.node for follower in behind}
         if self.uses_relays and any(
             node in self.progress and node not in lagging for node in configuration.learners
         ):

@@ -296,10 +296,10 @@ class Engine:
 
     async def group_statistics(self, partitions: Iterable[int]) -> dict[int, RaftStatistics]:
         numbers = tuple(partitions)
-        found: dict[int, RaftStatistics] = await self._ask(
+        by_group: dict[int, RaftStatistics] = await self._ask(
             lambda groups, _: {number: groups.statistics(number) for number in numbers}
         )
-        return found
+        return by_group
 
     async def _ask(self, ask: Callable[[MultiRaft, Question], Any]) -> Any:
         """Run `ask` in the Raft thread, and return its answer or raise its error."""

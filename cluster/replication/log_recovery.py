@@ -113,9 +113,9 @@ class LogRecovery:
         index never decreases."""
         for state in states:
             log = self.logs[state.partition]
-            found = log.hard_state
-            if state.term >= found.term:
-                vote, commit = (found.vote, found.commit) if state.term == found.term else (b"", 0)
+            stored = log.hard_state
+            if state.term >= stored.term:
+                vote, commit = (stored.vote, stored.commit) if state.term == stored.term else (b"", 0)
                 log.hard_state = HardState(state.term, vote or state.vote, max(commit, state.commit))
             head = self._heads.get(state.partition, Head())
             if log.last > head.applied and log.first <= log.last and log.term_at(log.last) < head.term:

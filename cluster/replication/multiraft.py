@@ -575,10 +575,10 @@ class MultiRaft:
         undecided = self._undecided.pop(number, None)
         if undecided is None:
             return []
-        remaining = [one for one in undecided if one.index >= end and one.term >= term]
+        remaining = [proposed for proposed in undecided if proposed.index >= end and proposed.term >= term]
         if remaining:
             self._undecided[number] = remaining
-        return [one for one in undecided if one.index < end or one.term < term]
+        return [proposed for proposed in undecided if proposed.index < end or proposed.term < term]
 
     def _mark_undecided(self, number: int, index: int) -> None:
         """Note that this node truncates its log from `index` on. The commands there are not lost yet: a node

@@ -114,7 +114,7 @@ class Relays:
         return raft.leader or b"" if raft.term == term else b""
 
     def _carry_out(self, effects: Iterable[Effect]) -> None:
-        wanted: list[Supply] = []
+        supplies: list[Supply] = []
         for effect in effects:
             match effect:
                 case Send(to, message):
@@ -122,18 +122,18 @@ class Relays:
                 case Deliver(run):
                     self._groups.deliver(run.partition, run.first, run.term, run.entries, run.leader)
                 case Supply():
-                    wanted.append(effect)
+                    supplies.append(effect)
                 case CatchUp(partition, leader):
                     self._groups.catch_up(partition, leader)
-        if wanted:
-            self._supply(wanted)
+        if supplies:
+            self._supply(supplies)
 
-    def _supply(self, wanted: Iterable[Supply]) -> None:
+    def _supply(self, supplies: Iterable[Supply]) -> None:
         """Answer a Fetch with entries from the journal, as many as fit into one message. The other node then
         fetches the rest. Entries that are not written yet follow later."""
         runs: list[Run] = []
         left, size = SUPPLIED_ENTRIES_MAX, 0
-        for to, partition, first, last in wanted:
+        for to, partition, first, last in supplies:
             raft = self._groups.raft(partition)
             if first <= raft.log.base:
                 self._send(to, Compacted(partition, raft.leader or b""))

@@ -218,9 +218,9 @@ class Replicator:
         if not proposals:
             return
         if not self._has_room(proposals):
-            self._held += [one for one in proposals if one.waits]
+            self._held += [proposal for proposal in proposals if proposal.waits]
             full = JournalFull(f"nothing was changed: {self.lack}")
-            self._report.failed += [(one, full) for one in proposals if not one.waits]
+            self._report.failed += [(proposal, full) for proposal in proposals if not proposal.waits]
             return
         self._submit(proposals)
 
@@ -236,23 +236,23 @@ class Replicator:
 
     def _submit(self, proposals: list[Proposal]) -> None:
         grouped: dict[tuple[int, int], list[Proposal]] = {}
-        for one in proposals:
-            key = one.partition, one.term
+        for proposal in proposals:
+            key = proposal.partition, proposal.term
             if key in grouped:
-                grouped[key].append(one)
+                grouped[key].append(proposal)
             else:
-                grouped[key] = [one]
-        for (number, term), ones in grouped.items():
+                grouped[key] = [proposal]
+        for (number, term), group in grouped.items():
             try:
-                self._groups.propose(number, [one.data for one in ones], ones, term)
+                self._groups.propose(number, [proposal.data for proposal in group], group, term)
             except (NotLeader, Overfull) as error:
-                self._report.failed += [(one, error) for one in ones]
+                self._report.failed += [(proposal, error) for proposal in group]
             else:
-                self.entries += len(ones)
+                self.entries += len(group)
 
     def _has_room(self, proposals: list[Proposal]) -> bool:
         """Return whether the journal has space for these commands. If not, release segments first."""
-        size = sum(len(one.data) for one in proposals)
+        size = sum(len(proposal.data) for proposal in proposals)
         try:
             self._journal.make_room(len(proposals), size)
         except JournalFull:
@@ -360,9 +360,13 @@ class Replicator:
         if batch.reads_lost:
             report.failed += [(question, Lost("the leadership was lost")) for question in batch.reads_lost]
         if batch.lost:
-            report.failed += [(one, Lost("an entry of another leader replaced it")) for one in batch.lost]
+            report.failed += [
+                (proposal, Lost("an entry of another leader replaced it")) for proposal in batch.lost
+            ]
         if batch.unknown:
-            report.failed += [(one, Unknown("a snapshot has replaced the log")) for one in batch.unknown]
+            report.failed += [
+                (proposal, Unknown("a snapshot has replaced the log")) for proposal in batch.unknown
+            ]
         for number, need in batch.needs:
             if isinstance(need, NeedEntries):
                 self._supply(number, need)

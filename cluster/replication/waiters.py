@@ -206,7 +206,7 @@ class CommitWaiters:
                 await self._calls.until(event)
             finally:
                 waiters = self._index_waiters[number]
-                self._index_waiters[number] = [one for one in waiters if one[2] is not event]
+                self._index_waiters[number] = [waiter for waiter in waiters if waiter[2] is not event]
 
     async def delivered(self, message: MessageId) -> None:
         """Wait until new snapshots show the effects of the message in its destination."""

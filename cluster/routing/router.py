@@ -186,7 +186,9 @@ class Router:
     async def delivered(self, executed: Executed, destination: int | None = None) -> tuple[MessageId, ...]:
         """Wait until the messages of a command (to one destination, or all) have taken effect, for
         DELIVERY_TIMEOUT_S at most. Returns those that have not; the client gets them as a token."""
-        undelivered = [one for one in executed.messages if destination is None or one[1] == destination]
+        undelivered = [
+            message for message in executed.messages if destination is None or message[1] == destination
+        ]
         with trio.move_on_after(DELIVERY_TIMEOUT_S + self.transit_s):
             while undelivered:
                 await self.engine.taken(undelivered[0])
@@ -218,17 +220,17 @@ class Router:
     def _behind(self, partitions: Sequence[int]) -> dict[int, int]:
         """Return the partitions for which another node's response is not yet visible here, with its index.
         Responses that have become visible are forgotten."""
-        found: dict[int, int] = {}
+        lagging: dict[int, int] = {}
         if not self._answered:
-            return found
+            return lagging
         for partition in partitions:
             index = self._answered.get(partition)
             if index is not None:
                 if self.engine.committed_index(partition) < index:
-                    found[partition] = index
+                    lagging[partition] = index
                 else:
                     del self._answered[partition]
-        return found
+        return lagging
 
     async def catch_up(self, *partitions: int) -> bool:
         """Return True when every command of these partitions that any node has acknowledged before now can be

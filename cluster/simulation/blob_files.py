@@ -30,7 +30,7 @@ class BlobFiles:
         return self._files.get(digest)
 
     def after(self, digest: bytes, count: int) -> list[bytes]:
-        return sorted(found for found in self._files if found > digest)[:count]
+        return sorted(stored for stored in self._files if stored > digest)[:count]
 
     def indexes(self, digests: Sequence[bytes]) -> list[int]:
         return [file.index if (file := self._files.get(digest)) else 0 for digest in digests]

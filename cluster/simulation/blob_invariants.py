@@ -109,7 +109,7 @@ class BlobInvariants:
         holders = {node.id for node in self._world.nodes if node.disk.blobs.is_durable(digest)}
         holders |= self._destroyed[digest]
         home = self._home(digest)
-        layouts = [found[home] for version, found in self._owners.items() if version >= since]
+        layouts = [by_partition[home] for version, by_partition in self._owners.items() if version >= since]
         if any(len(holders.intersection(layout.nodes)) >= layout.needed for layout in layouts):
             return
         if owners is not None and not owners.version and len(holders) >= owners.needed:

@@ -326,7 +326,9 @@ class SimulatedBlobs:
         self, node: bytes, missing: Sequence[BlobReference], held: dict[bytes, Sequence[int]]
     ) -> None:
         try:
-            response = await self._tasks.call(node, HaveBlobs(tuple(one.digest for one in missing)))
+            response = await self._tasks.call(
+                node, HaveBlobs(tuple(reference.digest for reference in missing))
+            )
         except PEER_ERRORS:
             return
         held[node] = response.indexes

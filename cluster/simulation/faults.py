@@ -207,9 +207,9 @@ class Faults:
 
     # --- the network ---------------------------------------------------------------------------------------
     def cut_one(self) -> None:
-        one = self._any().number
-        others = self._others(one)
-        self._cut({(one, other) for other in others} | {(other, one) for other in others})
+        isolated = self._any().number
+        others = self._others(isolated)
+        self._cut({(isolated, other) for other in others} | {(other, isolated) for other in others})
 
     def cut_leader(self) -> None:
         """Disconnect a leader. For a while it still acts as the leader, although the other nodes elect a new
@@ -223,20 +223,20 @@ class Faults:
                 return
 
     def cut_one_way(self) -> None:
-        one = self._any().number
-        others = self._others(one)
+        isolated = self._any().number
+        others = self._others(isolated)
         if self.scheduler.chance(0.5):
-            self._cut({(one, other) for other in others})
+            self._cut({(isolated, other) for other in others})
         else:
-            self._cut({(other, one) for other in others})
+            self._cut({(other, isolated) for other in others})
 
-    def _others(self, one: int) -> list[int]:
-        return [node.number for node in self.world.nodes if node.number != one]
+    def _others(self, excluded: int) -> list[int]:
+        return [node.number for node in self.world.nodes if node.number != excluded]
 
     def cut_pair(self) -> None:
-        one = self._any().number
-        for other in self._others(one)[:1]:
-            self._cut({(one, other), (other, one)})
+        first = self._any().number
+        for other in self._others(first)[:1]:
+            self._cut({(first, other), (other, first)})
 
     def split(self) -> None:
         numbers = [node.number for node in self.world.nodes]

@@ -154,11 +154,11 @@ class GossipCluster:
         while self.scheduler.now - started <= limit_us:
             self.run(10 * MS)
             if all(
-                one.membership.state(self.ids[number]) is state
-                for one in self.nodes
-                if one.is_alive
+                observer.membership.state(self.ids[number]) is state
+                for observer in self.nodes
+                if observer.is_alive
                 for number in numbers
-                if number != one.number
+                if number != observer.number
             ):
                 return self.scheduler.now - started
         return None

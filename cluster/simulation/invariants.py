@@ -174,18 +174,18 @@ class Invariants:
         """Check that a restarted node has all synced records. It may also have the first records of an
         unfinished write, even a truncation without the entries that replace the old ones. This is safe: a
         truncation removes only entries that conflict with a leader's log, so none of them is committed."""
-        found: dict[int, _Synced] = defaultdict(_Synced)
+        synced: dict[int, _Synced] = defaultdict(_Synced)
         for record in records:
-            found[record.partition].add(record)
+            synced[record.partition].add(record)
         for partition, kept in self._synced[node.number].items():
             state = self._world.applied_on_disk(node, partition)
             for index, term in kept.terms.items():
-                there = index in found[partition].terms or (index, term) in found[partition].truncated
+                there = index in synced[partition].terms or (index, term) in synced[partition].truncated
                 if index > state and not there:
                     raise Violation("journal", f"{node} had synced {partition}:{index} of term {term}")
-            if found[partition].vote < (kept.vote[0], b""):
+            if synced[partition].vote < (kept.vote[0], b""):
                 raise Violation("journal", f"{node} forgot term {kept.vote[0]} of group {partition}")
-        self._synced[node.number] = found
+        self._synced[node.number] = synced
 
     # --- identities --------------------------------------------------------------------------------------
     def heard(self, node: "Node", sender: "Node") -> None:

@@ -125,8 +125,8 @@ class SimulatedMembership:
 
     def _report(self, events: list[Event]) -> None:
         if any(
-            isinstance(one, ClockChanged) or PeerState.UNREACHABLE in (one.before, one.after)
-            for one in events
+            isinstance(event, ClockChanged) or PeerState.UNREACHABLE in (event.before, event.after)
+            for event in events
         ):
             self.hurry()
             self._update_relays()

@@ -42,8 +42,8 @@ class Network:
     def is_open(self, sender: int, to: int) -> bool:
         return (sender, to) not in self.cuts
 
-    def connected(self, one: int, other: int) -> bool:
-        return self.is_open(one, other) and self.is_open(other, one)
+    def connected(self, first: int, other: int) -> bool:
+        return self.is_open(first, other) and self.is_open(other, first)
 
     def delay(self) -> int:
         scheduler, weather = self._scheduler, self.weather

@@ -14,8 +14,8 @@ class AllRows:
         return self._shards[int.from_bytes(key[:2], "big") % SHARDS].get(key)
 
     def get_many(self, keys: Iterable[bytes]) -> dict[bytes, bytes]:
-        found = {key: self.get(key) for key in keys}
-        return {key: value for key, value in found.items() if value is not None}
+        values = {key: self.get(key) for key in keys}
+        return {key: value for key, value in values.items() if value is not None}
 
     def scan(self, start: bytes, stop: bytes, *, reverse: bool = False) -> Iterator[tuple[bytes, bytes]]:
         return self._shards[int.from_bytes(start[:2], "big") % SHARDS].scan(start, stop, reverse=reverse)

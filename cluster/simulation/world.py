@@ -120,7 +120,8 @@ class World:
         reached = {
             other.id
             for other in running
-            if other.number in near or any(self.network.connected(one, other.number) for one in near)
+            if other.number in near
+            or any(self.network.connected(neighbour, other.number) for neighbour in near)
         }
         return reached.__contains__
 

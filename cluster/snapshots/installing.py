@@ -188,13 +188,13 @@ class _Merge:
             upper = self._end
         else:
             upper = self._new[-1][0] + b"\x00"
-        found = list(islice(old_rows.scan(self._lower, upper), self._rows_max + 1))
-        if len(found) > self._rows_max:
-            upper = found.pop()[0]
+        piece = list(islice(old_rows.scan(self._lower, upper), self._rows_max + 1))
+        if len(piece) > self._rows_max:
+            upper = piece.pop()[0]
         place = bisect_left(self._new, (upper,))
         new, self._new = self._new[:place], self._new[place:]
         self._bytes = sum(len(key) + len(value) for key, value in self._new)
-        old = dict(found)
+        old = dict(piece)
         changed: dict[bytes, bytes | None] = {key: value for key, value in new if old.pop(key, None) != value}
         changed.update(dict.fromkeys(old))
         self._lower = upper

@@ -56,20 +56,20 @@ class BlobIndex:
                 return None
         return BlobReference(digest, held.size, index) if index else None
 
-    def referenced(self, partition: int, beyond: bytes, most: int) -> list[BlobReference]:
+    def referenced(self, partition: int, beyond: bytes, limit: int) -> list[BlobReference]:
         index = self._engine.committed_index(partition)
         if not index:
             return []
         with self._engine.snapshot() as rows:
-            found = rows_of.referenced(rows, partition, beyond, most)
-        return [BlobReference(digest, size, index) for digest, size in found]
+            references = rows_of.referenced(rows, partition, beyond, limit)
+        return [BlobReference(digest, size, index) for digest, size in references]
 
     def collected(self, digests: Iterable[bytes]) -> tuple[list[Collected], list[bytes]]:
         """The blobs without a row, and the blobs for which this cannot be determined now."""
         applied = self._engine.committed_index
-        asked = [(digest, applied(self.home(digest))) for digest in digests]
+        indexed = [(digest, applied(self.home(digest))) for digest in digests]
         with self._engine.snapshot() as rows:
-            unknown = [one for one in asked if not rows_of.is_known(rows, one[0])]
+            unknown = [pair for pair in indexed if not rows_of.is_known(rows, pair[0])]
         gone: list[Collected] = []
         open_: list[bytes] = []
         for digest, index in unknown:

@@ -160,17 +160,17 @@ class GarbageCollector:
         collected, open_ = self._index.collected(digests)
         self._touched.update(open_)
         removed: list[bytes] = []
-        for one in collected:
+        for blob in collected:
             if self._pause.is_local:
-                self._touched.add(one.digest)
+                self._touched.add(blob.digest)
                 continue
             try:
-                if await trio.to_thread.run_sync(self._files.unlink, one.digest, one.below):
+                if await trio.to_thread.run_sync(self._files.unlink, blob.digest, blob.below):
                     self._collected += 1
-                    removed.append(one.digest)
+                    removed.append(blob.digest)
             except BlobsFull as error:  # some file systems need space to delete a file
-                self._touched.add(one.digest)
-                log.warning("blob_not_removed", blob=one.digest.hex(), reason=str(error))
+                self._touched.add(blob.digest)
+                log.warning("blob_not_removed", blob=blob.digest.hex(), reason=str(error))
         return removed
 
     # --- rows ------------------------------------------------------------------------------------------
@@ -247,8 +247,8 @@ class GarbageCollector:
 
 
 def _collectable_soon(rows: Reader, partition: int) -> list[msgspec.Struct]:
-    found = blobs.collectable(rows, partition, now_ms(), after_ms=blobs.COLLECT_SOON_AFTER_MS)
-    return [blobs.CollectSoon(blob) for blob in found]
+    digests = blobs.collectable(rows, partition, now_ms(), after_ms=blobs.COLLECT_SOON_AFTER_MS)
+    return [blobs.CollectSoon(blob) for blob in digests]
 
 
 def has_come(next_ms: NextTime) -> IsDue:

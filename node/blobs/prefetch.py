@@ -54,9 +54,9 @@ class Prefetcher:
         """Process new entries of the change streams."""
         if not self._is_edge():
             return
-        found, oldest = [changes.decode(record.body) for record in records], now_ms() - AGE_MS_MAX
+        decoded, oldest = [changes.decode(record.body) for record in records], now_ms() - AGE_MS_MAX
         with self._database.read() as rows:
-            for change in found:
+            for change in decoded:
                 if isinstance(change, changes.Published) and time_of(change.published) >= oldest:
                     counts = COUNTS.get(rows, CountsKey(change.author))
                     self._queue.add(change.post, counts.followers if counts is not None else 0)
@@ -79,11 +79,11 @@ class Prefetcher:
     def _files(self, post: int) -> list[bytes]:
         """Return the files of a post, in the order in which feeds need them."""
         with self._database.read() as rows:
-            found = POSTS.get(rows, PostKey(post))
-        if found is None:
+            row = POSTS.get(rows, PostKey(post))
+        if row is None:
             return []
         positions = [position for position, recipe in enumerate(RECIPES) if recipe.name in SIZES]
-        media = [medium for medium in found.media[:MEDIA_MAX] if medium.variants]
+        media = [medium for medium in row.media[:MEDIA_MAX] if medium.variants]
         return [medium.variants[position].webp for position in positions for medium in media]
 
     async def _fetch(self, digest: bytes) -> None:

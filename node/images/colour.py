@@ -104,8 +104,8 @@ def from_code_points(primaries: int, transfer: int) -> Colours | None:
     """The colours of these code points. None for sRGB, and for unspecified or reserved ones, which count as
     sRGB."""
     curve, gamma = CURVES.get(transfer, ("srgb", 1.0))
-    found = Colours(PRIMARIES.get(primaries, BT2020 if curve in ("pq", "hlg") else BT709), curve, gamma)
-    return None if found == SRGB else found
+    colours = Colours(PRIMARIES.get(primaries, BT2020 if curve in ("pq", "hlg") else BT709), curve, gamma)
+    return None if colours == SRGB else colours
 
 
 def measured(primaries: Primaries, gamma: float | None) -> Colours | None:
@@ -117,13 +117,13 @@ def measured(primaries: Primaries, gamma: float | None) -> Colours | None:
     except (ZeroDivisionError, OverflowError):
         return None
     points = zip(msgspec.structs.astuple(primaries), msgspec.structs.astuple(BT709), strict=True)
-    if all(math.dist(one, other) < 0.005 for one, other in points):
+    if all(math.dist(point, other) < 0.005 for point, other in points):
         primaries = BT709
     if gamma is None or NEAR_GAMMA[0] < gamma < NEAR_GAMMA[1]:
-        found = Colours(primaries)
+        colours = Colours(primaries)
     else:
-        found = Colours(primaries, "gamma", gamma)
-    return None if found == SRGB else found
+        colours = Colours(primaries, "gamma", gamma)
+    return None if colours == SRGB else colours
 
 
 @cache
@@ -162,7 +162,9 @@ def compact_profile(colours: Colours) -> bytes:
     text = "P3".encode("utf-16-be")
     name = b"mluc" + bytes(4) + struct.pack(">II4sII", 1, 12, b"enUS", len(text), 28) + text
     matrix = (
-        b"sf32" + bytes(4) + struct.pack(">9i", *(round(65_536 * one) for row in adaptation for one in row))
+        b"sf32"
+        + bytes(4)
+        + struct.pack(">9i", *(round(65_536 * value) for row in adaptation for value in row))
     )
     red, green, blue = zip(*adapted, strict=True)
     tags = [
@@ -194,13 +196,13 @@ def exceeds_srgb(profile: bytes) -> bool:
 
 def _colorants(profile: bytes) -> tuple[Vector, Vector, Vector] | None:
     """The XYZ values of red, green and blue (ICC.1:2010, §8.3.3); None if the profile has no matrix."""
-    found: dict[bytes, Vector] = {}
+    colorants: dict[bytes, Vector] = {}
     for entry in range(132, min(132 + 12 * TAGS_MAX, len(profile) - 11), 12):
         tag, at = profile[entry : entry + 4], int.from_bytes(profile[entry + 4 : entry + 8], "big")
         if tag in (b"rXYZ", b"gXYZ", b"bXYZ") and len(profile) >= at + 20:
             x, y, z = struct.unpack_from(">iii", profile, at + 8)
-            found[tag] = x / 65_536, y / 65_536, z / 65_536
-    return (found[b"rXYZ"], found[b"gXYZ"], found[b"bXYZ"]) if len(found) == 3 else None
+            colorants[tag] = x / 65_536, y / 65_536, z / 65_536
+    return (colorants[b"rXYZ"], colorants[b"gXYZ"], colorants[b"bXYZ"]) if len(colorants) == 3 else None
 
 
 def declared_by(profile: bytes) -> Colours | None:
@@ -213,8 +215,8 @@ def declared_by(profile: bytes) -> Colours | None:
         if profile[entry : entry + 4] == b"cicp":
             at = int.from_bytes(profile[entry + 4 : entry + 8], "big")
             points = profile[at + 8 : at + 10]
-            found = from_code_points(*points) if len(points) == 2 else None
-            return found if found and found.is_hdr else None
+            colours = from_code_points(*points) if len(points) == 2 else None
+            return colours if colours and colours.is_hdr else None
     return None
 
 
@@ -363,17 +365,17 @@ def _adaptation(source: Vector, target: Vector) -> Matrix:
     return _multiply(_invert(BRADFORD), scaled)
 
 
-def _dot(one: Sequence[float], other: Sequence[float]) -> float:
-    return sum(a * b for a, b in zip(one, other, strict=True))
+def _dot(left: Sequence[float], other: Sequence[float]) -> float:
+    return sum(a * b for a, b in zip(left, other, strict=True))
 
 
 def _apply(matrix: Matrix, vector: Vector) -> Vector:
     return _dot(matrix[0], vector), _dot(matrix[1], vector), _dot(matrix[2], vector)
 
 
-def _multiply(one: Matrix, other: Matrix) -> Matrix:
+def _multiply(left: Matrix, other: Matrix) -> Matrix:
     columns = tuple(zip(*other, strict=True))
-    return tuple(tuple(_dot(row, column) for column in columns) for row in one)  # type: ignore[return-value]
+    return tuple(tuple(_dot(row, column) for column in columns) for row in left)  # type: ignore[return-value]
 
 
 def _invert(matrix: Matrix) -> Matrix:

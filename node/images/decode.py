@@ -189,52 +189,52 @@ def enough(width: int, height: int, edge: int = SCALED[-1].edge) -> tuple[int, i
 
 
 def _decode_jpeg(data: bytes, edge: int) -> Original:
-    found = jpeg.read(data)
+    parsed = jpeg.read(data)
     del data
-    if found.scan_count > jpeg.SCANS_MAX:
+    if parsed.scan_count > jpeg.SCANS_MAX:
         raise ImageRefused(
             f"This JPEG image has more than {jpeg.SCANS_MAX} scans, which no camera writes; "
             "save it again as a plain JPEG."
         )
-    if found.bits != 8:
+    if parsed.bits != 8:
         raise ImageRefused(
-            f"This JPEG image has {found.bits} bits per colour, which no browser shows; "
+            f"This JPEG image has {parsed.bits} bits per colour, which no browser shows; "
             "save it again as a plain JPEG."
         )
-    picture = _open_jpeg(found, found.picture)
+    picture = _open_jpeg(parsed, parsed.picture)
     width, height = picture.size
     _check_header(JPEG, picture)
-    if found.is_progressive and found.coefficient_bytes > COEFFICIENT_BYTES_MAX:
+    if parsed.is_progressive and parsed.coefficient_bytes > COEFFICIENT_BYTES_MAX:
         raise ImageRefused(
             "This JPEG image is progressive and too large to be decoded so; save it again as a plain JPEG."
         )
-    if found.lost:
-        raise ImageRefused(_damaged(JPEG, found.lost))
+    if parsed.lost:
+        raise ImageRefused(_damaged(JPEG, parsed.lost))
     try:
-        _reduce(found, picture, edge)
+        _reduce(parsed, picture, edge)
         picture.load()
         plain = _plain(picture)
-        if (not found.is_ended or _ends_grey(plain)) and not _is_complete(found, plain, edge):
+        if (not parsed.is_ended or _ends_grey(plain)) and not _is_complete(parsed, plain, edge):
             raise ImageRefused(_damaged(JPEG, "its lower part is missing"))
     except DECODER_ERRORS as error:
         raise _refusal(JPEG, error) from error
-    source = Source(b"", exif=found.exif, xmp=found.xmp)
+    source = Source(b"", exif=parsed.exif, xmp=parsed.xmp)
     orientation, passed_over = _orientation(picture, source)
-    is_adobe_rgb = not found.profile and plain.mode == "RGB" and exif.declares_adobe_rgb(found.exif)
+    is_adobe_rgb = not parsed.profile and plain.mode == "RGB" and exif.declares_adobe_rgb(parsed.exif)
     colours = ADOBE_RGB_COLOURS if is_adobe_rgb else None
-    return Original(JPEG, plain, width, height, orientation, found.profile, colours, passed_over)
+    return Original(JPEG, plain, width, height, orientation, parsed.profile, colours, passed_over)
 
 
-def _open_jpeg(found: jpeg.Jpeg, data: bytes) -> Image.Image:
+def _open_jpeg(parsed: jpeg.Jpeg, data: bytes) -> Image.Image:
     picture = _open(JPEG, data)
-    if found.is_arithmetic and isinstance(picture, ImageFile.ImageFile):
+    if parsed.is_arithmetic and isinstance(picture, ImageFile.ImageFile):
         picture.decodermaxblock = len(data)  # the decoder for arithmetic coding cannot wait for more data
     return picture
 
 
-def _reduce(found: jpeg.Jpeg, picture: Image.Image, edge: int) -> None:
+def _reduce(parsed: jpeg.Jpeg, picture: Image.Image, edge: int) -> None:
     """Have the picture decoded at a reduced size, if possible."""
-    if not found.is_lossless:
+    if not parsed.is_lossless:
         picture.draft(None, enough(*picture.size, edge))
 
 
@@ -245,29 +245,29 @@ def _ends_grey(picture: Image.Image) -> bool:
     return all(level in (GREY, 255 - GREY) for level in levels)
 
 
-def _is_complete(found: jpeg.Jpeg, shown: Image.Image, edge: int) -> bool:
+def _is_complete(parsed: jpeg.Jpeg, shown: Image.Image, edge: int) -> bool:
     """Return whether a JPEG has data for all of its pixels: then it does not matter what follows that data.
 
     `shown` is what comes out if nothing does.
     """
-    if _looks_like(shown, found, found.scans + OTHER_DATA, edge):
+    if _looks_like(shown, parsed, parsed.scans + OTHER_DATA, edge):
         return True
-    if not found.padding:
+    if not parsed.padding:
         return False
     # Zeros at the end count as padding. But flat areas can also be zeros, and then each of them is needed.
-    whole = found.scans + bytes(found.padding)
-    return _looks_like(None, found, whole, edge) and not _looks_like(
-        None, found, whole[: -found.padding // 8], edge
+    whole = parsed.scans + bytes(parsed.padding)
+    return _looks_like(None, parsed, whole, edge) and not _looks_like(
+        None, parsed, whole[: -parsed.padding // 8], edge
     )
 
 
-def _looks_like(shown: Image.Image | None, found: jpeg.Jpeg, scans: bytes, edge: int) -> bool:
+def _looks_like(shown: Image.Image | None, parsed: jpeg.Jpeg, scans: bytes, edge: int) -> bool:
     """Return whether the picture with these scans looks like `shown`; without that, as with other data behind
     them."""
     pictures = [shown] if shown else []
     for rest in (scans,) if shown else (scans, scans + OTHER_DATA):
-        picture = _open_jpeg(found, found.head + rest + jpeg.END)
-        _reduce(found, picture, edge)
+        picture = _open_jpeg(parsed, parsed.head + rest + jpeg.END)
+        _reduce(parsed, picture, edge)
         picture.load()
         pictures.append(_plain(picture))
     differing = ImageChops.difference(*pictures).getbbox(alpha_only=False)
@@ -327,20 +327,20 @@ def coded_too_large(data: bytes) -> bool:
 
 
 def _from_png(data: bytes) -> Source:
-    found = png.read(data)
+    parsed = png.read(data)
     return Source(
-        found.picture, found.lost, found.exif, profile=found.profile, colours=found.colours,
-        passed_over=found.passed_over,
+        parsed.picture, parsed.lost, parsed.exif, profile=parsed.profile, colours=parsed.colours,
+        passed_over=parsed.passed_over,
     )  # fmt: skip
 
 
 def _from_webp(data: bytes) -> Source:
-    found = webp.read(data)
-    if found.width * found.height > PIXELS_MAX:  # the decoder allocates memory for them when it is opened
+    parsed = webp.read(data)
+    if parsed.width * parsed.height > PIXELS_MAX:  # the decoder allocates memory for them when it is opened
         raise ImageRefused(_too_many_pixels(WEBP))
-    if found.shortened and _decodes(WEBP, found.shortened):
-        found.lost = "a part of the picture data is zeros"
-    return Source(found.picture, found.lost, found.exif, found.xmp, profile=found.profile)
+    if parsed.shortened and _decodes(WEBP, parsed.shortened):
+        parsed.lost = "a part of the picture data is zeros"
+    return Source(parsed.picture, parsed.lost, parsed.exif, parsed.xmp, profile=parsed.profile)
 
 
 def _decodes(kind: MediaType, data: bytes) -> bool:
@@ -361,14 +361,14 @@ def _from_container(data: bytes) -> Source:
     the pixels and copy the EXIF data leave a different size there."""
     if coded_too_large(data):
         raise ImageRefused(_too_many_pixels(sniff(data[:SNIFF_BYTES]) or HEIC))
-    found = heif.read(data)
+    parsed = heif.read(data)
     orientation = None
-    if not found.is_turned:
-        orientation = _orientation_of_stored(found.exif, found.width, found.height)
+    if not parsed.is_turned:
+        orientation = _orientation_of_stored(parsed.exif, parsed.width, parsed.height)
     readable = heif.without_metadata(data)
     if readable[8:12] not in OPENED_BRANDS:
         readable = readable[:8] + (b"avif" if sniff(data[:SNIFF_BYTES]) is AVIF else b"heic") + readable[12:]
-    return Source(readable, found.lost, orientation=orientation, colours=found.colours)
+    return Source(readable, parsed.lost, orientation=orientation, colours=parsed.colours)
 
 
 def _orientation_of_stored(exif: bytes, width: int, height: int) -> int:

@@ -28,12 +28,12 @@ def make_derived(source: Path, into: Path, names: tuple[str, ...], focus: Point 
     """Decode the original at `source` and write the files with these names (of DERIVED) into the existing
     directory `into`. Raises what `variants.make_variants` raises."""
     data = read_original(source)
-    made = [_clean(data, into)] if ORIGINAL in names else []
+    files = [_clean(data, into)] if ORIGINAL in names else []
     specs = {name: DERIVED[name] for name in names if name != ORIGINAL}
     if specs:
         original = decode(data, max(spec.recipe.edge for spec in specs.values()))
-        made += [_make(name, spec, original, into, focus) for name, spec in specs.items()]
-    return Derived(tuple(sorted(made, key=lambda file: names.index(file.name))))
+        files += [_make(name, spec, original, into, focus) for name, spec in specs.items()]
+    return Derived(tuple(sorted(files, key=lambda file: names.index(file.name))))
 
 
 def _clean(data: bytes, into: Path) -> DerivedFile:

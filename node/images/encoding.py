@@ -41,8 +41,8 @@ def needs_full_colour(picture: Image.Image) -> bool:
     levels = [0] * 256
     for channel in picture.convert("YCbCr").split()[1:]:
         halved = channel.reduce(2).resize(channel.size, Image.Resampling.BILINEAR)
-        found = ImageChops.difference(channel, halved).histogram()
-        levels = [one + other for one, other in zip(levels, found, strict=True)]
+        histogram = ImageChops.difference(channel, halved).histogram()
+        levels = [level + other for level, other in zip(levels, histogram, strict=True)]
     return sum(levels[COLOUR_ERROR:]) > COLOUR_SHARE * sum(levels)
 
 

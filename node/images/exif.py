@@ -78,16 +78,16 @@ def read(block: bytes) -> Exif:
     if order is None or len(block) < 8:
         return Exif()
     image = directory(block, order, _offset(block, order, 4))
-    found = Exif(order, image)
-    photo = _pointed(block, found, image, PHOTO_POINTER)
-    return Exif(order, image, photo, _pointed(block, found, photo, INTEROPERABILITY_POINTER))
+    exif = Exif(order, image)
+    photo = _pointed(block, exif, image, PHOTO_POINTER)
+    return Exif(order, image, photo, _pointed(block, exif, photo, INTEROPERABILITY_POINTER))
 
 
 def declares_adobe_rgb(block: bytes) -> bool:
     """Whether the colours are Adobe RGB (DCF 2.0, "optional colour space"). Some cameras write no profile."""
-    found = read(block)
-    space = next(iter(found.numbers(found.photo.get(COLOUR_SPACE))), SRGB)
-    index = found.interoperability.get(INTEROPERABILITY_INDEX)
+    exif = read(block)
+    space = next(iter(exif.numbers(exif.photo.get(COLOUR_SPACE))), SRGB)
+    index = exif.interoperability.get(INTEROPERABILITY_INDEX)
     return space == ADOBE_RGB or (
         space != SRGB and index is not None and index.data.startswith(ADOBE_RGB_INDEX)
     )
@@ -95,7 +95,7 @@ def declares_adobe_rgb(block: bytes) -> bool:
 
 def directory(block: bytes, order: str, at: int) -> Directory:
     """The readable tags of the directory at an offset."""
-    found: Directory = {}
+    entries: Directory = {}
     count = int.from_bytes(block[at : at + 2], "little" if order == "<" else "big")
     for start in range(at + 2, at + 2 + 12 * min(count, TAGS_MAX), 12):
         if start + 12 > len(block):
@@ -107,8 +107,8 @@ def directory(block: bytes, order: str, at: int) -> Directory:
         place = start + 8 if size <= 4 else _offset(block, order, start + 8)
         data = block[place : place + size]
         if len(data) == size:
-            found.setdefault(tag, Entry(type_, number, data))
-    return found
+            entries.setdefault(tag, Entry(type_, number, data))
+    return entries
 
 
 def _offset(block: bytes, order: str, at: int) -> int:
@@ -123,17 +123,17 @@ def _pointed(block: bytes, exif: Exif, of: Directory, pointer: int) -> Directory
 def only_shown(block: bytes, has_gain_map: bool = False, orientation: int = 0) -> bytes:
     """A new block, without PREFIX, with nothing but what viewers need to show the picture; empty if there is
     nothing of that kind. `orientation` is used if the block has none."""
-    found = read(block)
-    image = _only(found.image, SHOWN_OF_IMAGE)
-    if not 1 <= next(iter(found.numbers(image.get(ORIENTATION))), 0) <= 8:
+    exif = read(block)
+    image = _only(exif.image, SHOWN_OF_IMAGE)
+    if not 1 <= next(iter(exif.numbers(image.get(ORIENTATION))), 0) <= 8:
         image.pop(ORIENTATION, None)
         if 1 < orientation <= 8:
-            image[ORIENTATION] = Entry(SHORT, 1, struct.pack(f"{found.order}H", orientation))
-    photo = _only(found.photo, SHOWN_OF_PHOTO)
-    if has_gain_map and (note := _headroom(found.photo.get(MAKER_NOTE))):
+            image[ORIENTATION] = Entry(SHORT, 1, struct.pack(f"{exif.order}H", orientation))
+    photo = _only(exif.photo, SHOWN_OF_PHOTO)
+    if has_gain_map and (note := _headroom(exif.photo.get(MAKER_NOTE))):
         photo[MAKER_NOTE] = Entry(UNDEFINED, len(note), note)
-    others = _only(found.interoperability, SHOWN_OF_INTEROPERABILITY)
-    return write(Exif(found.order, image, photo, others)) if image or photo or others else b""
+    others = _only(exif.interoperability, SHOWN_OF_INTEROPERABILITY)
+    return write(Exif(exif.order, image, photo, others)) if image or photo or others else b""
 
 
 def _only(tags: Directory, kept: tuple[int, ...]) -> Directory:

@@ -37,7 +37,7 @@ _ALIGNED: Final = 8
 _ONE_BIT: Final = (0, *(1 << bit for bit in range(16)))
 _NEAR: Final = re.compile(b"[\x00-\x03]")  # bits in which a pair may differ
 # For each byte: a table that maps another one to the number of bits in which they differ.
-_DISTANCES: Final = [bytes((one ^ other).bit_count() for other in range(256)) for one in range(256)]
+_DISTANCES: Final = [bytes((byte ^ other).bit_count() for other in range(256)) for byte in range(256)]
 
 
 class InvalidIndex(Exception):
@@ -116,31 +116,31 @@ class HashIndex:
         while low < high:
             middle = (low + high) // 2
             at = start + middle * size
-            found = self._data[at : at + size]
-            if found == digest:
+            stored = self._data[at : at + size]
+            if stored == digest:
                 return True
-            low, high = (middle + 1, high) if found < digest else (low, middle)
+            low, high = (middle + 1, high) if stored < digest else (low, middle)
         return False
 
     def nearest(self, hashes: Sequence[bytes], distance_max: int) -> Near | None:
         """The perceptual hash that is most similar to one of these, if they differ in at most `distance_max`
         bits, which must be below 32."""
         best: Near | None = None
-        for version, one in enumerate(hashes if self._tables else ()):
-            wanted = int.from_bytes(one, "big")
-            for number in self._candidates(one):
-                at = self._starts[PDQ] + number * len(one)
-                found = self._data[at : at + len(one)]
-                distance = (int.from_bytes(found, "big") ^ wanted).bit_count()
+        for version, candidate in enumerate(hashes if self._tables else ()):
+            bits = int.from_bytes(candidate, "big")
+            for number in self._candidates(candidate):
+                at = self._starts[PDQ] + number * len(candidate)
+                stored = self._data[at : at + len(candidate)]
+                distance = (int.from_bytes(stored, "big") ^ bits).bit_count()
                 if distance <= distance_max and (best is None or distance < best.distance):
-                    best = Near(distance, found, version)
+                    best = Near(distance, stored, version)
         return best
 
-    def _candidates(self, one: bytes) -> Iterator[int]:
+    def _candidates(self, perceptual_hash: bytes) -> Iterator[int]:
         """Numbers of hashes of which a pair of words is similar. Works on the bytes of many entries at once,
         because a loop over them would take ten times as long."""
         data = self._data
-        for word, value in enumerate(memoryview(one).cast("H")):
+        for word, value in enumerate(memoryview(perceptual_hash).cast("H")):
             firsts, start = self._tables[word]
             entries = b"".join(
                 [
@@ -149,8 +149,8 @@ class HashIndex:
                 ]
             )
             other = 2 * (word ^ 1)
-            left = entries[0::_ENTRY_BYTES].translate(_DISTANCES[one[other]])
-            right = entries[1::_ENTRY_BYTES].translate(_DISTANCES[one[other + 1]])
+            left = entries[0::_ENTRY_BYTES].translate(_DISTANCES[perceptual_hash[other]])
+            right = entries[1::_ENTRY_BYTES].translate(_DISTANCES[perceptual_hash[other + 1]])
             # Both have at most 8 in each byte, so one addition of large numbers adds them all.
             both = int.from_bytes(left, "big") + int.from_bytes(right, "big")
             for match in _NEAR.finditer(both.to_bytes(len(left), "big")):

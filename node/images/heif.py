@@ -233,7 +233,7 @@ class _Reader:
     def _describe(self, box: Box) -> None:
         data = self._data
         parts = list(boxes(data, box.body, box.end))
-        known = [one for part in parts if part.kind == b"ipco" for one in boxes(data, part.body, part.end)]
+        known = [box for part in parts if part.kind == b"ipco" for box in boxes(data, part.body, part.end)]
         self._known = known
         for part in parts:
             if part.kind != b"ipma":
@@ -254,10 +254,10 @@ class _Reader:
                         item.properties = [*item.properties, known[index - 1]]
 
     def _picture(self) -> Heif:
-        found = Heif()
+        parsed = Heif()
         primary = self._items.get(self._primary)
         if primary is None:
-            return found
+            return parsed
         tiles = [
             self._items[number]
             for kind, source, targets in self._references
@@ -265,15 +265,15 @@ class _Reader:
             for number in dict.fromkeys(targets)
             if number in self._items
         ]
-        found.is_turned = any(box.kind in (b"irot", b"imir") for box in primary.properties)
+        parsed.is_turned = any(box.kind in (b"irot", b"imir") for box in primary.properties)
         for box in primary.properties:
             if box.kind == b"ispe":
-                found.width, found.height = struct.unpack_from(">II", self._data, box.body + 4)
+                parsed.width, parsed.height = struct.unpack_from(">II", self._data, box.body + 4)
         if points := self._code_points([primary, *tiles[:1]]):
-            found.colours = from_code_points(*points)
-        found.exif = self._exif()
-        found.lost = self._lost([primary, *tiles])
-        return found
+            parsed.colours = from_code_points(*points)
+        parsed.exif = self._exif()
+        parsed.lost = self._lost([primary, *tiles])
+        return parsed
 
     def _code_points(self, items: list[Item]) -> CodePoints | None:
         """The colours that the container declares, else the codec's own headers; None if a profile sets

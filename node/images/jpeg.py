@@ -95,21 +95,21 @@ class _Reader:
         self._first_scan = 0
 
     def read(self) -> Jpeg:
-        data, found = self._data, self._found
-        end = found.end = self._segments()
-        found.head = bytes(self._head)
-        found.scans = data[self._first_scan : end] if self._first_scan else b""
-        found.profile = b"".join(part for _, part in sorted(self._profile.items()))[:ICC_BYTES_MAX]
-        found.lost = found.lost or self._missing_scans()
-        return found
+        data, parsed = self._data, self._found
+        end = parsed.end = self._segments()
+        parsed.head = bytes(self._head)
+        parsed.scans = data[self._first_scan : end] if self._first_scan else b""
+        parsed.profile = b"".join(part for _, part in sorted(self._profile.items()))[:ICC_BYTES_MAX]
+        parsed.lost = parsed.lost or self._missing_scans()
+        return parsed
 
     def _segments(self) -> int:
         """Process all segments; return the offset after the last scan."""
-        data, found = self._data, self._found
+        data, parsed = self._data, self._found
         at, end = 2, 2
         for _ in range(SEGMENTS_MAX):
             if at + 4 > len(data):
-                found.is_ended = found.is_ended or data[at : at + 2] == END
+                parsed.is_ended = parsed.is_ended or data[at : at + 2] == END
                 break
             if data[at] != 0xFF:  # decoders skip bytes between segments, so this must, too
                 match = MARKER_IN_SCAN.search(data, at)
@@ -121,10 +121,10 @@ class _Reader:
                 at += 1
                 continue
             if marker == 0xD9:
-                found.is_ended = True
+                parsed.is_ended = True
                 break
             if marker == 0x01 or 0xD0 <= marker <= 0xD8:  # without a length
-                if marker == 0xD8 and found.scan_count:  # another picture begins inside this one
+                if marker == 0xD8 and parsed.scan_count:  # another picture begins inside this one
                     break
                 at += 2
                 continue
@@ -133,7 +133,7 @@ class _Reader:
                 match = MARKER_IN_SCAN.search(data, body_end)
                 end = match.start() if match else self._without_padding(body_end)
                 self._scan(data[at + 4 : body_end], at, body_end, end)
-                if found.scan_count > SCANS_MAX:
+                if parsed.scan_count > SCANS_MAX:
                     break
                 at = end
             else:
@@ -173,27 +173,27 @@ class _Reader:
             self._head += segment
 
     def _frame(self, marker: int, body: bytes) -> None:
-        found = self._found
+        parsed = self._found
         if self._components or len(body) < 6 or len(body) < 6 + 3 * body[5]:
             return
-        found.is_progressive, found.is_arithmetic = marker in PROGRESSIVE, marker in ARITHMETIC
-        found.bits = body[0]
-        found.height, found.width = int.from_bytes(body[1:3], "big"), int.from_bytes(body[3:5], "big")
-        found.is_lossless = marker in LOSSLESS
-        if found.is_lossless:  # it has neither blocks nor coefficients
+        parsed.is_progressive, parsed.is_arithmetic = marker in PROGRESSIVE, marker in ARITHMETIC
+        parsed.bits = body[0]
+        parsed.height, parsed.width = int.from_bytes(body[1:3], "big"), int.from_bytes(body[3:5], "big")
+        parsed.is_lossless = marker in LOSSLESS
+        if parsed.is_lossless:  # it has neither blocks nor coefficients
             return
         for at in range(6, 6 + 3 * body[5], 3):
             sampling = body[at + 1]
             self._components[body[at]] = Component(sampling >> 4 or 1, sampling & 15 or 1, [None] * 64)
-        widest = max((one.across for one in self._components.values()), default=1)
-        tallest = max((one.down for one in self._components.values()), default=1)
-        blocks = sum(one.across * one.down for one in self._components.values())
-        found.coefficient_bytes = self._units(widest, tallest) * blocks * 128
+        widest = max((component.across for component in self._components.values()), default=1)
+        tallest = max((component.down for component in self._components.values()), default=1)
+        blocks = sum(component.across * component.down for component in self._components.values())
+        parsed.coefficient_bytes = self._units(widest, tallest) * blocks * 128
 
     def _units(self, widest: int, tallest: int) -> int:
         """The number of minimum coded units of a scan whose components have these sampling factors."""
-        found = self._found
-        return -(-found.width // (8 * widest)) * -(-found.height // (8 * tallest))
+        parsed = self._found
+        return -(-parsed.width // (8 * widest)) * -(-parsed.height // (8 * tallest))
 
     def _huffman(self, body: bytes) -> None:
         at = 0
@@ -202,14 +202,14 @@ class _Reader:
             at += 17 + sum(body[at + 1 : at + 17])
 
     def _scan(self, header: bytes, start: int, data_start: int, end: int) -> None:
-        found = self._found
-        found.scan_count += 1
+        parsed = self._found
+        parsed.scan_count += 1
         self._first_scan = self._first_scan or start
         count = header[0] if header else 0
         if len(header) < 4 + 2 * count or not self._components:
             return
         first, last, bits = header[1 + 2 * count : 4 + 2 * count]
-        if not found.is_progressive:  # decoders ignore these numbers, which some programs leave out
+        if not parsed.is_progressive:  # decoders ignore these numbers, which some programs leave out
             first, last, bits = 0, 63, 0
         is_first_pass, lowest = bits >> 4 == 0, bits & 15
         tables = []
@@ -223,8 +223,8 @@ class _Reader:
             self._look_for_zeros(tables, data_start, end, first)
         erased = self._data.find(ERASED, data_start, end)
         if erased >= 0 and self._data[erased:end].strip(b"\xff"):  # else they fill up space before a marker
-            found.lost = "a part of the picture data is erased"
-        if self._restart and not found.is_progressive:
+            parsed.lost = "a part of the picture data is erased"
+        if self._restart and not parsed.is_progressive:
             self._count_restarts(count, data_start, end)
 
     def _look_for_zeros(self, tables: list[int], start: int, end: int, first: int) -> None:
@@ -249,18 +249,18 @@ class _Reader:
         if count != len(self._components):  # a scan of one colour has units of its own
             return
         alone = count == 1
-        widest = 1 if alone else max(one.across for one in self._components.values())
-        tallest = 1 if alone else max(one.down for one in self._components.values())
+        widest = 1 if alone else max(component.across for component in self._components.values())
+        tallest = 1 if alone else max(component.down for component in self._components.values())
         expected = -(-self._units(widest, tallest) // self._restart)
-        found = 1 + sum(1 for _ in _RESTART.finditer(self._data, start, end))
-        if expected - found > LOST_INTERVALS_MAX * expected:
-            self._found.lost = f"{expected - found} of {expected} parts are missing"
+        intervals = 1 + sum(1 for _ in _RESTART.finditer(self._data, start, end))
+        if expected - intervals > LOST_INTERVALS_MAX * expected:
+            self._found.lost = f"{expected - intervals} of {expected} parts are missing"
 
     def _missing_scans(self) -> str:
         """Check that every bit of every coefficient was sent, in one scan or in many."""
         if not self._found.scan_count or not self._components:
             return ""
-        precision = {lowest for one in self._components.values() for lowest in one.precision}
+        precision = {lowest for component in self._components.values() for lowest in component.precision}
         if None in precision:
             return "only a preview of the picture is there"
         return "" if precision == {0} else "the last passes over the picture are missing"

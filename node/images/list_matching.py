@@ -35,8 +35,8 @@ def perceptual_hashes(picture: Image.Image) -> tuple[bytes, ...]:
     """The hashes of an upright picture and its mirrored and turned versions; none if it has hardly any
     details."""
     small = picture.convert("L").resize((pdq.EDGE, pdq.EDGE), _FILTER)
-    found = pdq.fingerprint(small.tobytes())
-    return found.hashes if found.quality >= pdq.QUALITY_MIN else ()
+    fingerprint = pdq.fingerprint(small.tobytes())
+    return fingerprint.hashes if fingerprint.quality >= pdq.QUALITY_MIN else ()
 
 
 class ForbiddenPictures:
@@ -81,12 +81,12 @@ class ForbiddenPictures:
 
     def _find_picture(self, picture: Image.Image) -> PictureMatch | None:
         hashes = perceptual_hashes(picture)
-        found = [
+        matches = [
             PictureMatch(number, PDQ, near.hash.hex(), near.distance)
             for number, index in self._lists
             if (near := index.nearest(hashes, pdq.DISTANCE_MAX)) is not None
         ]
-        return min(found, key=lambda match: match.distance, default=None)
+        return min(matches, key=lambda match: match.distance, default=None)
 
 
 def map_index(path: Path) -> HashIndex:

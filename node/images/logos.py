@@ -48,9 +48,9 @@ def make_logo(source: Path, into: Path) -> Derived:
     )
 
 
-def _fitting(size: tuple[int, int], most: tuple[int, int]) -> tuple[int, int]:
+def _fitting(size: tuple[int, int], bounds: tuple[int, int]) -> tuple[int, int]:
     """The size with the same proportions that fits. Small pictures stay small."""
-    factor = min(1.0, most[0] / size[0], most[1] / size[1])
+    factor = min(1.0, bounds[0] / size[0], bounds[1] / size[1])
     return max(1, round(size[0] * factor)), max(1, round(size[1] * factor))
 
 

@@ -50,14 +50,14 @@ def fingerprint(pixels: bytes) -> Fingerprint:
     )
 
 
-def distance(one: bytes, other: bytes) -> int:
+def distance(first: bytes, other: bytes) -> int:
     """The number of bits in which two hashes differ."""
-    return (int.from_bytes(one, "big") ^ int.from_bytes(other, "big")).bit_count()
+    return (int.from_bytes(first, "big") ^ int.from_bytes(other, "big")).bit_count()
 
 
 def _quality(lines: Sequence[Sequence[int]]) -> int:
     """How much of the picture is detail: a heuristic of the reference implementation."""
-    gradients = sum(abs(one - other) * 100 // 255 for line in lines for one, other in pairwise(line))
+    gradients = sum(abs(left - other) * 100 // 255 for line in lines for left, other in pairwise(line))
     return min(100, gradients // 90)
 
 

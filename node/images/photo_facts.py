@@ -61,7 +61,7 @@ def exif_of(data: bytes, kind: MediaType) -> bytes:
     if kind in (HEIC, AVIF):
         return heif.read(data).exif
     if kind == PNG:
-        return next((found for name, body in png_chunks(data) if (found := _of_png(name, body))), b"")
+        return next((block for name, body in png_chunks(data) if (block := _of_png(name, body))), b"")
     if kind == WEBP:
         return next((body for name, body in webp_chunks(data) if name == b"EXIF"), b"")
     return b""
@@ -206,14 +206,14 @@ def _iso(tags: Exif) -> int:
 
 
 def _time(text: str) -> str:
-    found = _TIME.match(text)
-    if found is None:
+    match = _TIME.match(text)
+    if match is None:
         return ""
-    parts = [int(part) for part in found.groups(default="0")]
+    parts = [int(part) for part in match.groups(default="0")]
     try:
         time = datetime(*parts[:3], *parts[3:])  # type: ignore[arg-type]
     except ValueError:
         return ""
     if time.year < FIRST_YEAR:
         return ""
-    return time.isoformat() if found[4] else time.date().isoformat()
+    return time.isoformat() if match[4] else time.date().isoformat()

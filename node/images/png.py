@@ -75,7 +75,7 @@ def chunks(data: bytes) -> Iterator[Chunk]:
 
 def read(data: bytes) -> Png:
     """Read a file. Never fails: an invalid structure gives a result that a decoder will reject."""
-    found = Png()
+    parsed = Png()
     parts: list[bytes | memoryview] = [SIGNATURE]
     others: dict[bytes, memoryview] = {}
     header = b""
@@ -92,7 +92,7 @@ def read(data: bytes) -> Png:
                 if chunk.kind in (b"IHDR", b"IDAT"):  # the pixels also show whether their size is correct
                     pixels_doubtful = True
                 elif chunk.kind == b"PLTE":
-                    found.lost = "the checksum of PLTE is wrong"
+                    parsed.lost = "the checksum of PLTE is wrong"
         elif chunk.kind in (b"tEXt", b"zTXt") and bytes(chunk.body[:22]) == b"Raw profile type exif\0":
             if (text := _text(chunk)) is not None:
                 parts += _packed(b"tEXt", text)
@@ -102,20 +102,20 @@ def read(data: bytes) -> Png:
         elif chunk.is_whole:
             others.setdefault(chunk.kind, chunk.body)
     parts += _packed(b"IEND", b"")
-    found.picture = b"".join(parts)
+    parsed.picture = b"".join(parts)
     if pixels_doubtful and not _inflates(data, header):
-        found.lost = "the checksum of the pixels is wrong"
-    found.exif = bytes(others.get(b"eXIf", b""))
+        parsed.lost = "the checksum of the pixels is wrong"
+    parsed.exif = bytes(others.get(b"eXIf", b""))
     if b"cICP" in others and len(others[b"cICP"]) == 4:
-        found.colours = from_code_points(others[b"cICP"][0], others[b"cICP"][1])
+        parsed.colours = from_code_points(others[b"cICP"][0], others[b"cICP"][1])
     elif b"iCCP" in others:
-        found.profile = _profile(bytes(others[b"iCCP"]))
-        if not found.profile:
+        parsed.profile = _profile(bytes(others[b"iCCP"]))
+        if not parsed.profile:
             passed_over.append("an unreadable colour profile")
     elif b"sRGB" not in others:
-        found.colours = _measured(others.get(b"gAMA", b""), others.get(b"cHRM", b""))
-    found.passed_over = tuple(passed_over)
-    return found
+        parsed.colours = _measured(others.get(b"gAMA", b""), others.get(b"cHRM", b""))
+    parsed.passed_over = tuple(passed_over)
+    return parsed
 
 
 def _packed(kind: bytes, body: bytes | memoryview) -> tuple[bytes | memoryview, ...]:
@@ -133,11 +133,11 @@ def _text(chunk: Chunk) -> bytes | None:
     return keyword + b"\0" + value if value else None
 
 
-def _inflated(packed: bytes, most: int) -> bytes:
-    """At most `most` inflated bytes; empty if there are more, or if they are invalid."""
+def _inflated(packed: bytes, bytes_max: int) -> bytes:
+    """At most `bytes_max` inflated bytes; empty if there are more, or if they are invalid."""
     inflater = zlib.decompressobj()
     try:
-        unpacked = inflater.decompress(packed, most)
+        unpacked = inflater.decompress(packed, bytes_max)
     except zlib.error:
         return b""
     return unpacked if inflater.eof else b""

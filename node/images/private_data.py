@@ -74,7 +74,7 @@ def _png(data: bytes) -> bytes:
         has_pixels = has_pixels or kind == b"IDAT"
         if kind == b"IHDR":
             texts = (body for name, body in png_chunks(data) if name == b"iTXt")
-            turned = next((found for text in texts if (found := xmp.orientation(text))), 0)
+            turned = next((orientation for text in texts if (orientation := xmp.orientation(text))), 0)
             if shown := exif.only_shown(exif_of(data, PNG), orientation=turned):
                 parts.append(_png_chunk(b"eXIf", shown))
     if not has_pixels:
@@ -100,7 +100,7 @@ def _png_profile(body: bytes) -> bytes:
 
 def _webp(data: bytes) -> bytes:
     texts = (body for name, body in webp_chunks(data) if name == b"XMP ")
-    turned = next((found for text in texts if (found := xmp.orientation(text))), 0)
+    turned = next((orientation for text in texts if (orientation := xmp.orientation(text))), 0)
     shown = exif.only_shown(exif_of(data, WEBP), orientation=turned)
     content = _webp_chunks(data, 12, len(data), WEBP_KEPT)
     if content[:4] == b"VP8X":

@@ -184,7 +184,7 @@ class _Cleaner:
         """Erase unknown properties, unless a picture cannot be shown without them."""
         parts = list(boxes(self._data, iprp.body, iprp.end))
         known = [
-            one for part in parts if part.kind == b"ipco" for one in boxes(self._data, part.body, part.end)
+            box for part in parts if part.kind == b"ipco" for box in boxes(self._data, part.body, part.end)
         ]
         needed = {number for part in parts if part.kind == b"ipma" for number in self._essential(part)}
         for number, box in enumerate(known, 1):
@@ -218,7 +218,7 @@ class _Cleaner:
     def _clean_film(self, box: Box, depth: int = 0) -> None:
         if depth > len(TRACK_CONTAINERS):
             raise UnknownStructure("the boxes of a track are nested too deeply")
-        found: dict[bytes, Box] = {}
+        by_kind: dict[bytes, Box] = {}
         for part in boxes(self._data, box.body, box.end):
             if part.kind in TRACK_CONTAINERS:
                 self._clean_film(part, depth + 1)
@@ -232,9 +232,9 @@ class _Cleaner:
                 self._clear(part.body + 24, part.end)
             elif part.kind == b"stsd":
                 self._clean_samples(part)
-            found[part.kind] = part
+            by_kind[part.kind] = part
         if box.kind == b"stbl":
-            self._kept += self._sample_ranges(found)
+            self._kept += self._sample_ranges(by_kind)
 
     def _clean_samples(self, stsd: Box) -> None:
         for entry in boxes(self._data, stsd.body + 8, stsd.end):
@@ -260,7 +260,7 @@ class _Cleaner:
             for at in range(runs + 8, min(runs + 8 + 12 * self._number(runs + 4, 4), parts[b"stsc"].end), 12)
         ]
         width = 4 if places.kind == b"stco" else 8
-        found, sample, run = [], 0, 0
+        ranges, sample, run = [], 0, 0
         for chunk in range(1, chunks + 1):
             while run + 1 < len(per_chunk) and per_chunk[run + 1][0] <= chunk:
                 run += 1
@@ -270,8 +270,8 @@ class _Cleaner:
                 sample += 1
             if end > len(self._data):
                 raise UnknownStructure("the file ends inside a frame")
-            found.append((start, end))
-        return found
+            ranges.append((start, end))
+        return ranges
 
     # --- data ------------------------------------------------------------------------------------------
     def _clear_others(self, holders: list[Box]) -> None:

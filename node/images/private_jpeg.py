@@ -58,19 +58,21 @@ def without_private_segments(data: bytes) -> bytes:
     if not maps:
         first.iso = b""
         return _written(first, b"")
-    parts = [_written(one, xmp.write(found) if found else b"") for one, found in maps]
+    parts = [
+        _written(gain_map, xmp.write(properties) if properties else b"") for gain_map, properties in maps
+    ]
     properties = {
         name: value
         for name, value in xmp.gain_map_properties(first.xmp).items()
         if name == (xmp.GAIN_MAP, "Version")
     }
     text = xmp.write(properties, gain_map_bytes=len(parts[0])) if properties else b""
-    has_apple_map = any(prefix == xmp.APPLE_PICTURE for _, found in maps for prefix, _ in found)
+    has_apple_map = any(prefix == xmp.APPLE_PICTURE for _, properties in maps for prefix, _ in properties)
     return _with_index(first, text, has_apple_map, parts)
 
 
 def _gain_maps(data: bytes, first: Picture) -> list[tuple[Picture, xmp.Properties]]:
-    found = []
+    maps = []
     # Programs that change the first picture may leave its index as it was, so its end counts, too.
     for at in sorted({first.end, *first.offsets})[:PICTURES_MAX]:
         if at < first.end or data[at : at + 2] != START:
@@ -82,13 +84,13 @@ def _gain_maps(data: bytes, first: Picture) -> list[tuple[Picture, xmp.Propertie
         properties = xmp.gain_map_properties(picture.xmp)
         # The first picture only has the versions of the standard, four bytes.
         if xmp.is_gain_map(properties) or len(picture.iso) > len(ISO_GAIN_MAP) + 4:
-            found.append((picture, properties))
-    return found
+            maps.append((picture, properties))
+    return maps
 
 
 def _read(data: bytes, start: int) -> Picture:
     """The picture that starts here. Like decoders, this accepts one without an end marker."""
-    found = Picture(coded=[], profile={})
+    parsed = Picture(coded=[], profile={})
     at, has_pixels = start + 2, False
     for _ in range(SEGMENTS_MAX):
         if data[at : at + 1] != b"\xff":  # decoders skip bytes between segments
@@ -101,22 +103,22 @@ def _read(data: bytes, start: int) -> Picture:
         if marker == 0xD9 or (marker == 0xD8 and has_pixels):  # the end, or another picture
             if not has_pixels:
                 raise UnknownStructure("the picture has no end")
-            found.end = min(at + 2 * (marker == 0xD9), len(data))
-            return found
+            parsed.end = min(at + 2 * (marker == 0xD9), len(data))
+            return parsed
         if marker <= 0x01 or 0xD0 <= marker <= 0xD8:  # without a length
             at += 2
             continue
         end = at + 2 + int.from_bytes(data[at + 2 : at + 4], "big")
         if marker == 0xDA:
             match = MARKER_IN_SCAN.search(data, end)
-            found.coded.append(data[at : match.start()] if match else _last_scan(data[start:], at - start))
+            parsed.coded.append(data[at : match.start()] if match else _last_scan(data[start:], at - start))
             end, has_pixels = match.start() if match else len(data), True
         elif end > len(data):
             raise UnknownStructure(f"the segment {marker:#04x} at byte {at} has an impossible size")
         elif marker in APPLICATION:
-            _describe(found, marker, data[at + 4 : end], at + 4)
+            _describe(parsed, marker, data[at + 4 : end], at + 4)
         elif marker in PICTURE_DATA:
-            found.coded.append(data[at:end])
+            parsed.coded.append(data[at:end])
         elif has_pixels and marker != COMMENT:  # then the scan may have ended before, followed by anything
             raise UnknownStructure(f"unknown segment {marker:#04x} at byte {at}")
         at = max(end, at + 2)
@@ -126,28 +128,28 @@ def _read(data: bytes, start: int) -> Picture:
 def _last_scan(picture: bytes, start: int) -> bytes:
     """The scan that starts here in a picture without an end, without what fills up the file behind it. Raises
     UnknownStructure if a text follows: only a decoder knows where the scan ends."""
-    found = jpeg.read(picture)
-    scan = picture[start : found.end + found.padding]
+    parsed = jpeg.read(picture)
+    scan = picture[start : parsed.end + parsed.padding]
     if TEXT.search(scan, max(0, len(scan) - TEXT_LOOKED_AT_BYTES)):
         raise UnknownStructure("the picture has no end, and a text follows")
     return scan
 
 
-def _describe(found: Picture, marker: int, body: bytes, at: int) -> None:
-    if marker == 0xE0 and body.startswith(b"JFIF\0") and len(body) >= 14 and not found.jfif:
-        found.jfif = _segment(marker, body[:12] + bytes(2))  # without its thumbnail
+def _describe(parsed: Picture, marker: int, body: bytes, at: int) -> None:
+    if marker == 0xE0 and body.startswith(b"JFIF\0") and len(body) >= 14 and not parsed.jfif:
+        parsed.jfif = _segment(marker, body[:12] + bytes(2))  # without its thumbnail
     elif marker == 0xE1 and body.startswith(exif.PREFIX):
-        found.exif = found.exif or body
+        parsed.exif = parsed.exif or body
     elif marker == 0xE1 and body.startswith(XMP):
-        found.xmp = found.xmp or body[len(XMP) :]
+        parsed.xmp = parsed.xmp or body[len(XMP) :]
     elif marker == 0xE2 and body.startswith(ICC) and len(body) > len(ICC) + 2:
-        found.profile.setdefault(body[len(ICC)], body[len(ICC) + 2 :])
+        parsed.profile.setdefault(body[len(ICC)], body[len(ICC) + 2 :])
     elif marker == 0xE2 and body.startswith(ISO_GAIN_MAP) and len(body) <= ISO_BYTES_MAX:
-        found.iso = found.iso or body
-    elif marker == 0xE2 and body.startswith(MPF) and not found.offsets:
-        found.offsets = _offsets(body[len(MPF) :], at + len(MPF))
+        parsed.iso = parsed.iso or body
+    elif marker == 0xE2 and body.startswith(MPF) and not parsed.offsets:
+        parsed.offsets = _offsets(body[len(MPF) :], at + len(MPF))
     elif marker == 0xEE and body.startswith(b"Adobe") and len(body) >= 12:
-        found.described += _segment(marker, body[:12])
+        parsed.described += _segment(marker, body[:12])
 
 
 def _offsets(index: bytes, start: int) -> tuple[int, ...]:

@@ -85,7 +85,7 @@ def _transform(profile: bytes, mode: str, is_wide: bool) -> ImageCms.ImageCmsTra
     if converted is None:
         raise RuntimeError("the colour transform returned nothing")
     differences = ImageChops.difference(samples, converted).getextrema()
-    is_same = all(isinstance(one, tuple) and one[1] <= UNCHANGED for one in differences)
+    is_same = all(isinstance(difference, tuple) and difference[1] <= UNCHANGED for difference in differences)
     return None if is_same else transform
 
 

@@ -40,7 +40,7 @@ class WebP(msgspec.Struct):
 
 def read(data: bytes) -> WebP:
     """Read a file. Never fails: an invalid structure gives a result that a decoder will reject."""
-    found = WebP()
+    parsed = WebP()
     parts: list[bytes] = []
     at, has_picture = 12, False
     for _ in range(CHUNKS_MAX):
@@ -51,27 +51,27 @@ def read(data: bytes) -> WebP:
         if kind == b"VP8X" and not parts and len(body) >= 10:
             flags = body[0] & (ANIMATION | TRANSPARENCY)
             parts.append(_chunk(kind, bytes((flags,)) + body[1:]))
-            found.width, found.height = (int.from_bytes(body[at : at + 3], "little") + 1 for at in (4, 7))
+            parsed.width, parsed.height = (int.from_bytes(body[at : at + 3], "little") + 1 for at in (4, 7))
         elif kind in (b"ANIM", b"ALPH") and not has_picture:
             parts.append(_chunk(kind, body))
         elif kind in PICTURES and not has_picture:
             has_picture = True
             parts.append(_chunk(kind, body))
-            if not found.width:
-                found.width, found.height = _size(kind, body)
+            if not parsed.width:
+                parsed.width, parsed.height = _size(kind, body)
             if size - len(body) > SPARE_BYTES or (len(body) < size and kind == b"ANMF"):
-                found.lost = f"{size - len(body)} of {size} bytes of the picture are missing"
+                parsed.lost = f"{size - len(body)} of {size} bytes of the picture are missing"
             elif kind != b"ANMF" and ZEROS in body:
-                found.shortened = _file([*parts[:-1], _chunk(kind, body[:-LAST_BYTES])])
-        elif kind == b"EXIF" and not found.exif:
-            found.exif = body.removeprefix(EXIF)
-        elif kind == b"XMP " and not found.xmp:
-            found.xmp = body
+                parsed.shortened = _file([*parts[:-1], _chunk(kind, body[:-LAST_BYTES])])
+        elif kind == b"EXIF" and not parsed.exif:
+            parsed.exif = body.removeprefix(EXIF)
+        elif kind == b"XMP " and not parsed.xmp:
+            parsed.xmp = body
         elif kind == b"ICCP" and len(body) == size <= PROFILE_BYTES_MAX:
-            found.profile = body
+            parsed.profile = body
         at += 8 + size + size % 2
-    found.picture = _file(parts)
-    return found
+    parsed.picture = _file(parts)
+    return parsed
 
 
 def _size(kind: bytes, body: bytes) -> tuple[int, int]:

@@ -328,10 +328,10 @@ class Pool:
             worker = self._take(alone)
             if started is not None:
                 started(worker)
-            made = False
+            is_new_directory = False
             answer: Answer | None = None
             try:
-                made = _make_directory(job.into)
+                is_new_directory = _make_directory(job.into)
                 answer = await worker.ask(job)
                 if isinstance(answer, Done):
                     result: R = _checked(job, answer.result)
@@ -350,7 +350,7 @@ class Pool:
             finally:
                 await self._put_back(worker, answer is not None and not alone)
                 if not isinstance(answer, Done):
-                    _clear(job, made)
+                    _clear(job, is_new_directory)
 
     def statistics(self) -> PoolStatistics:
         """A snapshot of the pool."""
@@ -520,19 +520,19 @@ def _checked(job: WorkerJob[R], result: Any) -> R:
         raise WorkerDied("answered with other files than were asked for")
     for file in files:
         try:
-            found = file.path.lstat()
+            status = file.path.lstat()
         except OSError as error:
             raise WorkerDied(f"answered with a file that is not there: {error}") from error
-        whole = stat.S_ISREG(found.st_mode) and found.st_size == file.size
+        whole = stat.S_ISREG(status.st_mode) and status.st_size == file.size
         if not whole or len(file.digest) != DIGEST_BYTES:
-            raise WorkerDied(f"{file.path.name}: {found.st_size} bytes, {file.size} answered")
+            raise WorkerDied(f"{file.path.name}: {status.st_size} bytes, {file.size} answered")
     return checked
 
 
-def _clear(job: WorkerJob[Any], made: bool) -> None:
+def _clear(job: WorkerJob[Any], is_new_directory: bool) -> None:
     for path in job.paths():
         path.unlink(missing_ok=True)
-    if made:
+    if is_new_directory:
         with contextlib.suppress(OSError):  # not empty: the other files are not the pool's
             job.into.rmdir()
 

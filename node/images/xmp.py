@@ -30,8 +30,8 @@ Properties = dict[tuple[str, str], tuple[str, ...]]  # by prefix and name
 
 def orientation(xmp: bytes) -> int:
     """The orientation as in EXIF, 0 if there is none."""
-    found = _ORIENTATION.search(xmp[:XMP_BYTES_MAX])
-    return int(found[1]) if found else 0
+    match = _ORIENTATION.search(xmp[:XMP_BYTES_MAX])
+    return int(match[1]) if match else 0
 
 
 def gain_map_properties(xmp: bytes) -> Properties:
@@ -45,21 +45,21 @@ def gain_map_properties(xmp: bytes) -> Properties:
         tree = ElementTree.fromstring(text)
     except (UnicodeDecodeError, ElementTree.ParseError, ValueError):
         return {}
-    found: Properties = {}
+    properties: Properties = {}
     for described in tree.iter(f"{{{RDF}}}Description"):
         for name, value in described.attrib.items():
-            _add(found, name, (value,))
+            _add(properties, name, (value,))
         for child in described:
-            items = [one.text or "" for one in child.iter(f"{{{RDF}}}li")]
-            _add(found, child.tag, tuple(items or [child.text or ""]))
-    return found
+            items = [item.text or "" for item in child.iter(f"{{{RDF}}}li")]
+            _add(properties, child.tag, tuple(items or [child.text or ""]))
+    return properties
 
 
-def _add(found: Properties, qualified: str, values: tuple[str, ...]) -> None:
+def _add(properties: Properties, qualified: str, values: tuple[str, ...]) -> None:
     namespace, _, name = str(qualified).removeprefix("{").partition("}")
     values = tuple(value.strip() for value in values)
     if namespace in NAMESPACES and _NAME.fullmatch(name) and all(map(_VALUE.fullmatch, values)):
-        found[NAMESPACES[namespace], name] = values[:3]  # one, or one per colour
+        properties[NAMESPACES[namespace], name] = values[:3]  # one, or one per colour
 
 
 def is_gain_map(properties: Properties) -> bool:

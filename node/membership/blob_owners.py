@@ -54,12 +54,12 @@ class BlobOwners:
         """Read the layout, if there is a newer one. Older ones appear only while a snapshot replaces the
         rows."""
         with self._read() as rows:
-            found = layout_rows.applied(rows)
+            in_force = layout_rows.applied(rows)
             if members := meta_rows.members(rows):
                 self._edges = meta_rows.edges(rows) | (self._expected_edges - members.keys())
-        if found is None or found[0] <= self.version:
+        if in_force is None or in_force[0] <= self.version:
             return
-        self.version, layout = found
+        self.version, layout = in_force
         lost = layout.named(layout.lost)
         self._assigned = tuple(
             assigned(self.version, layout.named(owners), layout.substitutes_of(partition), lost)

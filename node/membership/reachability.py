@@ -160,8 +160,8 @@ class Reachability:
 
     def source(self, node: bytes) -> Source:
         """Return where a node is, and how busy."""
-        found = self._core.description(node)
-        return Source(node, found.zone, found.load) if found is not None else Source(node)
+        description = self._core.description(node)
+        return Source(node, description.zone, description.load) if description is not None else Source(node)
 
     def is_reachable(self, node: bytes) -> bool:
         """Return whether a member probably answers. Before gossip begins, all are assumed to."""

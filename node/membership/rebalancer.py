@@ -334,8 +334,8 @@ class Rebalancer:
         groups = await self._engine.group_statistics(self._engine.partitions)
         others = self._planner.detector.alive() - {self._me}
         return any(
-            one.leader in others and self._engine.applied_index(number) < one.last
-            for number, one in groups.items()
+            group.leader in others and self._engine.applied_index(number) < group.last
+            for number, group in groups.items()
         )
 
     def _led_with_others(self) -> dict[int, Configuration]:

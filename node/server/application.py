@@ -62,9 +62,9 @@ class RequestHandler(TrioASGIHTTPConnection):
             scope = {**scope, "method": method}
             self.scope = scope
         size = size_of(self.scope["headers"])
-        most = self.app.http.header_bytes_max
-        if size + len(self.scope["raw_path"]) + len(self.scope["query_string"]) > most:
-            problem = Problem("headers_too_large", f"the request's headers may have {most} bytes")
+        bytes_max = self.app.http.header_bytes_max
+        if size + len(self.scope["raw_path"]) + len(self.scope["query_string"]) > bytes_max:
+            problem = Problem("headers_too_large", f"the request's headers may have {bytes_max} bytes")
             await self._reject(problem, send)
             return
         # An HTTP/2 connection carries many requests, so the limit on connections does not limit them.
@@ -189,8 +189,8 @@ class RequestHandler(TrioASGIHTTPConnection):
         origin = next(
             (value.decode("latin-1") for name, value in self.scope["headers"] if name == b"origin"), None
         )
-        more = response_rules.cors_headers(origin, self.app.http.cors_origins)
-        headers += [(name.lower().encode(), value.encode("latin-1")) for name, value in more.items()]
+        cors = response_rules.cors_headers(origin, self.app.http.cors_origins)
+        headers += [(name.lower().encode(), value.encode("latin-1")) for name, value in cors.items()]
         self.app.observe("none", self.scope["method"], status, 0.0)
         await send({"type": "http.response.start", "status": status, "headers": headers})
         await send({"type": "http.response.body", "body": body, "more_body": False})

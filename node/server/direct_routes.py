@@ -83,15 +83,15 @@ class Paths:
         endpoint, names = self._named[match.lastindex]
         texts = match.groups()[match.lastindex :]
         values = zip(names, texts, strict=False)
-        found = (
+        matched = (
             endpoint,
             {name: int(text) if converter == "id" else text for (converter, name), text in values},
         )
         if len(path) <= RECENT_PATH_MAX:
             if len(self._recent) >= RECENT_PATHS_MAX:
                 self._recent.clear()
-            self._recent[path] = found
-        return found
+            self._recent[path] = matched
+        return matched
 
 
 class DirectRoutes:
@@ -123,12 +123,12 @@ class DirectRoutes:
             return None
         target, _, query = head.target.partition(b"?")
         path = self._http.within(target.decode("latin-1"))
-        found = paths.find(path)
-        return None if found is None else Found(found[0], path, query, found[1], began)
+        matched = paths.find(path)
+        return None if matched is None else Found(matched[0], path, query, matched[1], began)
 
     async def respond(
         self,
-        found: Found,
+        matched: Found,
         head: RequestHead,
         scheme: str,
         peer: str,
@@ -137,18 +137,18 @@ class DirectRoutes:
     ) -> Response:
         """Call the endpoint. Returns the response as it is sent."""
         request = Request(
-            found.endpoint.route.method,
-            found.path,
-            query_string=found.query_string,
+            matched.endpoint.route.method,
+            matched.path,
+            query_string=matched.query_string,
             headers=head.headers,
-            parameters=found.parameters,
+            parameters=matched.parameters,
             body=body,
             peer=peer,
             scheme=scheme,
             http=self._http,
             end_turn=end_turn,
         )
-        return response_rules.finish(request, await self.answer(found.endpoint, request))
+        return response_rules.finish(request, await self.answer(matched.endpoint, request))
 
     async def answer(self, endpoint: Endpoint, request: Request) -> Response:
         """Call the endpoint. Reader processes override this."""
@@ -158,8 +158,8 @@ class DirectRoutes:
         """Count a read that was rejected because of overload."""
         self._observe("none", "GET", 503, 0.0)
 
-    def end(self, found: Found, status: int) -> None:
+    def end(self, matched: Found, status: int) -> None:
         """Count the request, whose response was sent. `status` is 499 if the client left before."""
         self._observe(
-            found.endpoint.route.path, found.endpoint.route.method, status, perf_counter() - found.began
+            matched.endpoint.route.path, matched.endpoint.route.method, status, perf_counter() - matched.began
         )

@@ -69,8 +69,8 @@ def target_of(request: bytes) -> bytes:
 
 def origin_of(request: bytes) -> bytes:
     """The value of the `Origin` header, or nothing."""
-    found = ORIGIN.search(request)
-    return found[1] if found else b""
+    match = ORIGIN.search(request)
+    return match[1] if match else b""
 
 
 def http1_answer(

@@ -115,9 +115,9 @@ class Http1:
         """Return whether the connection can be used for another request."""
         self._requests += 1
         keeps_open = head.keep_alive and self._requests < REQUESTS_MAX
-        found = self._direct.find(head) if self._direct is not None else None
-        self.has_read = found is not None and head.method == b"GET" and not found.endpoint.route.is_polled
-        if self._direct is None or found is None:
+        matched = self._direct.find(head) if self._direct is not None else None
+        self.has_read = matched is not None and head.method == b"GET" and not matched.endpoint.route.is_polled
+        if self._direct is None or matched is None:
             exchange = Exchange(self._wire, self._parser, head, keeps_open, self._is_stopping)
             return await exchange.run(self._app, self._ends)
         body = None
@@ -131,19 +131,19 @@ class Http1:
         response, status, is_counted = None, CLIENT_LEFT, False
         try:
             response = await self._direct.respond(
-                found, head, self._ends.scheme, peer, body, self._wire.end_turn
+                matched, head, self._ends.scheme, peer, body, self._wire.end_turn
             )
             status = response.status
             if body is not None and not body.is_complete:
                 keeps_open = await body.finish() and keeps_open
             if isinstance(response.body, EventBody):
-                self._direct.end(found, status)  # its duration means nothing
+                self._direct.end(matched, status)  # its duration means nothing
                 is_counted = True
                 return await self._send_events(response, response.body, head)
             return await self._send(response, head, keeps_open and not self._is_stopping())
         finally:
             if not is_counted:
-                self._direct.end(found, status)
+                self._direct.end(matched, status)
             if response is not None:
                 response.close()
 

@@ -127,7 +127,7 @@ class Server:
         tls = _tls_context(self._settings)
         tcp = await open_listeners(host, port)
         listeners: list[Any] = (
-            [trio.SSLListener(one, tls, https_compatible=True) for one in tcp] if tls else list(tcp)
+            [trio.SSLListener(listener, tls, https_compatible=True) for listener in tcp] if tls else list(tcp)
         )
         bound = tcp[0].socket.getsockname()
         address = Address("https" if tls else "http", bound[0], bound[1])
@@ -368,16 +368,16 @@ async def _accepted(waiting: socket.socket) -> list[socket.socket]:
 def _allow_descriptors(connections_max: int) -> None:
     """Raise the soft limit on open files as far as these connections need it and the hard limit allows."""
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    wanted = connections_max + DESCRIPTORS_SPARE
-    if soft == resource.RLIM_INFINITY or soft >= wanted:
+    needed = connections_max + DESCRIPTORS_SPARE
+    if soft == resource.RLIM_INFINITY or soft >= needed:
         return
-    allowed = wanted if hard == resource.RLIM_INFINITY else min(wanted, hard)
+    allowed = needed if hard == resource.RLIM_INFINITY else min(needed, hard)
     resource.setrlimit(resource.RLIMIT_NOFILE, (allowed, hard))
-    if allowed < wanted:
+    if allowed < needed:
         log.warning(
             "the limit on open files is too low for connections_max and event_streams_max",
             allowed=allowed,
-            wanted=wanted,
+            wanted=needed,
         )
 
 

@@ -57,11 +57,11 @@ class WaitingRoom:
         `queue` gets the request when it has arrived, and sets the event when it may run. So the connection's
         task wakes once for both.
         """
-        arrived, found = trio.Event(), [b""]
+        arrived, received = trio.Event(), [b""]
 
         def leave(data: bytes | None) -> None:
             if data:
-                found[0] = data
+                received[0] = data
                 queue(data, arrived)
             else:
                 arrived.set()
@@ -71,7 +71,7 @@ class WaitingRoom:
             await arrived.wait()
         finally:
             self._forget(descriptor)
-        return found[0]
+        return received[0]
 
     def enter_new(self, descriptor: int, leave: Leave) -> None:
         """Add a new connection. `leave` is called when it needs a task: for a request, after TASKLESS_MAX_S,
@@ -111,10 +111,10 @@ class WaitingRoom:
 
     def _read_some(self) -> int:
         """Read from connections that have data or were closed. Returns their number."""
-        found = self._poll.poll(0, READS_MAX)
-        for descriptor, events in found:
+        ready = self._poll.poll(0, READS_MAX)
+        for descriptor, events in ready:
             self._read(descriptor, events)
-        return len(found)
+        return len(ready)
 
     def _enter(self, descriptor: int, leave: Leave) -> None:
         self._waiting[descriptor] = leave

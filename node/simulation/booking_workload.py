@@ -137,17 +137,17 @@ def _explained(rows: Reader, event: int) -> Broken:
     given: dict[int, tuple[int, int]] = {}  # booking: the person and the time of the request
     for key, row in ROUNDS.scan(rows, event):
         replay.add(key.number, row.arrived, row.outcomes)
-        for one in row.outcomes:
-            request = one.entry, one.place_us
-            if one.what == GIVEN and request in given.values():
-                yield TWICE, f"event {event}: {one}"
-            if one.what == GIVEN:
-                given[one.booking] = request
-            elif one.what == FREED_SEATS:
-                given.pop(one.booking, None)
+        for outcome in row.outcomes:
+            request = outcome.entry, outcome.place_us
+            if outcome.what == GIVEN and request in given.values():
+                yield TWICE, f"event {event}: {outcome}"
+            if outcome.what == GIVEN:
+                given[outcome.booking] = request
+            elif outcome.what == FREED_SEATS:
+                given.pop(outcome.booking, None)
     for problem in replay.problems:
         yield LOG, f"event {event}, {problem}"
-    held = {seat: key.number for key, one in BOOKINGS.scan(rows, event) for seat in one.seats}
+    held = {seat: key.number for key, booking in BOOKINGS.scan(rows, event) for seat in booking.seats}
     if held != replay.taken:
         yield LOG, f"event {event}: {held} are taken, by the log {replay.taken}"
 

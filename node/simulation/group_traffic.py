@@ -92,16 +92,18 @@ class GroupLedger:
 
     def taken(self, group: int, topic: int, records: tuple[queues.Taken, ...]) -> None:
         self._queues[group] = topic
-        for one in records:
-            self._holds[group, one.log, one.offset].append(Hold(one.at_ms - HOLD_MS, one.at_ms, one.attempts))
+        for record in records:
+            self._holds[group, record.log, record.offset].append(
+                Hold(record.at_ms - HOLD_MS, record.at_ms, record.attempts)
+            )
 
     def returning(self, group: int, records: tuple[Held, ...]) -> None:
-        for one in records:
-            for hold in self._holds[group, one.log, one.offset]:
-                hold.is_returned |= hold.end_ms == one.at_ms
+        for record in records:
+            for hold in self._holds[group, record.log, record.offset]:
+                hold.is_returned |= hold.end_ms == record.at_ms
 
     def finished(self, group: int, records: list[Held]) -> None:
-        self._done[group] += [(one.log, one.offset) for one in records]
+        self._done[group] += [(record.log, record.offset) for record in records]
 
     # --- the end -------------------------------------------------------------------------------------------
     def check(self, rows: Reader) -> Broken:
@@ -140,7 +142,9 @@ class GroupLedger:
                 yield ENDED, f"queue {group} has {len(waiting)} records"
             return  # its topic was deleted
         begun = {
-            (log, offset) for log, one in offsets_of(rows, group, topic).items() for offset in range(one.next)
+            (log, offset)
+            for log, committed in offsets_of(rows, group, topic).items()
+            for offset in range(committed.next)
         }
         if begun != {*done, *waiting} or len(begun) != len(done) + len(waiting):
             detail = f"queue {group}: begun {len(begun)}, confirmed {len(done)}, waiting {len(waiting)}"
@@ -171,7 +175,7 @@ def consume(life: "TopicLife", topic: "KnownTopic") -> Life:
     if seen is None:
         return
     ledger.assigned(member.group, seen)
-    mine = [log for log, one in enumerate(seen.members) if one == member.member]
+    mine = [log for log, holder in enumerate(seen.members) if holder == member.member]
     if not mine:
         return
     log = life.random.choice(mine)
@@ -190,11 +194,11 @@ def consume(life: "TopicLife", topic: "KnownTopic") -> Life:
 
 
 def _assigned(group: int, topic: int, rows: Reader) -> Assigned | None:
-    found = groups.read(rows, group)
-    if found is None:
+    group_row = groups.read(rows, group)
+    if group_row is None:
         return None
-    offsets = {log: one.next for log, one in offsets_of(rows, group, topic).items()}
-    return Assigned(found.epoch, tuple(one.member for one in found.shares), offsets)
+    offsets = {log: committed.next for log, committed in offsets_of(rows, group, topic).items()}
+    return Assigned(group_row.epoch, tuple(share.member for share in group_row.shares), offsets)
 
 
 def sweep(life: "TopicLife", topic: "KnownTopic") -> Life:
@@ -215,8 +219,8 @@ def work(life: "TopicLife", topic: "KnownTopic") -> Life:
     group = _decode_id(outcome.result)
     available = []
     for log in range(topic.logs):
-        found = yield Read(partition_of(topic.log(log)), partial(_available, topic.log(log), log), "bounds")
-        available += [found] if found else []
+        bounds = yield Read(partition_of(topic.log(log)), partial(_available, topic.log(log), log), "bounds")
+        available += [bounds] if bounds else []
     taking = queues.TakeRecords(owner, group, TAKEN, HOLD_MS, ATTEMPTS_MAX, tuple(available))
     outcome = yield life.write(
         "take", home, taking, lambda result: ledger.taken(group, topic.topic, _decode_taken(result))
@@ -224,7 +228,7 @@ def work(life: "TopicLife", topic: "KnownTopic") -> Life:
     if not isinstance(outcome, Accepted):
         return
     taken = _decode_taken(outcome.result)
-    held = tuple(Held(one.log, one.offset, one.at_ms) for one in taken)
+    held = tuple(Held(record.log, record.offset, record.at_ms) for record in taken)
     result = life.random.choice((DONE, DONE, DONE, RETRY, RELEASE, ""))
     if not result:
         return
@@ -233,7 +237,7 @@ def work(life: "TopicLife", topic: "KnownTopic") -> Life:
 
     def note(lost: bytes) -> None:
         if result == DONE:
-            ledger.finished(group, [one for one in held if one not in _decode_held(lost)])
+            ledger.finished(group, [record for record in held if record not in _decode_held(lost)])
 
     yield life.write(result, home, queues.FinishRecords(owner, group, held, result), note)
 

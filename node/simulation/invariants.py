@@ -93,7 +93,7 @@ def _names(ledger: Ledger) -> Broken:
 
 def _told(history: list[Operation]) -> list[Operation]:
     """The history without unanswered reads, which prove nothing."""
-    return [one for one in history if one.ended != NEVER or one.what[0] != "read"]
+    return [operation for operation in history if operation.ended != NEVER or operation.what[0] != "read"]
 
 
 # --- nothing acknowledged is lost --------------------------------------------------------------------------
@@ -110,9 +110,9 @@ def _acknowledged(ledger: Ledger, rows: Reader) -> Broken:
     for comment, (post, author, text) in ledger.comments.items():
         if {comment, post} & ledger.deleted or _gone(ledger, author, post):
             continue
-        found = COMMENTS.get(rows, CommentKey(post, comment))
-        if found is None or (found.author, found.text) != (author, text):
-            yield law, f"comment {comment} on {post}: {found}"
+        row = COMMENTS.get(rows, CommentKey(post, comment))
+        if row is None or (row.author, row.text) != (author, text):
+            yield law, f"comment {comment} on {post}: {row}"
 
 
 def _gone(ledger: Ledger, user: int, post: int) -> bool:
@@ -122,16 +122,16 @@ def _gone(ledger: Ledger, user: int, post: int) -> bool:
 
 def _edges(ledger: Ledger, rows: Reader) -> Broken:
     law = "nothing acknowledged is lost"
-    for (author, viewer), wanted in ledger.follows.items():
-        if wanted is None or ledger.people[author].gone or ledger.people[viewer].gone:
+    for (author, viewer), is_following in ledger.follows.items():
+        if is_following is None or ledger.people[author].gone or ledger.people[viewer].gone:
             continue
-        if FOLLOWERS.has(rows, FollowerKey(author, viewer)) != wanted:
-            yield law, f"follow of {author} by {viewer}: should be {wanted}"
-    for (post, viewer), wanted in ledger.likes.items():
-        if wanted is None or post in ledger.deleted or _gone(ledger, viewer, post):
+        if FOLLOWERS.has(rows, FollowerKey(author, viewer)) != is_following:
+            yield law, f"follow of {author} by {viewer}: should be {is_following}"
+    for (post, viewer), is_following in ledger.likes.items():
+        if is_following is None or post in ledger.deleted or _gone(ledger, viewer, post):
             continue
-        if LIKES.has(rows, LikeKey(post, viewer)) != wanted:
-            yield law, f"like of {post} by {viewer}: should be {wanted}"
+        if LIKES.has(rows, LikeKey(post, viewer)) != is_following:
+            yield law, f"like of {post} by {viewer}: should be {is_following}"
 
 
 # --- messages took effect exactly once ---------------------------------------------------------------------
@@ -154,10 +154,10 @@ def _cases(ledger: Ledger, rows: Reader) -> Broken:
     correctly."""
     law = "exactly once"
     open_items: set[int] = set()
-    found = cases.queue(rows, cases.OPEN, None, CASES_MAX)
-    if len(found) != cases.counts(rows).open:
-        yield law, f"{len(found)} cases are open, and {cases.counts(rows).open} are counted"
-    for case_id, case in found:
+    open_cases = cases.queue(rows, cases.OPEN, None, CASES_MAX)
+    if len(open_cases) != cases.counts(rows).open:
+        yield law, f"{len(open_cases)} cases are open, and {cases.counts(rows).open} are counted"
+    for case_id, case in open_cases:
         if not COUNTS.has(rows, CountsKey(case.account)):
             yield law, f"case {case_id} is about {case.account}, who was deleted"
         open_items |= {item_id for item_id, item in cases.items(rows, case_id) if not item.decision}
@@ -185,24 +185,24 @@ def _feeds(ledger: Ledger, rows: Reader) -> Broken:
             yield law, f"{viewer} follows {sorted(followed)}, by packs {sorted(packed)}"
         places = Merge(rows, timelines, authors).take(FEED_MAX)
         merged = [int.from_bytes(place[8:16], "big") for place in places]
-        wanted = {entry.post for author in followed for _, entry in TIMELINES.scan(rows, author)}
+        expected = {entry.post for author in followed for _, entry in TIMELINES.scan(rows, author)}
         told = {
             post
             for post, author in ledger.posts.items()
             if author in followed and post not in ledger.deleted and _is_published(rows, post)
         }
-        if len(merged) != len(set(merged)) or set(merged) != wanted or not told <= wanted:
+        if len(merged) != len(set(merged)) or set(merged) != expected or not told <= expected:
             yield (
                 law,
-                f"{viewer}: {len(merged)} places, {len(wanted)} in timelines, lacks {sorted(told - wanted)}",
+                f"{viewer}: {len(merged)} places, {len(expected)} in timelines, lacks {sorted(told - expected)}",
             )
         if places != sorted(places):
             yield law, f"{viewer}: out of order"
 
 
 def _is_published(rows: Reader, post: int) -> bool:
-    found = POSTS.get(rows, PostKey(post))
-    return found is not None and found.published > 0 and not found.deleting
+    row = POSTS.get(rows, PostKey(post))
+    return row is not None and row.published > 0 and not row.deleting
 
 
 def _names_agree(rows: Reader, partitions: int) -> Broken:

@@ -37,13 +37,13 @@ def messages(ledger: Ledger, rows: Reader) -> Broken:
 
 def _in_order(rows: Reader, talk: int, conversation: Conversation) -> Broken:
     law = "messages once and in order"
-    found = [(key.message, one) for key, one in MESSAGES_SENT.scan(rows, talk, reverse=True)]
-    if [one.number for _, one in found] != list(range(1, conversation.number + 1)):
-        numbers = [one.number for _, one in found]
+    messages = [(key.message, message) for key, message in MESSAGES_SENT.scan(rows, talk, reverse=True)]
+    if [message.number for _, message in messages] != list(range(1, conversation.number + 1)):
+        numbers = [message.number for _, message in messages]
         yield law, f"conversation {talk} has the messages {numbers}, and counts {conversation.number}"
-    if found and found[-1][0] != conversation.newest:
-        yield law, f"conversation {talk}: the newest message is {found[-1][0]}, not {conversation.newest}"
-    texts = [one.text for _, one in found]
+    if messages and messages[-1][0] != conversation.newest:
+        yield law, f"conversation {talk}: the newest message is {messages[-1][0]}, not {conversation.newest}"
+    texts = [message.text for _, message in messages]
     if len(texts) != len(set(texts)):
         yield law, f"conversation {talk} has a message twice: {texts}"
 
@@ -54,10 +54,12 @@ def _members(ledger: Ledger, rows: Reader, talk: int, conversation: Conversation
         if not MEMBERSHIPS.has(rows, MembershipKey(member.user, talk)):
             yield "exactly once", f"{member.user} has no record of conversation {talk}"
         new = [
-            one for _, one in MESSAGES_SENT.scan(rows, talk) if one.number > max(member.read, member.hidden)
+            message
+            for _, message in MESSAGES_SENT.scan(rows, talk)
+            if message.number > max(member.read, member.hidden)
         ]
-        shown = sum(one.number <= last_shown(conversation, member) for one in new)
-        if shown != unread(conversation, member) or any(one.sender == member.user for one in new):
+        shown = sum(message.number <= last_shown(conversation, member) for message in new)
+        if shown != unread(conversation, member) or any(message.sender == member.user for message in new):
             yield "unread messages", f"{member.user} in {talk}: {member}, {shown} are new"
         if member.read < ledger.read.get((talk, member.user), 0):
             yield "unread messages", f"{member.user} had read more of {talk}: {member}"
@@ -67,6 +69,6 @@ def _acknowledged(ledger: Ledger, rows: Reader) -> Broken:
     for message, (talk, sender, text) in ledger.messages.items():
         if any(ledger.people[user].gone for user in ledger.talks[talk]):
             continue
-        found = MESSAGES_SENT.get(rows, MESSAGES_SENT.key(talk, message))
-        if found is None or (found.sender, found.text) != (sender, text):
-            yield "nothing acknowledged is lost", f"message {message} of {talk}: {found}"
+        row = MESSAGES_SENT.get(rows, MESSAGES_SENT.key(talk, message))
+        if row is None or (row.sender, row.text) != (sender, text):
+            yield "nothing acknowledged is lost", f"message {message} of {talk}: {row}"

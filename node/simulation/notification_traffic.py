@@ -96,7 +96,7 @@ def _push(life: "_Life", user: int) -> "Life":
 
 
 def _device(rows: Reader, user: int) -> Any:
-    devices = [(key.session, one) for key, one in subscriptions_of(rows, user)]
+    devices = [(key.session, subscription) for key, subscription in subscriptions_of(rows, user)]
     sessions = [(key.session, None) for key, _ in SESSIONS.scan(rows, user)]
     return next(iter((*devices, *sessions)), CREDENTIALS.get(rows, CredentialKey(user)))
 
@@ -108,21 +108,21 @@ def check_notifications(ledger: "Ledger", rows: Reader) -> Iterator[tuple[str, s
         if count > 1:
             yield "push messages are sent once", f"{count} nodes claimed device {claim}"
     for user in ledger.people:
-        found = [one for _, one in STORED_NOTIFICATIONS.scan(rows, user)]
+        stored = [notification for _, notification in STORED_NOTIFICATIONS.scan(rows, user)]
         state = READ_STATES.get(rows, ReadStateKey(user))
-        if len(found) != (state.stored if state else 0):
-            yield "notifications are counted", f"{user} has {len(found)}: {state}"
+        if len(stored) != (state.stored if state else 0):
+            yield "notifications are counted", f"{user} has {len(stored)}: {state}"
         if (state.up_to if state else 0) < ledger.notified_up_to.get(user, 0) and COUNTS.has(
             rows, CountsKey(user)
         ):
             yield "what was read stays read", f"{user}: {state}"
-        subjects = [one.subject for one in found if one.subject]
+        subjects = [notification.subject for notification in stored if notification.subject]
         if len(set(subjects)) != len(subjects):
             yield "mentions are notified once", f"{user}: {sorted(subjects)}"
-        if gone := [one for one in subjects if not COMMENT_POSTS.has(rows, CommentPostKey(one))]:
+        if gone := [subject for subject in subjects if not COMMENT_POSTS.has(rows, CommentPostKey(subject))]:
             yield "mentions are notified once", f"{user} is notified of comments {gone}, which are deleted"
         if not COUNTS.has(rows, CountsKey(user)) and (
-            found or next(PUSH_SUBSCRIPTIONS.scan(rows, partition_of(user), user), None)
+            stored or next(PUSH_SUBSCRIPTIONS.scan(rows, partition_of(user), user), None)
         ):
             yield "deleted accounts leave nothing", f"{user} has notifications"
     yield from _lost_mentions(ledger, rows)
@@ -135,5 +135,7 @@ def _lost_mentions(ledger: "Ledger", rows: Reader) -> Iterator[tuple[str, str]]:
             continue
         if post in ledger.deleted or not COMMENT_POSTS.has(rows, CommentPostKey(comment)):
             continue
-        if not any(one.subject == comment for _, one in STORED_NOTIFICATIONS.scan(rows, other)):
+        if not any(
+            notification.subject == comment for _, notification in STORED_NOTIFICATIONS.scan(rows, other)
+        ):
             yield "mentions are notified once", f"{other} is not notified of comment {comment}"

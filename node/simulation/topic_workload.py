@@ -244,10 +244,10 @@ class TopicLife:
         page = yield Read(partition_of(log), partial(_page, log, offset), f"read {log}")
         if page is None:
             return offset  # deleted, or not yet created
-        end, found = page
+        end, records = page
         if end < known_end:
             raise Violation(LOST, f"log {log} ends at {end}, and had records up to {known_end}")
-        return self.ledger.seen(log, offset, found)
+        return self.ledger.seen(log, offset, records)
 
     def _read(self) -> Life:
         """Continue with a partition, or replay it from the beginning."""

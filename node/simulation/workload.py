@@ -308,11 +308,11 @@ class _Life:
             return
         pair = (author, me.user)
         known = self.ledger.follows.get(pair)
-        wanted = not known or self.random.random() < 0.3
-        kind = follows.Follow if wanted else follows.Unfollow
-        self.client.note = self._settles(self.ledger.follows, pair, wanted)
+        is_wanted = not known or self.random.random() < 0.3
+        kind = follows.Follow if is_wanted else follows.Unfollow
+        self.client.note = self._settles(self.ledger.follows, pair, is_wanted)
         yield self.write(
-            "follow" if wanted else "unfollow", partition_of(author), kind(author, me.user), me.user
+            "follow" if is_wanted else "unfollow", partition_of(author), kind(author, me.user), me.user
         )
 
     def _like(self, me: Person) -> Life:
@@ -320,17 +320,19 @@ class _Life:
             return
         post = self.random.choice(list(self.ledger.posts))
         pair = (post, me.user)
-        wanted = not self.ledger.likes.get(pair) or self.random.random() < 0.3
-        kind = likes.Like if wanted else likes.Unlike
-        self.client.note = self._settles(self.ledger.likes, pair, wanted)
-        yield self.write("like" if wanted else "unlike", partition_of(post), kind(me.user, post), me.user)
+        is_wanted = not self.ledger.likes.get(pair) or self.random.random() < 0.3
+        kind = likes.Like if is_wanted else likes.Unlike
+        self.client.note = self._settles(self.ledger.likes, pair, is_wanted)
+        yield self.write("like" if is_wanted else "unlike", partition_of(post), kind(me.user, post), me.user)
 
-    def _settles(self, pairs: dict[tuple[int, int], bool | None], pair: tuple[int, int], wanted: bool) -> Any:
+    def _settles(
+        self, pairs: dict[tuple[int, int], bool | None], pair: tuple[int, int], is_wanted: bool
+    ) -> Any:
         def note(value: Any) -> None:
             if value is UNSETTLED:
                 pairs[pair] = None
             elif isinstance(value, Accepted) and pairs.get(pair, False) is not None:
-                pairs[pair] = wanted
+                pairs[pair] = is_wanted
 
         return note
 

@@ -159,11 +159,11 @@ def _before(
 def addresses_due(rows: Reader, now: int, kept_ms: int = ADDRESSES_KEPT_MS) -> bool:
     """Return whether addresses must be removed."""
     streams = STREAMS.values()
-    return any(next(_old(rows, one, _head(rows, one), now - kept_ms), None) for one in streams)
+    return any(next(_old(rows, stream, _head(rows, stream), now - kept_ms), None) for stream in streams)
 
 
 def has_entries_before(rows: Reader, before_ms: int) -> bool:
-    return any(next(_before(rows, one, before_ms), None) for one in STREAMS.values())
+    return any(next(_before(rows, stream, before_ms), None) for stream in STREAMS.values())
 
 
 def entries(
@@ -171,15 +171,17 @@ def entries(
 ) -> tuple[list[tuple[int, AuditEntry]], int | None]:
     """Pairs (id, entry), newest first, and the id after which the next page continues; None at the end."""
     lists = [_newest(rows, stream, after, limit + 1) for stream in streams]
-    merged = heapq.nlargest(limit + 1, (one for found in lists for one in found), key=lambda one: one[0])
-    more = len(merged) > limit
-    return merged[:limit], merged[limit - 1][0] if more else None
+    merged = heapq.nlargest(
+        limit + 1, (pair for newest in lists for pair in newest), key=lambda pair: pair[0]
+    )
+    has_more = len(merged) > limit
+    return merged[:limit], merged[limit - 1][0] if has_more else None
 
 
 def _newest(rows: Reader, stream: int, after: int | None, count: int) -> list[tuple[int, AuditEntry]]:
     beyond = AuditKey(SITE_PARTITION, stream, min(after, ID_MAX)) if after is not None else None
-    found = AUDIT.scan(rows, SITE_PARTITION, stream, beyond=beyond)
-    return [(key.entry, entry) for key, entry in islice(found, count)]
+    scan = AUDIT.scan(rows, SITE_PARTITION, stream, beyond=beyond)
+    return [(key.entry, entry) for key, entry in islice(scan, count)]
 
 
 class Periods(NamedTuple):

@@ -384,24 +384,24 @@ def keep(apply: Apply, _: int, message: Keep) -> None:
     key = BlobReferenceKey(apply.partition, message.hash, media)
     held = BLOB_REFERENCES.get(apply, key)
     blob = _blob(apply, message.hash)
-    found, referrer = held, media
+    reference, referrer = held, media
     if held is None and message.provisional:
         referrer = message.provisional
-        found = BLOB_REFERENCES.get(apply, BlobReferenceKey(apply.partition, message.hash, referrer))
-    if blob is None or (found is None and apply.level < Level.LAYOUTS):
+        reference = BLOB_REFERENCES.get(apply, BlobReferenceKey(apply.partition, message.hash, referrer))
+    if blob is None or (reference is None and apply.level < Level.LAYOUTS):
         detail = f"blob {message.hash.hex()}: no reference of medium {media}"
         raise Refused("reference_missing", detail)
     references = blob.references
-    if found is None:
-        found, referrer = BlobReference(message.owner, False, True, apply.now), media
+    if reference is None:
+        reference, referrer = BlobReference(message.owner, False, True, apply.now), media
         references += 1
-    if not found.confirmed:
-        UNCONFIRMED_REFERENCES.delete(apply, _unconfirmed(apply, message.hash, referrer, found))
+    if not reference.confirmed:
+        UNCONFIRMED_REFERENCES.delete(apply, _unconfirmed(apply, message.hash, referrer, reference))
     if referrer != media:
         BLOB_REFERENCES.delete(apply, BlobReferenceKey(apply.partition, message.hash, referrer))
-    BLOB_REFERENCES.put(apply, key, BlobReference(message.owner, message.public, True, found.since_ms))
-    if message.public != found.public or references != blob.references:
-        public = blob.public + message.public - found.public
+    BLOB_REFERENCES.put(apply, key, BlobReference(message.owner, message.public, True, reference.since_ms))
+    if message.public != reference.public or references != blob.references:
+        public = blob.public + message.public - reference.public
         after = msgspec.structs.replace(blob, references=references, public=public)
         _put(apply, message.hash, blob, after)
 
@@ -499,46 +499,46 @@ def list_of(rows: Reader, owner: int) -> bytes | None:
     return None
 
 
-def referenced(rows: Reader, partition: int, beyond: bytes, most: int) -> list[tuple[bytes, int]]:
+def referenced(rows: Reader, partition: int, beyond: bytes, limit: int) -> list[tuple[bytes, int]]:
     """Hash and size of referenced files after `beyond`, ordered by hash."""
     after = BlobKey(partition, beyond) if beyond else None
-    found: list[tuple[bytes, int]] = []
+    referenced_blobs: list[tuple[bytes, int]] = []
     for key, blob in BLOBS.scan(rows, partition, beyond=after):
         if blob.references and _listed(rows, partition, key.hash, blob) is None:
-            found.append((key.hash, blob.size))
-            if len(found) == most:
+            referenced_blobs.append((key.hash, blob.size))
+            if len(referenced_blobs) == limit:
                 break
-    return found
+    return referenced_blobs
 
 
 def collectable(
     rows: Reader,
     partition: int,
     now: int,
-    most: int = SWEPT_AT_ONCE_MAX,
+    limit: int = SWEPT_AT_ONCE_MAX,
     *,
     after_ms: int = COLLECT_AFTER_MS,
 ) -> list[bytes]:
     """Hashes of blobs that have been unreferenced for `after_ms`, longest idle first."""
-    found: list[bytes] = []
+    digests: list[bytes] = []
     for key, _ in IDLE_BLOBS.scan(rows, partition):
-        if key.since_ms > now - after_ms or len(found) == most:
+        if key.since_ms > now - after_ms or len(digests) == limit:
             break
-        found.append(key.hash)
-    return found
+        digests.append(key.hash)
+    return digests
 
 
 def expired_reservations(
-    rows: Reader, partition: int, now: int, most: int = SWEPT_AT_ONCE_MAX
+    rows: Reader, partition: int, now: int, limit: int = SWEPT_AT_ONCE_MAX
 ) -> list[tuple[bytes, int]]:
     """Reservations that `ExpireReservations` may remove now."""
-    found: list[tuple[bytes, int]] = []
+    expired: list[tuple[bytes, int]] = []
     for key, held in RESERVATIONS.scan(rows, partition):
         if held.until_ms <= now:
-            found.append((key.hash, key.reservation))
-        if len(found) == most:
+            expired.append((key.hash, key.reservation))
+        if len(expired) == limit:
             break
-    return found
+    return expired
 
 
 def unconfirmed_since(rows: Reader, partition: int) -> int | None:

@@ -48,10 +48,10 @@ def request(apply: Apply, media_id: int, owner: int) -> None:
 def take_request(apply: Apply, media_id: int) -> ToClassify | None:
     """Delete the request for a classification. Returns it."""
     key = ToClassifyKey(apply.partition, media_id)
-    found = TO_CLASSIFY.get(apply, key)
-    if found is not None:
+    request = TO_CLASSIFY.get(apply, key)
+    if request is not None:
         TO_CLASSIFY.delete(apply, key)
-    return found
+    return request
 
 
 def mark(apply: Apply, media_id: int, category: str) -> None:
@@ -60,8 +60,8 @@ def mark(apply: Apply, media_id: int, category: str) -> None:
 
 def mark_of(rows: Reader, media_id: int) -> str:
     """The category of the list that has a medium; empty if there is none, or a moderator has seen it."""
-    found = MARKS.get(rows, MarkKey(media_id))
-    return found.category if found else ""
+    mark = MARKS.get(rows, MarkKey(media_id))
+    return mark.category if mark else ""
 
 
 def unmark(apply: Apply, media_id: int) -> None:
@@ -75,8 +75,8 @@ def forget(apply: Apply, media_id: int) -> None:
     unmark(apply, media_id)
 
 
-def waiting(rows: Reader, partition: int, beyond: int, most: int) -> list[tuple[int, ToClassify]]:
+def waiting(rows: Reader, partition: int, beyond: int, limit: int) -> list[tuple[int, ToClassify]]:
     """Media of a partition that wait, after the medium `beyond` (0: from the first)."""
     after = ToClassifyKey(partition, beyond) if beyond else None
     scan = TO_CLASSIFY.scan(rows, partition, beyond=after)
-    return [(key.media, found) for key, found in islice(scan, most)]
+    return [(key.media, request) for key, request in islice(scan, limit)]

@@ -179,10 +179,10 @@ HERE: Final = Membership(False)
 
 
 # --- what follows from them ----------------------------------------------------------------------------
-def pair_id(one: int, other: int) -> int:
+def pair_id(user: int, other: int) -> int:
     """The id of the conversation between two people, whoever of them begins it, and on whichever node. Its
     rows are in the partition of the older account."""
-    first, second = min(one, other), max(one, other)
+    first, second = min(user, other), max(user, other)
     digest = blake3(first.to_bytes(8, "big") + second.to_bytes(8, "big")).digest(length=8)
     number = int.from_bytes(digest, "big")
     time = _PAIR_TIMES | (number >> 10) % (1 << _PAIR_BITS)
@@ -212,7 +212,7 @@ def require_member(rows: Reader, conversation_id: int, user: int) -> tuple[Conve
 
 def with_member(conversation: Conversation, after: Member) -> Conversation:
     """The conversation with this member changed."""
-    members = tuple([after if one.user == after.user else one for one in conversation.members])
+    members = tuple([after if member.user == after.user else member for member in conversation.members])
     return msgspec.structs.replace(conversation, members=members)
 
 

@@ -54,16 +54,18 @@ class ReleasePieces(msgspec.Struct, array_like=True, frozen=True, tag=230):
 
 def video_files(video: Video) -> list[tuple[str, bytes]]:
     """The name and hash of all files that were made of a video, besides the variants of its poster."""
-    found = _files(video)
-    found += [(f"captions ({one.language})", one.blob) for one in video.captions]
+    files = _files(video)
+    files += [(f"captions ({caption.language})", caption.blob) for caption in video.captions]
     if video.remake is not None:
-        found += [(f"new {name}", blob) for name, blob in _files(video.remake)]
-    return [(name, blob) for name, blob in found if blob]
+        files += [(f"new {name}", blob) for name, blob in _files(video.remake)]
+    return [(name, blob) for name, blob in files if blob]
 
 
 def _files(video: Video | VideoRemake) -> list[tuple[str, bytes]]:
-    found = [("preview", video.preview), ("sound", video.sound), ("mp4", video.plain)]
-    return found + [(f"{one.width}x{one.height}", one.blob) for one in video.renditions]
+    files = [("preview", video.preview), ("sound", video.sound), ("mp4", video.plain)]
+    return files + [
+        (f"{rendition.width}x{rendition.height}", rendition.blob) for rendition in video.renditions
+    ]
 
 
 def video_blobs(media: Media) -> tuple[bytes, ...]:
@@ -114,8 +116,8 @@ def release_pieces(apply: Apply, media_id: int, step: int) -> None:
 
 
 def continue_releasing(apply: Apply, work: ReleasePieces) -> ReleasePieces | None:
-    found = list(islice(VIDEO_PIECES.scan(apply, work.media), PIECES_PER_APPLY))
-    for key, piece in found:
+    pieces = list(islice(VIDEO_PIECES.scan(apply, work.media), PIECES_PER_APPLY))
+    for key, piece in pieces:
         if key.step > work.step:
             return None
         if not apply.has_room(1 + 2 * len(piece.blobs)):
@@ -124,7 +126,7 @@ def continue_releasing(apply: Apply, work: ReleasePieces) -> ReleasePieces | Non
         for blob in piece.blobs:
             if blob:
                 send_drop(apply, blob, work.media)
-    return work if len(found) == PIECES_PER_APPLY else None
+    return work if len(pieces) == PIECES_PER_APPLY else None
 
 
 # --- progress ------------------------------------------------------------------------------------------
@@ -143,9 +145,9 @@ def shown_progress(encoding: Encoding) -> int | None:
 
 def _progress(encoding: Encoding, counted: tuple[VideoStep, ...]) -> int:
     step = encoding.steps[encoding.step]
-    done = sum(one.work for one in encoding.steps[: encoding.step] if one in counted)
+    done = sum(step.work for step in encoding.steps[: encoding.step] if step in counted)
     done += step.work * encoding.recorded // max(1, step.pieces)
-    return min(99, 100 * done // max(1, sum(one.work for one in counted)))
+    return min(99, 100 * done // max(1, sum(step.work for step in counted)))
 
 
 # --- reads ---------------------------------------------------------------------------------------------

@@ -102,8 +102,10 @@ def report(apply: Apply, kind: str, subject: int, author: int, why: Review) -> N
 def reasons(apply: Apply, text: Review | None, media: Iterable[int]) -> list[Review]:
     """Why a moderator must see a post first: because of its texts, or of media that were marked earlier."""
     marks = [mark for media_id in media if (mark := checked_media.mark_of(apply, media_id))]
-    found = [Review(PICTURES, mark, "a photo that was on a list of forbidden ones") for mark in marks[:1]]
-    return [*([text] if text else []), *found]
+    of_pictures = [
+        Review(PICTURES, mark, "a photo that was on a list of forbidden ones") for mark in marks[:1]
+    ]
+    return [*([text] if text else []), *of_pictures]
 
 
 def in_review(post: Post) -> Post:
@@ -123,16 +125,16 @@ def hold_post(apply: Apply, post_id: int, why: Iterable[Review]) -> None:
 
 
 # --- photos and videos ---------------------------------------------------------------------------------
-def processed(apply: Apply, owner: int, media_id: int, medium: Media, found: PictureChecks | None) -> None:
+def processed(apply: Apply, owner: int, media_id: int, medium: Media, checks: PictureChecks | None) -> None:
     """Note the results for a medium that becomes ready, before its posts are published."""
-    if found is None or apply.level < Level.MODERATION:
+    if checks is None or apply.level < Level.MODERATION:
         return
-    if found.classify:
+    if checks.classify:
         checked_media.request(apply, media_id, owner)
-    if not found.category:
+    if not checks.category:
         return
-    checked_media.mark(apply, media_id, found.category)
-    why = Review(PICTURES, found.category, found.text)
+    checked_media.mark(apply, media_id, checks.category)
+    why = Review(PICTURES, checks.category, checks.text)
     if album := media_rows.album_of(medium):  # the guest may not hide the post with it
         guest_photos.hold(apply, album, media_id)
         report(apply, GUEST_PHOTO, media_id, owner, why)

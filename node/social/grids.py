@@ -104,10 +104,10 @@ def places(rows: Reader, author: int, beyond: Place, *, own: bool) -> Iterator[t
     """The author's posts after a place, with their places; unfinished ones only if `own`."""
     started = GRID_STARTS.get(rows, GridStartKey(partition_of(author)))
     before = started.first if started else ID_MAX
-    found = [_listed(rows, author, beyond, own), _published(rows, author, beyond, before)]
+    scans = [_listed(rows, author, beyond, own), _published(rows, author, beyond, before)]
     if own:
-        found.append(_unfinished(rows, author, beyond, before))
-    return merge(*found, reverse=True)
+        scans.append(_unfinished(rows, author, beyond, before))
+    return merge(*scans, reverse=True)
 
 
 def _listed(rows: Reader, author: int, beyond: Place, own: bool) -> Iterator[tuple[Place, int]]:

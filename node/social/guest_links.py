@@ -137,12 +137,12 @@ def links_of(rows: Reader, user: int) -> list[tuple[int, GuestLink]]:
 
 def find_link(rows: Reader, user: int, link: int, now: int) -> GuestLink | None:
     """The link, if guests can use it now."""
-    found = GUEST_LINKS.get(rows, GuestLinkKey(user, link))
-    if found is None or (found.expires_ms and found.expires_ms <= now):
+    row = GUEST_LINKS.get(rows, GuestLinkKey(user, link))
+    if row is None or (row.expires_ms and row.expires_ms <= now):
         return None
-    if found.post:
-        return found if find_post(rows, found.post, GUESTS) is not None else None
-    return found if account_access(rows, user, GUESTS).posts else None
+    if row.post:
+        return row if find_post(rows, row.post, GUESTS) is not None else None
+    return row if account_access(rows, user, GUESTS).posts else None
 
 
 _Functions = dict[type, Callable[..., Any]]

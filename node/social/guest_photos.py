@@ -78,10 +78,10 @@ def accept_guest_photo(apply: Apply, command: AcceptGuestPhoto) -> None:
 
 def remove_guest_photo(apply: Apply, command: RemoveGuestPhoto) -> None:
     if command.as_moderator:
-        found = POSTS.get(apply, PostKey(command.post))
-        if found is None or found.deleting:
+        row = POSTS.get(apply, PostKey(command.post))
+        if row is None or row.deleting:
             raise Refused("not_found", f"there is no post {command.post}")
-        post = found
+        post = row
     else:
         post = require_own_post(apply, command.post, command.user)
     key = GuestPhotoKey(command.post, command.media)
@@ -114,12 +114,12 @@ def decide(apply: Apply, author: int, media_id: int, actions: tuple[str, ...]) -
 
 def end_photos(apply: Apply, post: int, author: int) -> bool:
     """Delete photos of a deleted post, as many as one apply may; True when there was none."""
-    found = [key for key, _ in islice(GUEST_PHOTOS.scan(apply, post), media.MEDIA_PER_PIECE)]
-    for key in found:
+    keys = [key for key, _ in islice(GUEST_PHOTOS.scan(apply, post), media.MEDIA_PER_PIECE)]
+    for key in keys:
         if not media.has_room(apply):
             break
         _delete(apply, author, key)
-    return not found
+    return not keys
 
 
 def _delete(apply: Apply, author: int, key: GuestPhotoKey) -> None:

@@ -49,12 +49,12 @@ class Hashtag(msgspec.Struct, frozen=True):
 
 
 def hashtags(caption: str) -> tuple[str, ...]:
-    found: dict[str, None] = {}
+    names: dict[str, None] = {}
     for tag in find_hashtags(caption):
-        found[tag.name] = None
-        if len(found) == HASHTAGS_MAX:
+        names[tag.name] = None
+        if len(names) == HASHTAGS_MAX:
             break
-    return tuple(found)
+    return tuple(names)
 
 
 def find_hashtags(caption: str) -> Iterator[Hashtag]:

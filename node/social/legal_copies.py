@@ -98,7 +98,7 @@ def keep_profile(apply: Apply, user: int, account: User, why: str) -> None:
     """Copy how a profile is from now on, or how it was before its deletion, if it is held."""
     for held in _holds(apply, user):
         copy = copy_of_profile(apply, user, account, why, apply.now)
-        media = {one.blob: account.avatar.media for one in copy.files} if account.avatar else {}
+        media = {file.blob: account.avatar.media for file in copy.files} if account.avatar else {}
         _keep(apply, held, copy, media, is_newer=held.since_ms < apply.now)
 
 
@@ -106,7 +106,7 @@ def keep_guest_photo(apply: Apply, post: int, author: int, media_id: int, name: 
     """Copy a guest's photo before it is deleted, if its post or the author of the post is held."""
     for held in _holds(apply, post, author):
         copy = copy_of_guest_photo(apply, post, author, media_id, name, DELETED, apply.now)
-        media = {one.blob: media_id for one in copy.files}
+        media = {file.blob: media_id for file in copy.files}
         _keep(apply, held, copy, media, is_newer=time_of(media_id) > held.since_ms, owner=author)
 
 
@@ -118,7 +118,7 @@ def keep_medium(apply: Apply, owner: int, media_id: int, medium: Media, album: i
         copy = Kept(
             "medium", media_id, album, owner, "", "", "", files, medium.created_ms, DELETED, apply.now
         )
-        media = {one.blob: media_id for one in files}
+        media = {file.blob: media_id for file in files}
         _keep(apply, held, copy, media, is_newer=time_of(media_id) > held.since_ms)
 
 
@@ -129,7 +129,9 @@ def has_held(apply: Apply) -> bool:
 
 # --- copies --------------------------------------------------------------------------------------------
 def copy_of_post(post_id: int, post: Post, why: str, at_ms: int) -> Kept:
-    files = tuple(KeptFile(one.original, one.type, one.alt) for one in post.media if one.original)
+    files = tuple(
+        KeptFile(medium.original, medium.type, medium.alt) for medium in post.media if medium.original
+    )
     return Kept(
         "post", post_id, 0, post.author, "", post.location, post.caption, files, post.created_ms, why, at_ms
     )
@@ -166,8 +168,8 @@ def _file_of(rows: Reader, owner: int, media_id: int) -> tuple[KeptFile, ...]:
 
 
 def _holds(apply: Apply, *subjects: int) -> list[Held]:
-    found = (HELD.get(apply, HeldKey(apply.partition, subject)) for subject in subjects if subject)
-    return list(dict.fromkeys(held for held in found if held is not None))
+    candidates = (HELD.get(apply, HeldKey(apply.partition, subject)) for subject in subjects if subject)
+    return list(dict.fromkeys(held for held in candidates if held is not None))
 
 
 def _keep(
@@ -206,7 +208,7 @@ def content_held(apply: Apply, _: int, message: ContentHeld) -> None:
         account = USERS.get(apply, USERS.key(message.subject))
         if account is not None and account.state != "deleted":
             copy = copy_of_profile(apply, message.subject, account, SINCE, apply.now)
-            media = {one.blob: account.avatar.media for one in copy.files} if account.avatar else {}
+            media = {file.blob: account.avatar.media for file in copy.files} if account.avatar else {}
             _keep(apply, held, copy, media, is_newer=False)
 
 

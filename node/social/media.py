@@ -93,10 +93,10 @@ class TellBlobs(msgspec.Struct, array_like=True, frozen=True, tag=121):
     provisional: int  # as in `Keep`
 
 
-def check_text(name: str, text: str, most: int) -> None:
-    """Raises Refused `invalid_field` for a text over `most` characters (code points) or with a NUL."""
-    if len(text) > most:
-        raise Refused("invalid_field", f"{name}: {len(text)} characters, at most {most}")
+def check_text(name: str, text: str, limit: int) -> None:
+    """Raises Refused `invalid_field` for a text over `limit` characters (code points) or with a NUL."""
+    if len(text) > limit:
+        raise Refused("invalid_field", f"{name}: {len(text)} characters, at most {limit}")
     if "\0" in text:
         raise Refused("invalid_field", f"{name}: has a NUL character")
 
@@ -132,7 +132,7 @@ def embedded(media_id: int, media: Media, alt: str) -> PostMedia:
 def shown_more(media: Media) -> ShownMore:
     """What a post's row embeds of the medium besides `embedded`."""
     more = media.more or NO_MORE
-    derived = tuple(one for one in more.derived if one.name != ORIGINAL)
+    derived = tuple(file for file in more.derived if file.name != ORIGINAL)
     video = more.video
     if video is not None and video.remake is not None:  # nobody sees unfinished files
         video = replace(video, remake=None)
@@ -144,17 +144,17 @@ def blob_visibility(media: Media) -> dict[bytes, bool]:
 
     Variants of a small image may have the same bytes: one blob, public if any of its uses is.
     """
-    found = {media.original: False} if media.original else {}
+    is_public = {media.original: False} if media.original else {}
     for number, pair in enumerate(media.variants):
         public = media.shown or (media.avatar_public and number == 0)
         for blob in (pair.webp, pair.jpeg):
-            found[blob] = public or found.get(blob, False)
+            is_public[blob] = public or is_public.get(blob, False)
     for name, blob in derived_blobs(media).items():
         public = media.shown and name != ORIGINAL  # a download needs a signed URL
-        found[blob] = public or found.get(blob, False)
+        is_public[blob] = public or is_public.get(blob, False)
     for blob in video_blobs(media):
-        found[blob] = media.shown or found.get(blob, False)
-    return found
+        is_public[blob] = media.shown or is_public.get(blob, False)
+    return is_public
 
 
 def is_photo(media: Media) -> bool:
@@ -178,7 +178,7 @@ def is_apart(media: Media) -> bool:
 
 def derived_blobs(media: Media) -> dict[str, bytes]:
     """The files that were made from the original later, by name."""
-    return {one.name: one.blob for one in media.more.derived} if media.more else {}
+    return {file.name: file.blob for file in media.more.derived} if media.more else {}
 
 
 def focus_of(media: Media) -> tuple[int, int]:
@@ -197,7 +197,7 @@ def with_caption_size(apply: Apply, media: Media, language: str, size: int) -> M
     if apply.level < Level.STRICT:
         return media
     sizes = {**dict((media.more or NO_MORE).caption_sizes), language: size}
-    return with_more(media, caption_sizes=tuple(sorted(one for one in sizes.items() if one[1])))
+    return with_more(media, caption_sizes=tuple(sorted(pair for pair in sizes.items() if pair[1])))
 
 
 def caption_bytes(media: Media | None) -> int:
@@ -373,9 +373,9 @@ def set_visibility(apply: Apply, owner: int) -> None:
 def continue_visibility(apply: Apply, work: SetVisibility) -> SetVisibility | None:
     user = USERS.get(apply, UserKey(work.owner))
     beyond = MediaKey(work.owner, work.beyond) if work.beyond else None
-    found = list(islice(MEDIA.scan(apply, work.owner, beyond=beyond), MEDIA_PER_PIECE))
+    piece = list(islice(MEDIA.scan(apply, work.owner, beyond=beyond), MEDIA_PER_PIECE))
     done = work.beyond
-    for key, media in found:
+    for key, media in piece:
         if not has_room(apply):
             return SetVisibility(work.owner, done)
         shown = has_public_posts(user) and is_in_public_post(apply, media)
@@ -383,21 +383,21 @@ def continue_visibility(apply: Apply, work: SetVisibility) -> SetVisibility | No
         if after != media:
             put(apply, work.owner, key.media, media, after)
         done = key.media
-    return SetVisibility(work.owner, done) if len(found) == MEDIA_PER_PIECE else None
+    return SetVisibility(work.owner, done) if len(piece) == MEDIA_PER_PIECE else None
 
 
 # --- the end of an account -----------------------------------------------------------------------------
-def delete_media_piece(apply: Apply, owner: int, most: int) -> bool:
-    """Delete up to `most` (and MEDIA_PER_PIECE) media of a deleted account, after its posts; True when none
+def delete_media_piece(apply: Apply, owner: int, limit: int) -> bool:
+    """Delete up to `limit` (and MEDIA_PER_PIECE) media of a deleted account, after its posts; True when none
     is left."""
-    most = min(most, MEDIA_PER_PIECE)
-    found = list(islice(MEDIA.scan(apply, owner), most))
-    for key, media in found:
+    limit = min(limit, MEDIA_PER_PIECE)
+    piece = list(islice(MEDIA.scan(apply, owner), limit))
+    for key, media in piece:
         if not has_room(apply):
             return False
         legal_copies.keep_medium(apply, owner, key.media, media, album_of(media))
         delete_medium(apply, owner, key.media, media)
-    return len(found) < most
+    return len(piece) < limit
 
 
 def signed_until(now_ms: int) -> int:

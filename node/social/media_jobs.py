@@ -278,7 +278,7 @@ def jobs_due(
     rows: Reader,
     partition: int,
     now: int,
-    most: int,
+    limit: int,
     *,
     passing: Callable[[int], bool] = lambda media: False,
     beyond: JobDueKey | None = None,
@@ -287,12 +287,12 @@ def jobs_due(
     are `passing`, and everything up to `beyond`."""
     keys: list[JobKey] = []
     for key, _ in JOBS_DUE.scan(rows, partition, beyond=beyond):
-        if key.due_ms > now or len(keys) == most:
+        if key.due_ms > now or len(keys) == limit:
             break
         if not passing(key.media):
             keys.append(JobKey(key.media))
-    found = JOBS.get_many(rows, keys)
-    return [DueJob(key.media, found[key]) for key in keys]
+    jobs = JOBS.get_many(rows, keys)
+    return [DueJob(key.media, jobs[key]) for key in keys]
 
 
 def next_due_ms(rows: Reader, partition: int, after_ms: int | None = None) -> int | None:
@@ -307,11 +307,11 @@ def failed_job(rows: Reader, partition: int, media_id: int) -> FailedJob | None:
     return FAILED_JOBS.get(rows, FailedJobKey(partition, media_id))
 
 
-def failed_jobs(rows: Reader, partition: int, beyond: int, most: int) -> list[tuple[int, FailedJob]]:
+def failed_jobs(rows: Reader, partition: int, beyond: int, limit: int) -> list[tuple[int, FailedJob]]:
     """Dead letters of a partition ordered by medium id, after the id `beyond` (0: from the first)."""
     after = FailedJobKey(partition, beyond) if beyond else None
     scan = FAILED_JOBS.scan(rows, partition, beyond=after)
-    return [(key.media, letter) for _, (key, letter) in zip(range(most), scan, strict=False)]
+    return [(key.media, letter) for _, (key, letter) in zip(range(limit), scan, strict=False)]
 
 
 _Functions = dict[type, Callable[..., Any]]

@@ -72,7 +72,7 @@ _NOBODY: Final = PostMentions((), ())
 def set_mentions(apply: Apply, post_id: int, people: tuple[int, ...]) -> None:
     """Store whom a new caption mentions."""
     before = POST_MENTIONS.get(apply, PostMentionsKey(post_id)) or _NOBODY
-    new = [one for one in dict.fromkeys(people[:MENTIONS_MAX]) if one not in before.notified]
+    new = [person for person in dict.fromkeys(people[:MENTIONS_MAX]) if person not in before.notified]
     _put(
         apply,
         post_id,
@@ -83,25 +83,29 @@ def set_mentions(apply: Apply, post_id: int, people: tuple[int, ...]) -> None:
 
 def notify_mentioned(apply: Apply, post_id: int, author: int) -> None:
     """Notify those who wait and may see the post now."""
-    found = POST_MENTIONS.get(apply, PostMentionsKey(post_id)) if apply.level >= Level.CONVERSATIONS else None
-    if found is None or not found.waiting:
+    mentioned = (
+        POST_MENTIONS.get(apply, PostMentionsKey(post_id)) if apply.level >= Level.CONVERSATIONS else None
+    )
+    if mentioned is None or not mentioned.waiting:
         return
-    seen = tuple(one for one in found.waiting if one != author and _sees(apply, post_id, one))
+    seen = tuple(person for person in mentioned.waiting if person != author and _sees(apply, post_id, person))
     for person in seen:
         stored_notifications.notify(apply, person, "mention", by=author, post=post_id)
-    waiting = tuple(one for one in found.waiting if one not in seen)
-    _put(apply, post_id, found, PostMentions(waiting, found.notified + seen))
+    waiting = tuple(person for person in mentioned.waiting if person not in seen)
+    _put(apply, post_id, mentioned, PostMentions(waiting, mentioned.notified + seen))
 
 
 def forget_post(apply: Apply, post_id: int) -> bool:
     """Withdraw the notifications about a post that is deleted. Returns False if this apply has no room."""
-    found = POST_MENTIONS.get(apply, PostMentionsKey(post_id)) if apply.level >= Level.CONVERSATIONS else None
-    if found is None:
+    mentioned = (
+        POST_MENTIONS.get(apply, PostMentionsKey(post_id)) if apply.level >= Level.CONVERSATIONS else None
+    )
+    if mentioned is None:
         return True
     if not apply.has_room(ROWS_PER_POST):
         return False
     POST_MENTIONS.delete(apply, PostMentionsKey(post_id))
-    for person in found.notified:
+    for person in mentioned.notified:
         stored_notifications.withdraw(apply, person, post_id)
     return True
 
@@ -169,12 +173,12 @@ def forget_comment(apply: Apply, post_id: int, post_author: int, comment_id: int
 
 def _people(links: CommentLinks, post_author: int, author: int) -> list[int]:
     """Without the author of the post, whose notifications contain all comments."""
-    found = dict.fromkeys((links.answered, *links.mentions))
-    return [person for person in found if person not in (0, post_author, author)]
+    people = dict.fromkeys((links.answered, *links.mentions))
+    return [person for person in people if person not in (0, post_author, author)]
 
 
 # --- reads ---------------------------------------------------------------------------------------------
 def first_comments(rows: Reader, post_id: int, comments: list[int]) -> dict[int, int]:
     """Maps each of these comments that is a reply to the comment below which it is shown."""
-    found = COMMENT_LINKS.get_many(rows, [CommentLinksKey(post_id, comment) for comment in comments])
-    return {key.comment: links.first for key, links in found.items() if links.first}
+    by_key = COMMENT_LINKS.get_many(rows, [CommentLinksKey(post_id, comment) for comment in comments])
+    return {key.comment: links.first for key, links in by_key.items() if links.first}

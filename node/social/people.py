@@ -127,10 +127,10 @@ def check_session(rows: Reader, user: int, session: int, now: int) -> Signed | N
     """The user of the session or API key, or None if it ended or the account is not active. Two rows in one
     read for a session."""
     keys = session_keys(user, session)
-    found = rows.get_many(keys)
-    if len(found) != 2:
+    values = rows.get_many(keys)
+    if len(values) != 2:
         return check_api_key(rows, user, session)
-    return read_session(found, keys, user, session, now)[0]
+    return read_session(values, keys, user, session, now)[0]
 
 
 def session_keys(user: int, session: int) -> tuple[bytes, bytes]:
@@ -139,11 +139,11 @@ def session_keys(user: int, session: int) -> tuple[bytes, bytes]:
 
 
 def read_session(
-    found: Mapping[bytes, bytes], keys: tuple[bytes, bytes], user: int, session: int, now: int
+    values: Mapping[bytes, bytes], keys: tuple[bytes, bytes], user: int, session: int, now: int
 ) -> tuple[Signed | None, int]:
     """The session in these two rows, and when it expires; None if it has, or if the account is not active."""
-    held = SESSIONS.codec.decode(keys[0], found[keys[0]])
-    account = USERS.codec.decode(keys[1], found[keys[1]])
+    held = SESSIONS.codec.decode(keys[0], values[keys[0]])
+    account = USERS.codec.decode(keys[1], values[keys[1]])
     if held.expires_ms <= now or account.state != "active":
         return None, 0
     accepted = account.more.accepted_terms if account.more else 0
@@ -151,12 +151,12 @@ def read_session(
 
 
 def check_api_key(rows: Reader, user: int, key: int) -> Signed | None:
-    found, account = API_KEYS.get(rows, ApiKeyKey(user, key)), USERS.get(rows, UserKey(user))
-    if found is None or account is None or account.state != "active":
+    api_key, account = API_KEYS.get(rows, ApiKeyKey(user, key)), USERS.get(rows, UserKey(user))
+    if api_key is None or account is None or account.state != "active":
         return None
     # It never counts as a recent sign-in, which admins and changes of the sign-in need.
     accepted = account.more.accepted_terms if account.more else 0
-    return Signed(user, key, account.role, 0, accepted, found.scope)
+    return Signed(user, key, account.role, 0, accepted, api_key.scope)
 
 
 def user_named(rows: Reader, partition: int, username: str) -> int | None:
@@ -204,8 +204,8 @@ def user_views(
     """Users who are visible to the viewer, in the given order; five or six bulk reads. `lists`: without
     limited accounts, unless the viewer follows them."""
     users = list(users)
-    found = USERS.get_many(rows, [UserKey(user) for user in users])  # any order: shard by shard
-    accounts = {key.user: account for key, account in found.items()}
+    by_key = USERS.get_many(rows, [UserKey(user) for user in users])  # any order: shard by shard
+    accounts = {key.user: account for key, account in by_key.items()}
     shown = listed(rows, accounts, viewer) if lists else accounts.keys()
     alive = [user for user in users if user in shown and accounts[user].state == "active"]
     blocked: set[int] = set()
@@ -290,7 +290,7 @@ def _view(
 
 def short_users(rows: Reader, users: Iterable[int], avatar_url: AvatarUrl) -> dict[int, ShortUser]:
     """The active ones among the users, by id. The caller checks blocks."""
-    found = USERS.get_many(rows, [UserKey(user) for user in users])
+    accounts = USERS.get_many(rows, [UserKey(user) for user in users])
     return {
         key.user: ShortUser(
             str(key.user),
@@ -298,7 +298,7 @@ def short_users(rows: Reader, users: Iterable[int], avatar_url: AvatarUrl) -> di
             account.display_name,
             avatar_url(key.user, account.avatar) if account.avatar else None,
         )
-        for key, account in found.items()
+        for key, account in accounts.items()
         if account.state == "active"
     }
 
@@ -315,5 +315,5 @@ def is_suspended(rows: Reader, user: int) -> bool:
 
 def usernames(rows: Reader, users: set[int]) -> dict[int, str]:
     """The names of these accounts, without deleted ones."""
-    found = USERS.get_many(rows, [UserKey(user) for user in sorted(users)])
-    return {key.user: account.username for key, account in found.items() if account.username}
+    accounts = USERS.get_many(rows, [UserKey(user) for user in sorted(users)])
+    return {key.user: account.username for key, account in accounts.items() if account.username}

@@ -24,7 +24,7 @@ def exact_size(size: str, width: int, height: int) -> str:
     longest = max(width, height)
     if size == THUMBNAIL or EDGES[size] <= longest:
         return size
-    return next((one for one in _SCALED if EDGES[one] >= longest), size)
+    return next((scaled for scaled in _SCALED if EDGES[scaled] >= longest), size)
 
 
 def has_size(size: str, width: int, height: int) -> bool:
@@ -34,15 +34,19 @@ def has_size(size: str, width: int, height: int) -> bool:
 
 def files_of(variants: Iterable[VariantPair], derived: Iterable[DerivedBlob]) -> dict[str, bytes]:
     """The existing files of a photo, by name."""
-    found = {one.name: one.blob for one in derived}
+    files = {file.name: file.blob for file in derived}
     for size, pair in zip(VARIANTS, variants, strict=False):
-        found[f"{size}.webp"], found[f"{size}.jpeg"] = pair.webp, pair.jpeg
-    return found
+        files[f"{size}.webp"], files[f"{size}.jpeg"] = pair.webp, pair.jpeg
+    return files
 
 
 def next_best(size: str, form: str, files: Mapping[str, bytes]) -> str:
     """The name of the file that is shown while `size` in this format does not exist: of the largest size up
     to it, in the same format if possible. All browsers that know AVIF know WebP too."""
-    sizes = [size] if size == THUMBNAIL else [one for one in reversed(_SCALED) if EDGES[one] <= EDGES[size]]
+    sizes = (
+        [size]
+        if size == THUMBNAIL
+        else [scaled for scaled in reversed(_SCALED) if EDGES[scaled] <= EDGES[size]]
+    )
     forms = ("jpeg",) if form == "jpeg" else dict.fromkeys((form, "webp"))
-    return next(name for one in sizes for kind in forms if (name := f"{one}.{kind}") in files)
+    return next(name for candidate in sizes for kind in forms if (name := f"{candidate}.{kind}") in files)

@@ -213,7 +213,7 @@ def _with_media(post: Post, entries: tuple[PostMedia, ...], album: Album) -> Pos
     """The post with these media, whose present rows are in `album`."""
     more = post.more or NO_POST_MORE
     media = tuple(_shown_of(album[entry.media][1], more.shows) for entry in entries)
-    more = replace(more, media=media if any(one != _NOTHING for one in media) else ())
+    more = replace(more, media=media if any(shown != _NOTHING for shown in media) else ())
     return replace(post, media=entries, more=None if more == NO_POST_MORE else more)
 
 
@@ -308,7 +308,7 @@ def change_audience(apply: Apply, post_id: int, before: Post, after: Post) -> No
         announce(apply, AudienceNarrowed(after.author, post_id, old))
 
 
-def _count(apply: Apply, post: Post, more: int) -> None:
+def _count(apply: Apply, post: Post, change: int) -> None:
     """Count a published post that was imported, or that not everyone may see."""
     names = [_COUNTED[audience_of(post)]] if audience_of(post) else []
     if is_imported(post):
@@ -317,7 +317,7 @@ def _count(apply: Apply, post: Post, more: int) -> None:
     if counts is None:  # without counts the account is being deleted
         return
     numbers = counts.more or NO_COUNTS_MORE
-    numbers = replace(numbers, **{name: getattr(numbers, name) + more for name in names})
+    numbers = replace(numbers, **{name: getattr(numbers, name) + change for name in names})
     after = replace(counts, more=None if numbers == NO_COUNTS_MORE else numbers)
     COUNTS.put(apply, CountsKey(post.author), after)
 

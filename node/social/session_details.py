@@ -40,8 +40,8 @@ def change(apply: Apply, user: int, session: int, **fields: Any) -> None:
     """Change the details of a session, unless it has ended."""
     if not SESSIONS.has(apply, SessionKey(user, session)):
         return
-    found = msgspec.structs.replace(read(apply, user, session), **fields)
-    SESSION_DETAILS.put(apply, SessionDetailsKey(user, session), found)
+    details = msgspec.structs.replace(read(apply, user, session), **fields)
+    SESSION_DETAILS.put(apply, SessionDetailsKey(user, session), details)
 
 
 def clear(apply: Apply, user: int, session: int) -> None:

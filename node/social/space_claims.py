@@ -42,10 +42,10 @@ def release(apply: Apply, user: int, blobs: Iterable[bytes]) -> None:
             SPACE_CLAIMS.delete(apply, SpaceClaimKey(user, blob))
 
 
-def delete_claims_piece(apply: Apply, user: int, most: int) -> bool:
-    """Delete up to `most` claims of a deleted account. Returns whether there were none, so that this apply
+def delete_claims_piece(apply: Apply, user: int, limit: int) -> bool:
+    """Delete up to `limit` claims of a deleted account. Returns whether there were none, so that this apply
     has room for something else."""
-    keys = [key for key, _ in islice(SPACE_CLAIMS.scan(apply, user), most)]
+    keys = [key for key, _ in islice(SPACE_CLAIMS.scan(apply, user), limit)]
     for key in keys:
         SPACE_CLAIMS.delete(apply, key)
     return not keys

@@ -120,7 +120,7 @@ def notified(apply: Apply, _: int, message: Notify) -> None:
         edge = FOLLOWING.get(apply, FollowingKey(user, by))
         if edge is None or not edge.granted:
             return
-        _delete_where(apply, user, lambda one: one.kind == ACCEPTED and one.by == by)
+        _delete_where(apply, user, lambda stored: stored.kind == ACCEPTED and stored.by == by)
     state = READ_STATES.get(apply, ReadStateKey(user)) or ReadState()
     deleted = _delete_oldest(apply, user, state.stored)
     place = apply.mint()
@@ -132,12 +132,12 @@ def notified(apply: Apply, _: int, message: Notify) -> None:
 
 
 def withdrawn(apply: Apply, _: int, message: Withdraw) -> None:
-    _delete_where(apply, message.user, lambda one: message.subject in (one.subject, one.post))
+    _delete_where(apply, message.user, lambda stored: message.subject in (stored.subject, stored.post))
 
 
 def forget_accepted(apply: Apply, viewer: int, author: int) -> None:
     """The viewer no longer follows the author."""
-    _delete_where(apply, viewer, lambda one: one.kind == ACCEPTED and one.by == author)
+    _delete_where(apply, viewer, lambda stored: stored.kind == ACCEPTED and stored.by == author)
 
 
 def clear(apply: Apply, user: int) -> None:
@@ -151,27 +151,27 @@ def _delete_where(apply: Apply, user: int, is_meant: Callable[[StoredNotificatio
     state = READ_STATES.get(apply, ReadStateKey(user))
     if state is None or not state.stored:
         return
-    found = [key for key, one in STORED_NOTIFICATIONS.scan(apply, user) if is_meant(one)]
-    for key in found:
+    keys = [key for key, stored in STORED_NOTIFICATIONS.scan(apply, user) if is_meant(stored)]
+    for key in keys:
         STORED_NOTIFICATIONS.delete(apply, key)
-    if found:
-        state = msgspec.structs.replace(state, stored=state.stored - len(found))
+    if keys:
+        state = msgspec.structs.replace(state, stored=state.stored - len(keys))
         READ_STATES.put(apply, ReadStateKey(user), state)
 
 
 def _delete_oldest(apply: Apply, user: int, stored: int) -> int:
     """Make room for one more, and return how many were deleted."""
     too_many = stored + 1 - STORED_MAX
-    found: list[StoredNotificationKey] = []
+    keys: list[StoredNotificationKey] = []
     if stored:
         for key, _ in STORED_NOTIFICATIONS.scan(apply, user, reverse=True):
             is_old = time_of(key.notification) < apply.now - LIFE_MS
-            if len(found) == DELETED_AT_ONCE or not (is_old or len(found) < too_many):
+            if len(keys) == DELETED_AT_ONCE or not (is_old or len(keys) < too_many):
                 break
-            found.append(key)
-    for key in found:
+            keys.append(key)
+    for key in keys:
         STORED_NOTIFICATIONS.delete(apply, key)
-    return len(found)
+    return len(keys)
 
 
 _Functions = dict[type, Callable[..., Any]]

@@ -190,7 +190,7 @@ def release(apply: Apply, story_id: int, post: Post) -> None:
     if story.highlights:
         for key, highlight in list(HIGHLIGHTS.scan(apply, post.author)):
             if story_id in highlight.stories:
-                rest = tuple(one for one in highlight.stories if one != story_id)
+                rest = tuple(story for story in highlight.stories if story != story_id)
                 put_highlight(apply, key, with_stories(highlight, rest))
     forget_viewers(apply, story_id, post.author)
     for entry in post.media:
@@ -234,11 +234,11 @@ def note_report(apply: Apply, post_id: int) -> None:
 
 # --- work ----------------------------------------------------------------------------------------------
 def forget_views(apply: Apply, work: ForgetViews) -> ForgetViews | None:
-    found = list(islice(STORY_VIEWERS.scan(apply, work.story), VIEWS_PER_PIECE))
-    for key, end in found:
+    piece = list(islice(STORY_VIEWERS.scan(apply, work.story), VIEWS_PER_PIECE))
+    for key, end in piece:
         STORY_VIEWERS.delete(apply, key)
         STORY_VIEWS.delete(apply, StoryViewKey(work.story, end.user))
-    if len(found) == VIEWS_PER_PIECE:
+    if len(piece) == VIEWS_PER_PIECE:
         return work
     if STORY_COUNTS.has(apply, StoryCountKey(work.story)):
         STORY_COUNTS.delete(apply, StoryCountKey(work.story))
@@ -262,14 +262,17 @@ def stories_of(rows: Reader, author: int) -> list[int]:
 
 def highlights_of(rows: Reader, author: int) -> list[tuple[int, Highlight]]:
     """Pairs (id, highlight) in the author's order, whoever may see their stories."""
-    found = [(key.highlight, one) for key, one in HIGHLIGHTS.scan(rows, author)]
-    return sorted(found, key=lambda one: (one[1].place, one[0]))
+    highlights = [(key.highlight, highlight) for key, highlight in HIGHLIGHTS.scan(rows, author)]
+    return sorted(highlights, key=lambda pair: (pair[1].place, pair[0]))
 
 
 def all_stories(rows: Reader, author: int) -> Iterator[int]:
     """Ids of the published stories that exist: running ones, and those that highlights keep."""
     yield from dict.fromkeys(
-        [*stories_of(rows, author), *(id for _, one in highlights_of(rows, author) for id in one.stories)]
+        [
+            *stories_of(rows, author),
+            *(id for _, highlight in highlights_of(rows, author) for id in highlight.stories),
+        ]
     )
 
 

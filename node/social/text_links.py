@@ -73,18 +73,18 @@ class Address(msgspec.Struct, frozen=True):
 def find_links(text: str) -> Iterator[Mention | Address]:
     """The mentions and addresses in the order of the text."""
     position, last_end = 0, -1
-    while found := _TOKEN.search(text, position):
-        position = found.end()
-        start = found.start()
-        if start and not _may_begin(text, start, last_end, is_address=bool(found[1])):
+    while match := _TOKEN.search(text, position):
+        position = match.end()
+        start = match.start()
+        if start and not _may_begin(text, start, last_end, is_address=bool(match[1])):
             continue
-        if found[1]:
-            if (address := _address(start, found[1])) is not None:
+        if match[1]:
+            if (address := _address(start, match[1])) is not None:
                 position = last_end = address.end
                 yield address
-        elif len(found[2]) <= USERNAME_MAX and not _AFTER_MENTION.match(text, position):
+        elif len(match[2]) <= USERNAME_MAX and not _AFTER_MENTION.match(text, position):
             last_end = position
-            yield Mention(start, position, found[2])
+            yield Mention(start, position, match[2])
 
 
 def _may_begin(text: str, start: int, last_end: int, *, is_address: bool) -> bool:
@@ -118,9 +118,9 @@ def _address(start: int, run: str) -> Address | None:
         return None
     origin = parts[1].lower() + name + host[2]
     shown = typed if _is_plain(host[1]) else origin + parts[3]
-    most = max(SHOWN_MAX - 1, len(shown) - len(parts[3]))
-    if len(shown) > most + 1:
-        shown = shown[:most] + "…"
+    limit = max(SHOWN_MAX - 1, len(shown) - len(parts[3]))
+    if len(shown) > limit + 1:
+        shown = shown[:limit] + "…"
     return Address(start, start + len(typed), origin + parts[3], shown)
 
 

@@ -86,11 +86,11 @@ UNIX_EPOCH_MS: Final = 719_162 * DAY_MS  # 1970-01-01, counted from 0001-01-01
 
 def date_ms(date: str) -> int:
     """The beginning of the date, in the order of grids. Raises Refused `invalid_field`."""
-    found = _DATE.fullmatch(date)
-    if found:
-        year, month, day = int(found[1]), int(found[2] or 1), int(found[3] or 1)
+    match = _DATE.fullmatch(date)
+    if match:
+        year, month, day = int(match[1]), int(match[2] or 1), int(match[3] or 1)
         try:
-            moment = datetime(year, month, day, int(found[4] or 0), int(found[5] or 0))
+            moment = datetime(year, month, day, int(match[4] or 0), int(match[5] or 0))
         except ValueError:
             pass
         else:
