@@ -129,5 +129,5 @@ def _legend(height: int, rows: list[Row]) -> Iterator[str]:
     )
 
 
-def _short(text: str, most: int) -> str:
-    return text if len(text) <= most else text[: most - 1].rstrip() + "…"
+def _short(text: str, length_max: int) -> str:
+    return text if len(text) <= length_max else text[: length_max - 1].rstrip() + "…"

@@ -36,12 +36,13 @@ def compare(
     rounds, seconds = run.size((5, 2.0), quick=(3, 1.5))
     name, other_node = other
     results: list[tuple[Round, Round]] = []
-    for one in (other_node, node):
-        run_load(Load(one.port, requests(0), connections, WARM_S)).require()
+    for contender in (other_node, node):
+        run_load(Load(contender.port, requests(0), connections, WARM_S)).require()
     for number in range(1, rounds + 1):
         sent = requests(number)
         first, second = (
-            _measure(one, Load(one.port, sent, connections, seconds)) for one in (other_node, node)
+            _measure(contender, Load(contender.port, sent, connections, seconds))
+            for contender in (other_node, node)
         )
         results.append((first, second))
     ratio = statistics.median(second.rate / first.rate for first, second in results)
@@ -59,6 +60,6 @@ def _measure(node: CliNode, load: Load) -> Round:
 
 
 def _describe(rounds: Sequence[Round]) -> str:
-    rate = statistics.median(one.rate for one in rounds)
-    cpu_us = statistics.median(one.cpu_us for one in rounds)
+    rate = statistics.median(measured.rate for measured in rounds)
+    cpu_us = statistics.median(measured.cpu_us for measured in rounds)
     return f"{rate:,.0f}/s, {cpu_us:,.0f} µs of CPU"

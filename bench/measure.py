@@ -54,11 +54,11 @@ def cpu_seconds(pids: Iterable[int]) -> float:
 
 def with_children(pid: int) -> list[int]:
     """Return the ids of a process and its child processes, which any of its threads may have started."""
-    found = [pid]
+    pids = [pid]
     for thread in Path(f"/proc/{pid}/task").iterdir():
         with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # threads end when they are idle
-            found += [int(child) for child in (thread / "children").read_text().split()]
-    return found
+            pids += [int(child) for child in (thread / "children").read_text().split()]
+    return pids
 
 
 def resident_bytes(pid: int, excluded: Path) -> int:

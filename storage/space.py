@@ -120,23 +120,23 @@ def mib(count: int) -> str:
 
 def limits_of(used_bytes: int, disk: DiskSpace, free_bytes: int, limits: SpaceLimits) -> list[Limit]:
     """Return the limits of a node's data and its disk, of which `free_bytes` count as free."""
-    found = []
+    in_force = []
     if limits.quota_bytes is not None:
         quota = limits.quota_bytes
         evidence = f"{mib(used_bytes)} used of a quota of {mib(quota)}"
-        found.append(
+        in_force.append(
             Limit("storage.quota_bytes", quota - used_bytes, quota, int(quota * WARN_SHARE), evidence)
         )
     if reserve := limits.reserve_bytes:
         evidence = f"{mib(free_bytes)} free on the disk, of which {mib(reserve)} are kept in reserve"
         # On a large disk a share of it; on a small one as much again as the reserve.
         warn_below = max(reserve, min(int(disk.total_bytes * WARN_SHARE), 16 * reserve))
-        found.append(Limit("storage.reserve_bytes", free_bytes - reserve, reserve, warn_below, evidence))
+        in_force.append(Limit("storage.reserve_bytes", free_bytes - reserve, reserve, warn_below, evidence))
     if disk.total_inodes:
         kept = min(INODES_KEPT, disk.total_inodes // 10)
         evidence = f"{disk.free_inodes} inodes free on the disk, of which {kept} are kept in reserve"
-        found.append(Limit(INODES, disk.free_inodes - kept, kept, 10 * kept, evidence))
-    return found
+        in_force.append(Limit(INODES, disk.free_inodes - kept, kept, 10 * kept, evidence))
+    return in_force
 
 
 def measure(path: Path) -> DiskSpace:

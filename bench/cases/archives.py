@@ -122,8 +122,8 @@ class _Person:
     """Somebody at a terminal."""
 
     def __init__(self, port: int, home: Path) -> None:
-        found = {"HELIOGRAPH_URL": f"http://127.0.0.1:{port}", "HELIOGRAPH_HOME": str(home)}
-        self._environment = {**os.environ, **found, "PYTHONPATH": str(ROOT)}
+        variables = {"HELIOGRAPH_URL": f"http://127.0.0.1:{port}", "HELIOGRAPH_HOME": str(home)}
+        self._environment = {**os.environ, **variables, "PYTHONPATH": str(ROOT)}
 
     def type(self, *words: str, stdin: str = "", node: int | None = None) -> _Done:
         """Run a command. `node`: the process whose CPU time counts, too. Raises RuntimeError."""

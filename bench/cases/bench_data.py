@@ -310,8 +310,8 @@ class DataGenerator:
         followers = self._followers()
         chosen: set[tuple[int, int]] = set()
         posts = self.manifest.posts
-        wanted = self._scale.likes_each * len(self.manifest.members)
-        while len(chosen) < wanted:
+        like_count = self._scale.likes_each * len(self.manifest.members)
+        while len(chosen) < like_count:
             post = self._random.choice(posts)
             if post.author in followers:
                 chosen.add((post.post, self._random.choice(followers[post.author])))
@@ -330,11 +330,11 @@ class DataGenerator:
             )
 
     def _followers(self) -> dict[int, list[int]]:
-        found: dict[int, list[int]] = {}
+        by_author: dict[int, list[int]] = {}
         for viewer, authors in self.manifest.following.items():
             for author in authors:
-                found.setdefault(author, []).append(viewer)
-        return found
+                by_author.setdefault(author, []).append(viewer)
+        return by_author
 
 
 def blob_hashes(name: str) -> list[bytes]:

@@ -68,24 +68,24 @@ def rows_of(benchmark: str, folder: Path, people: int, kills: bool = True) -> li
         if kills:
             time.sleep(KILL_AFTER_S)
             _kill_leader(cluster, partition_of(int(event["id"])))
-        found = rush_load.result(crowd)
+        outcome = rush_load.result(crowd)
         alive = [node for node in cluster.nodes if node.process.process.poll() is None]
         cpu_s = sum(cpu_seconds([node.pid]) - before[node.pid] for node in alive)
         replay = _replay(alive[0].port, tokens[0], path)
     if replay.problems:
         raise RuntimeError(f"the log has problems: {replay.problems[:3]}")
-    sold = found.statuses.get(201, 0)
+    sold = outcome.statuses.get(201, 0)
     if sold != len(replay.taken):
         raise RuntimeError(f"{sold} people got a seat, but {len(replay.taken)} seats are taken")
     cpu = f"{1000 * cpu_s / people:.2f} ms of CPU each on the others"
-    details = f"{found.retries:,} retries; {cpu}; answers: {found.statuses}"
+    details = f"{outcome.retries:,} retries; {cpu}; answers: {outcome.statuses}"
     what = f"{people:,} requests for {SEATS} seats while one of {NODES} nodes is killed"
     order = f"{replay.requests:,} requests in the log, {replay.late} arrived after their turn"
     return [
         Row(benchmark, f"{what}: all answered", "s",
-            found.seconds, at_most(10), details),
-        Row(benchmark, "… p99", "s", percentile(found.latencies, 99), at_most(2),
-            f"p50 {percentile(found.latencies, 50) * 1000:.0f} ms, maximum {max(found.latencies):.1f} s"),
+            outcome.seconds, at_most(10), details),
+        Row(benchmark, "… p99", "s", percentile(outcome.latencies, 99), at_most(2),
+            f"p50 {percentile(outcome.latencies, 50) * 1000:.0f} ms, maximum {max(outcome.latencies):.1f} s"),
         Row(benchmark, "… seats sold, none twice, in the order of the tokens", "", len(replay.taken),
             at_least(SEATS), order),
     ]  # fmt: skip
@@ -109,8 +109,8 @@ def _kill_leader(cluster: Cluster, partition: int) -> None:
 def _call(port: int, token: str, path: str, body: dict[str, Any] | None = None) -> Any:
     headers = {"Authorization": f"Bearer {token}", "Content-Type": "application/json"}
     data = None if body is None else msgspec.json.encode(body)
-    asked = urllib.request.Request(f"http://127.0.0.1:{port}{path}", data, headers)
-    with urllib.request.urlopen(asked) as answer:
+    request = urllib.request.Request(f"http://127.0.0.1:{port}{path}", data, headers)
+    with urllib.request.urlopen(request) as answer:
         return msgspec.json.decode(answer.read())
 
 
@@ -118,8 +118,8 @@ def _replay(port: int, token: str, path: str) -> Replay:
     replay, cursor = Replay(), ""
     while True:
         page = _call(port, token, f"{path}/log{cursor}")
-        for one in page["rounds"]:
-            replay.add(one["number"], one["arrived"], outcomes_of(one["entries"]))
+        for logged in page["rounds"]:
+            replay.add(logged["number"], logged["arrived"], outcomes_of(logged["entries"]))
         if page["next_cursor"] is None:
             return replay
         cursor = f"?cursor={page['next_cursor']}"

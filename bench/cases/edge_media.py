@@ -56,11 +56,11 @@ def _serving(run: Run, folder: Path) -> Row:
             size = len(download(edge.port, path))
             rates: list[list[float]] = [[], []]
             for _ in range(rounds):
-                for found, node in zip(rates, (owner, edge), strict=True):
+                for measured, node in zip(rates, (owner, edge), strict=True):
                     load = Load(node.port, [request("GET", path)], CONNECTIONS, seconds)
-                    found.append(run_load(load).require().rate)
+                    measured.append(run_load(load).require().rate)
     ratio = statistics.median(cached / stored for stored, cached in zip(*rates, strict=True))
-    stored, cached = (statistics.median(found) for found in rates)
+    stored, cached = (statistics.median(measured) for measured in rates)
     return Row(
         run.benchmark,
         f"a cached variant of {size / 1000:.0f} KB from an edge node, relative to its owner, one core",
@@ -91,14 +91,14 @@ def _hit_rate(run: Run, folder: Path) -> Row:
             staged = cache.stage(len(contents[rank]))
             staged.write(contents[rank])
             cache.store(staged, digests[rank], 1)
-    found, best = hits / (reads - reads // 2), _best_hit_rate(contents, limit)
+    hit_rate, best = hits / (reads - reads // 2), _best_hit_rate(contents, limit)
     return Row(
         run.benchmark,
         "hit rate with a cache of 10 % of the bytes, relative to the best possible one",
         "%",
-        100 * found / best,
+        100 * hit_rate / best,
         at_least(95),
-        f"{100 * found:.1f} and {100 * best:.1f} % of {reads - reads // 2:,} reads of {files:,} files",
+        f"{100 * hit_rate:.1f} and {100 * best:.1f} % of {reads - reads // 2:,} reads of {files:,} files",
     )
 
 

@@ -57,15 +57,15 @@ def _kill(cluster: Cluster, victim: ClusterNode, tokens: list[str]) -> dict[str,
     with Readers(others, tokens) as readers:
         time.sleep(BEFORE_S)
         victim.process.kill()
-        found = [node.process.receive() for node in others]
+        reports = [node.process.receive() for node in others]
     if readers.errors:
         raise RuntimeError(f"{len(readers.errors)} reads failed: {readers.errors[0]}")
     return {
-        "pauses": [pause for one in found for pause in one["pauses"]],
-        "writes": sum(one["writes"] for one in found),
-        "refused": sum(one["refused"] for one in found),
-        "reads": [one.seconds for one in readers.responses],
-        "stale": sum(one.stale for one in readers.responses),
+        "pauses": [pause for report in reports for pause in report["pauses"]],
+        "writes": sum(report["writes"] for report in reports),
+        "refused": sum(report["refused"] for report in reports),
+        "reads": [response.seconds for response in readers.responses],
+        "stale": sum(response.stale for response in readers.responses),
     }
 
 

@@ -55,7 +55,9 @@ def measure(run: Run) -> list[Row]:
             return cpu_seconds([node.pid])
 
         def pair_cpu_s() -> float:
-            return cpu_seconds([pair.pid, *(pid for one in databases for pid in with_children(one.pid))])
+            return cpu_seconds(
+                [pair.pid, *(pid for database in databases for pid in with_children(database.pid))]
+            )
 
         measurements = [
             lambda: _round(_load(node.port, PAGE, tokens, seconds), node_cpu_s),
@@ -142,7 +144,7 @@ def _load(port: int, path: str, tokens: list[str], seconds: float) -> Load:
 
 
 def _medians(results: list[Round]) -> Round:
-    columns = zip(*(msgspec.structs.astuple(one) for one in results), strict=True)
+    columns = zip(*(msgspec.structs.astuple(result) for result in results), strict=True)
     return Round(*(statistics.median(column) for column in columns))
 
 

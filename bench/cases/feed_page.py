@@ -56,8 +56,8 @@ def measure(run: Run) -> list[Row]:
 
 
 def _row(run: Run, what: str, results: list[list[Round]], column: int) -> Row:
-    share = statistics.median(one[column].rate / one[0].rate for one in results)
-    page, json = (_describe([one[which] for one in results]) for which in (column, 0))
+    share = statistics.median(pair[column].rate / pair[0].rate for pair in results)
+    page, json = (_describe([pair[which] for pair in results]) for which in (column, 0))
     return Row(run.benchmark, what, "%", share * 100, at_least(50), f"{page}; JSON {json}")
 
 

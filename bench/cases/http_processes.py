@@ -31,8 +31,8 @@ def measure(run: Run, manifest: Manifest) -> Row:
     requests = [request("GET", PAGE, [("authorization", f"Bearer {token}")]) for token in tokens]
     with (
         copied_data(run) as copy,
-        cli_node.running(cli_node.ROOT, data, flags=[f"{SETTING}=1"]) as one,
+        cli_node.running(cli_node.ROOT, data, flags=[f"{SETTING}=1"]) as single,
         cli_node.running(cli_node.ROOT, copy, flags=[f"{SETTING}=2"]) as two,
     ):
         what = "feed over HTTP, two processes on all cores"
-        return compare(run, what, ("one process", one), two, lambda _: requests, CONNECTIONS)
+        return compare(run, what, ("one process", single), two, lambda _: requests, CONNECTIONS)

@@ -133,7 +133,7 @@ def _produce(site: Site, records: int) -> None:
 
 def _post(site: Site, records: int) -> None:
     values = [msgspec.json.decode(_value(number)) for number in range(PER_REQUEST)]
-    body = msgspec.json.encode({"records": [{"key": str(i), "value": one} for i, one in enumerate(values)]})
+    body = msgspec.json.encode({"records": [{"key": str(i), "value": text} for i, text in enumerate(values)]})
 
     def write(requests: int) -> None:
         with site.http() as client:
@@ -152,18 +152,18 @@ def _consume(site: Site, records: int) -> None:
     settings = {"group.id": f"bench-{next(_groups)}", "auto.offset.reset": "earliest"}
     consumer = Consumer({**site.kafka, **settings})
     consumer.subscribe(["kafka"])
-    found, deadline = 0, perf_counter() + WAIT_S
-    while found < records:
-        found += len(consumer.consume(10_000, 1.0))
+    received, deadline = 0, perf_counter() + WAIT_S
+    while received < records:
+        received += len(consumer.consume(10_000, 1.0))
         if perf_counter() > deadline:
-            raise RuntimeError(f"only {found} of {records} records arrived")
+            raise RuntimeError(f"only {received} of {records} records arrived")
     consumer.close()
 
 
 def _get(site: Site, records: int) -> None:
-    found, place = 0, "first"
+    received, place = 0, "first"
     with site.http() as client:
-        while found < records:
+        while received < records:
             page = client.get("/v1/topics/http/records", params={"from": place, "limit": 1000}).json()
-            found += len(page["records"])
+            received += len(page["records"])
             place = page["next"]

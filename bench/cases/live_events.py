@@ -78,14 +78,14 @@ def _idle_rows(run: Run, data: Path, manifest: Manifest) -> list[Row]:
         load.run(reads).require()
         alone, memory = _cost_of_a_page(node.pid, reads), resident_bytes(node.pid, data)
         with _open_streams(node.port, tokens, STREAMS) as streams:
-            together, more = _cost_of_a_page(node.pid, reads), resident_bytes(node.pid, data)
+            together, memory_after = _cost_of_a_page(node.pid, reads), resident_bytes(node.pid, data)
             ended = sum(_has_ended(stream) for stream in streams)
     if ended:
         raise RuntimeError(f"{ended} of {STREAMS} streams ended")
     what = f"{STREAMS:,} idle event streams while {READERS:,} clients read"
     return [
-        Row(run.benchmark, f"{what}: memory of each", "KB", (more - memory) / STREAMS / 1000, at_most(20),
-            f"the node: {more / 1e6:.0f} MB, without them {memory / 1e6:.0f} MB"),
+        Row(run.benchmark, f"{what}: memory of each", "KB", (memory_after - memory) / STREAMS / 1000, at_most(20),
+            f"the node: {memory_after / 1e6:.0f} MB, without them {memory / 1e6:.0f} MB"),
         Row(run.benchmark, "… processor time per feed page, compared with that without streams", "×",
             together / alone, at_most(1.2), f"{together * 1e6:.0f} and {alone * 1e6:.0f} µs"),
     ]  # fmt: skip
@@ -152,12 +152,12 @@ def _latency_rows(run: Run, folder: Path) -> list[Row]:
         reading = [_start_reading(node.port, tokens, seconds + 4) for node in cluster.nodes]
         time.sleep(2)
         listeners = [token_of[author.user] for author in authors]
-        found = trio.run(_measure_likes, cluster.nodes[0].port, cluster.nodes[-1].port, listeners, likes)
-        pages = sum(msgspec.msgpack.decode(_result(one), type=load.LoadResult).rate for one in reading)
+        latencies = trio.run(_measure_likes, cluster.nodes[0].port, cluster.nodes[-1].port, listeners, likes)
+        pages = sum(msgspec.msgpack.decode(_result(reader), type=load.LoadResult).rate for reader in reading)
     return [
         Row(run.benchmark, "a like on one node → event in a stream on another, p99", "ms",
-            percentile(found, 99) * 1000, at_most(500),
-            f"p50 {percentile(found, 50) * 1000:.0f} ms; {LIKES_PER_S} likes/s and {pages:,.0f} feed pages/s "
+            percentile(latencies, 99) * 1000, at_most(500),
+            f"p50 {percentile(latencies, 50) * 1000:.0f} ms; {LIKES_PER_S} likes/s and {pages:,.0f} feed pages/s "
             f"on {NODES} nodes; includes the request"),
     ]  # fmt: skip
 
@@ -197,8 +197,8 @@ async def _measure_likes(
             waiting += data
             *blocks, waiting = waiting.split(b"\n\n")
             for block in blocks:
-                _, found, content = block.partition(EVENT)
-                if found:
+                _, separator, content = block.partition(EVENT)
+                if separator:
                     event = msgspec.json.decode(content, type=LikeEvent)
                     took.append(time.perf_counter() - sent[event.post_id, str(event.user["id"])])
         raise RuntimeError("a stream ended")

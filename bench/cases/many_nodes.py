@@ -84,13 +84,13 @@ def _relay_cost(run: Run, folder: Path) -> Row:
     seconds, rounds = run.size((5.0, 5), quick=(2.0, 3))
     costs: dict[int, list[float]] = {0: [], LEARNERS: []}
     for number in range(rounds):
-        for learners, found in costs.items():
+        for learners, measured in costs.items():
             with minimal_cluster(folder / f"{learners}-{number}", VOTERS, PARTITIONS, learners) as processes:
                 voters = processes[:VOTERS]
                 _voters_cost(voters, WARM_S)
-                found.append(_voters_cost(voters, seconds))
+                measured.append(_voters_cost(voters, seconds))
             shutil.rmtree(folder / f"{learners}-{number}")
-    without, with_learners = (percentile(found, 50) for found in costs.values())
+    without, with_learners = (percentile(measured, 50) for measured in costs.values())
     return Row(
         run.benchmark, "CPU time that one more node adds to a command, over all other nodes", "µs",
         max(0.0, with_learners - without) / LEARNERS * 1e6, at_most(30),
@@ -99,9 +99,9 @@ def _relay_cost(run: Run, folder: Path) -> Row:
 
 
 def _voters_cost(voters: list[Any], seconds: float) -> float:
-    found = call_all(voters, "run_load", concurrency=CONCURRENCY // VOTERS, seconds=seconds)
-    commands = sum(len(one["latencies"]) for one in found)
-    return float(sum(one["cpu"] for one in found)) / max(1, commands)
+    reports = call_all(voters, "run_load", concurrency=CONCURRENCY // VOTERS, seconds=seconds)
+    commands = sum(len(report["latencies"]) for report in reports)
+    return float(sum(report["cpu"] for report in reports)) / max(1, commands)
 
 
 # --- six complete nodes ------------------------------------------------------------------------------
@@ -138,8 +138,10 @@ def _visible(run: Run, cluster: Cluster) -> Row:
         node.process.receive()
     cluster.wait_until_replicated()
     arrivals = call_all([node.process for node in cluster.nodes], "arrivals")
-    posts = set.intersection(*(set(one) for one in arrivals))
-    delays = [max(one[post] for one in arrivals) - min(one[post] for one in arrivals) for post in posts]
+    posts = set.intersection(*(set(times) for times in arrivals))
+    delays = [
+        max(times[post] for times in arrivals) - min(times[post] for times in arrivals) for post in posts
+    ]
     details = f"{len(posts):,} posts; median {percentile(delays, 50):.0f} ms"
     return Row(run.benchmark, "post visible on all six nodes after the first one, p99 under load", "ms",
                percentile(delays, 99), at_most(500), details)  # fmt: skip
@@ -153,7 +155,9 @@ def _stored(run: Run, cluster: Cluster) -> Row:
     cluster.has_layout = True
     deadline = time.monotonic() + MOVED_TIMEOUT_S
     while True:
-        stored = [one["bytes"] for one in call_all([n.process for n in cluster.nodes], "stored_photographs")]
+        stored = [
+            stock["bytes"] for stock in call_all([n.process for n in cluster.nodes], "stored_photographs")
+        ]
         total = sum(stored) / COPIES
         if max(stored) < 0.75 * total or time.monotonic() > deadline:
             break
@@ -171,9 +175,9 @@ def _detected(run: Run, cluster: Cluster) -> Row:
     began = time.time()
     victim.process.process.send_signal(19)  # SIGSTOP
     try:
-        found = [node.process.receive() - began for node in others]
+        delays = [node.process.receive() - began for node in others]
     finally:
         victim.process.process.send_signal(18)  # SIGCONT
     cluster.wait_until_healthy()
-    return Row(run.benchmark, "failure of a node known on all others", "s", max(found), at_most(1),
+    return Row(run.benchmark, "failure of a node known on all others", "s", max(delays), at_most(1),
                "suspended with its links open")  # fmt: skip

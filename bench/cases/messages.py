@@ -86,12 +86,12 @@ async def _sign_up(services: Node, number: int, members: dict[int, Member]) -> N
 
 async def _open(services: Node, members: dict[int, Member], number: int, talks: dict[int, int]) -> None:
     """Let a person write to the next one, who answers."""
-    one, other = members[number].user, members[(number + 1) % PEOPLE].user
-    command = OpenConversation(one, other, 0)
-    done = await services.database.do(partition_of(one), command, int, delivered_to=ALL_DESTINATIONS)
-    for sender in (one, other):
+    first, other = members[number].user, members[(number + 1) % PEOPLE].user
+    command = OpenConversation(first, other, 0)
+    done = await services.database.do(partition_of(first), command, int, delivered_to=ALL_DESTINATIONS)
+    for sender in (first, other):
         await services.database.do(partition_of(done.result), SendMessage(sender, done.result, TEXT), Sent)
-    talks[one] = done.result
+    talks[first] = done.result
 
 
 async def _send(services: Node, talks: dict[int, int], seconds: float) -> tuple[float, list[float]]:
@@ -119,11 +119,11 @@ def _over_http(run: Run, data: Path, members: dict[int, Member], talks: dict[int
     requests = [
         request(
             "POST",
-            f"/v1/conversations/{talks[one.user]}/messages",
+            f"/v1/conversations/{talks[person.user]}/messages",
             [("authorization", f"Bearer {token}"), ("content-type", "application/json")],
             body,
         )
-        for one, token in zip(people, single_node.tokens(data, people), strict=True)
+        for person, token in zip(people, single_node.tokens(data, people), strict=True)
     ]
     with single_node.running(data, SERVER_CORE) as server:
         result = run_load(Load(server.port, requests, CONNECTIONS, run.size(10, quick=3)))

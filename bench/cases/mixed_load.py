@@ -85,8 +85,8 @@ def _rows(run: Run, highest: Mixed, half: Mixed) -> list[Row]:
         details = (
             f"p50 {timing.p50_ms:.0f} ms, maximum {timing.worst_ms:.0f} ms, {timing.count:,} requests{failed}"
         )
-        wanted = None if kind in WITHOUT_GOAL else goal
-        rows.append(Row(run.benchmark, f"mixed load {at}: {name}", "ms", timing.p99_ms, wanted, details))
+        own_goal = None if kind in WITHOUT_GOAL else goal
+        rows.append(Row(run.benchmark, f"mixed load {at}: {name}", "ms", timing.p99_ms, own_goal, details))
     return rows
 
 

@@ -83,7 +83,7 @@ def _remove_spam(run: Run, site: _Site, reader: str, moderator: AdminClient) -> 
     posts = _parallel(lambda number: site.post(spammer, number), range(POSTS))
     _wait(lambda: len(_feed(site, reader)) == POSTS)
     _parallel(lambda post: _report(site, reader, post), posts)
-    _wait(lambda: (found := _cases(moderator)) and found[0]["items"] == POSTS)
+    _wait(lambda: (queue := _cases(moderator)) and queue[0]["items"] == POSTS)
     [case] = _cases(moderator)
     began = time.perf_counter()
     decision = {"actions": ["remove", "suspend"], "reason": "spam"}

@@ -42,8 +42,8 @@ def measure(run: Run) -> list[Row]:
 def _move(nodes: list[Process], count: int, size: int) -> float:
     """Store blobs on the first node, and let the second one fetch them. Returns blobs per second."""
     for start in range(0, count, STORED_AT_ONCE):
-        found = nodes[0].call("store", count=min(STORED_AT_ONCE, count - start), size=size)
-        call_all(nodes, "refer", blobs=found)
+        stored = nodes[0].call("store", count=min(STORED_AT_ONCE, count - start), size=size)
+        call_all(nodes, "refer", blobs=stored)
     moved = nodes[1].call("repair")
     if moved["missing"] or moved["fetched"] != count:
         raise RuntimeError(f"not all of {count} blobs were moved: {moved}")

@@ -80,7 +80,7 @@ def make_requests(url: str) -> tuple[bytes, bytes]:
             client.post("/v1/users", json={"username": name, "password": "correct horse battery"}).json()
             for name in ("author", "reader")
         ]
-        author, reader = ({"Authorization": f"Bearer {one['access_token']}"} for one in people)
+        author, reader = ({"Authorization": f"Bearer {person['access_token']}"} for person in people)
         client.post("/v1/follows", json={"followed_id": people[0]["user"]["id"]}, headers=reader)
         for number in range(POSTS):
             out = BytesIO()

@@ -72,18 +72,18 @@ def _until_visible(run: Run, photo: bytes, naive_ms: float) -> Row:
 
 def _sign_up(http: httpx.Client, name: str) -> tuple[str, dict[str, str]]:
     """Return the user's id, and the headers that sign requests in."""
-    made = http.post("/v1/users", json={"username": name, "password": PASSWORD}).raise_for_status().json()
-    return made["user"]["id"], {"Authorization": f"Bearer {made['access_token']}"}
+    account = http.post("/v1/users", json={"username": name, "password": PASSWORD}).raise_for_status().json()
+    return account["user"]["id"], {"Authorization": f"Bearer {account['access_token']}"}
 
 
 def _post(http: httpx.Client, photo: bytes, author: dict[str, str], follower: dict[str, str]) -> float:
     """Post a photo. Returns the seconds until it is in the follower's feed."""
     began = time.perf_counter()
     files = {"photo": ("photo.jpg", photo, "image/jpeg")}
-    made = http.post("/v1/photos", files=files, headers=author).raise_for_status().json()
+    created = http.post("/v1/photos", files=files, headers=author).raise_for_status().json()
     while True:
         posts = http.get("/v1/feed?limit=1", headers=follower).raise_for_status().json()["posts"]
-        if posts and posts[0]["id"] == made["photo_id"]:
+        if posts and posts[0]["id"] == created["photo_id"]:
             return time.perf_counter() - began
         time.sleep(POLL_INTERVAL_S)
 

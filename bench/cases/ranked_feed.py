@@ -51,7 +51,7 @@ async def _measure(run: Run) -> list[Row]:
             trending = _trending(engine, [post.post for post in manifest.posts[-POPULAR:]])
             times = _times(engine, readers, trending, run.size(PAGES, quick=PAGES // 10))
     follows = len(manifest.following[readers[0]])
-    newest, first, following = ([1000 * one for one in column] for column in zip(*times, strict=True))
+    newest, first, following = ([1000 * seconds for seconds in column] for column in zip(*times, strict=True))
     details = f"newest first: {_describe(newest)}; first ranked page: {_describe(first)}"
     note = f"{len(readers)} readers in turn, in one process, from the rows to JSON"
     return [
@@ -81,7 +81,7 @@ def _times(
     feeds = Feeds(settings, renderer, shards=2, hot=HotRows(settings.rows_bytes))
     engine.on_rows(feeds.hot.changed)
     ranked = RankedFeed(feeds, trending)
-    found = []
+    rounds = []
     for number in range(pages):
         reader = readers[number % len(readers)]
         with engine.snapshot() as rows:
@@ -90,8 +90,8 @@ def _times(
             following, _ = _timed(partial(ranked.page, rows, reader, after, PAGE, now_ms()))
         if page.count != PAGE:
             raise RuntimeError(f"the page of reader {reader} has {page.count} posts")
-        found.append((newest, first, following))
-    return found
+        rounds.append((newest, first, following))
+    return rounds
 
 
 def _timed(work: Callable[[], tuple[object, ...]]) -> tuple[float, tuple[object, ...]]:

@@ -31,15 +31,15 @@ def rows_of(benchmark: str, cluster: Cluster, tokens: list[str], blobs: int) -> 
         progress = _poll_progress(cluster, target)
         seconds = time.monotonic() - began
     cluster.wait_until_healthy()
-    row_rate = _rate([(at, one["state_bytes"]) for at, one in progress])
-    blob_rate = _rate([(at, one["blob_bytes"]) for at, one in progress])
+    row_rate = _rate([(at, state["state_bytes"]) for at, state in progress])
+    blob_rate = _rate([(at, state["blob_bytes"]) for at, state in progress])
     size = progress[-1][1]
     feeds = during.p99() / before.p99()
     details = (
         f"{size['state_bytes'] / 1e6:.0f} MB, {size['states']} partitions, from the first to the last byte; "
         f"{seconds:.1f} s from the start of the node until it had all rows and blobs"
     )
-    slowest = percentile([one.seconds for one in during.responses], 100)
+    slowest = percentile([response.seconds for response in during.responses], 100)
     what = "replacing a lost node: rows"
     return [
         Row(benchmark, what, "MB/s", row_rate, at_least(20), details)
@@ -60,8 +60,8 @@ def _poll_progress(cluster: Cluster, target: dict[str, Any]) -> list[tuple[float
     deadline = time.monotonic() + REBUILD_TIMEOUT_S
     while time.monotonic() < deadline:
         progress.append((time.monotonic(), cluster.nodes[-1].call("progress")))
-        found = progress[-1][1]
-        if found["ready"] and found["blobs"] >= target["blobs"]:
+        latest = progress[-1][1]
+        if latest["ready"] and latest["blobs"] >= target["blobs"]:
             return progress
         time.sleep(POLL_INTERVAL_S)
     raise RuntimeError(

@@ -74,18 +74,18 @@ def measure_load(processes: list[Process], concurrency: int, seconds: float) -> 
     ]
     for process, share in zip(processes, shares, strict=True):
         process.send("run_load", concurrency=share, seconds=seconds)
-    found: list[dict[str, Any]] = [process.receive() for process in processes]
-    latencies = sorted(one for result in found for one in result["latencies"])
+    reports: list[dict[str, Any]] = [process.receive() for process in processes]
+    latencies = sorted(latency for result in reports for latency in result["latencies"])
     return Load(
         rate=len(latencies) / seconds,
         latencies=latencies,
-        loop_delays=sorted(one for result in found for one in result["loop_delays"]),
-        failed=sum(result["failed"] for result in found),
-        cpu_s=sum(result["cpu"] for result in found) / max(1, len(latencies)),
+        loop_delays=sorted(delay for result in reports for delay in result["loop_delays"]),
+        failed=sum(result["failed"] for result in reports),
+        cpu_s=sum(result["cpu"] for result in reports) / max(1, len(latencies)),
     )
 
 
 def median(loads: Iterable[Load]) -> Load:
     """Return the round with the median rate."""
-    found = sorted(loads, key=lambda load: load.rate)
-    return found[len(found) // 2]
+    by_rate = sorted(loads, key=lambda load: load.rate)
+    return by_rate[len(by_rate) // 2]

@@ -57,13 +57,13 @@ def compare(benchmark: str, folder: Path, size: int) -> list[Row]:
             before = resident_bytes(node.pid, data)
             with PeakMemory(node.pid, data) as peak:
                 upload = TusUpload(node.port, token, content, PARALLEL, INTERRUPTIONS)
-                found = tus_load.run(upload)
-            _check_stored(node.port, token, found.media_id, content)
+                result = tus_load.run(upload)
+            _check_stored(node.port, token, result.media_id, content)
     finally:
         shutil.rmtree(folder)
-    rate = size / found.seconds
+    rate = size / result.seconds
     details = f"{rate / 1e6:.0f} MB/s; minimal loop {minimal / 1e6:.0f} MB/s; "
-    details += f"{found.repeated_bytes / 1e6:.0f} MB sent again after {INTERRUPTIONS} interruptions"
+    details += f"{result.repeated_bytes / 1e6:.0f} MB sent again after {INTERRUPTIONS} interruptions"
     what = f"{size / GIB:.2g} GB through tus in {PARALLEL} parallel parts"
     memory = f"{before / 1e6:.0f} MB before; without mapped data files"
     return [
@@ -91,8 +91,8 @@ def _video(path: Path, size: int) -> bytes:
 
 def _sign_up(port: int) -> str:
     account = {"username": "ada", "password": PASSWORD}
-    made = call(port, "POST", "/v1/users", body=msgspec.json.encode(account))
-    return str(made["access_token"])
+    signed_up = call(port, "POST", "/v1/users", body=msgspec.json.encode(account))
+    return str(signed_up["access_token"])
 
 
 def _check_stored(port: int, token: str, media_id: str, content: Content) -> None:

@@ -52,10 +52,10 @@ def vocabulary() -> list[str]:
         syllables = [chosen.choice(CONSONANTS) + chosen.choice("aeiou") for _ in range(chosen.randint(1, 5))]
         word = "".join(syllables)
         words["#" + word if chosen.random() < 0.05 else word] = None
-    found = list(words)
+    entries = list(words)
     for number, phrase in enumerate(PHRASES):
-        found.insert(20 + 3 * number, phrase)
-    return found
+        entries.insert(20 + 3 * number, phrase)
+    return entries
 
 
 def measure(run: Run) -> list[Row]:
@@ -82,7 +82,7 @@ async def _measure(
                 await _built(services)
             build_s = time.perf_counter() - began
             times = await _search(services, manifest, words, weights)
-            found = [await _new_post(services, manifest, number) for number in range(NEW_POSTS)]
+            delays = [await _new_post(services, manifest, number) for number in range(NEW_POSTS)]
             size = services.get(DiscoveryIndex).statistics().bytes
     posts = len(manifest.posts)
     note = (
@@ -92,8 +92,8 @@ async def _measure(
     return [
         Row(run.benchmark, what, "ms", percentile(times, 99) * 1000, at_most(50), note),
         Row(
-            run.benchmark, "new post until a search finds it, slowest of 20", "s", max(found), at_most(2),
-            f"median {percentile(found, 50):.2f} s",
+            run.benchmark, "new post until a search finds it, slowest of 20", "s", max(delays), at_most(2),
+            f"median {percentile(delays, 50):.2f} s",
         ),
         Row(run.benchmark, "building the search index: posts", "/s", posts / build_s),
     ]  # fmt: skip
@@ -102,8 +102,8 @@ async def _measure(
 async def _built(services: Node) -> None:
     while True:
         await trio.sleep(0.2)
-        found = services.get(DiscoveryIndex).statistics()
-        if found.bytes and not found.building and found.behind_s < 1:
+        state = services.get(DiscoveryIndex).statistics()
+        if state.bytes and not state.building and state.behind_s < 1:
             return
 
 

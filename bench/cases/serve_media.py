@@ -68,11 +68,11 @@ def _compare(run: Run, name: str, size: int, ours: tuple[int, str], nginx_port: 
     targets = (ours, (nginx_port, "/" + name.replace(" ", "-")))
     rates: list[list[float]] = [[], []]
     for _ in range(rounds):
-        for found, (port, path) in zip(rates, targets, strict=True):
+        for measured, (port, path) in zip(rates, targets, strict=True):
             load = Load(port, [request("GET", path)], CONNECTIONS, seconds)
-            found.append(run_load(load).require().rate)
+            measured.append(run_load(load).require().rate)
     times = statistics.median(theirs / mine for mine, theirs in zip(*rates, strict=True))
-    mine, theirs = (statistics.median(found) for found in rates)
+    mine, theirs = (statistics.median(measured) for measured in rates)
     shown = f"a variant of {size / 1000:.0f} KB" if name == "variant" else "8 MB"
     megabytes = size / 1e6
     details = (
@@ -118,19 +118,19 @@ def call_api(
     headers = {"authorization": f"Bearer {token}"} | ({"content-type": content_type} if content_type else {})
     connection.request(method, path, body, headers)
     response = connection.getresponse()
-    found: dict[str, Any] = json.loads(response.read())
+    answer: dict[str, Any] = json.loads(response.read())
     connection.close()
     if response.status // 100 != 2:
-        raise RuntimeError(f"{method} {path}: {response.status} {found}")
-    return found
+        raise RuntimeError(f"{method} {path}: {response.status} {answer}")
+    return answer
 
 
 def download(port: int, path: str) -> bytes:
     """Download a medium. It becomes public a moment after its post, so a missing one is requested again."""
     deadline = time.monotonic() + VISIBLE_TIMEOUT_S
-    while (found := _try_get(port, path))[0] == NOT_FOUND and time.monotonic() < deadline:
+    while (answer := _try_get(port, path))[0] == NOT_FOUND and time.monotonic() < deadline:
         time.sleep(0.01)
-    status, body = found
+    status, body = answer
     if status != OK:
         raise RuntimeError(f"GET {path}: {status} {body[:200]!r}")
     return body

@@ -60,7 +60,7 @@ def measure(run: Run) -> list[Row]:
 
 def _writes(run: Run, cluster: Cluster, folder: Path) -> list[Row]:
     seconds, rounds = run.size((6.0, 5), quick=(3.0, 3))
-    found: list[list[dict[str, Any]]] = []
+    rounds_measured: list[list[dict[str, Any]]] = []
 
     def write(seconds: float, *, is_random: bool = False) -> float:
         processes = [node.process for node in cluster.nodes]
@@ -72,7 +72,7 @@ def _writes(run: Run, cluster: Cluster, folder: Path) -> list[Row]:
             seconds=seconds,
             is_random=is_random,
         )
-        found.append(results)
+        rounds_measured.append(results)
         return sum(result["records"] / result["seconds"] for result in results)
 
     write(seconds)  # warms up
@@ -87,9 +87,9 @@ def _writes(run: Run, cluster: Cluster, folder: Path) -> list[Row]:
     else:
         details = f"Redis: {always:,.0f}/s if it syncs before it answers, {everysec:,.0f}/s if every second"
         compared = [Row(run.benchmark, REDIS, "×", rate / always, at_least(RATIO_MIN), details)]
-    last = found[-1]
-    cpu_us = 1e6 * sum(one["cpu_s"] for one in last) / max(1, sum(one["records"] for one in last))
-    p99 = max(one["p99_ms"] for one in last)
+    last = rounds_measured[-1]
+    cpu_us = 1e6 * sum(report["cpu_s"] for report in last) / max(1, sum(report["records"] for report in last))
+    p99 = max(report["p99_ms"] for report in last)
     noise = write(seconds, is_random=True)
     what = f"{RECORD_BYTES}-byte records in batches of {BATCH_RECORDS}, durable on 2 of {NODES} nodes"
     details = (

@@ -108,8 +108,8 @@ class Client:
         }
         stored = self.http.post("/v1/uploads", headers=headers, content=data).raise_for_status()
         media = stored.headers["Location"].rpartition("/")[2]
-        made = self.http.post("/v1/posts", json={"media_ids": [media]}).raise_for_status()
-        post: str = made.json()["id"]
+        created = self.http.post("/v1/posts", json={"media_ids": [media]}).raise_for_status()
+        post: str = created.json()["id"]
         return post
 
     def wait(self, post: str, until: Callable[[dict[str, Any]], bool]) -> float:
@@ -134,21 +134,21 @@ class Client:
         self._load(url, headers={"Range": "bytes=0-"})
         return time.monotonic() - began
 
-    def _load(self, url: httpx.URL, **more: Any) -> httpx.Response:
+    def _load(self, url: httpx.URL, **options: Any) -> httpx.Response:
         """Like players, try again while a part is being prepared."""
-        while (answer := self.http.get(url, **more)).status_code == httpx.codes.SERVICE_UNAVAILABLE:
+        while (answer := self.http.get(url, **options)).status_code == httpx.codes.SERVICE_UNAVAILABLE:
             time.sleep(POLL_S)
         return answer.raise_for_status()
 
     def feed_ms(self, seconds: float) -> list[float]:
         """Read feeds at a constant rate. Returns the latencies, which count from the intended start."""
-        found, began = [], time.monotonic()
+        latencies, began = [], time.monotonic()
         for number in range(round(seconds * FEEDS_PER_S)):
             due = began + number / FEEDS_PER_S
             time.sleep(max(0.0, due - time.monotonic()))
             self.http.get("/v1/feed").raise_for_status()
-            found.append(1000 * (time.monotonic() - due))
-        return found
+            latencies.append(1000 * (time.monotonic() - due))
+        return latencies
 
 
 def is_complete(video: dict[str, Any]) -> bool:

@@ -51,7 +51,7 @@ class Readers:
         """Return the p99 latency in seconds. Raises RuntimeError if any request failed."""
         if self.errors:
             raise RuntimeError(f"{len(self.errors)} requests failed: {self.errors[0]}")
-        return percentile([one.seconds for one in self.responses], 99)
+        return percentile([response.seconds for response in self.responses], 99)
 
     def _run(self, port: int, number: int) -> None:
         try:

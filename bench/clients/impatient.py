@@ -69,15 +69,15 @@ def run(load: ImpatientLoad, processes: int = 1) -> LoadResult:
         results.append(msgspec.msgpack.decode(client.stdout.read(), type=LoadResult))
         client.wait()
     statuses: Counter[int] = Counter()
-    for one in results:
-        statuses.update(one.statuses)
+    for result in results:
+        statuses.update(result.statuses)
     return LoadResult(
-        sum(one.offered for one in results),
+        sum(result.offered for result in results),
         dict(statuses),
-        sum(one.unanswered for one in results),
-        sum(one.with_retry_after for one in results),
+        sum(result.unanswered for result in results),
+        sum(result.with_retry_after for result in results),
         load.seconds,
-        max(one.late_ms for one in results),
+        max(result.late_ms for result in results),
     )
 
 
@@ -95,12 +95,12 @@ class _Client:
 
     def run(self) -> LoadResult:
         load, began, late = self._load, time.perf_counter(), 0.0
-        most = int(load.rate * load.seconds)
+        total = int(load.rate * load.seconds)
         number = 0
-        while number < most or self._answers:
+        while number < total or self._answers:
             now = time.perf_counter()
             due = began + number / load.rate
-            if number < most and now >= due:
+            if number < total and now >= due:
                 late = max(late, now - due)
                 self._begin(number, now + load.patience_s)
                 number += 1
@@ -109,11 +109,11 @@ class _Client:
                 if self._number.get(descriptor) == which and descriptor in self._answers:
                     self._end(descriptor)
                     self._unanswered += 1
-            wait = max(0.0, min(due - now, 0.01)) if number < most else 0.01
+            wait = max(0.0, min(due - now, 0.01)) if number < total else 0.01
             for descriptor, events in self._poll.poll(wait):
                 self._handle_event(descriptor, events)
         return LoadResult(
-            most, dict(self._statuses), self._unanswered, self._with_retry_after, load.seconds, late * 1000
+            total, dict(self._statuses), self._unanswered, self._with_retry_after, load.seconds, late * 1000
         )
 
     def _begin(self, number: int, until: float) -> None:

@@ -97,10 +97,10 @@ class _Client:
     def closed_loop(self) -> LoadResult:
         poll = select.epoll()
         connections = [_Connection(self.load.port, number) for number in range(self.load.connections)]
-        by_number = {one.socket.fileno(): one for one in connections}
-        for one in connections:
-            poll.register(one.socket.fileno(), select.EPOLLIN)
-            self._send(one)
+        by_number = {connection.socket.fileno(): connection for connection in connections}
+        for opened in connections:
+            poll.register(opened.socket.fileno(), select.EPOLLIN)
+            self._send(opened)
         began = time.perf_counter() + self.load.warm_s
         end = began + self.load.seconds
         measuring = False
@@ -127,34 +127,34 @@ class _Client:
             self.answers_before + answers,
         )
 
-    def _send(self, one: _Connection) -> None:
+    def _send(self, connection: _Connection) -> None:
         requests = self.load.requests
-        data = requests[one.next % len(requests)]
-        one.next += self.load.connections
-        one.began = time.perf_counter()
-        one.socket.sendall(data)
+        data = requests[connection.next % len(requests)]
+        connection.next += self.load.connections
+        connection.began = time.perf_counter()
+        connection.socket.sendall(data)
 
-    def _receive(self, one: _Connection) -> None:
-        size = one.socket.recv_into(self.buffer)
+    def _receive(self, connection: _Connection) -> None:
+        size = connection.socket.recv_into(self.buffer)
         if not size:
             raise RuntimeError("the server closed a persistent connection")
-        if one.body_left < 0:
-            one.head += self.buffer[:size].tobytes()
-            end = one.head.find(b"\r\n\r\n")
+        if connection.body_left < 0:
+            connection.head += self.buffer[:size].tobytes()
+            end = connection.head.find(b"\r\n\r\n")
             if end < 0:
                 return
-            found = _LENGTH.search(one.head, 0, end + 2)
-            length = int(found[1]) if found else 0
-            one.status = int(one.head[9:12])
+            match = _LENGTH.search(connection.head, 0, end + 2)
+            length = int(match[1]) if match else 0
+            connection.status = int(connection.head[9:12])
             self.bytes += length
-            one.body_left = length - (len(one.head) - end - 4)
+            connection.body_left = length - (len(connection.head) - end - 4)
         else:
-            one.body_left -= size
-        if one.body_left <= 0:
-            self.latencies.append(time.perf_counter() - one.began)
-            self.statuses[one.status] += 1
-            one.head, one.body_left = b"", -1
-            self._send(one)
+            connection.body_left -= size
+        if connection.body_left <= 0:
+            self.latencies.append(time.perf_counter() - connection.began)
+            self.statuses[connection.status] += 1
+            connection.head, connection.body_left = b"", -1
+            self._send(connection)
 
 
 if __name__ == "__main__":

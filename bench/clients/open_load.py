@@ -245,10 +245,10 @@ def path_of(url: str) -> str:
 async def _head(stream: trio.SocketStream) -> tuple[bytes, bytes]:
     data = b""
     while (end := data.find(b"\r\n\r\n")) < 0:
-        more = await stream.receive_some(RECEIVE_BYTES)
-        if not more:
+        received = await stream.receive_some(RECEIVE_BYTES)
+        if not received:
             raise ConnectionError("closed before a response")
-        data += more
+        data += received
     return data[: end + 2].lower(), data[end + 4 :]
 
 

@@ -77,11 +77,11 @@ class _Crowd:
             if now > began + TIMEOUT_S:
                 answers = f"{len(self._latencies)} answers, {self._retries} retries"
                 raise RuntimeError(f"{answers} after {TIMEOUT_S:.0f} s; the last: {self._refusal!r}")
-            for one in [one for one in self._free if one.rests_until <= now]:
-                self._send_next(one)
+            for connection in [connection for connection in self._free if connection.rests_until <= now]:
+                self._send_next(connection)
             for number, _ in self._poll.poll(RETRY_DELAY_S / 2):
-                if found := self._by_number.get(number):
-                    self._receive(found)
+                if ready := self._by_number.get(number):
+                    self._receive(ready)
         seconds = time.perf_counter() - began
         return RushResult(seconds, self._latencies, dict(self._statuses), self._retries)
 
@@ -90,79 +90,79 @@ class _Crowd:
         for _ in self._rush.ports:
             self._turn += 1
             try:
-                one = _Connection(self._rush.ports[self._turn % len(self._rush.ports)])
+                connection = _Connection(self._rush.ports[self._turn % len(self._rush.ports)])
             except OSError:
                 continue
-            one.rests_until = rests_until
-            self._by_number[one.socket.fileno()] = one
-            self._free.add(one)
-            self._poll.register(one.socket.fileno(), select.EPOLLIN)
+            connection.rests_until = rests_until
+            self._by_number[connection.socket.fileno()] = connection
+            self._free.add(connection)
+            self._poll.register(connection.socket.fileno(), select.EPOLLIN)
             return
         raise RuntimeError("no node accepts connections")
 
-    def _send_next(self, one: _Connection) -> None:
+    def _send_next(self, connection: _Connection) -> None:
         """Send the request of the next person, if there is one."""
         now = time.perf_counter()
         if self._again:
-            one.person, one.began = self._again.popleft()
+            connection.person, connection.began = self._again.popleft()
         elif self._later and self._later[0][0] <= now:
-            _, one.person, one.began = heapq.heappop(self._later)
+            _, connection.person, connection.began = heapq.heappop(self._later)
         else:
-            one.person, one.began = next(self._next, -1), now
-        if one.person < 0:
-            self._free.add(one)
+            connection.person, connection.began = next(self._next, -1), now
+        if connection.person < 0:
+            self._free.add(connection)
             return
-        self._free.discard(one)
-        body = msgspec.json.encode({"count": 1, "token": self._tokens.get(one.person)})
-        head = HEAD % (self._rush.path, self._rush.tokens[one.person], one.person, len(body))
+        self._free.discard(connection)
+        body = msgspec.json.encode({"count": 1, "token": self._tokens.get(connection.person)})
+        head = HEAD % (self._rush.path, self._rush.tokens[connection.person], connection.person, len(body))
         try:
-            one.socket.sendall(head.encode() + body)
+            connection.socket.sendall(head.encode() + body)
         except OSError:
-            self._replace(one)
+            self._replace(connection)
 
-    def _replace(self, one: _Connection) -> None:
-        del self._by_number[one.socket.fileno()]
-        self._free.discard(one)
-        one.socket.close()
-        if one.person >= 0:
-            self._again.append((one.person, one.began))
+    def _replace(self, connection: _Connection) -> None:
+        del self._by_number[connection.socket.fileno()]
+        self._free.discard(connection)
+        connection.socket.close()
+        if connection.person >= 0:
+            self._again.append((connection.person, connection.began))
             self._retries += 1
-        self._connect(one.rests_until)
+        self._connect(connection.rests_until)
 
-    def _receive(self, one: _Connection) -> None:
+    def _receive(self, connection: _Connection) -> None:
         try:
-            data = one.socket.recv(BUFFER_BYTES)
+            data = connection.socket.recv(BUFFER_BYTES)
         except OSError:
             data = b""
         if not data:
-            self._replace(one)
+            self._replace(connection)
             return
-        data = one.received = one.received + data if one.received else data
+        data = connection.received = connection.received + data if connection.received else data
         end = data.find(b"\r\n\r\n")
         if end < 0:
             return
         length = LENGTH.search(data, 0, end + 2)
         if length is not None and len(data) < end + 4 + int(length[1]):
             return
-        one.received = b""
+        connection.received = b""
         status, now = int(data[9:12]), time.perf_counter()
         if status in (429, 503):
             self._retries += 1
             self._refusal = data[end + 4 :]
-            one.rests_until = now + RETRY_DELAY_S
+            connection.rests_until = now + RETRY_DELAY_S
             if token := msgspec.json.decode(self._refusal).get("token"):
-                self._tokens[one.person] = token
-            heapq.heappush(self._later, (now + RETRY_DELAY_S, one.person, one.began))
+                self._tokens[connection.person] = token
+            heapq.heappush(self._later, (now + RETRY_DELAY_S, connection.person, connection.began))
         else:
-            self._latencies.append(now - one.began)
+            self._latencies.append(now - connection.began)
             self._statuses[status] += 1
-        one.person = -1
+        connection.person = -1
         if data.find(b"\r\nconnection: close\r\n", 0, end + 2) >= 0:
-            self._replace(one)
-        elif one.rests_until <= now:
-            self._send_next(one)
+            self._replace(connection)
+        elif connection.rests_until <= now:
+            self._send_next(connection)
         else:
-            self._free.add(one)
+            self._free.add(connection)
 
 
 def start(rush: Rush) -> subprocess.Popen[bytes]:

@@ -142,9 +142,9 @@ def _upload(upload: TusUpload) -> TusResult:
         thread.join()
     if len(repeated) < count:
         raise RuntimeError("a part could not be uploaded")
-    made = _ask(upload, "POST", "/v1/uploads", upload_concat="final;" + " ".join(paths))
+    headers = _ask(upload, "POST", "/v1/uploads", upload_concat="final;" + " ".join(paths))
     seconds = time.perf_counter() - began
-    return TusResult(seconds, made["location"].rpartition("/")[2], sum(repeated))
+    return TusResult(seconds, headers["location"].rpartition("/")[2], sum(repeated))
 
 
 if __name__ == "__main__":

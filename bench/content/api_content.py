@@ -46,11 +46,11 @@ def call(port: int, method: str, path: str, token: str = "", body: bytes = b"", 
         headers["content-type"] = f"multipart/form-data; boundary={BOUNDARY}" if form else "application/json"
     connection.request(method, path, body or None, headers)
     response = connection.getresponse()
-    found = response.read()
+    content = response.read()
     connection.close()
     if response.status // 100 != 2:
-        raise RuntimeError(f"{method} {path}: {response.status} {found[:500]!r}")
-    return msgspec.json.decode(found)
+        raise RuntimeError(f"{method} {path}: {response.status} {content[:500]!r}")
+    return msgspec.json.decode(content)
 
 
 def create(port: int) -> Content:
@@ -67,7 +67,7 @@ def create(port: int) -> Content:
         first = call(port, "POST", "/v1/photos", user.token, multipart(unlike(photo), captions[0]), form=True)
         path = f"/v1/posts/{first['photo_id']}"
         shown = wait_until(
-            lambda: call(port, "GET", path, user.token), lambda found: found["upload_status"] == "complete"
+            lambda: call(port, "GET", path, user.token), lambda post: post["upload_status"] == "complete"
         )
         bodies = [{"caption": caption, "media_ids": [shown["media"][0]["id"]]} for caption in captions[1:]]
         albums = [call(port, "POST", "/v1/posts", user.token, msgspec.json.encode(body)) for body in bodies]
@@ -92,7 +92,7 @@ def create(port: int) -> Content:
             [" ".join(randomness.choices(WORDS, k=randomness.randint(3, 24))) for _ in range(POSTS)]
             for _ in users
         ]
-        posts = [one for found in pool.map(post, users, captions) for one in found]
+        posts = [created for of_user in pool.map(post, users, captions) for created in of_user]
         followed = [
             randomness.sample([other for other in users if other is not user], FOLLOWS) for user in users
         ]
@@ -105,11 +105,11 @@ def create(port: int) -> Content:
 def wait_until(read: Callable[[], T], is_done: Callable[[T], bool]) -> T:
     """Return the first result of `read` for which `is_done`. Raises RuntimeError after TIMEOUT_S."""
     deadline = time.monotonic() + TIMEOUT_S
-    while not is_done(found := read()):
+    while not is_done(value := read()):
         if time.monotonic() > deadline:
-            raise RuntimeError(f"still after {TIMEOUT_S:.0f} s: {str(found)[:500]}")
+            raise RuntimeError(f"still after {TIMEOUT_S:.0f} s: {str(value)[:500]}")
         time.sleep(0.1)
-    return found
+    return value
 
 
 def _run(results: Iterable[None]) -> None:

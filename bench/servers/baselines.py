@@ -35,19 +35,19 @@ class NotInstalled(Exception):
 
 def _program(name: str) -> str | None:
     """Return the path of a server's program. Debian stores PostgreSQL's programs in a folder per version."""
-    found = shutil.which(name, path=os.environ.get("PATH", "") + ":/usr/sbin:/usr/local/sbin")
+    on_path = shutil.which(name, path=os.environ.get("PATH", "") + ":/usr/sbin:/usr/local/sbin")
     if name in ("postgres", "initdb"):
         versions = sorted(
             Path("/usr/lib/postgresql").glob(f"*/bin/{name}"), key=lambda path: float(path.parts[4])
         )
-        return str(versions[-1]) if versions else found
-    return found
+        return str(versions[-1]) if versions else on_path
+    return on_path
 
 
 def missing_programs() -> list[str]:
     """Return the names of the programs that are not installed."""
-    found = [name for name in ("redis-server", "nginx") if _program(name) is None]
-    return found + ([] if _program("initdb") else ["postgresql"])
+    missing = [name for name in ("redis-server", "nginx") if _program(name) is None]
+    return missing + ([] if _program("initdb") else ["postgresql"])
 
 
 def free_port() -> int:

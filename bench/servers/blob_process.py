@@ -54,7 +54,7 @@ class References:
     def add(self, blobs: dict[bytes, int]) -> None:
         for digest, size in blobs.items():
             self._blobs[self.home(digest)][digest] = size
-        self._sorted = [sorted(found) for found in self._blobs]
+        self._sorted = [sorted(of_partition) for of_partition in self._blobs]
 
     def home(self, digest: bytes) -> int:
         return digest[1]
@@ -63,10 +63,10 @@ class References:
         size = self._blobs[self.home(digest)].get(digest)
         return BlobReference(digest, size, 1) if size is not None else None
 
-    def referenced(self, partition: int, beyond: bytes, most: int) -> list[BlobReference]:
+    def referenced(self, partition: int, beyond: bytes, limit: int) -> list[BlobReference]:
         ordered, sizes = self._sorted[partition], self._blobs[partition]
         start = bisect_right(ordered, beyond)
-        return [BlobReference(digest, sizes[digest], 1) for digest in ordered[start : start + most]]
+        return [BlobReference(digest, sizes[digest], 1) for digest in ordered[start : start + limit]]
 
 
 class NodeCommands:
@@ -106,12 +106,12 @@ class NodeCommands:
     async def repair(self) -> dict[str, Any]:
         """Run a round that checks everything. Returns its duration, and what it has fetched."""
         before, began, cpu = self._repair.statistics(), time.perf_counter(), time.process_time()
-        found = await self._repair.run_round()
+        totals = await self._repair.run_round()
         return {
             "seconds": time.perf_counter() - began,
             "cpu": time.process_time() - cpu,
-            "fetched": found.fetched - before.fetched,
-            "missing": found.last_missing,
+            "fetched": totals.fetched - before.fetched,
+            "missing": totals.last_missing,
         }
 
 

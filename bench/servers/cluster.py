@@ -88,8 +88,8 @@ class Cluster:
         began = time.monotonic()
         while time.monotonic() < began + HEALTHY_TIMEOUT_S:
             statuses = [node.call("status") for node in self.nodes]
-            is_copied = self.has_layout or len({one["blobs"] for one in statuses}) == 1
-            if is_copied and all(one["healthy"] for one in statuses):
+            is_copied = self.has_layout or len({status["blobs"] for status in statuses}) == 1
+            if is_copied and all(status["healthy"] for status in statuses):
                 return time.monotonic() - began
             time.sleep(POLL_INTERVAL_S)
         raise RuntimeError(f"the cluster is not healthy after {HEALTHY_TIMEOUT_S:.0f} s: {statuses}")
@@ -97,8 +97,8 @@ class Cluster:
     def wait_until_replicated(self) -> None:
         """Wait until every node has applied all commands that any node has acknowledged."""
         indexes: dict[str, int] = {}
-        for found in self._call_all("applied_indexes"):
-            indexes.update(found)
+        for of_node in self._call_all("applied_indexes"):
+            indexes.update(of_node)
         self._call_all("wait_for_indexes", indexes=indexes)
 
     def wait_until_indexed(self) -> None:

@@ -162,7 +162,7 @@ class NodeCommands(TopicCommands):
         """Create posts of users whose partitions this node leads, and wait until all messages are
         delivered."""
         engine = self._services.engine
-        authors = [one for one in self._manifest.members if engine.leads(partition_of(one.user))]
+        authors = [member for member in self._manifest.members if engine.leads(partition_of(member.user))]
         latencies: list[float] = []
         loop_delays: list[float] = []
         failed = 0

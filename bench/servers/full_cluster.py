@@ -92,8 +92,10 @@ def measure_posts(nodes: list[ClusterNode], cluster: Cluster | None, posts: int,
     rate."""
     call_all([node.process for node in nodes], "fill_feed_caches")
     _round(nodes, cluster, WARM_POSTS)
-    found = sorted((_round(nodes, cluster, posts) for _ in range(rounds)), key=lambda one: one.rate)
-    return found[len(found) // 2]
+    by_rate = sorted(
+        (_round(nodes, cluster, posts) for _ in range(rounds)), key=lambda measured: measured.rate
+    )
+    return by_rate[len(by_rate) // 2]
 
 
 def _round(nodes: list[ClusterNode], cluster: Cluster | None, posts: int) -> PostResult:
@@ -106,11 +108,11 @@ def _round(nodes: list[ClusterNode], cluster: Cluster | None, posts: int) -> Pos
     if cluster is not None:
         cluster.wait_until_replicated()
     seconds = time.monotonic() - began
-    latencies = [one for each in results for one in each["latencies"]]
+    latencies = [latency for each in results for latency in each["latencies"]]
     return PostResult(
         rate=len(latencies) / seconds,
         p99_s=percentile(latencies, 99),
-        loop_delay_p99_s=percentile([one for each in results for one in each["loop_delays"]], 99),
+        loop_delay_p99_s=percentile([delay for each in results for delay in each["loop_delays"]], 99),
         cpu_s=(cpu_seconds(pids) - used) / max(1, len(latencies)),
         failed=sum(each["failed"] for each in results),
     )

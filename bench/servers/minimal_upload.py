@@ -29,10 +29,10 @@ async def _serve(config: ServerConfig) -> None:
         data = b""
         while True:
             while (end := data.find(b"\r\n\r\n")) < 0:
-                more = await stream.receive_some(RECEIVE_BYTES)
-                if not more:
+                received = await stream.receive_some(RECEIVE_BYTES)
+                if not received:
                     return
-                data += more
+                data += received
             at = data.index(b"content-length: ") + 16
             left = int(data[at : data.index(b"\r\n", at)])
             data = data[end + 4 :]

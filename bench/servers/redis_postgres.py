@@ -93,14 +93,14 @@ def _posts(manifest: Manifest, data: Path) -> Iterator[tuple[int, int, str, int,
     """The rows of the table `posts`. The node's renderer makes their JSON, so they have all its fields."""
     renderer = Renderer(lambda *_: "")
     with Snapshot([ReadOnlyShard(path, 0) for path in sorted((data / "shards").iterdir())]) as rows:
-        for made in manifest.posts:
-            post, author = POSTS.get(rows, PostKey(made.post)), USERS.get(rows, UserKey(made.author))
-            view = renderer.view(made.post, post, author, NOBODY, False, 0)
+        for listed in manifest.posts:
+            post, author = POSTS.get(rows, PostKey(listed.post)), USERS.get(rows, UserKey(listed.author))
+            view = renderer.view(listed.post, post, author, NOBODY, False, 0)
             fields = list(msgspec.to_builtins(view).items())
             counts_at = [name for name, _ in fields].index("like_count")
             before = _members_of(**dict(fields[3:counts_at]))  # after id, user and liked_by_me
             after = _members_of(**dict(fields[counts_at + 2 :]))
-            yield made.post, made.author, before, view.like_count, view.comment_count, after
+            yield listed.post, listed.author, before, view.like_count, view.comment_count, after
 
 
 async def _fill_postgres(config: DatabaseConfig, manifest: Manifest, data: Path) -> None:
@@ -177,9 +177,9 @@ class _Sessions:
         commands += hiredis.pack_command(("LRANGE", f"feed:{claims.user_id}", 0, count - 1))
         connection = self._idle.popleft()
         await connection.send_packed_command(commands, check_health=False)
-        found = await connection.read_response(), await connection.read_response()
+        responses = await connection.read_response(), await connection.read_response()
         self._idle.append(connection)
-        return found
+        return responses
 
 
 class _Posts:

@@ -66,8 +66,8 @@ def running(
     ]
     with run_server(
         "bench.servers.single_node", NodeConfig(str(data), all_flags, constant, leaves_imported), core
-    ) as found:
-        yield found
+    ) as server:
+        yield server
 
 
 def tokens(data: Path, members: Sequence[Member]) -> list[str]:

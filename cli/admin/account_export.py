@@ -27,13 +27,13 @@ def export(
     decisions. The names of other people who reported something are left out.
     """
     with admin(target) as client:
-        found = find(client, username, user_id)
+        user = find(client, username, user_id)
 
         def call(method: str, path: str, kind: Any, **request: Any) -> Any:
             return client.get(path, kind) if method == "GET" else client.post(path, kind, request.get("json"))
 
-        path = f"/v1/admin/accounts/{found['id']}/archives"
-        save(call, client.stream, path, found["username"] or found["id"], output, as_json)
+        path = f"/v1/admin/accounts/{user['id']}/archives"
+        save(call, client.stream, path, user["username"] or user["id"], output, as_json)
 
 
 __all__ = ["account"]

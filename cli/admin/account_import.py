@@ -42,28 +42,28 @@ def import_list(
         raise Failure(f"{file} cannot be read: {error.strerror}") from None
     with admin(target) as client:
         query = f"?create={'true' if create else 'false'}&days={days}"
-        found: dict[str, Any] = client.send("POST", IMPORT + query, dict, data, "text/csv")
+        report: dict[str, Any] = client.send("POST", IMPORT + query, dict, data, "text/csv")
     if table is not None:
-        _write(table, found["people"])
+        _write(table, report["people"])
     if as_json:
-        print_json(found)
+        print_json(report)
         return
-    for problem in found["problems"]:
+    for problem in report["problems"]:
         note(f"line {problem['line']}: {problem['detail']}")
     rows = [
         (
-            *(one["username"], one["display_name"], one["group"], one["state"]),
-            *((one["password"], one["url"]) if create else ()),
+            *(person["username"], person["display_name"], person["group"], person["state"]),
+            *((person["password"], person["url"]) if create else ()),
         )
-        for one in found["people"]
+        for person in report["people"]
     ]
     columns = ("username", "name", "group", "account", *(("one-time password", "link") if create else ()))
     print_table(columns, rows, empty="nobody was found")
-    new = sum(one["state"] == "new" for one in found["people"])
+    new = sum(person["state"] == "new" for person in report["people"])
     if create:
         note(f"{new} accounts were created, {len(rows) - new} exist already")
     else:
-        note(f"read as {found['encoding']}; {new} accounts are new: --create creates them")
+        note(f"read as {report['encoding']}; {new} accounts are new: --create creates them")
 
 
 def _write(table: Path, people: list[dict[str, Any]]) -> None:
@@ -71,7 +71,7 @@ def _write(table: Path, people: list[dict[str, Any]]) -> None:
 
     names = ("display_name", "group", "username", "password", "url")
     rows = [("name", "group", "username", "one-time password", "link")]
-    rows += [tuple(one[name] for name in names) for one in people if one["url"]]
+    rows += [tuple(person[name] for name in names) for person in people if person["url"]]
     try:
         table.touch(0o600)  # whoever has a link can use the account
         table.write_bytes(write_table(rows))
@@ -89,13 +89,19 @@ def applications(context: click.Context, target: Target, as_json: bool) -> None:
     if context.invoked_subcommand is not None:
         return
     with admin(target) as client:
-        found = _applications(client)
+        waiting = _applications(client)
     if as_json:
-        print_json(found)
+        print_json(waiting)
         return
     rows = [
-        (one["username"], one["display_name"], one["created_at"][:10], one["email"], one["answer"])
-        for one in found
+        (
+            application["username"],
+            application["display_name"],
+            application["created_at"][:10],
+            application["email"],
+            application["answer"],
+        )
+        for application in waiting
     ]
     print_table(("username", "name", "since", "email", "answer"), rows, empty="nobody waits for approval")
 
@@ -126,20 +132,22 @@ def _decide(
     what: str,
     usernames: tuple[str, ...],
     everybody: bool,
-    more: dict[str, str],
+    fields: dict[str, str],
     as_json: bool,
 ) -> None:
     if bool(usernames) == everybody:
         raise click.UsageError("give USERNAMEs or --all")
     with admin(target) as client:
-        waiting = {one["username"].lower(): one["user_id"] for one in _applications(client)}
-        wanted = list(waiting) if everybody else [name.lower().removeprefix("@") for name in usernames]
-        if unknown := [name for name in wanted if name not in waiting]:
+        waiting = {
+            application["username"].lower(): application["user_id"] for application in _applications(client)
+        }
+        names = list(waiting) if everybody else [name.lower().removeprefix("@") for name in usernames]
+        if unknown := [name for name in names if name not in waiting]:
             raise Failure(f"not waiting for approval: {', '.join(unknown)}")
         decided: list[str] = []
-        for start in range(0, len(wanted), PAGE_MAX):
-            ids = [waiting[name] for name in wanted[start : start + PAGE_MAX]]
-            body = {"user_ids": ids, **more}
+        for start in range(0, len(names), PAGE_MAX):
+            ids = [waiting[name] for name in names[start : start + PAGE_MAX]]
+            body = {"user_ids": ids, **fields}
             decided += client.post(f"{APPLICATIONS}/{what}", dict, body)["user_ids"]
     if as_json:
         print_json({"user_ids": decided})
@@ -150,13 +158,13 @@ def _decide(
 
 
 def _applications(client: AdminClient) -> list[dict[str, Any]]:
-    found: list[dict[str, Any]] = []
+    applications: list[dict[str, Any]] = []
     after: str | None = ""
     while after is not None:
         page: dict[str, Any] = client.get(APPLICATIONS, dict, after=after, limit=PAGE_MAX)
-        found += page["applications"]
+        applications += page["applications"]
         after = page["next"]
-    return found
+    return applications
 
 
 # --- who invited whom ----------------------------------------------------------------------------------
@@ -168,44 +176,46 @@ def _applications(client: AdminClient) -> list[dict[str, Any]]:
 def origin(target: Target, username: str | None, user_id: str | None, tree: bool, as_json: bool) -> None:
     """Show who invited a user, which texts the user accepted, and whom the user invited."""
     with admin(target) as client:
-        found = _origin(client, find(client, username, user_id)["id"])
+        root = _origin(client, find(client, username, user_id)["id"])
         if tree:
-            _grow(client, found, {found["id"]})
+            _grow(client, root, {root["id"]})
     if as_json:
-        print_json(found)
+        print_json(root)
         return
-    accepted = ", ".join(f"version {one['version']} on {one['at'][:10]}" for one in found["accepted"])
+    accepted = ", ".join(
+        f"version {acceptance['version']} on {acceptance['at'][:10]}" for acceptance in root["accepted"]
+    )
     print_fields(
         {
-            "username": found["username"],
-            "since": found["created_at"],
-            "invited by": found["invited_by"] or "(nobody)",
-            "group": found["group"] or "(none)",
+            "username": root["username"],
+            "since": root["created_at"],
+            "invited by": root["invited_by"] or "(nobody)",
+            "group": root["group"] or "(none)",
             "accepted": accepted or "(nothing)",
         }
     )
-    print_table(("invited", "since", "state"), _lines(found, 0), empty="has invited nobody")
+    print_table(("invited", "since", "state"), _lines(root, 0), empty="has invited nobody")
 
 
 def _origin(client: AdminClient, user: str) -> dict[str, Any]:
     return client.get(f"/v1/admin/accounts/{user}/origin", dict)
 
 
-def _grow(client: AdminClient, found: dict[str, Any], seen: set[str]) -> None:
+def _grow(client: AdminClient, inviter: dict[str, Any], seen: set[str]) -> None:
     """Replace each number of invited people by these people."""
-    for one in found["invited"]:
-        if one["invited"] and one["id"] not in seen and len(seen) < TREE_MAX:
-            seen.add(one["id"])
-            below = _origin(client, one["id"])
+    for invitee in inviter["invited"]:
+        if invitee["invited"] and invitee["id"] not in seen and len(seen) < TREE_MAX:
+            seen.add(invitee["id"])
+            below = _origin(client, invitee["id"])
             _grow(client, below, seen)
-            one["people"] = below["invited"]
+            invitee["people"] = below["invited"]
 
 
-def _lines(found: dict[str, Any], depth: int) -> list[tuple[str, str, str]]:
+def _lines(inviter: dict[str, Any], depth: int) -> list[tuple[str, str, str]]:
     lines = []
-    for one in found["invited"]:
-        lines.append(("· " * depth + one["username"], one["created_at"][:10], one["state"]))
-        lines += _lines({"invited": one.get("people", ())}, depth + 1)
+    for invitee in inviter["invited"]:
+        lines.append(("· " * depth + invitee["username"], invitee["created_at"][:10], invitee["state"]))
+        lines += _lines({"invited": invitee.get("people", ())}, depth + 1)
     return lines
 
 

@@ -50,11 +50,11 @@ def find(client: AdminClient, username: str | None, user_id: str | None) -> dict
     return client.account_named(username or "")
 
 
-def print_account(found: dict[str, Any], as_json: bool) -> None:
+def print_account(account: dict[str, Any], as_json: bool) -> None:
     if as_json:
-        print_json(found)
+        print_json(account)
     else:
-        print_fields({name.replace("_", " "): value for name, value in found.items()})
+        print_fields({name.replace("_", " "): value for name, value in account.items()})
 
 
 @account.command("create")
@@ -109,25 +109,25 @@ def list_accounts(
     as_json: bool,
 ) -> None:
     """List accounts by username. With --json: {accounts, next}."""
-    found: list[dict[str, Any]] = []
+    accounts: list[dict[str, Any]] = []
     following: str | None = after
     with admin(target) as client:
-        while following is not None and (everybody or len(found) < limit):
-            size = PAGE_MAX if everybody else min(PAGE_MAX, limit - len(found))
+        while following is not None and (everybody or len(accounts) < limit):
+            size = PAGE_MAX if everybody else min(PAGE_MAX, limit - len(accounts))
             query = {"name": name, "role": role, "state": state, "after": following, "limit": size}
             page: dict[str, Any] = client.get(PATH, dict, **query)
-            found += page["accounts"]
+            accounts += page["accounts"]
             following = page["next"]
     if as_json:
-        print_json({"accounts": found, "next": following})
+        print_json({"accounts": accounts, "next": following})
         return
     rows = [
         (
-            *(one["username"], one["display_name"], one["role"], one["state"]),
-            *("yes" if one["private"] else "no", one["posts"], size_of(one["original_bytes"])),
-            *(one["created_at"][:10], one["id"]),
+            *(account["username"], account["display_name"], account["role"], account["state"]),
+            *("yes" if account["private"] else "no", account["posts"], size_of(account["original_bytes"])),
+            *(account["created_at"][:10], account["id"]),
         )
-        for one in found
+        for account in accounts
     ]
     columns = ("username", "name", "role", "state", "private", "posts", "originals", "since", "id")
     print_table(columns, rows, empty="no account matches")
@@ -142,8 +142,8 @@ def list_accounts(
 def suspend(target: Target, username: str | None, user_id: str | None, as_json: bool) -> None:
     """Hide an account and end its sessions. Its content is kept."""
     with admin(target) as client:
-        found = find(client, username, user_id)
-        print_account(client.post(f"/v1/admin/accounts/{found['id']}/suspend", dict), as_json)
+        user = find(client, username, user_id)
+        print_account(client.post(f"/v1/admin/accounts/{user['id']}/suspend", dict), as_json)
 
 
 @account.command("unsuspend")
@@ -153,8 +153,8 @@ def suspend(target: Target, username: str | None, user_id: str | None, as_json: 
 def unsuspend(target: Target, username: str | None, user_id: str | None, as_json: bool) -> None:
     """Make a suspended account visible again."""
     with admin(target) as client:
-        found = find(client, username, user_id)
-        print_account(client.post(f"/v1/admin/accounts/{found['id']}/unsuspend", dict), as_json)
+        user = find(client, username, user_id)
+        print_account(client.post(f"/v1/admin/accounts/{user['id']}/unsuspend", dict), as_json)
 
 
 @account.command("role")
@@ -165,8 +165,8 @@ def unsuspend(target: Target, username: str | None, user_id: str | None, as_json
 def role(target: Target, username: str | None, user_id: str | None, role: str, as_json: bool) -> None:
     """Change an account's role. It takes effect with the account's next request."""
     with admin(target) as client:
-        found = find(client, username, user_id)
-        print_account(client.post(f"/v1/admin/accounts/{found['id']}/role", dict, {"role": role}), as_json)
+        user = find(client, username, user_id)
+        print_account(client.post(f"/v1/admin/accounts/{user['id']}/role", dict, {"role": role}), as_json)
 
 
 @account.command("password")
@@ -176,10 +176,10 @@ def role(target: Target, username: str | None, user_id: str | None, role: str, a
 def password(target: Target, username: str | None, user_id: str | None, password_stdin: bool) -> None:
     """Set a new password for an account, and end all its sessions."""
     with admin(target) as client:
-        found = find(client, username, user_id)
+        user = find(client, username, user_id)
         body = {"password": ask_password(password_stdin)}
-        client.post(f"/v1/admin/accounts/{found['id']}/password", type(None), body)
-        note(f"the password of {found['username']} is changed; all sessions have ended")
+        client.post(f"/v1/admin/accounts/{user['id']}/password", type(None), body)
+        note(f"the password of {user['username']} is changed; all sessions have ended")
 
 
 @account.command("delete")
@@ -189,14 +189,14 @@ def password(target: Target, username: str | None, user_id: str | None, password
 def delete(target: Target, username: str | None, user_id: str | None, yes: bool) -> None:
     """Delete an account and all its content. Only a backup can bring it back."""
     with admin(target) as client:
-        found = find(client, username, user_id)
+        user = find(client, username, user_id)
         if not yes:
             if not sys.stdin.isatty():
                 raise click.UsageError("there is no terminal for the confirmation; use --yes")
-            words = f"Delete {found['username']} with {found['posts']} posts?"
+            words = f"Delete {user['username']} with {user['posts']} posts?"
             click.confirm(words, abort=True, err=True)
-        client.post(f"/v1/admin/accounts/{found['id']}/delete", type(None))
-        note(f"{found['username']} is deleted; its content is being deleted")
+        client.post(f"/v1/admin/accounts/{user['id']}/delete", type(None))
+        note(f"{user['username']} is deleted; its content is being deleted")
 
 
 @account.command("recover")
@@ -213,11 +213,11 @@ def recover(
     admin, too.
     """
     with admin(target) as client:
-        found = find(client, username, user_id)
+        user = find(client, username, user_id)
         body = {"keep_second_factor": keep_second_factor}
-        made = client.post(f"{PATH}/{found['id']}/recovery", dict, body)
+        link = client.post(f"{PATH}/{user['id']}/recovery", dict, body)
         if as_json:
-            print_json(made)
+            print_json(link)
         else:
-            click.echo(made["url"])
-            note(f"only {found['username']} should get this link; it works once, until {made['expires_at']}")
+            click.echo(link["url"])
+            note(f"only {user['username']} should get this link; it works once, until {link['expires_at']}")

@@ -44,22 +44,22 @@ def import_hashes(
     """
     query = urlencode({"name": name or file.stem, "category": category, "type": kind or ""})
     with admin(target) as client:
-        found: dict[str, Any] = client.send(
+        imported: dict[str, Any] = client.send(
             "POST", f"{HASHES}?{query}", dict, _read(file), "application/octet-stream"
         )
     if as_json:
-        print_json(found)
+        print_json(imported)
     else:
-        for problem in found["problems"][:PROBLEMS_SHOWN]:
+        for problem in imported["problems"][:PROBLEMS_SHOWN]:
             note(f"{file}:{problem['line']}: {problem['reason']}")
-        if found["wrong"] > PROBLEMS_SHOWN:
-            note(f"… {found['wrong']} lines could not be used")
-        if found["withdrawn"]:
-            note(f"{found['withdrawn']} withdrawn entries were left out")
-    if found["list"] is None:
+        if imported["wrong"] > PROBLEMS_SHOWN:
+            note(f"… {imported['wrong']} lines could not be used")
+        if imported["withdrawn"]:
+            note(f"{imported['withdrawn']} withdrawn entries were left out")
+    if imported["list"] is None:
         raise Failure(f"{file} has no usable hash")
     if not as_json:
-        note(f"list {found['list']['id']}: {_counts(found['list'])}")
+        note(f"list {imported['list']['id']}: {_counts(imported['list'])}")
 
 
 @hashes.command("list")
@@ -68,11 +68,14 @@ def import_hashes(
 def list_hashes(target: Target, as_json: bool) -> None:
     """Show the lists of forbidden pictures."""
     with admin(target) as client:
-        found = client.get(HASHES, dict)["lists"]
+        hash_lists = client.get(HASHES, dict)["lists"]
     if as_json:
-        print_json(found)
+        print_json(hash_lists)
         return
-    rows = [(one["id"], one["name"], one["category"], _counts(one), one["created_at"]) for one in found]
+    rows = [
+        (listed["id"], listed["name"], listed["category"], _counts(listed), listed["created_at"])
+        for listed in hash_lists
+    ]
     print_table(("id", "name", "category", "hashes", "imported"), rows, empty="there are no lists")
 
 
@@ -88,9 +91,9 @@ def remove_hashes(target: Target, list_id: str) -> None:
     note(f"list {list_id} is removed")
 
 
-def _counts(found: dict[str, Any]) -> str:
-    counts = ", ".join(f"{count:,} {kind}" for kind, count in found["hashes"].items())
-    return counts if found["complete"] else f"{counts} (being imported)"
+def _counts(hash_list: dict[str, Any]) -> str:
+    counts = ", ".join(f"{count:,} {kind}" for kind, count in hash_list["hashes"].items())
+    return counts if hash_list["complete"] else f"{counts} (being imported)"
 
 
 def _read(file: Path) -> bytes:
@@ -145,22 +148,22 @@ def import_words(target: Target, file: Path, reject: bool, message: str) -> None
         raise Failure("nothing was imported")
     if not listed.words:
         raise Failure(f"{file} has no words")
-    found = [
-        _word(one.entry, one.action == "reject" if one.action else reject, one.message or message)
-        for one in listed.words
+    entries = [
+        _word(word.entry, word.action == "reject" if word.action else reject, word.message or message)
+        for word in listed.words
     ]
     with admin(target) as client:
-        _put(client, found)
+        _put(client, entries)
 
 
 def _word(entry: str, reject: bool, message: str) -> dict[str, str]:
     return {"entry": entry, "action": ACTIONS[reject], "message": message}
 
 
-def _put(client: AdminClient, found: list[dict[str, str]]) -> None:
-    for start in range(0, len(found), WORDS_PER_REQUEST):
-        client.post(WORDS, type(None), {"words": found[start : start + WORDS_PER_REQUEST]})
-    note(f"{len(found)} forbidden words were added or changed")
+def _put(client: AdminClient, entries: list[dict[str, str]]) -> None:
+    for start in range(0, len(entries), WORDS_PER_REQUEST):
+        client.post(WORDS, type(None), {"words": entries[start : start + WORDS_PER_REQUEST]})
+    note(f"{len(entries)} forbidden words were added or changed")
 
 
 @words.command("list")
@@ -169,11 +172,11 @@ def _put(client: AdminClient, found: list[dict[str, str]]) -> None:
 def list_words(target: Target, as_json: bool) -> None:
     """Show the forbidden words."""
     with admin(target) as client:
-        found = client.get(WORDS, dict)["words"]
+        entries = client.get(WORDS, dict)["words"]
     if as_json:
-        print_json(found)
+        print_json(entries)
         return
-    rows = [(one["entry"], one["action"], one["message"]) for one in found]
+    rows = [(word["entry"], word["action"], word["message"]) for word in entries]
     print_table(("word", "action", "message"), rows, empty="there are no forbidden words")
 
 
@@ -188,7 +191,7 @@ def remove_words(target: Target, entries: tuple[str, ...], all_of_them: bool) ->
     removed = 0
     with admin(target) as client:
         if all_of_them:
-            entries = tuple(one["entry"] for one in client.get(WORDS, dict)["words"])
+            entries = tuple(word["entry"] for word in client.get(WORDS, dict)["words"])
         for start in range(0, len(entries), WORDS_PER_REQUEST):
             body = {"entries": entries[start : start + WORDS_PER_REQUEST]}
             removed += client.post(f"{WORDS}/remove", dict, body)["removed"]

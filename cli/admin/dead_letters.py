@@ -31,11 +31,11 @@ def dead_letters() -> None:
 def list_letters(target: Target, as_json: bool) -> None:
     """List all dead letters. Each is named PARTITION:NUMBER."""
     with admin(target) as client:
-        found = list(read_all(client, PATH, "letters"))
+        letters = list(read_all(client, PATH, "letters"))
     if as_json:
-        print_json(found)
+        print_json(letters)
         return
-    rows = [(row["id"], row["kind"], row["source"], row["at"], row["code"], row["detail"]) for row in found]
+    rows = [(row["id"], row["kind"], row["source"], row["at"], row["code"], row["detail"]) for row in letters]
     print_table(("letter", "kind", "from", "at", "code", "why"), rows, empty="there are no dead letters")
 
 
@@ -46,11 +46,11 @@ def list_letters(target: Target, as_json: bool) -> None:
 def show(target: Target, letter: str, as_json: bool) -> None:
     """Show a dead letter with its content."""
     with admin(target) as client:
-        found: dict[str, Any] = client.get(f"{PATH}/{quote(letter, safe='')}", dict)
+        details: dict[str, Any] = client.get(f"{PATH}/{quote(letter, safe='')}", dict)
     if as_json:
-        print_json(found)
+        print_json(details)
     else:
-        print_fields(found)
+        print_fields(details)
 
 
 @dead_letters.command("retry")
@@ -94,13 +94,13 @@ def failed() -> None:
 def list_failed(target: Target, as_json: bool) -> None:
     """List all failed jobs."""
     with admin(target) as client:
-        found = list(read_all(client, MEDIA_PATH, "failed"))
+        failures = list(read_all(client, MEDIA_PATH, "failed"))
     if as_json:
-        print_json(found)
+        print_json(failures)
         return
     rows = [
         (m["media_id"], m["owner"] or m["owner_id"], m["attempts"], m["failed_at"], m["reason"])
-        for m in found
+        for m in failures
     ]
     print_table(("medium", "owner", "attempts", "failed at", "reason"), rows, empty="no media job has failed")
 
@@ -112,11 +112,11 @@ def list_failed(target: Target, as_json: bool) -> None:
 def show_failed(target: Target, medium: str, as_json: bool) -> None:
     """Show a failed job."""
     with admin(target) as client:
-        found: dict[str, Any] = client.get(f"{MEDIA_PATH}/{quote(medium, safe='')}", dict)
+        details: dict[str, Any] = client.get(f"{MEDIA_PATH}/{quote(medium, safe='')}", dict)
     if as_json:
-        print_json(found)
+        print_json(details)
     else:
-        print_fields({name.replace("_", " "): value for name, value in found.items()})
+        print_fields({name.replace("_", " "): value for name, value in details.items()})
 
 
 @failed.command("retry")

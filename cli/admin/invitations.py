@@ -45,14 +45,14 @@ def invite() -> None:
 def create(target: Target, uses: int, days: float, words: str, as_json: bool) -> None:
     """Create an invitation and print its link."""
     with admin(target) as client:
-        made: dict[str, Any] = client.post(PATH, dict, {"uses": uses, "days": days, "note": words})
+        invitation: dict[str, Any] = client.post(PATH, dict, {"uses": uses, "days": days, "note": words})
         is_closed = client.get("/v1/admin/site", dict)["sign_up"] == "closed"
     if as_json:
-        print_json(made)
+        print_json(invitation)
     else:
-        click.echo(printable(made["url"]))
+        click.echo(printable(invitation["url"]))
         accounts = "one account" if uses == 1 else f"{uses} accounts"
-        note(f"valid for {accounts} until {made['expires_at']}")
+        note(f"valid for {accounts} until {invitation['expires_at']}")
         if is_closed:
             note("it works once people can sign up: heliograph site set --sign-up invitation")
 
@@ -63,16 +63,16 @@ def create(target: Target, uses: int, days: float, words: str, as_json: bool) ->
 def list_invitations(target: Target, as_json: bool) -> None:
     """List invitations, newest first."""
     with admin(target) as client:
-        found: list[dict[str, Any]] = client.get(PATH, dict)["invitations"]
+        invitations: list[dict[str, Any]] = client.get(PATH, dict)["invitations"]
     if as_json:
-        print_json(found)
+        print_json(invitations)
         return
     rows = [
         (
-            *(one["id"], one["state"], f"{one['used']} of {one['uses']}"),
-            *(one["expires_at"], one["note"], one["url"]),
+            *(invitation["id"], invitation["state"], f"{invitation['used']} of {invitation['uses']}"),
+            *(invitation["expires_at"], invitation["note"], invitation["url"]),
         )
-        for one in found
+        for invitation in invitations
     ]
     print_table(("id", "state", "used", "until", "note", "link"), rows, empty="there are no invitations")
 

@@ -34,8 +34,8 @@ def hold(target: Target, what: str, reason: str, days: float | None, is_comment:
     with admin(target) as client:
         kind, subject = _subject(client, what, is_comment)
         body = {"kind": kind, "id": subject, "reason": reason, "days": days}
-        made: dict[str, Any] = client.post(HOLDS, dict, body)
-    print_result(made, f"{kind} {subject} is held: hold {made['id']}", as_json)
+        created: dict[str, Any] = client.post(HOLDS, dict, body)
+    print_result(created, f"{kind} {subject} is held: hold {created['id']}", as_json)
 
 
 def _subject(client: AdminClient, what: str, is_comment: bool) -> tuple[str, str]:
@@ -51,16 +51,16 @@ def _subject(client: AdminClient, what: str, is_comment: bool) -> tuple[str, str
 def holds(target: Target, as_json: bool) -> None:
     """List all legal holds, the newest first."""
     with admin(target) as client:
-        found = client.get(HOLDS, dict)["holds"]
+        in_force = client.get(HOLDS, dict)["holds"]
     if as_json:
-        print_json(found)
+        print_json(in_force)
         return
     rows = [
         (
-            one["id"], one["kind"], one["username"], one["since"][:10], (one["until"] or "")[:10],
-            one["by"] or "operator", one["reason"],
+            held["id"], held["kind"], held["username"], held["since"][:10], (held["until"] or "")[:10],
+            held["by"] or "operator", held["reason"],
         )
-        for one in found
+        for held in in_force
     ]  # fmt: skip
     columns = ("id", "held", "account", "since", "until", "by", "reason")
     print_table(columns, rows, empty="nothing is held")
@@ -124,12 +124,12 @@ def evidence(target: Target, hold_id: str, output: Path | None, as_json: bool) -
 def evidence_key(target: Target, as_json: bool) -> None:
     """Show the public key of evidence packages, and its fingerprint."""
     with admin(target) as client:
-        found: dict[str, str] = client.get("/v1/site/evidence-key", dict)
+        key: dict[str, str] = client.get("/v1/site/evidence-key", dict)
     if as_json:
-        print_json(found)
+        print_json(key)
     else:
-        print_fields({"fingerprint": found["fingerprint"]})
-        click.echo(found["public_key"], nl=False)
+        print_fields({"fingerprint": key["fingerprint"]})
+        click.echo(key["public_key"], nl=False)
 
 
 COMMANDS: Final = (hold, holds, release, evidence, evidence_key)

@@ -29,11 +29,11 @@ def test(target: Target, address: str) -> None:
 def status(target: Target, as_json: bool) -> None:
     """Show how many mails wait, and the latest ones that failed. Later bounces go to `mail.sender`."""
     with admin(target) as client:
-        found: dict[str, Any] = client.get("/v1/admin/mail", dict)
+        queue: dict[str, Any] = client.get("/v1/admin/mail", dict)
     if as_json:
-        print_json(found)
+        print_json(queue)
         return
-    failed = found.pop("failed")
-    print_fields(found)
-    rows = [(one["at"], one["username"], one["subject"], one["reason"]) for one in failed]
+    failed = queue.pop("failed")
+    print_fields(queue)
+    rows = [(failure["at"], failure["username"], failure["subject"], failure["reason"]) for failure in failed]
     print_table(("at", "to", "subject", "reason"), rows, empty="no mail has failed")

@@ -35,21 +35,21 @@ def moderation() -> None:
 def list_cases(target: Target, decided: bool, limit: int, as_json: bool) -> None:
     """List open cases, the most urgent first. Each contains all reports about an account."""
     with admin(target) as client:
-        found = client.get(CASES, dict, state="decided" if decided else "open", limit=limit)
+        page = client.get(CASES, dict, state="decided" if decided else "open", limit=limit)
     if as_json:
-        print_json(found)
+        print_json(page)
         return
     rows = [
         (
             case["id"], name_of(case), ", ".join(case["categories"]), str(case["items"]),
             str(case["reporters"]), (case["decided_at"] or case["due_at"])[:16].replace("T", " "),
         )
-        for case in found["cases"]
+        for case in page["cases"]
     ]  # fmt: skip
     columns = ("id", "account", "categories", "items", "reporters", "decided" if decided else "due")
     print_table(columns, rows, empty="the queue is empty")
-    if found["next"]:
-        note(f"{found['open']} cases are open")
+    if page["next"]:
+        note(f"{page['open']} cases are open")
 
 
 def name_of(case: dict[str, Any]) -> str:
@@ -64,11 +64,11 @@ def name_of(case: dict[str, Any]) -> str:
 def show(target: Target, case_id: str, as_json: bool) -> None:
     """Show everything that was reported about an account. The log records this."""
     with admin(target) as client:
-        found = client.get(f"{CASES}/{number(case_id)}", dict, limit=PAGE_MAX)
+        details = client.get(f"{CASES}/{number(case_id)}", dict, limit=PAGE_MAX)
     if as_json:
-        print_json(found)
+        print_json(details)
         return
-    case, account = found["case"], found["case"]["account"]
+    case, account = details["case"], details["case"]["account"]
     shown = {"case": case["id"], "about": name_of(case), "state": case["state"], "due": case["due_at"]}
     if account:
         facts = ("display_name", "bio", "limited", "posts", "created_at")
@@ -77,11 +77,11 @@ def show(target: Target, case_id: str, as_json: bool) -> None:
     rows = [
         (
             item["id"], item["kind"], "decided" if item["decision_id"] else "open", text_of(item),
-            "; ".join(reported(one) for one in item["reports"]),
+            "; ".join(reported(report) for report in item["reports"]),
         )
-        for item in found["items"]
+        for item in details["items"]
     ]  # fmt: skip
-    members = found["accounts"]
+    members = details["accounts"]
     if rows or not members:
         print_table(("id", "kind", "state", "text", "reports"), rows, empty="nothing was reported")
     if members:
@@ -89,10 +89,16 @@ def show(target: Target, case_id: str, as_json: bool) -> None:
         note(f"{case['accounts']} accounts, of which {len(members)} are shown")
 
 
-def print_accounts(found: list[dict[str, Any]]) -> None:
+def print_accounts(accounts: list[dict[str, Any]]) -> None:
     rows = [
-        (one["username"], one["display_name"], one["state"], str(one["posts"]), one["created_at"][:10])
-        for one in found
+        (
+            account["username"],
+            account["display_name"],
+            account["state"],
+            str(account["posts"]),
+            account["created_at"][:10],
+        )
+        for account in accounts
     ]
     print_table(("username", "name", "state", "posts", "since"), rows)
 
@@ -138,27 +144,27 @@ def decide(
         raise click.UsageError("--item belongs to a single case")
     body: dict[str, Any] = {"actions": actions, "reason": reason}
     if items:
-        body["items"] = [number(one) for one in items]
-    numbers = [number(one) for one in case_ids]
+        body["items"] = [number(item) for item in items]
+    numbers = [number(case_id) for case_id in case_ids]
     confirm(f"{' and '.join(actions).capitalize()} in {len(numbers)} cases?", yes)
     with admin(target) as client:
-        for_each(numbers, lambda one: client.post(f"{CASES}/{one}/decide", dict, body), as_json)
+        for_each(numbers, lambda case_id: client.post(f"{CASES}/{case_id}/decide", dict, body), as_json)
 
 
 def for_each(numbers: list[str], act: Callable[[str], dict[str, Any]], as_json: bool) -> None:
     """Act on each case or decision, and print what was decided. If some fail, the others are decided, and the
     exit code is that of the last failure."""
-    made, failed = [], 0
-    for one in numbers:
+    results, failed = [], 0
+    for subject in numbers:
         try:
-            made.append(act(one))
+            results.append(act(subject))
         except Failure as failure:
             if len(numbers) == 1 or failure.exit_code == UNREACHABLE:
                 raise
-            note(f"{one}: {failure.message}")
+            note(f"{subject}: {failure.message}")
             failed = failure.exit_code
-    if made:
-        print_decisions(made, as_json)
+    if results:
+        print_decisions(results, as_json)
     if failed:
         raise SystemExit(failed)
 
@@ -169,9 +175,9 @@ def for_each(numbers: list[str], act: Callable[[str], dict[str, Any]], as_json: 
 @json_option
 def undo(target: Target, decision_ids: tuple[str, ...], as_json: bool) -> None:
     """Undo decisions. Their cases are open again."""
-    numbers = [number(one) for one in decision_ids]
+    numbers = [number(decision_id) for decision_id in decision_ids]
     with admin(target) as client:
-        for_each(numbers, lambda one: client.post(f"{DECISIONS}/{one}/undo", dict), as_json)
+        for_each(numbers, lambda decision_id: client.post(f"{DECISIONS}/{decision_id}/undo", dict), as_json)
 
 
 @moderation.command("log")
@@ -185,17 +191,17 @@ def log(target: Target, limit: int, after: str, as_json: bool) -> None:
         print_decisions(client.get(DECISIONS, dict, limit=limit, after=after)["decisions"], as_json)
 
 
-def print_decisions(found: list[dict[str, Any]], as_json: bool) -> None:
+def print_decisions(decisions: list[dict[str, Any]], as_json: bool) -> None:
     if as_json:
-        print_json(found)
+        print_json(decisions)
         return
     rows = [
         (
-            one["id"], one["at"][:16].replace("T", " "), one["username"] or f"{one['accounts']} accounts",
-            ", ".join(one["actions"]) + (" (undone)" if one["undone_at"] else ""), str(one["items"]),
-            one["by"] or "operator", one["reason"],
+            decision["id"], decision["at"][:16].replace("T", " "), decision["username"] or f"{decision['accounts']} accounts",
+            ", ".join(decision["actions"]) + (" (undone)" if decision["undone_at"] else ""), str(decision["items"]),
+            decision["by"] or "operator", decision["reason"],
         )
-        for one in found
+        for decision in decisions
     ]  # fmt: skip
     print_table(
         ("id", "time", "account", "decision", "items", "by", "reason"), rows, empty="no decisions yet"
@@ -215,17 +221,17 @@ def group(target: Target, username: str, kind: str | None, opens: bool, as_json:
     if kind is None:
         raise click.UsageError("use --network or --invited")
     with admin(target) as client:
-        wanted = {"by": kind, "account": find_id(client, username)}
+        selection = {"by": kind, "account": find_id(client, username)}
         if opens:
-            case = client.post("/v1/admin/groups", dict, wanted)
+            case = client.post("/v1/admin/groups", dict, selection)
             print_json(case) if as_json else note(f"case {case['id']} is about {case['accounts']} accounts")
             return
-        found = client.get("/v1/admin/groups", dict, **wanted)
+        preview = client.get("/v1/admin/groups", dict, **selection)
     if as_json:
-        print_json(found)
+        print_json(preview)
         return
-    print_accounts(found["first"])
-    note(f"{found['accounts']} accounts; --open opens one case about them")
+    print_accounts(preview["first"])
+    note(f"{preview['accounts']} accounts; --open opens one case about them")
 
 
 def find_id(client: AdminClient, username: str) -> str:

@@ -27,13 +27,13 @@ def remake(target: Target, since: str, username: str, status: bool, stop: bool, 
         raise click.UsageError("--status and --stop stand alone")
     with admin(target) as client:
         if status:
-            found: dict[str, Any] = client.get(PATH, dict)
+            progress: dict[str, Any] = client.get(PATH, dict)
         elif stop:
-            found = client.post(f"{PATH}/stop", dict)
+            progress = client.post(f"{PATH}/stop", dict)
         else:
-            found = client.post(PATH, dict, {"since": since, "username": username})
+            progress = client.post(PATH, dict, {"since": since, "username": username})
             note("started; `heliograph media remake --status` shows the progress")
     if as_json:
-        print_json(found)
+        print_json(progress)
     else:
-        print_fields({name.replace("_", " "): value for name, value in found.items() if value is not None})
+        print_fields({name.replace("_", " "): value for name, value in progress.items() if value is not None})

@@ -101,7 +101,7 @@ def change(
         raise click.UsageError("give --rules or --rules-file, not both")
     if rules_file is not None:
         rules = read_text(rules_file)
-    wanted: dict[str, Any] = {
+    changes: dict[str, Any] = {
         "name": name,
         "rules": rules,
         "sign_up": sign_up,
@@ -115,11 +115,11 @@ def change(
         "decisions_days": decisions_days,
     }
     if front_posts == "newest":
-        wanted["front_page"] = front_posts
+        changes["front_page"] = front_posts
     elif front_posts is not None:
-        wanted["front_page"] = "chosen"
-        wanted["posts"] = [post_id(post.strip()) for post in front_posts.split(",") if post.strip()]
-    body = {key: value for key, value in wanted.items() if value is not None}
+        changes["front_page"] = "chosen"
+        changes["posts"] = [post_id(post.strip()) for post in front_posts.split(",") if post.strip()]
+    body = {key: value for key, value in changes.items() if value is not None}
     if not body:
         raise click.UsageError("give --name, --rules, --sign-up or another option: `site set --help`")
     with admin(target) as client:
@@ -143,43 +143,43 @@ def _kept(days: int) -> str:
     return f"{days} days" if days else "the newest 10,000"
 
 
-def _print_site(found: dict[str, Any], as_json: bool) -> None:
+def _print_site(site: dict[str, Any], as_json: bool) -> None:
     if as_json:
-        print_json(found)
+        print_json(site)
     else:
-        setup = {"first admin": found["setup_url"]} if found.get("setup_url") else {}
+        setup = {"first admin": site["setup_url"]} if site.get("setup_url") else {}
         print_fields(
             {
-                "name": found["name"] or "(none)",
-                "sign-up": found["sign_up"],
-                "readers": found.get("readers", "everyone"),
-                **({"question": found["question"]} if found.get("question") else {}),
-                "invitations each": found.get("invitations_each", 0),
-                "minimum age": found.get("minimum_age") or "(none)",
-                "rules": found["rules"] or "(none)",
-                "texts": ", ".join(found.get("texts", ())) or "(none)",
-                "colours": found.get("colours", COLOURS[0]),
-                "logo": "yes" if found.get("logo") else "(none)",
-                "welcome": found.get("welcome") or "(none)",
-                "front page": _front_page(found),
-                "addresses kept": f"{found.get('addresses_days', 7)} days",
-                "log kept": _kept(found.get("log_days", 0)),
-                "decisions kept": _kept(found.get("decisions_days", 0)),
+                "name": site["name"] or "(none)",
+                "sign-up": site["sign_up"],
+                "readers": site.get("readers", "everyone"),
+                **({"question": site["question"]} if site.get("question") else {}),
+                "invitations each": site.get("invitations_each", 0),
+                "minimum age": site.get("minimum_age") or "(none)",
+                "rules": site["rules"] or "(none)",
+                "texts": ", ".join(site.get("texts", ())) or "(none)",
+                "colours": site.get("colours", COLOURS[0]),
+                "logo": "yes" if site.get("logo") else "(none)",
+                "welcome": site.get("welcome") or "(none)",
+                "front page": _front_page(site),
+                "addresses kept": f"{site.get('addresses_days', 7)} days",
+                "log kept": _kept(site.get("log_days", 0)),
+                "decisions kept": _kept(site.get("decisions_days", 0)),
                 **setup,
             }
         )
 
 
-def _front_page(found: dict[str, Any]) -> str:
+def _front_page(site: dict[str, Any]) -> str:
     """The posts that visitors see on the front page."""
-    if found.get("front_page") != "chosen":
+    if site.get("front_page") != "chosen":
         return (
             "no posts, because only members see photos"
-            if found.get("readers") == "members"
+            if site.get("readers") == "members"
             else "newest posts"
         )
-    hidden = found.get("hidden_posts", ())
-    shown = ", ".join(post for post in found["posts"] if post not in hidden) or "no posts"
+    hidden = site.get("hidden_posts", ())
+    shown = ", ".join(post for post in site["posts"] if post not in hidden) or "no posts"
     return f"{shown} (visitors cannot see {', '.join(hidden)})" if hidden else shown
 
 
@@ -199,16 +199,16 @@ def text(target: Target, name: str, file: Path | None, important: bool, as_json:
         raise click.UsageError("--important requires --file")
     with admin(target) as client:
         if file is None:
-            found: dict[str, Any] = client.get(f"/v1/admin/site/texts/{name}", dict)
+            site_text: dict[str, Any] = client.get(f"/v1/admin/site/texts/{name}", dict)
         else:
             body = {"text": read_text(file), "important": important}
-            found = client.post(f"/v1/admin/site/texts/{name}", dict, body)
+            site_text = client.post(f"/v1/admin/site/texts/{name}", dict, body)
     if as_json:
-        print_json(found)
+        print_json(site_text)
     elif file is None:
-        click.echo("\n".join(printable(line) for line in found["text"].split("\n")))
+        click.echo("\n".join(printable(line) for line in site_text["text"].split("\n")))
     else:
-        note(f"version {found['version']} is published")
+        note(f"version {site_text['version']} is published")
 
 
 @site.command("logo")
@@ -222,14 +222,14 @@ def logo(target: Target, file: Path | None, remove: bool, as_json: bool) -> None
         raise click.UsageError("give a FILE or --remove")
     with admin(target) as client:
         if file is None:
-            found: dict[str, Any] = client.post(PATH, dict, {"logo": ""})
+            changed: dict[str, Any] = client.post(PATH, dict, {"logo": ""})
         else:
             try:
                 data = file.read_bytes()
             except OSError as error:
                 raise Failure(f"{file} cannot be read: {error.strerror}") from None
-            found = client.send("PUT", f"{PATH}/logo", dict, data, "application/octet-stream")
-    print_result({"logo": found["logo"]}, f"the logo is {'removed' if remove else 'changed'}", as_json)
+            changed = client.send("PUT", f"{PATH}/logo", dict, data, "application/octet-stream")
+    print_result({"logo": changed["logo"]}, f"the logo is {'removed' if remove else 'changed'}", as_json)
 
 
 @site.command("admin-second-factor")
@@ -252,34 +252,34 @@ def admin_second_factor(target: Target, state: str) -> None:
 @json_option
 def log(target: Target, kind: str | None, limit: int, as_json: bool) -> None:
     """Show sign-ups, failed sign-ins and admin actions, newest first."""
-    found: list[dict[str, Any]] = []
+    entries: list[dict[str, Any]] = []
     after: str | None = None
     with admin(target) as client:
-        while len(found) < limit:
+        while len(entries) < limit:
             page: dict[str, Any] = client.get(
                 "/v1/admin/log",
                 dict,
                 stream=KINDS[kind] if kind else None,
                 after=after,
-                limit=min(PAGE_MAX, limit - len(found)),
+                limit=min(PAGE_MAX, limit - len(entries)),
             )
-            found += page["entries"]
+            entries += page["entries"]
             after = page["next"]
             if after is None:
                 break
     if as_json:
-        print_json(found)
+        print_json(entries)
         return
     rows = [
         (
-            one["at"],
-            one["event"] + (f" ×{one['count']}" if one["count"] > 1 else ""),
-            one["actor"],
-            one["subject"],
-            one["detail"],
-            one["address"],
+            entry["at"],
+            entry["event"] + (f" ×{entry['count']}" if entry["count"] > 1 else ""),
+            entry["actor"],
+            entry["subject"],
+            entry["detail"],
+            entry["address"],
         )
-        for one in found
+        for entry in entries
     ]
     print_table(("at", "event", "by", "what", "detail", "address"), rows, empty="there are no entries")
     if after is not None:

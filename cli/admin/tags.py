@@ -22,11 +22,11 @@ def tags() -> None:
 def list_tags(target: Target, as_json: bool) -> None:
     """List the hashtags that have a rule."""
     with admin(target) as client:
-        found = client.get(TAGS, dict)["rules"]
+        rules = client.get(TAGS, dict)["rules"]
     if as_json:
-        print_json(found)
+        print_json(rules)
         return
-    rows = [(f"#{one['tag']}", one["rule"], one["at"][:10]) for one in found]
+    rows = [(f"#{rule['tag']}", rule["rule"], rule["at"][:10]) for rule in rules]
     print_table(("hashtag", "rule", "since"), rows, empty="no hashtag has a rule")
 
 

@@ -16,9 +16,9 @@ def jobs(target: Target, as_json: bool) -> None:
 
     `heliograph media failed retry` starts failed ones again."""
     with admin(target) as client:
-        found: list[dict[str, Any]] = client.get("/v1/admin/media/jobs", dict)["jobs"]
+        running: list[dict[str, Any]] = client.get("/v1/admin/media/jobs", dict)["jobs"]
     if as_json:
-        print_json(found)
+        print_json(running)
         return
     rows = [
         (
@@ -29,7 +29,7 @@ def jobs(target: Target, as_json: bool) -> None:
             f"{job['pieces_done']} of {job['pieces']}",
             job["reason"],
         )
-        for job in found
+        for job in running
     ]
     print_table(
         ("medium", "owner", "done", "now", "pieces", "last failure"), rows, empty="no video is encoded"

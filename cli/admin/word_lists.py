@@ -70,12 +70,14 @@ def _words_in(value: object) -> list[Word]:
             raise msgspec.ValidationError(f"the object has {len(lists)} lists")
         (value,) = lists.values()
     items = [
-        {HEADINGS.get(name.lower(), name): inner for name, inner in one.items()}
-        if isinstance(one, dict)
-        else one
-        for one in msgspec.convert(value, list[object])
+        {HEADINGS.get(name.lower(), name): inner for name, inner in item.items()}
+        if isinstance(item, dict)
+        else item
+        for item in msgspec.convert(value, list[object])
     ]
-    return [Word(one) if isinstance(one, str) else one for one in msgspec.convert(items, list[str | Word])]
+    return [
+        Word(item) if isinstance(item, str) else item for item in msgspec.convert(items, list[str | Word])
+    ]
 
 
 def _read_lines(lines: list[str]) -> list[tuple[int, Word]]:
@@ -90,14 +92,14 @@ def _read_lines(lines: list[str]) -> list[tuple[int, Word]]:
         rows.append((before + 1, [cell.strip() for cell in cells]))
         before = first + reader.line_num
     names, begin = _headings([cells for _, cells in rows])
-    found = []
+    words = []
     for number, cells in rows[begin:]:
         given = dict(zip(names, cells, strict=False))
         if given.get("entry") and not given["entry"].startswith("#"):
-            found.append(
+            words.append(
                 (number, Word(given["entry"], given.get("action", "").lower(), given.get("message", "")))
             )
-    return found
+    return words
 
 
 def _headings(rows: list[list[str]]) -> tuple[list[str], int]:

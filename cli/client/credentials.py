@@ -84,7 +84,7 @@ class CredentialStore:
     def forget(self, url: str) -> None:
         """Delete the sign-in at `url`, which stays the default URL for later commands."""
         kept = self.load()
-        by_url = {at: one for at, one in kept.by_url.items() if at != url}
+        by_url = {at: stored for at, stored in kept.by_url.items() if at != url}
         self._write(msgspec.structs.replace(kept, by_url=by_url))
 
     @contextmanager

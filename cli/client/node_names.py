@@ -12,14 +12,16 @@ ID_SHOWN: Final = 8  # characters of a node's id; commands accept them
 def node_named(client: AdminClient, name: str) -> str:
     """The id of the node with this address or beginning of an id. Raises Failure."""
     members: list[dict[str, Any]] = client.get(f"{PATH}/members", dict)["members"]
-    found = [one["node_id"] for one in members if one["address"] == name or one["node_id"] == name]
-    if not found and name:
-        found = [one["node_id"] for one in members if one["node_id"].startswith(name.lower())]
-    if len(found) != 1:
-        known = ", ".join(f"{one['node_id'][:ID_SHOWN]} ({one['address']})" for one in members)
-        what = f"{len(found)} nodes match {name!r}" if found else f"no node matches {name!r}"
+    matches = [
+        member["node_id"] for member in members if member["address"] == name or member["node_id"] == name
+    ]
+    if not matches and name:
+        matches = [member["node_id"] for member in members if member["node_id"].startswith(name.lower())]
+    if len(matches) != 1:
+        known = ", ".join(f"{member['node_id'][:ID_SHOWN]} ({member['address']})" for member in members)
+        what = f"{len(matches)} nodes match {name!r}" if matches else f"no node matches {name!r}"
         fail(
             f"{what}; nodes: {known or 'none, because this node is not in a cluster'}",
-            FAILED if found else NOT_FOUND,
+            FAILED if matches else NOT_FOUND,
         )
-    return str(found[0])
+    return str(matches[0])

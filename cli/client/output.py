@@ -145,22 +145,22 @@ _UNPRINTABLE: Final = re.compile(
 )
 
 
-def _escaped(found: re.Match[str]) -> str:
+def _escaped(match: re.Match[str]) -> str:
     """RFC 8259 §7: four hexadecimal digits for each UTF-16 code unit."""
-    units = found[0].encode("utf-16-be", "surrogatepass").hex()
+    units = match[0].encode("utf-16-be", "surrogatepass").hex()
     return "".join(f"\\u{units[place : place + 4]}" for place in range(0, len(units), 4))
 
 
-def _escaped_in_toml(found: re.Match[str]) -> str:
+def _escaped_in_toml(match: re.Match[str]) -> str:
     """TOML 1.0, "String": four or eight hexadecimal digits for each code point."""
-    code = ord(found[0])
+    code = ord(match[0])
     return f"\\u{code:04x}" if code < 0x10000 else f"\\U{code:08x}"
 
 
 def called() -> str:
     """The command that starts this program: `heliograph` if that is on the PATH, otherwise its path."""
-    own, found = Path(sys.argv[0]), which("heliograph")
-    if own.name != "heliograph" or (found and Path(found).resolve() == own.resolve()):
+    own, on_path = Path(sys.argv[0]), which("heliograph")
+    if own.name != "heliograph" or (on_path and Path(on_path).resolve() == own.resolve()):
         return "heliograph"
     below = Path.cwd()
     return str(own.relative_to(below)) if own.is_absolute() and own.is_relative_to(below) else str(own)

@@ -116,11 +116,11 @@ class DemoCluster:
     def _wait_until_healthy(self) -> None:
         with admin(self.nodes[0].target) as client:
             for _ in range(round(HEALTHY_TIMEOUT_S / POLL_INTERVAL_S)):
-                found: dict[str, Any] = client.get("/v1/admin/cluster/status", dict)
-                if found["healthy"] and found["nodes"] == len(self.nodes):
+                status: dict[str, Any] = client.get("/v1/admin/cluster/status", dict)
+                if status["healthy"] and status["nodes"] == len(self.nodes):
                     return
                 time.sleep(POLL_INTERVAL_S)
-        raise Failure(f"the cluster was not ready within {HEALTHY_TIMEOUT_S:.0f} s: {found['words']}")
+        raise Failure(f"the cluster was not ready within {HEALTHY_TIMEOUT_S:.0f} s: {status['words']}")
 
     def make_admin(self, username: str) -> None:
         """Make a user an admin. Only if nobody else can reach the nodes, because the demo's password is
@@ -128,8 +128,8 @@ class DemoCluster:
         if not self._is_local:
             return
         with admin(self.nodes[0].target) as client:
-            found: dict[str, Any] = client.get(f"/v1/admin/accounts/by-name/{username}", dict)
-            client.post(f"/v1/admin/accounts/{found['id']}/role", dict, {"role": "admin"})
+            account: dict[str, Any] = client.get(f"/v1/admin/accounts/by-name/{username}", dict)
+            client.post(f"/v1/admin/accounts/{account['id']}/role", dict, {"role": "admin"})
 
     def facts(self) -> list[dict[str, Any]]:
         return [{"url": node.url, "data": str(node.data), "pid": node.process.pid} for node in self.nodes]
@@ -155,7 +155,7 @@ class DemoCluster:
 
     @property
     def _is_local(self) -> bool:
-        return all(ip_address(found[4][0]).is_loopback for found in socket.getaddrinfo(self._host, None))
+        return all(ip_address(info[4][0]).is_loopback for info in socket.getaddrinfo(self._host, None))
 
     def _how_to_be_admin(self, operator: str) -> str:
         if self._is_local:

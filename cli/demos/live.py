@@ -207,8 +207,8 @@ async def _make_organiser(url: str, password: str) -> str:
     account = {"username": ORGANISER, "password": password, "display_name": ORGANISER.capitalize()}
     signed = await site.call("POST", "/v1/users", json=account)
     headers = {"Authorization": f"Bearer {signed['access_token']}"}
-    made = await site.call("POST", "/v1/api-keys", json={"name": "Tournament"}, headers=headers)
-    key: str = made["key"]
+    api_key = await site.call("POST", "/v1/api-keys", json={"name": "Tournament"}, headers=headers)
+    key: str = api_key["key"]
     return key
 
 

@@ -51,11 +51,11 @@ class Match:
 
     def play(self, events: int, seconds: float) -> Iterator[dict[str, Any]]:
         """Records of the next events, in `seconds` of the demo."""
-        begin, more, end = self._second, seconds * PLAY_SPEED, self._sport.minutes * 60
+        begin, played, end = self._second, seconds * PLAY_SPEED, self._sport.minutes * 60
         for number in range(1, events + 1):
             if self._second == end:  # the next match begins
-                begin, more, self._points = 0, 0.0, [0, 0]
-            self._second = min(int(begin + more * number / events), end)
+                begin, played, self._points = 0, 0.0, [0, 0]
+            self._second = min(int(begin + played * number / events), end)
             text = self._happens() if self._random.random() < TOLD else None
             if self._second == end:
                 text = "Final whistle"

@@ -155,8 +155,8 @@ async def _run(
 
             nursery.start_soon(end_on_signal)
             addresses = await nursery.start(run_node, folder, settings, trio.Event())
-            made = await fill(addresses.http.url, pictures)
-            _print_result(made, as_json)
+            demo = await fill(addresses.http.url, pictures)
+            _print_result(demo, as_json)
             if once:
                 nursery.cancel_scope.cancel()
             else:
@@ -176,10 +176,10 @@ async def _run_cluster(
 
                 nursery.start_soon(end_on_signal)
                 await trio.to_thread.run_sync(cluster.grow, count, abandon_on_cancel=True)
-                made = await fill(cluster.nodes[0].url, pictures)
-                operator = made.people[0].user.username
+                demo = await fill(cluster.nodes[0].url, pictures)
+                operator = demo.people[0].user.username
                 await trio.to_thread.run_sync(cluster.make_admin, operator)
-                _print_result(made, as_json, cluster.facts())
+                _print_result(demo, as_json, cluster.facts())
                 if not as_json:
                     cluster.print_commands(operator)
                 if once:
@@ -260,8 +260,8 @@ class DemoActivity:
     async def sign_up(self) -> tuple[DemoUser, ...]:
         people = []
         for name in PEOPLE:
-            wanted = {"username": name, "password": PASSWORD, "display_name": name.capitalize()}
-            answer = await self._call("POST", "/v1/users", json=wanted)
+            account = {"username": name, "password": PASSWORD, "display_name": name.capitalize()}
+            answer = await self._call("POST", "/v1/users", json=account)
             user = answer["user"]
             person = DemoUser(
                 ShortUser(user["id"], user["username"], user["display_name"]), answer["access_token"]
@@ -337,27 +337,28 @@ class DemoActivity:
         return body
 
 
-def _print_result(made: Demo, as_json: bool, nodes: Sequence[dict[str, Any]] = ()) -> None:
-    for reason in made.left_out:
+def _print_result(demo: Demo, as_json: bool, nodes: Sequence[dict[str, Any]] = ()) -> None:
+    for reason in demo.left_out:
         note(f"not posted: {reason}")
     if as_json:
         users = [
-            {"username": one.user.username, "password": PASSWORD, "id": one.user.id} for one in made.people
+            {"username": person.user.username, "password": PASSWORD, "id": person.user.id}
+            for person in demo.people
         ]
-        result: dict[str, Any] = {"url": made.url, "posts": made.posts, "people": users}
+        result: dict[str, Any] = {"url": demo.url, "posts": demo.posts, "people": users}
         print_json({**result, "nodes": nodes} if nodes else result)
         sys.stdout.flush()
         return
-    rows = [(one.user.username, PASSWORD, one.user.id) for one in made.people]
+    rows = [(person.user.username, PASSWORD, person.user.id) for person in demo.people]
     print_table(("username", "password", "id"), rows)
     sys.stdout.flush()
     name = PEOPLE[0]
     note(
         f"""
-  {made.posts} post{"" if made.posts == 1 else "s"} at {made.url}    the API: {made.url}/docs
+  {demo.posts} post{"" if demo.posts == 1 else "s"} at {demo.url}    the API: {demo.url}/docs
 
   In another terminal, sign in and read a feed:
-    {called()} login {name} --url {made.url}
+    {called()} login {name} --url {demo.url}
     {called()} feed
 """
     )

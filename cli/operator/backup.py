@@ -56,32 +56,37 @@ def create(target: Target, destination: Path, passphrase_file: Any, as_json: boo
     with admin(target) as client:
         passphrase = ask_passphrase(passphrase_file, confirm=True)
         body = {"destination": str(destination.absolute()), "passphrase": passphrase}
-        made: BackupMade | None = None
+        summary: BackupMade | None = None
         with progress() as bar:
             for line in client.lines("/v1/admin/backups", body, BackupLine):
                 match line:
                     case BackupProgress(what, done, total):
                         bar.update(what, done, total)
                     case BackupMade():
-                        made = line
+                        summary = line
                     case BackupFailed(reason):
                         fail(reason)
-    if made is None:
+    if summary is None:
         fail("the node stopped before the backup was complete")
     if as_json:
-        print_json(msgspec.structs.asdict(made))
+        print_json(msgspec.structs.asdict(summary))
     else:
-        streamed = f", {made.blobs_streamed} from other nodes" if made.blobs_streamed else ""
-        shown = {"backup": made.path, "blobs": f"{made.blobs}, {made.blobs_new} of them new{streamed}"}
-        print_fields({**shown, "written": size(made.bytes_new), "took": f"{made.seconds:.1f} s"})
-    if made.unencrypted:
+        streamed = f", {summary.blobs_streamed} from other nodes" if summary.blobs_streamed else ""
+        shown = {
+            "backup": summary.path,
+            "blobs": f"{summary.blobs}, {summary.blobs_new} of them new{streamed}",
+        }
+        print_fields({**shown, "written": size(summary.bytes_new), "took": f"{summary.seconds:.1f} s"})
+    if summary.unencrypted:
         note(
-            f"{made.unencrypted} older backups in {destination} are not encrypted. When you no longer "
+            f"{summary.unencrypted} older backups in {destination} are not encrypted. When you no longer "
             "need them, remove their folders and the folder blobs/"
         )
-    if made.missing_count:
-        _list_missing(made.missing)
-        fail(f"the backup is complete except for {made.missing_count} blobs. {_reason(made.unreachable)}")
+    if summary.missing_count:
+        _list_missing(summary.missing)
+        fail(
+            f"the backup is complete except for {summary.missing_count} blobs. {_reason(summary.unreachable)}"
+        )
 
 
 def _list_missing(photos: tuple[Any, ...]) -> None:
@@ -105,13 +110,13 @@ def list_backups(destination: Path, as_json: bool) -> None:
     from node.operations.backups.backup_format import BackupError, backups_in, read_summary
 
     try:
-        found = [(folder, read_summary(folder)) for folder in backups_in(destination)]
+        backups = [(folder, read_summary(folder)) for folder in backups_in(destination)]
     except BackupError as error:
         fail(str(error))
     if as_json:
-        print_json([{"path": str(path), **_described(manifest)} for path, manifest in found])
+        print_json([{"path": str(path), **_described(manifest)} for path, manifest in backups])
         return
-    rows = [(path.name, f"{it.began[:19]}Z", it.blobs, size(it.blob_bytes)) for path, it in found]
+    rows = [(path.name, f"{it.began[:19]}Z", it.blobs, size(it.blob_bytes)) for path, it in backups]
     print_table(("backup", "created", "blobs", "size"), rows, empty=f"there are no backups in {destination}")
 
 
@@ -136,18 +141,23 @@ def verify(path: Path, passphrase_file: Any, as_json: bool) -> None:
     passphrase = ask_passphrase(passphrase_file, confirm=False) if passphrase_file else None
     try:
         with progress() as bar:
-            found = verify_backup(find_backup(path), bar.update, passphrase)
+            verified = verify_backup(find_backup(path), bar.update, passphrase)
     except (BackupError, OSError) as error:
         fail(str(error))
     if as_json:
-        print_json(msgspec.structs.asdict(found))
+        print_json(msgspec.structs.asdict(verified))
     else:
-        for finding in found.damage:
+        for finding in verified.damage:
             note(finding)
-        shown = {"backup": found.path, "files": found.files, "blobs": found.blobs, "read": size(found.bytes)}
-        print_fields({**shown, "damaged": found.damage_count})
-    if found.damage_count:
-        fail(f"{found.damage_count} files or blobs are missing or damaged")
+        shown = {
+            "backup": verified.path,
+            "files": verified.files,
+            "blobs": verified.blobs,
+            "read": size(verified.bytes),
+        }
+        print_fields({**shown, "damaged": verified.damage_count})
+    if verified.damage_count:
+        fail(f"{verified.damage_count} files or blobs are missing or damaged")
 
 
 @backup.command("restore")
@@ -174,7 +184,7 @@ def restore(path: Path, passphrase_file: Any, data: Path, without_photos: bool, 
     passphrase = ask_passphrase(passphrase_file, confirm=False)
     try:
         with progress() as bar:
-            made = restore_backup(
+            restored = restore_backup(
                 find_backup(path),
                 data,
                 passphrase,
@@ -185,15 +195,21 @@ def restore(path: Path, passphrase_file: Any, data: Path, without_photos: bool, 
     except (BackupError, OSError) as error:
         fail(str(error))
     if as_json:
-        print_json(msgspec.structs.asdict(made))
+        print_json(msgspec.structs.asdict(restored))
     else:
-        shown = {"data": made.data, "node": made.node_id, "blobs": f"{made.blobs} ({size(made.bytes)})"}
+        shown = {
+            "data": restored.data,
+            "node": restored.node_id,
+            "blobs": f"{restored.blobs} ({size(restored.bytes)})",
+        }
         print_fields(shown)
-        note(f"start it with: {called()} node run --data {made.data}")
+        note(f"start it with: {called()} node run --data {restored.data}")
         if without_photos:
-            note(f"then restore the photos with: {called()} backup restore-photos {path} --data {made.data}")
-    if made.missing_count:
-        fail(f"restored, but {made.missing_count} blobs are missing or damaged in the backup")
+            note(
+                f"then restore the photos with: {called()} backup restore-photos {path} --data {restored.data}"
+            )
+    if restored.missing_count:
+        fail(f"restored, but {restored.missing_count} blobs are missing or damaged in the backup")
 
 
 @backup.command("restore-photos")
@@ -214,30 +230,33 @@ def restore_photos(target: Target, path: Path, passphrase_file: Any, as_json: bo
     with admin(target) as client:
         passphrase = ask_passphrase(passphrase_file, confirm=False)
         body = {"backup": str(path.absolute()), "passphrase": passphrase}
-        made: PhotosRestored | None = None
+        restored: PhotosRestored | None = None
         with progress() as bar:
             for line in client.lines("/v1/admin/backups/restore-photos", body, PhotoLine):
                 match line:
                     case PhotoProgress():
                         bar.update(f"photo files, {_time_left(line.seconds_left)}", line.done, line.total)
                     case PhotosRestored():
-                        made = line
+                        restored = line
                     case PhotosFailed(reason):
                         fail(reason)
-    if made is None:
+    if restored is None:
         fail("the node stopped before all photos were restored. Start it and repeat the command")
     if as_json:
-        print_json(msgspec.structs.asdict(made))
+        print_json(msgspec.structs.asdict(restored))
     else:
-        shown = {"restored": f"{made.restored} files ({size(made.bytes)})", "already stored": made.present}
-        print_fields({**shown, "took": f"{made.seconds:.1f} s"})
-    for node, reason in made.errors.items():
+        shown = {
+            "restored": f"{restored.restored} files ({size(restored.bytes)})",
+            "already stored": restored.present,
+        }
+        print_fields({**shown, "took": f"{restored.seconds:.1f} s"})
+    for node, reason in restored.errors.items():
         note(f"node {node[:ID_SHOWN]}: {reason}")
-    _list_missing(made.missing)
-    if made.failed:
-        fail(f"{made.failed} files could not be stored or checked: repeat the command when all nodes run")
-    if made.missing_count:
-        fail(f"{made.missing_count} files are neither in this backup nor on a node: try an older one")
+    _list_missing(restored.missing)
+    if restored.failed:
+        fail(f"{restored.failed} files could not be stored or checked: repeat the command when all nodes run")
+    if restored.missing_count:
+        fail(f"{restored.missing_count} files are neither in this backup nor on a node: try an older one")
 
 
 def _time_left(seconds: int | None) -> str:

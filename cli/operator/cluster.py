@@ -64,11 +64,11 @@ def _shown(
     target: Target, path: str, as_json: bool, watch: bool, show: Callable[[Any], None]
 ) -> dict[str, Any]:
     """Show the response once, or with `watch` until Ctrl-C; return the last one."""
-    found: dict[str, Any] = {}
+    answer: dict[str, Any] = {}
     while True:
         try:
             with admin(target) as client:
-                found = client.get(path, dict)
+                answer = client.get(path, dict)
         except Failure as failure:
             if not watch or failure.exit_code == FAILED:
                 raise
@@ -76,13 +76,13 @@ def _shown(
         else:
             if watch and not as_json:
                 click.clear()
-            (print_json if as_json else show)(found)
+            (print_json if as_json else show)(answer)
         if not watch:
-            return found
+            return answer
         try:
             time.sleep(WATCH_INTERVAL_S)
         except KeyboardInterrupt:
-            return found
+            return answer
 
 
 # --- state -------------------------------------------------------------------------------------
@@ -95,29 +95,31 @@ def status(target: Target, as_json: bool, watch: bool) -> None:
 
     Exits with 1 if something is wrong.
     """
-    found = _shown(target, f"{PATH}/status", as_json, watch, _show_status)
-    if not found["healthy"]:
+    report = _shown(target, f"{PATH}/status", as_json, watch, _show_status)
+    if not report["healthy"]:
         raise SystemExit(FAILED)
 
 
-def _show_status(found: dict[str, Any]) -> None:
-    if found["alone"]:
-        print_fields({"node": found["node_id"], "cluster": "none"})
-        for sentence in (*found["words"], *found["warnings"]):
+def _show_status(report: dict[str, Any]) -> None:
+    if report["alone"]:
+        print_fields({"node": report["node_id"], "cluster": "none"})
+        for sentence in (*report["words"], *report["warnings"]):
             note(sentence)
         note(f"`{called()} cluster init` creates a cluster from this node")
         return
     print_fields(
         {
-            "cluster": found["cluster_id"],
-            "nodes": f"{found['heard']} of {found['nodes']} reachable",
-            "writes": found["writes"],
-            "groups": f"{found['groups']}, {found['groups_without_leader']} without a leader",
-            "replicas behind": found["replicas_behind"],
-            "partitions to move": found["changing"],
+            "cluster": report["cluster_id"],
+            "nodes": f"{report['heard']} of {report['nodes']} reachable",
+            "writes": report["writes"],
+            "groups": f"{report['groups']}, {report['groups_without_leader']} without a leader",
+            "replicas behind": report["replicas_behind"],
+            "partitions to move": report["changing"],
         }
     )
-    is_mixed = len({(one["version"], one["level"]) for one in found["members"] if one["heard"]}) > 1
+    is_mixed = (
+        len({(member["version"], member["level"]) for member in report["members"] if member["heard"]}) > 1
+    )
     print_table(
         (
             *("node", "address", "zone", "reachable", "leads", "votes in", "behind", "lag", "load"),
@@ -125,29 +127,29 @@ def _show_status(found: dict[str, Any]) -> None:
         ),
         [
             (
-                one["node_id"][:ID_SHOWN],
-                one["address"],
-                one.get("zone", ""),
-                one["heard"],
-                one["leads"],
-                one["votes"],
-                one["behind"],
-                one.get("lag", 0),
-                f"{one.get('load', 0)} %" if one["heard"] else "",
-                size(one.get("blob_bytes", 0)) if one["heard"] else "",
-                size(one["disk_free_bytes"]) if one["heard"] else "",
-                _clock(one) if one["heard"] else "",
-                ", ".join(_remarks(one, found["node_id"], shows_version=is_mixed)),
+                member["node_id"][:ID_SHOWN],
+                member["address"],
+                member.get("zone", ""),
+                member["heard"],
+                member["leads"],
+                member["votes"],
+                member["behind"],
+                member.get("lag", 0),
+                f"{member.get('load', 0)} %" if member["heard"] else "",
+                size(member.get("blob_bytes", 0)) if member["heard"] else "",
+                size(member["disk_free_bytes"]) if member["heard"] else "",
+                _clock(member) if member["heard"] else "",
+                ", ".join(_remarks(member, report["node_id"], shows_version=is_mixed)),
             )
-            for one in found["members"]
+            for member in report["members"]
         ],
     )
-    sentences = [*found["words"], *found["warnings"], *found.get("notes", ())]
+    sentences = [*report["words"], *report["warnings"], *report.get("notes", ())]
     for sentence in sentences[:SENTENCES_SHOWN]:
         note(sentence)
-    if (more := len(sentences) - SENTENCES_SHOWN) > 0:
-        note(f"and {more} more; --json shows all")
-    if found["healthy"] and not found["warnings"]:
+    if (omitted := len(sentences) - SENTENCES_SHOWN) > 0:
+        note(f"and {omitted} more; --json shows all")
+    if report["healthy"] and not report["warnings"]:
         note("no problems")
 
 
@@ -176,21 +178,21 @@ def _clock(member: dict[str, Any]) -> str:
 def members(target: Target, as_json: bool, watch: bool) -> None:
     """List the nodes."""
 
-    def show(found: dict[str, Any]) -> None:
+    def show(answer: dict[str, Any]) -> None:
         print_table(
             ("node", "address", "zone", "weight", "boots", "level", "joined", "state"),
             [
                 (
-                    one["node_id"],
-                    one["address"],
-                    one["zone"],
-                    one["weight"],
-                    one["boot"],
-                    one["level"],
-                    one["joined_at"],
-                    ", ".join([one["state"], *["edge"] * one.get("edge", False)]),
+                    member["node_id"],
+                    member["address"],
+                    member["zone"],
+                    member["weight"],
+                    member["boot"],
+                    member["level"],
+                    member["joined_at"],
+                    ", ".join([member["state"], *["edge"] * member.get("edge", False)]),
                 )
-                for one in found["members"]
+                for member in answer["members"]
             ],
             empty="this node is not in a cluster",
         )
@@ -205,20 +207,20 @@ def members(target: Target, as_json: bool, watch: bool) -> None:
 def partitions(target: Target, as_json: bool, watch: bool) -> None:
     """List the partitions with their leaders, voters and learners."""
 
-    def show(found: dict[str, Any]) -> None:
+    def show(answer: dict[str, Any]) -> None:
         print_table(
             ("partition", "leader", "term", "voters", "learners", "applied here", "behind"),
             [
                 (
-                    "meta" if one["partition"] == found["meta"] else one["partition"],
-                    one["leader"][:ID_SHOWN] or "NONE",
-                    one["term"],
-                    _ids(one["voters"]),
-                    _ids(one["learners"]),
-                    one["applied"],
-                    _ids(one["behind"]),
+                    "meta" if group["partition"] == answer["meta"] else group["partition"],
+                    group["leader"][:ID_SHOWN] or "NONE",
+                    group["term"],
+                    _ids(group["voters"]),
+                    _ids(group["learners"]),
+                    group["applied"],
+                    _ids(group["behind"]),
                 )
-                for one in found["partitions"]
+                for group in answer["partitions"]
             ],
         )
 
@@ -243,14 +245,18 @@ def init(target: Target, as_json: bool) -> None:
     The node keeps its data and continues to serve.
     """
     with admin(target) as client:
-        found: dict[str, Any] = client.post(f"{PATH}/init", dict)
+        founded: dict[str, Any] = client.post(f"{PATH}/init", dict)
     if as_json:
-        print_json(found)
+        print_json(founded)
         return
     print_fields(
-        {"cluster": found["cluster_id"], "node": found["node_id"], "address for nodes": found["address"]}
+        {
+            "cluster": founded["cluster_id"],
+            "node": founded["node_id"],
+            "address for nodes": founded["address"],
+        }
     )
-    if is_loopback("//" + found["address"]):
+    if is_loopback("//" + founded["address"]):
         note(
             "Only nodes on this machine can reach this address. For others, restart the node with --cluster "
             "HOST:PORT and an address that they can reach"
@@ -274,16 +280,16 @@ def invite(hours: float, target: Target, as_json: bool) -> None:
     It works once. Keep it secret: whoever has it can get all data.
     """
     with admin(target) as client:
-        found: dict[str, Any] = client.post(f"{PATH}/invitations", dict, {"hours": hours})
+        invitation: dict[str, Any] = client.post(f"{PATH}/invitations", dict, {"hours": hours})
     if as_json:
-        print_json(found)
+        print_json(invitation)
         return
-    click.echo(printable(found["token"]))
+    click.echo(printable(invitation["token"]))
     note(
-        f"valid for one node until {found['expires_at']}. On the other machine:\n"
+        f"valid for one node until {invitation['expires_at']}. On the other machine:\n"
         f"  {called()} node run --cluster HOST:PORT --join TOKEN"
     )
-    note(f"{_nodes(found['free_places'])} can still join")
+    note(f"{_nodes(invitation['free_places'])} can still join")
 
 
 @cluster.command("revoke")
@@ -299,12 +305,12 @@ def revoke(node: str, accept_data_loss: bool, target: Target, as_json: bool) -> 
     """
     with admin(target) as client:
         body = {"accept_data_loss": True} if accept_data_loss else {}  # older nodes do not know the field
-        found: dict[str, Any] = client.post(f"{PATH}/members/{node_named(client, node)}/revoke", dict, body)
+        revoked: dict[str, Any] = client.post(f"{PATH}/members/{node_named(client, node)}/revoke", dict, body)
     if as_json:
-        print_json(found)
+        print_json(revoked)
     else:
         note(
-            f"{found['node_id']} is removed; `{called()} cluster status` shows how its replicas are replaced"
+            f"{revoked['node_id']} is removed; `{called()} cluster status` shows how its replicas are replaced"
         )
 
 
@@ -331,18 +337,18 @@ def transfer(
     if partition is not None and partition != "meta" and not partition.isdecimal():
         raise click.UsageError(f"{partition!r} is not a partition: give a number or `meta`")
     with admin(target) as client:
-        wanted = {"node": node_named(client, node or ""), "partition": partition}
-        found: dict[str, Any] = client.post(f"{PATH}/transfer", dict, wanted)
+        body = {"node": node_named(client, node or ""), "partition": partition}
+        outcome: dict[str, Any] = client.post(f"{PATH}/transfer", dict, body)
     if as_json:
-        print_json(found)
+        print_json(outcome)
     else:
-        for refused in found["refused"][:REFUSED_SHOWN]:
+        for refused in outcome["refused"][:REFUSED_SHOWN]:
             note(f"partition {refused['partition']}: {refused['why']}")
-        if (more := len(found["refused"]) - REFUSED_SHOWN) > 0:
-            note(f"and {more} more partitions; retry when they have a leader")
-        count = found["transferred"]
+        if (omitted := len(outcome["refused"]) - REFUSED_SHOWN) > 0:
+            note(f"and {omitted} more partitions; retry when they have a leader")
+        count = outcome["transferred"]
         note(f"{count} partition{'' if count == 1 else 's'} transferred")
-    if found["refused"]:
+    if outcome["refused"]:
         raise SystemExit(FAILED)
 
 
@@ -359,14 +365,16 @@ def settings() -> None:
 def get_settings(name: str | None, target: Target, as_json: bool) -> None:
     """Show all settings, or one."""
     with admin(target) as client:
-        found: list[dict[str, Any]] = client.get(f"{PATH}/settings", dict)["settings"]
-    chosen = [one for one in found if name in (None, one["name"])]
+        known: list[dict[str, Any]] = client.get(f"{PATH}/settings", dict)["settings"]
+    chosen = [setting for setting in known if name in (None, setting["name"])]
     if not chosen:
-        fail(f"there is no setting {name}; settings: {', '.join(one['name'] for one in found)}")
+        fail(f"there is no setting {name}; settings: {', '.join(setting['name'] for setting in known)}")
     if as_json:
         print_json(chosen)
     else:
-        rows = [(one["name"], one["value"], one["default"], one["meaning"]) for one in chosen]
+        rows = [
+            (setting["name"], setting["value"], setting["default"], setting["meaning"]) for setting in chosen
+        ]
         print_table(("setting", "value", "default", "meaning"), rows)
 
 
@@ -400,14 +408,14 @@ def scrub(target: Target, as_json: bool) -> None:
 
 def _started(target: Target, what: str, as_json: bool) -> None:
     with admin(target) as client:
-        found: dict[str, Any] = client.post(f"{PATH}/{what}", dict)
+        outcome: dict[str, Any] = client.post(f"{PATH}/{what}", dict)
     if as_json:
-        print_json(found)
+        print_json(outcome)
     else:
-        for one in found["unheard"]:
-            note(f"{one['node_id'][:ID_SHOWN]} ({one['address']}) did not answer: {one['why']}")
-        note(f"{what} started on {_nodes(found['begun'])}")
-    if found["unheard"]:
+        for silent in outcome["unheard"]:
+            note(f"{silent['node_id'][:ID_SHOWN]} ({silent['address']}) did not answer: {silent['why']}")
+        note(f"{what} started on {_nodes(outcome['begun'])}")
+    if outcome["unheard"]:
         raise SystemExit(FAILED)
 
 
@@ -421,31 +429,33 @@ def digest(target: Target, as_json: bool) -> None:
     replicas differ, or if an unreachable node was left out.
     """
     with admin(target) as client:
-        found: dict[str, Any] = client.post(f"{PATH}/digest", dict)
+        comparison: dict[str, Any] = client.post(f"{PATH}/digest", dict)
     if as_json:
-        print_json(found)
+        print_json(comparison)
     else:
-        for one in found["different"][:DIFFERENT_SHOWN]:
-            note(f"partition {one['partition']} at {one['index']}: {one['digests']}")
-        for sentence in _not_compared(found["unheard"]):
+        for difference in comparison["different"][:DIFFERENT_SHOWN]:
+            note(f"partition {difference['partition']} at {difference['index']}: {difference['digests']}")
+        for sentence in _not_compared(comparison["unheard"]):
             note(sentence)
-        for one in found["left_out"]:
-            note(f"node {one['node_id'][:ID_SHOWN]} ({one['address']}) was left out: {one['why']}")
+        for difference in comparison["left_out"]:
+            note(
+                f"node {difference['node_id'][:ID_SHOWN]} ({difference['address']}) was left out: {difference['why']}"
+            )
         note(
-            f"{found['compared']} partitions compared on {_nodes(found['replicas'])} in "
-            f"{found['seconds']:.1f} s: {len(found['different'])} differ"
+            f"{comparison['compared']} partitions compared on {_nodes(comparison['replicas'])} in "
+            f"{comparison['seconds']:.1f} s: {len(comparison['different'])} differ"
         )
-    if found["different"] or found["unheard"] or found["left_out"]:
+    if comparison["different"] or comparison["unheard"] or comparison["left_out"]:
         raise SystemExit(FAILED)
 
 
 def _not_compared(errors: list[dict[str, Any]]) -> list[str]:
     """One sentence per reason, because a single node can be the reason for all partitions."""
     partitions: dict[str, list[int]] = {}
-    for one in errors:
+    for error in errors:
         # Reasons may contain the partition's number and the time waited, which differ for each partition.
-        why = TIMED_OUT.sub("in time", one["why"].removeprefix(f"partition {one['partition']}: "))
-        partitions.setdefault(why, []).append(one["partition"])
+        why = TIMED_OUT.sub("in time", error["why"].removeprefix(f"partition {error['partition']}: "))
+        partitions.setdefault(why, []).append(error["partition"])
     return [
         f"{len(numbers)} partition{'s were' if len(numbers) > 1 else ' was'} not compared "
         f"({name_partitions(sorted(numbers))}): {why}"
@@ -485,7 +495,7 @@ def recover(target: Target, accept_data_loss: bool, as_json: bool) -> None:
             elif plan["needed"]:
                 note("nothing was changed; recover with --accept-data-loss")
             return
-        lost = json.dumps({"lost": [one["node"] for one in plan["lost"]]}).encode()
+        lost = json.dumps({"lost": [member["node"] for member in plan["lost"]]}).encode()
         done: dict[str, Any] = client.send("POST", f"{PATH}/recovery", dict, lost, JSON)
     if as_json:
         print_json(done)
@@ -499,16 +509,16 @@ def recover(target: Target, accept_data_loss: bool, as_json: bool) -> None:
 def _show_survivors(plan: dict[str, Any]) -> None:
     if not plan["needed"]:
         note("every group has a majority: there is nothing to recover from")
-        for one in plan["lost"]:
-            name = one["node"][:ID_SHOWN]
+        for member in plan["lost"]:
+            name = member["node"][:ID_SHOWN]
             note(f"node {name} is unreachable; if it is lost forever, run `{called()} cluster revoke {name}`")
         return
     print_table(
         ("node", "address", "zone", ""),
         [
-            (one["node"][:ID_SHOWN], one["address"], one["zone"], fate)
+            (member["node"][:ID_SHOWN], member["address"], member["zone"], fate)
             for kind, fate in (("survivors", "stays"), ("lost", "unreachable: will be revoked"))
-            for one in plan[kind]
+            for member in plan[kind]
         ],
     )
     files = plan["lost_files"]
@@ -564,7 +574,11 @@ def _show_plan(plan: Any) -> None:
     if not plan.needed:
         note(f"node {plan.node} is the only member of its cluster: there is nothing to recover from")
         return
-    open_entries = sum(one.last - one.committed for one in plan.partitions if one.last > one.committed)
+    open_entries = sum(
+        partition.last - partition.committed
+        for partition in plan.partitions
+        if partition.last > partition.committed
+    )
     when = (
         "never"
         if plan.last_at_ms is None
@@ -577,11 +591,13 @@ def _show_plan(plan: Any) -> None:
             "newest write": when,
             "partitions": len(plan.partitions),
             "possibly uncommitted": f"{open_entries} commands, which are kept",
-            "incomplete partitions": sum(one.installing for one in plan.partitions),
+            "incomplete partitions": sum(partition.installing for partition in plan.partitions),
             "photographs lost": f"{plan.files_lacking} of {plan.files} files, which this node does not have",
         }
     )
-    print_table(("lost node", "address", "zone"), [(one.node, one.address, one.zone) for one in plan.others])
+    print_table(
+        ("lost node", "address", "zone"), [(other.node, other.address, other.zone) for other in plan.others]
+    )
     note(
         "Writes that the lost nodes acknowledged and this one did not receive are lost. Messages between "
         "partitions may be lost, too"

@@ -43,12 +43,12 @@ def doctor(target: Target, as_json: bool) -> None:
     """
     findings = examine(target)
     if as_json:
-        print_json([msgspec.structs.asdict(one) for one in findings])
-    problems = [one for one in findings if not one.ok]
+        print_json([msgspec.structs.asdict(finding) for finding in findings])
+    problems = [finding for finding in findings if not finding.ok]
     if not as_json:
-        for one in problems:
-            click.echo(printable(f"{one.check}: {one.found}. Advice: {one.advice}"))
-        good = ", ".join(one.check for one in findings if one.ok)
+        for trouble in problems:
+            click.echo(printable(f"{trouble.check}: {trouble.found}. Advice: {trouble.advice}"))
+        good = ", ".join(finding.check for finding in findings if finding.ok)
         count = f"{len(problems) or 'no'} problem{'' if len(problems) == 1 else 's'}"
         note(f"{count}; these are fine: {good or 'none'}")
     if problems:
@@ -58,10 +58,10 @@ def doctor(target: Target, as_json: bool) -> None:
 def examine(target: Target) -> list[Finding]:
     try:
         with admin(target) as client:
-            found = client.get("/v1/admin/diagnosis", Diagnosis)
-            if not found.public_url:
-                return list(found.findings)
-            outside = from_outside(found.public_url, found.photo_bytes_max)
+            diagnosis = client.get("/v1/admin/diagnosis", Diagnosis)
+            if not diagnosis.public_url:
+                return list(diagnosis.findings)
+            outside = from_outside(diagnosis.public_url, diagnosis.photo_bytes_max)
             # Now the node has also seen how the proxy passes requests on.
             return [*client.get("/v1/admin/diagnosis", Diagnosis).findings, *outside]
     except Failure as failure:
@@ -74,9 +74,9 @@ def _stopped(data: Path, reason: str) -> list[Finding]:
     """What can be said about a node that does not answer."""
     if not (data / "node.json").exists():
         return [problem("node", f"{data} has no data of a node", "name its directory with --data")]
-    found = problem("node", reason.rstrip(".?"), "start it, and look at the last lines of its log")
+    finding = problem("node", reason.rstrip(".?"), "start it, and look at the last lines of its log")
     space = check_free_space(disk_usage(data).free)
-    return [found, space, check_file_system(file_system_type(data))]
+    return [finding, space, check_file_system(file_system_type(data))]
 
 
 # --- from outside --------------------------------------------------------------------------------------
@@ -88,7 +88,7 @@ def from_outside(url: str, photo_bytes_max: int) -> list[Finding]:
         link = _connect(url, TIMEOUT_S)
         try:
             link.request("GET", f"{path}/v1/connection")
-            found = [_certificate(link)] if isinstance(link, HTTPSConnection) else []
+            findings = [_certificate(link)] if isinstance(link, HTTPSConnection) else []
             answer = link.getresponse()
             body = answer.read(ANSWER_BYTES_MAX)
         finally:
@@ -105,16 +105,16 @@ def from_outside(url: str, photo_bytes_max: int) -> list[Finding]:
         if where := answer.getheader("Location"):
             other = where.removesuffix("/v1/connection")
             advice = f"set http.public_url to {other} if that is this site, or change the redirect"
-            return [*found, problem("address", f"{url} redirects people to {other}", advice)]
-        found.append(
+            return [*findings, problem("address", f"{url} redirects people to {other}", advice)]
+        findings.append(
             problem(
                 "address",
                 f"{url} leads to something else (status {answer.status})",
                 "check the proxy's target",
             )
         )
-        return found
-    return [*found, _as_seen(url, seen), _uploads(url, path, photo_bytes_max)]
+        return findings
+    return [*findings, _as_seen(url, seen), _uploads(url, path, photo_bytes_max)]
 
 
 def _connect(url: str, timeout_s: float) -> HTTPConnection:

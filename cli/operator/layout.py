@@ -32,20 +32,20 @@ def layout() -> None:
 def show(target: Target, as_json: bool) -> None:
     """Show the present layout and the staged changes."""
     with admin(target) as client:
-        found: dict[str, Any] = client.get(LAYOUT, dict)
+        current: dict[str, Any] = client.get(LAYOUT, dict)
     if as_json:
-        print_json(found)
+        print_json(current)
         return
     automatic = "automatic: it follows the members"
     print_fields(
         {
-            "version": found["version"],
-            "mode": automatic if found["mode"] == "automatic" else f"applied at {found['applied_at']}",
-            "replication factor": found["replication_factor"],
+            "version": current["version"],
+            "mode": automatic if current["mode"] == "automatic" else f"applied at {current['applied_at']}",
+            "replication factor": current["replication_factor"],
         }
     )
-    _print_nodes(found["nodes"])
-    if any(one["staged"] for one in found["nodes"]):
+    _print_nodes(current["nodes"])
+    if any(member["staged"] for member in current["nodes"]):
         note(f"`{called()} cluster layout plan` shows what the staged changes would move")
 
 
@@ -54,15 +54,15 @@ def _print_nodes(nodes: list[dict[str, Any]]) -> None:
         ("node", "zone", "weight", "votes in", "stores", "", "staged"),
         [
             (
-                one["node_id"][:ID_SHOWN],
-                one["zone"],
-                one["weight"],
-                one["votes"],
-                one["stores"],
-                "edge" if one["edge"] else one["leaving"],
-                _staged(one["staged"]) if one["staged"] else "",
+                member["node_id"][:ID_SHOWN],
+                member["zone"],
+                member["weight"],
+                member["votes"],
+                member["stores"],
+                "edge" if member["edge"] else member["leaving"],
+                _staged(member["staged"]) if member["staged"] else "",
             )
-            for one in nodes
+            for member in nodes
         ],
     )
 
@@ -90,29 +90,29 @@ def plan(rate: int | None, target: Target, as_json: bool) -> None:
     Exits with 1 if the layout cannot be applied.
     """
     with admin(target) as client:
-        found: dict[str, Any] = client.get(f"{LAYOUT}/plan", dict, rate=rate)
-    (print_json if as_json else _show_plan)(found)
-    if problems := found["plan"]["problems"]:
+        answer: dict[str, Any] = client.get(f"{LAYOUT}/plan", dict, rate=rate)
+    (print_json if as_json else _show_plan)(answer)
+    if problems := answer["plan"]["problems"]:
         fail("; ".join(problems))
 
 
-def _show_plan(found: dict[str, Any]) -> None:
-    planned = found["plan"]
+def _show_plan(answer: dict[str, Any]) -> None:
+    planned = answer["plan"]
     print_table(
         ("node", "zone", "weight", "votes in", "now", "photographs", "now", "receives", ""),
         [
             (
-                one["node_id"][:ID_SHOWN],
-                one["zone"],
-                one["weight"],
-                one["votes"],
-                one["votes_before"],
-                size(one["stored_bytes"]),
-                size(one["stored_bytes_before"]),
-                size(one["received_bytes"]),
-                one["leaving"],
+                member["node_id"][:ID_SHOWN],
+                member["zone"],
+                member["weight"],
+                member["votes"],
+                member["votes_before"],
+                size(member["stored_bytes"]),
+                size(member["stored_bytes_before"]),
+                size(member["received_bytes"]),
+                member["leaving"],
             )
-            for one in planned["nodes"]
+            for member in planned["nodes"]
         ],
     )
     if planned["moves"]:
@@ -124,14 +124,14 @@ def _show_plan(found: dict[str, Any]) -> None:
                 for m in moves
             ],
         )
-        if (more := len(planned["moves"]) - MOVES_SHOWN) > 0:
-            note(f"and {more} more; --json shows all")
+        if (omitted := len(planned["moves"]) - MOVES_SHOWN) > 0:
+            note(f"and {omitted} more; --json shows all")
     print_fields(
         {
             "to copy": f"{size(planned['moved_bytes'])}, {_time(planned)}",
             "to delete afterwards": size(planned["deleted_bytes"]),
             "votes to move": planned["moved_votes"],
-            "version": found["version"],
+            "version": answer["version"],
         }
     )
     if count := planned["lacking_partitions"]:
@@ -140,7 +140,7 @@ def _show_plan(found: dict[str, Any]) -> None:
     for sentence in planned["notes"]:
         note(sentence)
     if not planned["problems"]:
-        note(f"`{called()} cluster layout apply {found['version']}` applies this")
+        note(f"`{called()} cluster layout apply {answer['version']}` applies this")
 
 
 def _time(planned: dict[str, Any]) -> str:
@@ -167,12 +167,12 @@ def apply(version: str, target: Target, as_json: bool) -> None:
     Fails if the layout or the members have changed since.
     """
     with admin(target) as client:
-        found: dict[str, Any] = client.post(f"{LAYOUT}/apply", dict, {"version": version})
+        applied: dict[str, Any] = client.post(f"{LAYOUT}/apply", dict, {"version": version})
     if as_json:
-        print_json(found)
+        print_json(applied)
     else:
         watch = f"{called()} cluster rebalance --watch"
-        note(f"layout {found['version']} is applied; `{watch}` shows the progress")
+        note(f"layout {applied['version']} is applied; `{watch}` shows the progress")
 
 
 @layout.command("revert")
@@ -190,19 +190,24 @@ def revert(target: Target) -> None:
 def history(target: Target, as_json: bool) -> None:
     """List the last applied layouts."""
     with admin(target) as client:
-        found: dict[str, Any] = client.get(f"{LAYOUT}/history", dict)
+        answer: dict[str, Any] = client.get(f"{LAYOUT}/history", dict)
     if as_json:
-        print_json(found)
+        print_json(answer)
         return
     print_table(
         ("version", "at", "why", "nodes"),
-        [(one["version"], one["at"], one["cause"], _summary(one["nodes"])) for one in found["layouts"]],
+        [
+            (version["version"], version["at"], version["cause"], _summary(version["nodes"]))
+            for version in answer["layouts"]
+        ],
         empty="no layout was applied yet",
     )
 
 
 def _summary(nodes: list[dict[str, Any]]) -> str:
-    return " ".join(f"{one['node_id'][:ID_SHOWN]}:{one['leaving'] or one['weight']}" for one in nodes)
+    return " ".join(
+        f"{member['node_id'][:ID_SHOWN]}:{member['leaving'] or member['weight']}" for member in nodes
+    )
 
 
 # --- staged changes ----------------------------------------------------------------------------------
@@ -210,19 +215,19 @@ def _stage(target: Target, node: str, successor: str | None = None, **change: An
     with admin(target) as client:
         if successor is not None:
             change["successor"] = node_named(client, successor)
-        found = node_named(client, node)
-        client.post(f"{LAYOUT}/nodes/{found}", type(None), change)
+        node_id = node_named(client, node)
+        client.post(f"{LAYOUT}/nodes/{node_id}", type(None), change)
         nodes = client.get(LAYOUT, dict)["nodes"]
         members = client.get(f"{PATH}/members", dict)["members"]
-    unreachable = {one["node_id"] for one in members if one["state"] == "not linked"}
-    if change.get("leaving") == "remove" and found in unreachable:
+    unreachable = {member["node_id"] for member in members if member["state"] == "not linked"}
+    if change.get("leaving") == "remove" and node_id in unreachable:
         note(
-            f"node {found[:ID_SHOWN]} is unreachable. After `layout apply`, its data is copied from other "
-            f"nodes, and then it is revoked. `{called()} cluster revoke {found[:ID_SHOWN]}` does not wait"
+            f"node {node_id[:ID_SHOWN]} is unreachable. After `layout apply`, its data is copied from other "
+            f"nodes, and then it is revoked. `{called()} cluster revoke {node_id[:ID_SHOWN]}` does not wait"
         )
     if change.get("successor") in unreachable:
         note(f"node {change['successor'][:ID_SHOWN]} is unreachable, and gets nothing until it is back")
-    if any(one["staged"] for one in nodes if one["node_id"] == found):
+    if any(member["staged"] for member in nodes if member["node_id"] == node_id):
         note(f"staged; `{called()} cluster layout plan` shows what it would move")
     else:
         note("nothing is staged for this node, because nothing would change")

@@ -95,20 +95,20 @@ def run(
 def status(target: Target, as_json: bool) -> None:
     """Show the state of a running node."""
     with admin(target) as client:
-        found: dict[str, Any] = client.get("/v1/admin/status", dict)
+        state: dict[str, Any] = client.get("/v1/admin/status", dict)
         members: list[dict[str, Any]] = client.get("/v1/admin/cluster/status", dict)["members"]
-    (own,) = (member for member in members if member["node_id"] == found["node_id"])
+    (own,) = (member for member in members if member["node_id"] == state["node_id"])
     # A node that still runs an earlier version does not report them.
-    found |= {name: own[name] for name in ("journal_damage", "replicas_differing") if name in own}
+    state |= {name: own[name] for name in ("journal_damage", "replicas_differing") if name in own}
     if as_json:
-        print_json(found)
+        print_json(state)
         return
-    for name in [name for name in found if name.endswith("_bytes")]:
-        found[name.removesuffix("_bytes")] = size(found.pop(name))
-    found["full"] = found["full"] or "no"
+    for name in [name for name in state if name.endswith("_bytes")]:
+        state[name.removesuffix("_bytes")] = size(state.pop(name))
+    state["full"] = state["full"] or "no"
     for name in ("disk_warning", "shard_damage"):
-        found[name] = found[name] or "none"
-    print_fields({name.replace("_", " "): value for name, value in found.items()})
+        state[name] = state[name] or "none"
+    print_fields({name.replace("_", " "): value for name, value in state.items()})
 
 
 @node.command("reindex")
@@ -140,27 +140,27 @@ def check(data: Path, as_json: bool) -> None:
     from node.operations.maintenance.check import check as check_node
 
     with stopped_node(), progress() as bar:
-        found = check_node(data, bar.update)
+        report = check_node(data, bar.update)
     if as_json:
-        print_json(msgspec.structs.asdict(found))
+        print_json(msgspec.structs.asdict(report))
     else:
-        for finding in found.damage:
+        for finding in report.damage:
             note(finding)
         print_fields(
             {
-                "data": found.path,
-                "node": found.node_id,
-                "rows": sum(found.rows.values()),
-                "journal": f"{found.journal_entries} commands, {found.journal_ahead} of them not applied yet",
-                "blobs": f"{found.blobs} ({size(found.blob_bytes)})",
+                "data": report.path,
+                "node": report.node_id,
+                "rows": sum(report.rows.values()),
+                "journal": f"{report.journal_entries} commands, {report.journal_ahead} of them not applied yet",
+                "blobs": f"{report.blobs} ({size(report.blob_bytes)})",
                 "partitions compared": "yes"
-                if found.at_rest
+                if report.at_rest
                 else "no: messages were pending, or data is unreadable",
-                "damage": found.damage_count,
+                "damage": report.damage_count,
             }
         )
-    if found.damage_count:
-        count = found.damage_count
+    if report.damage_count:
+        count = report.damage_count
         fail(f"{count} damaged item{'s' * (count != 1)}; restore a backup")
 
 

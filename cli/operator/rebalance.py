@@ -38,37 +38,37 @@ def rebalance(watch: bool, pause: bool | None, rate: int | None, target: Target,
     last = ""
     noted: set[str] = set()
     while True:
-        found = _progress(target, watch)
-        if found is not None and (line := _line(found)) != last:
+        progress = _progress(target, watch)
+        if progress is not None and (line := _line(progress)) != last:
             last = line
             if as_json:
-                print_json(found)
+                print_json(progress)
             elif watch and not sys.stdout.isatty():
                 click.echo(printable(line))
             else:
-                _show(found, line, clears=watch)
+                _show(progress, line, clears=watch)
                 noted.clear()
-        if not watch or (found is not None and found["is_done"]):
+        if not watch or (progress is not None and progress["is_done"]):
             break
-        if found is not None and not as_json:  # they say why it waits, and what to do about it
-            for sentence in found["notes"]:
+        if progress is not None and not as_json:  # they say why it waits, and what to do about it
+            for sentence in progress["notes"]:
                 if sentence not in noted:
                     note(sentence)
-            noted = set(found["notes"])
+            noted = set(progress["notes"])
         try:
             time.sleep(WATCH_INTERVAL_S)
         except KeyboardInterrupt:
             break
-    if found is not None and not as_json:
-        for sentence in found["notes"]:
+    if progress is not None and not as_json:
+        for sentence in progress["notes"]:
             note(sentence)
 
 
 def _progress(target: Target, watch: bool) -> dict[str, Any] | None:
     try:
         with admin(target) as client:
-            found: dict[str, Any] = client.get(REBALANCE, dict)
-            return found
+            progress: dict[str, Any] = client.get(REBALANCE, dict)
+            return progress
     except Failure as failure:
         if not watch or failure.exit_code == FAILED:
             raise
@@ -76,45 +76,45 @@ def _progress(target: Target, watch: bool) -> dict[str, Any] | None:
         return None
 
 
-def _show(found: dict[str, Any], line: str, *, clears: bool) -> None:
+def _show(progress: dict[str, Any], line: str, *, clears: bool) -> None:
     if clears:
         click.clear()
     print_table(
         ("node", "photographs left", "size", "too few copies", "speed", "time left", ""),
         [
             (
-                one["node_id"][:ID_SHOWN],
-                f"{one['blobs_left']:,}" + " or more" * one["is_counting"],
-                size(one["bytes_left"]),
-                one["blobs_lacking"],
-                f"{size(one['bytes_per_s'])}/s" if one["bytes_per_s"] else "",
-                duration(one["seconds_left"]) if one["seconds_left"] else "",
-                "drained" if one["is_drained"] else one["leaving"],
+                node["node_id"][:ID_SHOWN],
+                f"{node['blobs_left']:,}" + " or more" * node["is_counting"],
+                size(node["bytes_left"]),
+                node["blobs_lacking"],
+                f"{size(node['bytes_per_s'])}/s" if node["bytes_per_s"] else "",
+                duration(node["seconds_left"]) if node["seconds_left"] else "",
+                "drained" if node["is_drained"] else node["leaving"],
             )
-            for one in found["nodes"]
+            for node in progress["nodes"]
         ],
     )
     note(line)
 
 
-def _line(found: dict[str, Any]) -> str:
+def _line(progress: dict[str, Any]) -> str:
     """Return the whole progress in one line."""
-    parts = [f"{found['blobs_left']:,} files ({size(found['bytes_left'])}) left"]
-    if speed := sum(one["bytes_per_s"] for one in found["nodes"]):
+    parts = [f"{progress['blobs_left']:,} files ({size(progress['bytes_left'])}) left"]
+    if speed := sum(node["bytes_per_s"] for node in progress["nodes"]):
         parts.append(f"{size(speed)}/s")
-    if found["seconds_left"]:
-        parts.append(f"about {duration(found['seconds_left'])}")
-    if any(one["is_counting"] for one in found["nodes"]):
+    if progress["seconds_left"]:
+        parts.append(f"about {duration(progress['seconds_left'])}")
+    if any(node["is_counting"] for node in progress["nodes"]):
         parts.append("still counting")
-    if lacking := sum(one["blobs_lacking"] for one in found["nodes"]):
+    if lacking := sum(node["blobs_lacking"] for node in progress["nodes"]):
         parts.append(f"{lacking:,} with too few copies")
-    if votes := found["votes_left"]:
+    if votes := progress["votes_left"]:
         parts.append(f"{votes} vote{'s' * (votes > 1)} to move")
-    if found["rate_mb_s"]:
-        parts.append(f"limit {found['rate_mb_s']} MB/s per node")
-    if found["is_paused"]:
+    if progress["rate_mb_s"]:
+        parts.append(f"limit {progress['rate_mb_s']} MB/s per node")
+    if progress["is_paused"]:
         parts.append("paused")
-    if nodes := found.get("waits_for"):  # older nodes do not say this
+    if nodes := progress.get("waits_for"):  # older nodes do not say this
         names = [node[:ID_SHOWN] for node in nodes]
         parts.append(f"waiting for node{'s' * (len(names) > 1)} {', '.join(names)}")
     return ", ".join(parts)

@@ -35,12 +35,14 @@ def rotate(purposes: tuple[str, ...], target: Target, as_json: bool) -> None:
     """
     query = "?" + urlencode({"purposes": ",".join(purposes)}) if purposes else ""
     with admin(target) as client:
-        found: dict[str, Any] = client.post("/v1/admin/keys/rotate" + query, dict)
+        rotated: dict[str, Any] = client.post("/v1/admin/keys/rotate" + query, dict)
     if as_json:
-        print_json(found)
+        print_json(rotated)
         return
-    replaced = ", ".join(found.get("purposes", ()))
-    print_fields({"new key": found["kid"], "valid keys": found["keys"], "also replaced": replaced or "none"})
+    replaced = ", ".join(rotated.get("purposes", ()))
+    print_fields(
+        {"new key": rotated["kid"], "valid keys": rotated["keys"], "also replaced": replaced or "none"}
+    )
     if not replaced:
         note("the other keys can be replaced once all nodes are upgraded, and while they have fewer than 200")
         note("generations; `heliograph keys end` removes earlier generations")

@@ -26,12 +26,12 @@ def create(api: ApiClient, name: str, scope: str, as_json: bool) -> None:
 
     Programs send it as `Authorization: Bearer KEY`. It is shown only once, and works until you delete it.
     """
-    made: dict[str, Any] = api.call("POST", PATH, dict, json={"name": name, "scope": scope})
+    api_key: dict[str, Any] = api.call("POST", PATH, dict, json={"name": name, "scope": scope})
     if as_json:
-        print_json(made)
+        print_json(api_key)
     else:
-        click.echo(made["key"])
-        note(f"this key is shown only once; delete it with: heliograph keys delete {made['id']}")
+        click.echo(api_key["key"])
+        note(f"this key is shown only once; delete it with: heliograph keys delete {api_key['id']}")
 
 
 @click.command("list")
@@ -39,11 +39,11 @@ def create(api: ApiClient, name: str, scope: str, as_json: bool) -> None:
 @json_option
 def list_keys(api: ApiClient, as_json: bool) -> None:
     """List your API keys, without their secrets."""
-    found: list[dict[str, Any]] = api.call("GET", PATH, dict)["api_keys"]
+    api_keys: list[dict[str, Any]] = api.call("GET", PATH, dict)["api_keys"]
     if as_json:
-        print_json(found)
+        print_json(api_keys)
         return
-    rows = [(one["id"], one["name"], one["scope"], one["created_at"]) for one in found]
+    rows = [(api_key["id"], api_key["name"], api_key["scope"], api_key["created_at"]) for api_key in api_keys]
     print_table(("id", "name", "scope", "created"), rows, empty="you have no API keys")
 
 

@@ -95,8 +95,8 @@ def create(
             fail(f"{plan} is not valid JSON: {error}")
     else:
         body["seats"] = seats
-    made = api.call("POST", EVENTS, dict[str, Any], json=body)
-    print_result(made, f"created the event {made['id']} with {made['seats']} seats", as_json)
+    event = api.call("POST", EVENTS, dict[str, Any], json=body)
+    print_result(event, f"created the event {event['id']} with {event['seats']} seats", as_json)
 
 
 @booking.command("list")
@@ -104,14 +104,21 @@ def create(
 @json_option
 def list_events(api: ApiClient, as_json: bool) -> None:
     """List your events."""
-    found = _pages(api, EVENTS, "events", list="organised")
+    listed = _pages(api, EVENTS, "events", list="organised")
     if as_json:
-        print_json(found)
+        print_json(listed)
         return
-    events = msgspec.convert(found, list[EventData])
+    events = msgspec.convert(listed, list[EventData])
     rows = [
-        (one.id, one.title, _local(one.starts_at), one.phase, f"{one.free} of {one.seats}", one.waiting)
-        for one in events
+        (
+            event.id,
+            event.title,
+            _local(event.starts_at),
+            event.phase,
+            f"{event.free} of {event.seats}",
+            event.waiting,
+        )
+        for event in events
     ]
     print_table(("event", "title", "starts", "booking", "free", "waiting"), rows, empty="you have no events")
 
@@ -150,20 +157,20 @@ def bookings(api: ApiClient, event: str, file: Path | None, as_json: bool) -> No
         file.write_bytes(answer.content)
         note(f"saved as {file}")
         return
-    found = _pages(api, f"{_path(event)}/bookings", "bookings")
+    listed = _pages(api, f"{_path(event)}/bookings", "bookings")
     if as_json:
-        print_json(found)
+        print_json(listed)
         return
     rows = [
         (
-            one["id"],
-            one["user"]["username"] if one["user"] else "",
-            one["count"],
-            ", ".join(one["seats"]),
-            one["state"],
-            _local(one["checked_in_at"]) if one["checked_in_at"] else "",
+            booked["id"],
+            booked["user"]["username"] if booked["user"] else "",
+            booked["count"],
+            ", ".join(booked["seats"]),
+            booked["state"],
+            _local(booked["checked_in_at"]) if booked["checked_in_at"] else "",
         )
-        for one in found
+        for booked in listed
     ]
     print_table(("booking", "user", "count", "seats", "state", "checked in"), rows, empty="nobody yet")
 
@@ -202,15 +209,15 @@ def draw_result(api: ApiClient, event: str, as_json: bool) -> None:
     """Show the order in which people were drawn, after checking it."""
     from hashlib import sha256
 
-    found = api.call("GET", f"{_path(event)}/draw", dict[str, Any])
-    if found["secret"] is None:
+    result = api.call("GET", f"{_path(event)}/draw", dict[str, Any])
+    if result["secret"] is None:
         fail("the draw was not held yet; it is held when booking opens")
-    secret = bytes.fromhex(found["secret"])
-    if sha256(secret).hexdigest() != found["secret_hash"]:
+    secret = bytes.fromhex(result["secret"])
+    if sha256(secret).hexdigest() != result["secret_hash"]:
         fail("the secret does not have the hash that was published before")
-    order = sorted(found["entries"], key=lambda entry: sha256(secret + bytes.fromhex(entry)).digest())
+    order = sorted(result["entries"], key=lambda entry: sha256(secret + bytes.fromhex(entry)).digest())
     if as_json:
-        print_json({**found, "order": order})
+        print_json({**result, "order": order})
         return
     for number, entry in enumerate(order, 1):
         click.echo(f"{number}\t{entry}")
@@ -231,8 +238,8 @@ def verify(api: ApiClient, event: str, as_json: bool) -> None:
     draw = data["draw"] or {}
     secret = bytes.fromhex(draw.get("secret") or "")
     replay = Replay(secret)
-    for one in _pages(api, f"{_path(event)}/log", "rounds"):
-        replay.add(one["number"], one["arrived"], outcomes_of(one["entries"]))
+    for logged in _pages(api, f"{_path(event)}/log", "rounds"):
+        replay.add(logged["number"], logged["arrived"], outcomes_of(logged["entries"]))
     result = {
         "seats": replay.capacity,
         "given": len(replay.taken),
@@ -259,15 +266,15 @@ def verify(api: ApiClient, event: str, as_json: bool) -> None:
 @json_option
 def check_in(api: ApiClient, event: str, code: str, as_json: bool) -> None:
     """Check in the holder of the ticket with this CODE. Exits with 1 if it was used before."""
-    found = api.call("POST", f"{_path(event)}/check-in", dict[str, Any], json={"code": code})
-    name = found["user"]["username"] if found["user"] else "somebody"
-    seats = f" ({', '.join(found['seats'])})" if found["seats"] else ""
+    ticket = api.call("POST", f"{_path(event)}/check-in", dict[str, Any], json={"code": code})
+    name = ticket["user"]["username"] if ticket["user"] else "somebody"
+    seats = f" ({', '.join(ticket['seats'])})" if ticket["seats"] else ""
     if as_json:
-        print_json(found)
-    elif found["is_first"]:
-        note(f"welcome, {name}: {found['count']} seats{seats}")
-    if not found["is_first"]:
-        raise Failure(f"this ticket of {name} was used before, at {_local(found['checked_in_at'])}", FAILED)
+        print_json(ticket)
+    elif ticket["is_first"]:
+        note(f"welcome, {name}: {ticket['count']} seats{seats}")
+    if not ticket["is_first"]:
+        raise Failure(f"this ticket of {name} was used before, at {_local(ticket['checked_in_at'])}", FAILED)
 
 
 def _path(event: str) -> str:
@@ -294,11 +301,11 @@ def _local(time: str) -> str:
 
 def _pages(api: ApiClient, path: str, name: str, **query: str) -> list[Any]:
     """All items of a list."""
-    found: list[Any] = []
+    items: list[Any] = []
     query["limit"] = str(PAGE)
     while True:
         page = api.call("GET", path, dict[str, Any], params=query)
-        found += page[name]
+        items += page[name]
         if page["next_cursor"] is None:
-            return found
+            return items
         query["cursor"] = page["next_cursor"]

@@ -54,9 +54,9 @@ class _Written(click.ParamType[CaptionOption]):
     name = "captions"
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> CaptionOption:
-        if (found := WRITTEN.fullmatch(value)) is None:
+        if (match := WRITTEN.fullmatch(value)) is None:
             self.fail(f"{value!r} is not LANGUAGE=FILE, such as de=holiday.srt", param, ctx)
-        number, language, path = found.groups()
+        number, language, path = match.groups()
         return CaptionOption(int(number) if number else None, language, Path(path) if path else None)
 
 
@@ -69,43 +69,43 @@ def captions_option(help_text: str) -> Callable[[F], F]:
 def read_captions(given: Sequence[CaptionOption], videos: Sequence[bool]) -> list[Captions]:
     """Read the files. `videos` says of each medium of the post whether it is a video. Raises
     click.UsageError, and Failure for files that cannot be used."""
-    return [Captions(_place(one, videos), one.language, _read(one)) for one in given]
+    return [Captions(_place(option, videos), option.language, _read(option)) for option in given]
 
 
-def _place(one: CaptionOption, videos: Sequence[bool]) -> int:
-    if one.number is None:
+def _place(option: CaptionOption, videos: Sequence[bool]) -> int:
+    if option.number is None:
         if sum(videos) == 1:
             return videos.index(True)
-        count = f"{sum(videos)} videos; say which one gets the captions: 2:{one.language}=…"
+        count = f"{sum(videos)} videos; say which one gets the captions: 2:{option.language}=…"
         raise click.UsageError(f"--captions: the post has {count if any(videos) else 'no video'}")
-    if not 1 <= one.number <= len(videos) or not videos[one.number - 1]:
-        raise click.UsageError(f"--captions: number {one.number} of the post is no video")
-    return one.number - 1
+    if not 1 <= option.number <= len(videos) or not videos[option.number - 1]:
+        raise click.UsageError(f"--captions: number {option.number} of the post is no video")
+    return option.number - 1
 
 
-def _read(one: CaptionOption) -> bytes | None:
-    if one.path is None:
+def _read(option: CaptionOption) -> bytes | None:
+    if option.path is None:
         return None
     try:
-        with one.path.open("rb") as file:
+        with option.path.open("rb") as file:
             data = file.read(BYTES_MAX + 1)
         if len(data) > BYTES_MAX:
-            raise Failure(f"{one.path} is larger than {BYTES_MAX >> 20} MiB, the limit for captions")
-        captions = as_webvtt(data, one.language)
-        show_guess(one.path, read_text(data, one.language))
+            raise Failure(f"{option.path} is larger than {BYTES_MAX >> 20} MiB, the limit for captions")
+        captions = as_webvtt(data, option.language)
+        show_guess(option.path, read_text(data, option.language))
         return captions
     except OSError as error:
-        raise Failure(f"{one.path}: {error.strerror}") from None
+        raise Failure(f"{option.path}: {error.strerror}") from None
     except InvalidCaptions as error:
-        raise Failure(f"{one.path} has no captions that can be used: {error}") from None
+        raise Failure(f"{option.path} has no captions that can be used: {error}") from None
 
 
-def send_captions(api: ApiClient, medium: str, one: Captions) -> None:
+def send_captions(api: ApiClient, medium: str, captions: Captions) -> None:
     """Add captions to a processed video, or remove them. Raises Failure."""
-    path = f"/v1/media/{medium}/captions/{one.language}"
-    if one.data is None:
+    path = f"/v1/media/{medium}/captions/{captions.language}"
+    if captions.data is None:
         api.call("DELETE", path, type(None))
         return
-    label = NAMES.get(one.language.partition("-")[0].lower(), "")
+    label = NAMES.get(captions.language.partition("-")[0].lower(), "")
     headers = {"Content-Type": "text/vtt"}
-    api.call("PUT", path, type(None), params={"label": label}, content=one.data, headers=headers)
+    api.call("PUT", path, type(None), params={"label": label}, content=captions.data, headers=headers)

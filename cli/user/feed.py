@@ -52,10 +52,10 @@ def read_feed(api: ApiClient, limit: int, cursor: str | None) -> FeedPage:
     """Read `limit` posts from `cursor` on, in as many pages as that takes."""
     posts: list[dict[str, Any]] = []
     while True:
-        asked: dict[str, str | int] = {"limit": min(PAGE_MAX, limit - len(posts))}
+        query: dict[str, str | int] = {"limit": min(PAGE_MAX, limit - len(posts))}
         if cursor is not None:
-            asked["cursor"] = cursor
-        page = api.call("GET", "/v1/feed", FeedPage, params=asked)
+            query["cursor"] = cursor
+        page = api.call("GET", "/v1/feed", FeedPage, params=query)
         posts += page.posts
         cursor = page.next_cursor
         if cursor is None or len(posts) >= limit:
@@ -68,7 +68,7 @@ def ago(published_at: str, now: datetime) -> str:
     seconds = max(0, int((now - then).total_seconds()))
     if seconds >= DATE_AFTER_S:
         return f"{then.astimezone():%Y-%m-%d}"
-    size, unit = next(one for one in reversed(UNITS) if seconds >= one[0] or one[0] == 1)
+    size, unit = next(pair for pair in reversed(UNITS) if seconds >= pair[0] or pair[0] == 1)
     return f"{seconds // size} {unit} ago"
 
 
@@ -101,8 +101,8 @@ def _drawn(api: ApiClient, post: PostView, now: datetime, width: int | None) -> 
     if post.location:
         lines += _folded(Text(f"at {printable(post.location)}", style="italic"), QUOTED, width)
     lines.append(Text(" · ".join(_counts(post)), style="dim"))
-    if found := _first_file(post):
-        kind, url = found
+    if first := _first_file(post):
+        kind, url = first
         lines.append(Text(f"{kind} {printable(api.absolute(url))}", style="dim"))
     lines.append(Text(f"post  {printable(api.link(post.id))}", style="cyan"))
     return lines

@@ -125,7 +125,7 @@ def import_files(
 
 
 def _hint(files: Iterable[Path]) -> str:
-    packed = next((one for file in files if file.is_dir() for one in file.glob("*.zip")), None)
+    packed = next((archive for file in files if file.is_dir() for archive in file.glob("*.zip")), None)
     return f"Name the ZIP files themselves: {packed}" if packed else KNOWN
 
 
@@ -167,7 +167,8 @@ class Import:
             Item(post.name, "exists", post.post_id) for post in plan.posts.values() if post.post_id
         ]
         self._items += [
-            Item(one.name, "skipped", None, WHY.get(one.reason, one.reason)) for one in plan.skipped
+            Item(skipped.name, "skipped", None, WHY.get(skipped.reason, skipped.reason))
+            for skipped in plan.skipped
         ]
         self._items += [Item(name, "failed", None, why) for name, why in plan.damaged]
         self.handed_over: dict[str, FoundPost] = {}  # posts whose photos the node fetches, by their keys
@@ -230,8 +231,8 @@ class Import:
                 if photo is None or member.size > BATCH_BYTES:
                     yield [use]
                     continue
-                most = BATCH_BYTES if member.is_copied else self._batch_bytes
-                if batch and (len(batch) >= PHOTOS_AT_ONCE or size + member.size > most):
+                bytes_max = BATCH_BYTES if member.is_copied else self._batch_bytes
+                if batch and (len(batch) >= PHOTOS_AT_ONCE or size + member.size > bytes_max):
                     yield batch
                     batch, size = [], 0
                 batch.append(use)
@@ -240,22 +241,20 @@ class Import:
             yield batch
 
     def missing_files(self) -> list[FileOfPost]:
-        return [
-            file for wanted in self._wanted.values() for _, file in wanted if isinstance(file, FileOfPost)
-        ]
+        return [file for uses in self._wanted.values() for _, file in uses if isinstance(file, FileOfPost)]
 
     def leave_out_captions(self) -> None:
         """Import videos without the subtitles that the archives name, but do not have."""
-        for path, wanted in list(self._wanted.items()):
-            if all(isinstance(file, Captions) for _, file in wanted):
+        for path, uses in list(self._wanted.items()):
+            if all(isinstance(file, Captions) for _, file in uses):
                 del self._wanted[path]
-                for post, file in wanted:
+                for post, file in uses:
                     self._refuse(post, file, "not in these files")
         self._create(1)
 
     def hand_over(self) -> None:
         """Have the node fetch what the archives lack, if they say where it is."""
-        waiting = {post.key: post for wanted in self._wanted.values() for post, _ in wanted}
+        waiting = {post.key: post for uses in self._wanted.values() for post, _ in uses}
         linked = [
             post
             for post in waiting.values()
@@ -263,9 +262,7 @@ class Import:
         ]
         for start in range(0, len(linked), POSTS_AT_ONCE):
             self._items += self._created(linked[start : start + POSTS_AT_ONCE])
-        for path in [
-            path for path, wanted in self._wanted.items() if all(one in linked for one, _ in wanted)
-        ]:
+        for path in [path for path, uses in self._wanted.items() if all(post in linked for post, _ in uses)]:
             del self._wanted[path]
 
     def add_results(self, items: list[Item]) -> None:
@@ -274,8 +271,8 @@ class Import:
     def finish(self) -> list[Item]:
         """The result for every item."""
         missing: dict[str, list[str]] = defaultdict(list)
-        for path, wanted in self._wanted.items():
-            for post, _ in wanted:
+        for path, uses in self._wanted.items():
+            for post, _ in uses:
                 missing[post.key].append(path)
         missing.pop(PROFILE, None)
         for post in self._posts:
@@ -408,13 +405,13 @@ class Import:
 
 def _by_lower_folders(paths: Iterable[str]) -> dict[str, str]:
     """Paths by their ends that still have a folder; "" if several paths have the same end."""
-    found: dict[str, str] = {}
+    by_end: dict[str, str] = {}
     for path in paths:
         end = path.partition("/")[2]
         while "/" in end:
-            found[end] = "" if end in found else path
+            by_end[end] = "" if end in by_end else path
             end = end.partition("/")[2]
-    return found
+    return by_end
 
 
 def _why(post: FoundPost) -> str:
@@ -429,37 +426,38 @@ def _fields(post: FoundPost) -> dict[str, Any]:
             fields: dict[str, Any] = {**(file.uploaded or {"url": file.url}), "alt": file.alt}
             if file.focus:
                 fields["focus"] = file.focus
-            if captions := [one for one in file.captions if one.uploaded]:
+            if captions := [caption for caption in file.captions if caption.uploaded]:
                 fields["captions"] = [
-                    {**(one.uploaded or {}), "language": one.language, "label": one.label} for one in captions
+                    {**(caption.uploaded or {}), "language": caption.language, "label": caption.label}
+                    for caption in captions
                 ]
             files.append(fields)
     names = (
         "key", "created_at", "caption", "location", "date", "license", "show_facts", "original_download",
         "draft", "sensitive", "audience",
     )  # fmt: skip
-    found = {name: getattr(post, name) for name in names} | {"files": files}
+    body = {name: getattr(post, name) for name in names} | {"files": files}
     # Older nodes do not know these fields, and their plans have none.
-    found |= {name: value for name in ("publish_at", "unpublished") if (value := getattr(post, name))}
+    body |= {name: value for name in ("publish_at", "unpublished") if (value := getattr(post, name))}
     if post.comments:
-        found["comments"] = post.comments
-    if photos := [{**one.uploaded, "name": one.name} for one in post.guest_photos if one.uploaded]:
-        found["guest_photos"] = photos
+        body["comments"] = post.comments
+    if photos := [{**photo.uploaded, "name": photo.name} for photo in post.guest_photos if photo.uploaded]:
+        body["guest_photos"] = photos
     if any("url" in file for file in files):
-        found["name"] = post.name
-    return found
+        body["name"] = post.name
+    return body
 
 
 # --- the end -------------------------------------------------------------------------------------------
 def _fill_profile(api: ApiClient, plan: Plan, fetches: bool) -> dict[str, Any]:
     """Take name, text and picture of the profile from the archive if there are none here. Returns what was
     taken over, and what was not."""
-    found = plan.profile
-    body: dict[str, Any] = {"display_name": found.display_name, "bio": found.bio}
-    if found.picture and found.picture.uploaded:
-        body["picture"] = found.picture.uploaded["file"]
-    elif found.picture and found.picture.url and fetches:
-        body["picture_url"] = found.picture.url
+    profile = plan.profile
+    body: dict[str, Any] = {"display_name": profile.display_name, "bio": profile.bio}
+    if profile.picture and profile.picture.uploaded:
+        body["picture"] = profile.picture.uploaded["file"]
+    elif profile.picture and profile.picture.url and fetches:
+        body["picture_url"] = profile.picture.url
     body = {name: value for name, value in body.items() if value}
     if not body:
         return {}
@@ -474,14 +472,14 @@ def _print(plan: Plan, items: list[Item], profile: dict[str, Any], as_json: bool
     counts = dict.fromkeys(("imported", "exists", "skipped", "missing", "failed"), 0)
     for item in items:
         counts[item.state] += 1
-    here = {one.user.username for one in plan.people if one.user is not None}
+    here = {person.user.username for person in plan.people if person.user is not None}
     if as_json:
         print_json({**counts, "people": sorted(here), "profile": profile, "items": items})
     else:
         note(f"{counts['imported']} posts imported, {counts['exists']} existed already")
-        for reason, count in Counter(one.reason for one in items if one.state == "skipped").items():
+        for reason, count in Counter(item.reason for item in items if item.state == "skipped").items():
             note(f"left out: {count} × {reason}")
-        for word, count in Counter(word for one in items for word in one.notes).items():
+        for word, count in Counter(word for item in items for word in item.notes).items():
             note(f"{count} × {NOTES.get(word, word)}")
         if taken := profile.get("taken"):
             note(f"taken over from the profile: {', '.join(taken).replace('_', ' ')}")

@@ -164,11 +164,11 @@ class Plan:
             self._add_post(post)
         self.skipped += answer.skipped
         self.people += answer.people
-        found, mine = answer.profile, self.profile
-        if found is not None:
-            mine.display_name = mine.display_name or found.display_name
-            mine.bio = mine.bio or found.bio
-            mine.picture = mine.picture or found.picture
+        theirs, mine = answer.profile, self.profile
+        if theirs is not None:
+            mine.display_name = mine.display_name or theirs.display_name
+            mine.bio = mine.bio or theirs.bio
+            mine.picture = mine.picture or theirs.picture
 
     def _add_post(self, post: FoundPost) -> None:
         """An archive may describe a post in several documents, not all of them with its texts. If one of them
@@ -198,19 +198,21 @@ def read_plan(api: ApiClient, archives: list[Archive], visibility: str) -> Plan:
     plan.fetches = known.fetches
     for archive in archives:
         for member in archive.members():
-            fitting = [one for one in documents if _pattern(one.pattern).search(member.name)]
+            fitting = [document for document in documents if _pattern(document.pattern).search(member.name)]
             if not fitting:
-                others = (name for name, one in known.other_services.items() if re.search(one, member.name))
+                others = (
+                    name for name, pattern in known.other_services.items() if re.search(pattern, member.name)
+                )
                 plan.other_service = plan.other_service or next(others, "")
                 continue
             try:
                 content = _read(member)
-                found = [(one, _items(content, one)) for one in fitting]
+                candidates = [(document, _items(content, document)) for document in fitting]
             except (*DAMAGED, msgspec.DecodeError, UnicodeDecodeError, NotText) as error:
                 plan.damaged.append((member.name, f"unreadable: {error}"))
                 continue
             del content
-            for document, items in found:
+            for document, items in candidates:
                 for batch in _batches(items):
                     for answer in _planned(api, member.name, document, batch, visibility):
                         plan.add(answer)
@@ -243,17 +245,17 @@ def _items(content: bytes, document: Document) -> list[bytes]:
         return [content]
     try:
         if document.list != TOP:
-            found = _list_in(content, document.list) or []
+            items = _list_in(content, document.list) or []
         elif content.lstrip()[:1] == b"{":
             fields = msgspec.json.decode(content, type=dict[str, msgspec.Raw])
-            found = [content] if not fields.keys().isdisjoint((document.single, *document.singles)) else []
+            items = [content] if not fields.keys().isdisjoint((document.single, *document.singles)) else []
         else:
-            found = [bytes(item) for item in msgspec.json.decode(content, type=list[msgspec.Raw])]
+            items = [bytes(item) for item in msgspec.json.decode(content, type=list[msgspec.Raw])]
         if document.within:
-            found = [one for item in found for one in _list_in(item, document.within) or [item]]
+            items = [inner for item in items for inner in _list_in(item, document.within) or [item]]
     except msgspec.ValidationError:  # another structure
         return []
-    return [_shortened(item, document) for item in found]
+    return [_shortened(item, document) for item in items]
 
 
 def _list_in(content: bytes, name: str) -> list[bytes] | None:

@@ -35,16 +35,18 @@ def results(api: ApiClient, posts: dict[str, FoundPost], bar: ProgressBar) -> li
     while (fetching := _page(api, {"limit": 1}).fetching) > 0:
         bar.update("posts fetched", max(0, len(posts) - fetching), len(posts))
         time.sleep(POLL_INTERVAL_S)
-    found: list[Item] = []
+    items: list[Item] = []
     query: dict[str, Any] = {"limit": PAGE}
     while True:
         page = _page(api, query)
-        for one in page.items:
-            post = posts.get(one.key)
+        for linked in page.items:
+            post = posts.get(linked.key)
             if post is not None:
-                found.append(Item(post.name, one.state, one.post_id, one.detail or "", tuple(post.notes)))
+                items.append(
+                    Item(post.name, linked.state, linked.post_id, linked.detail or "", tuple(post.notes))
+                )
         if page.next_cursor is None:
-            return found
+            return items
         query["cursor"] = page.next_cursor
 
 

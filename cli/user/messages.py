@@ -80,39 +80,39 @@ def message(
 
 
 def _list(api: ApiClient, as_json: bool) -> None:
-    found = api.call("GET", f"/v1/conversations?limit={SHOWN}", dict[str, Any])
+    page = api.call("GET", f"/v1/conversations?limit={SHOWN}", dict[str, Any])
     if as_json:
-        print_json(found)
+        print_json(page)
         return
-    for one in msgspec.convert(found["conversations"], list[Conversation]):
-        names = one.name or ", ".join(member.user.username for member in one.members)
-        unread = f" ({one.unread} unread)" if one.unread else ""
-        last = one.last_message.text.replace("\n", " ") if one.last_message else ""
+    for conversation in msgspec.convert(page["conversations"], list[Conversation]):
+        names = conversation.name or ", ".join(member.user.username for member in conversation.members)
+        unread = f" ({conversation.unread} unread)" if conversation.unread else ""
+        last = conversation.last_message.text.replace("\n", " ") if conversation.last_message else ""
         click.echo(f"{printable(names)}{unread}: {printable(last)}")
-    if found["requests"]:
-        note(f"{found['requests']} more wait as requests; read them with {called()} message USERNAME")
-    elif not found["conversations"]:
+    if page["requests"]:
+        note(f"{page['requests']} more wait as requests; read them with {called()} message USERNAME")
+    elif not page["conversations"]:
         note(f"there are no messages yet; write one with {called()} message USERNAME TEXT")
 
 
 def _show(api: ApiClient, user: ShortUser, as_json: bool) -> None:
     """Show the conversation with a user, the oldest message first."""
-    found: dict[str, Any] = {"messages": [], "next_cursor": None}
+    page: dict[str, Any] = {"messages": [], "next_cursor": None}
     if path := _find(api, user):
-        found = api.call("GET", f"{path}/messages?limit={SHOWN}", dict[str, Any])
+        page = api.call("GET", f"{path}/messages?limit={SHOWN}", dict[str, Any])
         api.call("POST", f"{path}/read", type(None), json={})
     if as_json:
-        print_json(found)
+        print_json(page)
         return
     now = datetime.now(UTC)
-    for one in reversed(msgspec.convert(found["messages"], list[MessageView])):
-        by = printable(one.user.username) if one.user else "somebody"
-        said = "(deleted)" if one.deleted else printable(one.text)
-        click.echo(f"{by}, {ago(one.created_at, now)}: {said}")
-        for photo in one.photos:
+    for sent in reversed(msgspec.convert(page["messages"], list[MessageView])):
+        by = printable(sent.user.username) if sent.user else "somebody"
+        said = "(deleted)" if sent.deleted else printable(sent.text)
+        click.echo(f"{by}, {ago(sent.created_at, now)}: {said}")
+        for photo in sent.photos:
             if photo.large_url:
                 click.echo(f"  photo {printable(api.absolute(photo.large_url))}")
-    if not found["messages"]:
+    if not page["messages"]:
         note(f"there are no messages; write one with {called()} message {user.username} TEXT")
 
 
@@ -121,7 +121,9 @@ def _find(api: ApiClient, user: ShortUser) -> str:
     for requests in ("false", "true"):
         query = f"limit={SEARCHED}&requests={requests}"
         page = api.call("GET", f"/v1/conversations?{query}", dict[str, Any])
-        for one in page["conversations"]:
-            if not one["is_group"] and [member["user"]["id"] for member in one["members"]] == [user.id]:
-                return f"/v1/conversations/{one['id']}"
+        for conversation in page["conversations"]:
+            if not conversation["is_group"] and [
+                member["user"]["id"] for member in conversation["members"]
+            ] == [user.id]:
+                return f"/v1/conversations/{conversation['id']}"
     return ""

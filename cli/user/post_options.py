@@ -74,10 +74,10 @@ class LocalTime(click.ParamType[str]):
 
 def chosen(given: Options) -> Options:
     """Return the options that were given, as the API takes them."""
-    wanted = {name: value for name, value in given.items() if value not in (None, ())}
-    if "show_facts" in wanted:
-        wanted["show_facts"] = [name for name in wanted["show_facts"] if name != NOTHING]
-    return wanted
+    choices = {name: value for name, value in given.items() if value not in (None, ())}
+    if "show_facts" in choices:
+        choices["show_facts"] = [name for name in choices["show_facts"] if name != NOTHING]
+    return choices
 
 
 def as_form(options: Options) -> dict[str, str]:
@@ -100,13 +100,13 @@ def drafts(api: ApiClient, as_json: bool) -> None:
 
     Publish one with `heliograph edit ID --publish`.
     """
-    found: dict[str, Any] = api.call("GET", f"/v1/drafts?limit={DRAFTS_LIMIT}", dict)
+    page: dict[str, Any] = api.call("GET", f"/v1/drafts?limit={DRAFTS_LIMIT}", dict)
     if as_json:
-        print_json(found)
+        print_json(page)
         return
     rows = [
         (post["id"], printable(post["caption"])[:CAPTION_SHOWN], len(post["media"]), post["publish_at"] or "")
-        for post in found["posts"]
+        for post in page["posts"]
     ]
     print_table(("id", "caption", "photos", "published at"), rows, empty="no drafts")
 
@@ -117,11 +117,11 @@ def drafts(api: ApiClient, as_json: bool) -> None:
 @json_option
 def preferences(api: ApiClient, as_json: bool, **given: Any) -> None:
     """Show or change what applies to your new posts."""
-    wanted = chosen(given)
-    method = "PATCH" if wanted else "GET"
-    more = {"json": wanted} if wanted else {}
-    found: dict[str, Any] = api.call(method, "/v1/users/me/preferences", dict, **more)
+    choices = chosen(given)
+    method = "PATCH" if choices else "GET"
+    request = {"json": choices} if choices else {}
+    usual: dict[str, Any] = api.call(method, "/v1/users/me/preferences", dict, **request)
     if as_json:
-        print_json(found)
+        print_json(usual)
     else:
-        print_fields({**found, "show_facts": ", ".join(found["show_facts"]) or NOTHING})
+        print_fields({**usual, "show_facts": ", ".join(usual["show_facts"]) or NOTHING})

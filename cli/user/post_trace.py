@@ -24,28 +24,31 @@ def trace(post: str, target: Target, as_json: bool) -> None:
     Also shows which nodes store its photographs. For admins.
     """
     with admin(target) as client:
-        found: dict[str, Any] = client.get(f"/v1/admin/posts/{post_id(post)}/trace", dict)
+        traced: dict[str, Any] = client.get(f"/v1/admin/posts/{post_id(post)}/trace", dict)
     if as_json:
-        print_json(found)
+        print_json(traced)
         return
     print_table(
         ("node", "address", "has the post", "after"),
-        [(one["node_id"][:ID_SHOWN], one["address"], _state(one), _delay(one)) for one in found["nodes"]],
+        [
+            (node["node_id"][:ID_SHOWN], node["address"], _state(node), _delay(node))
+            for node in traced["nodes"]
+        ],
     )
-    files = found["files"]
+    files = traced["files"]
     print_table(
         ("photograph", "file", "stored on", "missing on", "unknown"),
         [
             (
-                one["photo"],
-                one["file"],
-                *(_ids(one[name]) for name in ("stored_on", "missing_on", "unknown_on")),
+                file["photo"],
+                file["file"],
+                *(_ids(file[name]) for name in ("stored_on", "missing_on", "unknown_on")),
             )
-            for one in files
-            if one["file"] == ORIGINAL or one["missing_on"] or not one["stored_on"]
+            for file in files
+            if file["file"] == ORIGINAL or file["missing_on"] or not file["stored_on"]
         ],
     )
-    for sentence in _summary(found):
+    for sentence in _summary(traced):
         note(sentence)
 
 
@@ -67,19 +70,21 @@ def _ids(nodes: list[str]) -> str:
     return " ".join(node[:ID_SHOWN] for node in nodes)
 
 
-def _summary(found: dict[str, Any]) -> list[str]:
-    files = found["files"]
+def _summary(traced: dict[str, Any]) -> list[str]:
+    files = traced["files"]
     sentences = [
-        f"published at {found['published_at']}" if found["published_at"] else "the post is not published yet"
+        f"published at {traced['published_at']}"
+        if traced["published_at"]
+        else "the post is not published yet"
     ]
-    if lost := [one for one in files if not one["stored_on"]]:
+    if lost := [file for file in files if not file["stored_on"]]:
         sentences.append(f"{len(lost)} of {len(files)} files have no copy on a reachable node")
-    if missing := sum(bool(one["missing_on"]) for one in files):
+    if missing := sum(bool(file["missing_on"]) for file in files):
         sentences.append(f"{missing} of {len(files)} files lack a copy, which is being made")
-    if unknown := sum(bool(one["unknown_on"]) for one in files):
+    if unknown := sum(bool(file["unknown_on"]) for file in files):
         sentences.append(f"{unknown} of {len(files)} files should also be on nodes that do not respond")
     if files and not (lost or missing or unknown):
         sentences.append(f"all {len(files)} files of its photographs are where they should be")
-    if any(one["state"] == "visible" and one["delay_ms"] is None for one in found["nodes"]):
+    if any(node["state"] == "visible" and node["delay_ms"] is None for node in traced["nodes"]):
         sentences.append("nodes remember only for recent posts how long it took, until they are restarted")
     return sentences

@@ -150,9 +150,9 @@ def post(
         number = _post_photo(api, chosen[0], {**words, **as_form(options)})
     else:
         number = _post_album(api, chosen, {**words, **options}, subtitles)
-    made = _wait_until_published(api, number, chosen)
+    published = _wait_until_published(api, number, chosen)
     if as_json:
-        print_json(made)
+        print_json(published)
     else:
         click.echo(printable(api.link(number)))
 
@@ -200,14 +200,14 @@ def edit(
             shown = _arranged(shown, photos)
         if len(alts) > len(shown):
             raise click.UsageError(f"there are {len(alts)} descriptions (--alt) for {len(shown)} photos")
-        subtitles = read_captions(captions, [one.is_video for one in shown])
+        subtitles = read_captions(captions, [medium.is_video for medium in shown])
         media = _uploaded(api, shown)
         if photos:
             body["media_ids"] = media
         if alts:
             body["alts"] = dict(zip(media, alts, strict=False))
-        for one in subtitles:
-            send_captions(api, media[one.place], one)
+        for subtitle in subtitles:
+            send_captions(api, media[subtitle.place], subtitle)
     changed = {name: value for name, value in body.items() if value is not None}
     request: dict[str, Any] = {"method": "PATCH", "json": changed} if changed else {"method": "GET"}
     answer: dict[str, Any] = api.call(path=f"/v1/posts/{number}", kind=dict, **request)
@@ -235,8 +235,8 @@ def delete(api: ApiClient, what: str, is_comment: bool, yes: bool, as_json: bool
     if not yes:
         if not sys.stdin.isatty():
             raise click.UsageError("there is no terminal for the confirmation; use --yes")
-        more = " Its photos, likes and comments are deleted, too." if kind == "post" else ""
-        click.confirm(f"Delete {kind} {number}?{more}", abort=True, err=True)
+        warning = " Its photos, likes and comments are deleted, too." if kind == "post" else ""
+        click.confirm(f"Delete {kind} {number}?{warning}", abort=True, err=True)
     api.call("DELETE", f"/v1/{kind}s/{number}", type(None))
     if as_json:
         print_json({"deleted": kind, "id": number})
@@ -308,9 +308,11 @@ def _check_processed(api: ApiClient, media: list[str], photos: list[LocalPhoto],
     until = time.monotonic() + PUBLISH_TIMEOUT_S
     reasons = {}
     for medium, photo in zip(media, photos, strict=True):
-        while (found := steady_call(api, "GET", f"/v1/media/{medium}", dict[str, Any]))["state"] != "ready":
-            if found["state"] == "failed":
-                reasons[medium] = f"{photo.path}: {found['failure']}"
+        while (uploaded := steady_call(api, "GET", f"/v1/media/{medium}", dict[str, Any]))[
+            "state"
+        ] != "ready":
+            if uploaded["state"] == "failed":
+                reasons[medium] = f"{photo.path}: {uploaded['failure']}"
                 break
             if time.monotonic() > until:
                 words = "is uploaded, but still being processed. Run the same command again later"
@@ -329,15 +331,15 @@ def _without(unusable: int, photos: list[LocalPhoto]) -> str:
 def check_photos(paths: tuple[Path, ...], alts: list[str] | None) -> list[LocalPhoto]:
     """Check all photos before anything is sent. Raises a Failure that names every file that cannot be
     posted."""
-    found, wrong = [], []
+    photos, wrong = [], []
     for path, alt in zip(paths, alts or [""] * len(paths), strict=True):
         try:
-            found.append(check_photo(path, alt))
+            photos.append(check_photo(path, alt))
         except Failure as failure:
             wrong.append(failure.message)
     if wrong:
         raise Failure("\n".join(wrong))
-    return found
+    return photos
 
 
 def check_photo(path: Path, alt: str) -> LocalPhoto:
@@ -367,14 +369,14 @@ def _post_album(
     api: ApiClient, photos: list[LocalPhoto], words: dict[str, Any], captions: list[Captions]
 ) -> str:
     media = upload_processed(api, photos, "nothing was posted")
-    for one in captions:
-        send_captions(api, media[one.place], one)
-    made = _create(api, {**words, "media_ids": media})
+    for caption in captions:
+        send_captions(api, media[caption.place], caption)
+    created = _create(api, {**words, "media_ids": media})
     # An upload that was continued has the description of its first try.
-    pairs = [pair for pair in zip(made.media, photos, strict=False) if pair[1].is_resumable]
+    pairs = [pair for pair in zip(created.media, photos, strict=False) if pair[1].is_resumable]
     if alts := {shown.id: photo.alt for shown, photo in pairs if shown.alt != photo.alt}:
-        steady_call(api, "PATCH", f"/v1/posts/{made.id}", dict, json={"alts": alts})
-    return made.id
+        steady_call(api, "PATCH", f"/v1/posts/{created.id}", dict, json={"alts": alts})
+    return created.id
 
 
 def _create(api: ApiClient, body: dict[str, Any]) -> PostView:
@@ -419,8 +421,8 @@ def upload_all(api: ApiClient, photos: list[LocalPhoto]) -> list[str]:
 def _upload(api: ApiClient, photo: LocalPhoto, body: ProgressFile, copy: int) -> str:
     if photo.is_resumable:
         return upload(api, photo.path, body.file, photo.alt, photo.content_type, body.move, copy)
-    wanted = {"content_type": photo.content_type, "size": photo.size, "alt": photo.alt}
-    promised = steady_call(api, "POST", "/v1/media/upload", PromisedUpload, json=wanted)
+    promise = {"content_type": photo.content_type, "size": photo.size, "alt": photo.alt}
+    promised = steady_call(api, "POST", "/v1/media/upload", PromisedUpload, json=promise)
     headers = {"Content-Length": str(photo.size), "Content-Type": "application/octet-stream"}
     patience = Patience(api)
     while True:
@@ -439,7 +441,7 @@ def _wait_until_published(api: ApiClient, number: str, photos: list[LocalPhoto])
     until = time.monotonic() + PUBLISH_TIMEOUT_S
     while True:
         try:
-            found: dict[str, Any] = steady_call(api, "GET", f"/v1/posts/{number}", dict)
+            answer: dict[str, Any] = steady_call(api, "GET", f"/v1/posts/{number}", dict)
         except Failure as error:
             if error.exit_code == UNREACHABLE:
                 words = f"{api.link(number)} was accepted, but the node stopped answering"
@@ -447,9 +449,9 @@ def _wait_until_published(api: ApiClient, number: str, photos: list[LocalPhoto])
                     f"{words}. Check the post later instead of sending it again", UNREACHABLE
                 ) from None
             raise
-        seen = msgspec.convert(found, PostView)
+        seen = msgspec.convert(answer, PostView)
         if seen.upload_status == "complete":
-            return found
+            return answer
         if seen.upload_status == "failed":
             reasons = failures(seen, photos)
             api.call("DELETE", f"/v1/posts/{number}", type(None))
@@ -464,7 +466,7 @@ def failures(post: PostView, photos: list[LocalPhoto]) -> list[str]:
     reasons = re.split(r"(?:^|; )medium (?=\d+: )", post.failure or "")
     by_medium = {number: why for number, _, why in (reason.partition(": ") for reason in reasons)}
     pairs = zip(post.media, photos, strict=False)
-    named = [f"{photo.path}: {by_medium[one.id]}" for one, photo in pairs if one.id in by_medium]
+    named = [f"{photo.path}: {by_medium[medium.id]}" for medium, photo in pairs if medium.id in by_medium]
     return named or [post.failure or "the photo cannot be used"]
 
 

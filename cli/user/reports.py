@@ -36,7 +36,7 @@ def report(api: ApiClient, what: str, category: str, text: str, as_json: bool) -
     else:
         kind, subject = "post", post_id(what)
     body = {"kind": kind, "id": subject, "category": category, "text": text}
-    made: dict[str, Any] = api.call("POST", "/v1/reports", dict, json=body)
+    receipt: dict[str, Any] = api.call("POST", "/v1/reports", dict, json=body)
     print_result(
-        made, f"thank you; you will be notified when the moderators have looked at this {kind}", as_json
+        receipt, f"thank you; you will be notified when the moderators have looked at this {kind}", as_json
     )

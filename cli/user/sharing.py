@@ -86,11 +86,11 @@ def create(
         "may_download": may_download,
         "review": review,
     }
-    made = api.call("POST", PATH, Link, json=body)
+    link = api.call("POST", PATH, Link, json=body)
     if as_json:
-        print_json(msgspec.to_builtins(made))
+        print_json(msgspec.to_builtins(link))
     else:
-        click.echo(printable(made.url))
+        click.echo(printable(link.url))
 
 
 @share.command("list")
@@ -98,19 +98,19 @@ def create(
 @json_option
 def list_links(api: ApiClient, as_json: bool) -> None:
     """List your links."""
-    found = api.call("GET", PATH, Links).links
+    links = api.call("GET", PATH, Links).links
     if as_json:
-        print_json(msgspec.to_builtins(found))
+        print_json(msgspec.to_builtins(links))
         return
     table = [
         (
-            one.id,
-            one.post_id or "profile",
-            one.created_at[:10],
-            (one.expires_at or "-")[:10] if one.works else "ended",
-            one.url,
+            link.id,
+            link.post_id or "profile",
+            link.created_at[:10],
+            (link.expires_at or "-")[:10] if link.works else "ended",
+            link.url,
         )
-        for one in found
+        for link in links
     ]
     print_table(("id", "post", "made", "until", "link"), table)
 
@@ -120,9 +120,9 @@ def list_links(api: ApiClient, as_json: bool) -> None:
 @api_command
 def revoke(api: ApiClient, link: str) -> None:
     """Revoke a link; LINK is its id, or the link itself."""
-    for one in api.call("GET", PATH, Links).links:
-        if link in (one.id, one.url):
-            api.call("DELETE", f"{PATH}/{one.id}", type(None))
+    for own in api.call("GET", PATH, Links).links:
+        if link in (own.id, own.url):
+            api.call("DELETE", f"{PATH}/{own.id}", type(None))
             note("Nobody can use this link any more.")
             return
     raise click.UsageError("you have no such link; `heliograph share list` shows all")

@@ -37,18 +37,18 @@ def story(api: ApiClient, photo: Path, caption: str, alt: str, close_friends: bo
     (medium,) = upload_processed(api, [check_photo(photo, alt)], "nothing was posted")
     audience = "close_friends" if close_friends else "followers"
     body = {"media_id": medium, "caption": caption, "audience": audience}
-    made = api.call("POST", "/v1/stories", Story, json=body)
+    created = api.call("POST", "/v1/stories", Story, json=body)
     UnfinishedUploads(api.home).forget([medium])
     until = time.monotonic() + PUBLISH_TIMEOUT_S
-    while made.upload_status != "complete":
-        if made.upload_status == "failed":
-            api.call("DELETE", f"/v1/stories/{made.id}", type(None))
-            raise Failure(f"{photo}: {made.failure}")
+    while created.upload_status != "complete":
+        if created.upload_status == "failed":
+            api.call("DELETE", f"/v1/stories/{created.id}", type(None))
+            raise Failure(f"{photo}: {created.failure}")
         if time.monotonic() > until:
             raise Failure("the story is still being processed; it appears by itself")
         time.sleep(POLL_INTERVAL_S)
-        made = api.call("GET", f"/v1/stories/{made.id}", Story)
+        created = api.call("GET", f"/v1/stories/{created.id}", Story)
     if as_json:
-        print_json(msgspec.to_builtins(made))
+        print_json(msgspec.to_builtins(created))
     else:
-        click.echo(printable(f"{api.at}/@{made.user.username}/stories"))
+        click.echo(printable(f"{api.at}/@{created.user.username}/stories"))

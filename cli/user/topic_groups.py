@@ -27,7 +27,7 @@ def groups(api: ApiClient, topic: str, as_json: bool, watch: bool) -> None:
     """
     while True:
         try:
-            found = api.call("GET", f"/v1/topics/{quote(topic, safe='')}/groups", dict)["groups"]
+            listed = api.call("GET", f"/v1/topics/{quote(topic, safe='')}/groups", dict)["groups"]
         except Failure as failure:
             if not watch or failure.exit_code == FAILED:
                 raise
@@ -35,7 +35,7 @@ def groups(api: ApiClient, topic: str, as_json: bool, watch: bool) -> None:
         else:
             if watch and not as_json:
                 click.clear()
-            print_json(found) if as_json else _show(found)
+            print_json(listed) if as_json else _show(listed)
         if not watch:
             return
         try:
@@ -44,18 +44,18 @@ def groups(api: ApiClient, topic: str, as_json: bool, watch: bool) -> None:
             return
 
 
-def _show(found: list[dict[str, Any]]) -> None:
+def _show(listed: list[dict[str, Any]]) -> None:
     rows: list[tuple[Any, ...]] = []
-    for group in found:
+    for group in listed:
         names = {member["member"]: member["name"] or member["member"] for member in group["members"]}
         owner = group["owner"]["username"] if group["owner"] else HIDDEN
         head = group["name"], group["kind"], owner
         rows += [
             (
-                *(*head, one["partition"], one["next"], one["lag"]),
-                *(_moment(one["committed_at"]), names.get(one["member"], HIDDEN)),
+                *(*head, log["partition"], log["next"], log["lag"]),
+                *(_moment(log["committed_at"]), names.get(log["member"], HIDDEN)),
             )
-            for one in group["partitions"]
+            for log in group["partitions"]
         ] or [(*head, *(HIDDEN,) * 4, ", ".join(names.values()) or HIDDEN)]
         if group["unfinished"] or group["given_up"]:
             text = f"{group['unfinished']} taken or waiting, {group['given_up']} given up"
@@ -79,16 +79,16 @@ def lag(target: Target, limit: int, as_json: bool) -> None:
     yet, and COMMITTED is when it confirmed some last.
     """
     with admin(target) as client:
-        found = client.get("/v1/admin/topic-groups", dict, limit=limit)["groups"]
+        listed = client.get("/v1/admin/topic-groups", dict, limit=limit)["groups"]
     if as_json:
-        print_json(found)
+        print_json(listed)
         return
     rows = [
         (
-            *(one["topic"], one["name"], one["kind"], one["owner"], one["lag"]),
-            *(_moment(one["committed_at"]), HIDDEN if one["members"] is None else one["members"]),
+            *(group["topic"], group["name"], group["kind"], group["owner"], group["lag"]),
+            *(_moment(group["committed_at"]), HIDDEN if group["members"] is None else group["members"]),
         )
-        for one in found
+        for group in listed
     ]
     columns = ("topic", "group", "kind", "owner", "lag", "committed", "members")
     print_table(columns, rows, empty="no group is behind")

@@ -88,8 +88,8 @@ def create(
     """Create a topic."""
     people = {"reader_ids": _ids(api, reading), "writer_ids": _ids(api, writing)}
     body = {"name": name, "partitions": partitions, **people, **_fields(settings)}
-    made: dict[str, Any] = api.call("POST", PATH, dict, json=body)
-    print_result(made, f"created; write to it with {called()} topic write {name}", as_json)
+    created: dict[str, Any] = api.call("POST", PATH, dict, json=body)
+    print_result(created, f"created; write to it with {called()} topic write {name}", as_json)
 
 
 @click.command("change")
@@ -118,7 +118,7 @@ def change(
     if reading or writing or removed:
         before, gone = api.call("GET", path, dict), _ids(api, removed)
         for field, added in (("reader_ids", reading), ("writer_ids", writing)):
-            body[field] = [one for one in [*before[field], *_ids(api, added)] if one not in gone]
+            body[field] = [user for user in [*before[field], *_ids(api, added)] if user not in gone]
     if not body:
         raise click.UsageError("say what to change; --help lists the options")
     changed: dict[str, Any] = api.call("PATCH", path, dict, json=body)
@@ -131,9 +131,9 @@ def _ids(api: ApiClient, usernames: tuple[str, ...]) -> list[str]:
 
 def _fields(settings: dict[str, Any]) -> dict[str, Any]:
     """The options that were given, as fields of the API."""
-    found = {name: value for name, value in settings.items() if value is not None}
-    if (days := found.pop("keep_days", None)) is not None:
-        found["keep_s"] = max(KEEP_S_MIN, int(days * DAY_S))
-    if (mib := found.pop("keep_mib", None)) is not None:
-        found["keep_bytes"] = mib << 20
-    return found
+    fields = {name: value for name, value in settings.items() if value is not None}
+    if (days := fields.pop("keep_days", None)) is not None:
+        fields["keep_s"] = max(KEEP_S_MIN, int(days * DAY_S))
+    if (mib := fields.pop("keep_mib", None)) is not None:
+        fields["keep_bytes"] = mib << 20
+    return fields

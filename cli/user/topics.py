@@ -56,24 +56,24 @@ for command in (create, change, groups, lag, reset_group):
 @json_option
 def list_topics(api: ApiClient, as_json: bool) -> None:
     """List your topics, and those of the site."""
-    found: list[dict[str, Any]] = api.call("GET", PATH, dict)["topics"]
+    topics: list[dict[str, Any]] = api.call("GET", PATH, dict)["topics"]
     if as_json:
-        print_json(found)
+        print_json(topics)
         return
     columns = ("name", "partitions", "readers", "writers", "records", "description")
     rows = [
         (
-            *(one["name"], one["partitions"], one["readers"]),
-            one["writers"] if one["owner"] else "the site",
-            *(_records(one), one["description"]),
+            *(listed["name"], listed["partitions"], listed["readers"]),
+            listed["writers"] if listed["owner"] else "the site",
+            *(_records(listed), listed["description"]),
         )
-        for one in found
+        for listed in topics
     ]
     print_table(columns, rows, empty=f"you have no topics; create one with {called()} topic create NAME")
 
 
-def _records(found: dict[str, Any]) -> str:
-    return str(sum(one["next"] - one["first"] for one in found["offsets"])) if found["offsets"] else ""
+def _records(topic: dict[str, Any]) -> str:
+    return str(sum(log["next"] - log["first"] for log in topic["offsets"])) if topic["offsets"] else ""
 
 
 @topic.command("delete")

@@ -58,12 +58,12 @@ def create(
         "description": description,
         "from_start": from_start,
     }
-    made: dict[str, Any] = api.call("POST", PATH, dict, json=body)
+    created: dict[str, Any] = api.call("POST", PATH, dict, json=body)
     if as_json:
-        print_json(made)
+        print_json(created)
     else:
-        note(f"webhook {made['id']} sends {topic} to {address}; it signs with this secret:")
-        click.echo(made["secret"])
+        note(f"webhook {created['id']} sends {topic} to {address}; it signs with this secret:")
+        click.echo(created["secret"])
 
 
 @webhook.command("list")
@@ -71,18 +71,20 @@ def create(
 @json_option
 def list_webhooks(api: ApiClient, as_json: bool) -> None:
     """List your webhooks."""
-    found = api.call("GET", PATH, dict)["webhooks"]
+    webhooks = api.call("GET", PATH, dict)["webhooks"]
     if as_json:
-        print_json(found)
+        print_json(webhooks)
         return
-    rows = [(one["id"], one["topic"], one["url"], _state(one), one["delivered_count"]) for one in found]
+    rows = [
+        (hook["id"], hook["topic"], hook["url"], _state(hook), hook["delivered_count"]) for hook in webhooks
+    ]
     print_table(("id", "topic", "address", "state", "delivered"), rows, empty="you have no webhooks")
 
 
-def _state(one: dict[str, Any]) -> str:
-    if one["paused"]:
-        return "paused" if one["paused_by"] == "owner" else f"paused: {one['paused_by']}"
-    return f"failing since {one['failing_since'][:16]}" if one["failing_since"] else "active"
+def _state(webhook: dict[str, Any]) -> str:
+    if webhook["paused"]:
+        return "paused" if webhook["paused_by"] == "owner" else f"paused: {webhook['paused_by']}"
+    return f"failing since {webhook['failing_since'][:16]}" if webhook["failing_since"] else "active"
 
 
 @webhook.command("show")
@@ -91,16 +93,24 @@ def _state(one: dict[str, Any]) -> str:
 @json_option
 def show(api: ApiClient, webhook_id: str, as_json: bool) -> None:
     """Show a webhook with the latest attempts."""
-    found: dict[str, Any] = api.call("GET", f"{PATH}/{webhook_id}", dict)
+    details: dict[str, Any] = api.call("GET", f"{PATH}/{webhook_id}", dict)
     if as_json:
-        print_json(found)
+        print_json(details)
         return
-    attempts = found.pop("attempts")
-    found |= {name: ", ".join(found[name]) or "all" for name in ("types", "keys")}
-    print_fields({name.replace("_", " "): value for name, value in found.items() if value not in (None, "")})
+    attempts = details.pop("attempts")
+    details |= {name: ", ".join(details[name]) or "all" for name in ("types", "keys")}
+    print_fields(
+        {name.replace("_", " "): value for name, value in details.items() if value not in (None, "")}
+    )
     rows = [
-        (one["at"][:19], one["type"], one["outcome"], one["reason"] or "-", f"{one['took_ms']} ms")
-        for one in attempts
+        (
+            attempt["at"][:19],
+            attempt["type"],
+            attempt["outcome"],
+            attempt["reason"] or "-",
+            f"{attempt['took_ms']} ms",
+        )
+        for attempt in attempts
     ]
     print_table(("at", "type", "outcome", "why", "took"), rows, empty="nothing was sent yet")
 
@@ -111,11 +121,11 @@ def show(api: ApiClient, webhook_id: str, as_json: bool) -> None:
 @json_option
 def test(api: ApiClient, webhook_id: str, as_json: bool) -> None:
     """Send a test message now. Exits with 1 if the receiver does not accept it."""
-    found: dict[str, Any] = api.call("PUT", f"{PATH}/{webhook_id}/test", dict)
-    if not found["delivered"] and not as_json:
-        raise Failure(f"the receiver did not accept the message: {found['reason']}")
-    print_result(found, f"delivered in {found['took_ms']} ms", as_json)
-    if not found["delivered"]:
+    outcome: dict[str, Any] = api.call("PUT", f"{PATH}/{webhook_id}/test", dict)
+    if not outcome["delivered"] and not as_json:
+        raise Failure(f"the receiver did not accept the message: {outcome['reason']}")
+    print_result(outcome, f"delivered in {outcome['took_ms']} ms", as_json)
+    if not outcome["delivered"]:
         raise SystemExit(FAILED)
 
 

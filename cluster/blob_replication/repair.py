@@ -292,8 +292,8 @@ class Repair:
             )
 
         await self._process(self._missing_files(unchecked), restore)
-        for found in searched.values():
-            found.is_counted = True
+        for counted in searched.values():
+            counted.is_counted = True
         return moves
 
     async def _move(self, known: "_Moves") -> None:

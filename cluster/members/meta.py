@@ -271,8 +271,8 @@ def _found_cluster(apply: Apply, command: FoundCluster) -> None:
         if node != command.node:  # an identity that this data had before it was restored from a backup
             MEMBERS.delete(apply, MemberKey(META_PARTITION, node))
             _expire_keys(apply, node)
-    made = Cluster(command.cluster, command.ca, command.ca_key, command.node, apply.now)
-    CLUSTERS.put(apply, ClusterKey(META_PARTITION), made)
+    row = Cluster(command.cluster, command.ca, command.ca_key, command.node, apply.now)
+    CLUSTERS.put(apply, ClusterKey(META_PARTITION), row)
     _put_member(
         apply,
         command.node,

@@ -553,15 +553,15 @@ class MultiRaft:
     def _tickets(self, number: int, first: int, term: int, count: int, batch: Batch) -> list[Ticket]:
         """Return the tickets for `count` committed entries of `term`, as `Committed` describes them. Add the
         tickets of commands that can no longer be committed to `batch.lost`."""
-        found: list[_Proposed] = []
+        taken: list[_Proposed] = []
         waiting = self._proposed.get(number)
         while waiting and waiting[0].index < first + count:
-            found.append(waiting.popleft())
-        found += self._decided(number, first + count, term)
-        if not found:
+            taken.append(waiting.popleft())
+        taken += self._decided(number, first + count, term)
+        if not taken:
             return []
         tickets: list[Ticket] = [None] * count
-        for index, proposed_in, ticket in found:
+        for index, proposed_in, ticket in taken:
             if index >= first and proposed_in == term:
                 tickets[index - first] = ticket
             else:

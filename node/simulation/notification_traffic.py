@@ -75,13 +75,13 @@ def _mention(life: "_Life", me: "Person") -> "Life":
 def _push(life: "_Life", user: int) -> "Life":
     """Act as a node that believes to lead the user's partition: others may do the same."""
     home = partition_of(user)
-    found = yield Read(home, lambda rows: _device(rows, user), f"device of {user}")
-    if not isinstance(found, tuple):
-        if isinstance(found, Credential):
-            opening = OpenSession(user, found.changed_ms, b"token", FOREVER_MS)
+    state = yield Read(home, lambda rows: _device(rows, user), f"device of {user}")
+    if not isinstance(state, tuple):
+        if isinstance(state, Credential):
+            opening = OpenSession(user, state.changed_ms, b"token", FOREVER_MS)
             yield Write(home, encode(opening), 0, "sign in")
         return
-    session, device = found
+    session, device = state
     if device is None:
         command: msgspec.Struct = Subscribe(user, session, "https://push.example/", KEY, AUTH, "en")
         yield Write(home, encode(command), 0, "subscribe")
