@@ -95,7 +95,7 @@ def _feeds(content: Content) -> list[bytes]:
 
 
 def _mix(content: Content, image: str, number: int) -> list[bytes]:
-    """The requests of a round. Each like is a new one: reader and post are never the same twice."""
+    """Return the requests of a round. Each like is a new one: reader and post are never the same twice."""
     feeds, picture = _feeds(content), request("GET", image)
     requests: list[bytes] = []
     for turn in range(MIX_TURNS):

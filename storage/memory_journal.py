@@ -57,7 +57,7 @@ class MemoryJournal:
         return written
 
     def append(self, records: Sequence[Record]) -> int:
-        """The first half of `write`. A crash before `sync` loses or tears these records."""
+        """Return the first half of `write`. A crash before `sync` loses or tears these records."""
         self._check_open()
         for record in records:
             check_record(record)

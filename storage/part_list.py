@@ -81,7 +81,7 @@ class PartList:
         return self.size > PART_BYTES
 
     def hashes(self) -> tuple[bytes, ...]:
-        """The hash of each different part, in order."""
+        """Return the hash of each different part, in order."""
         return tuple(dict.fromkeys(part.hash for part in self.parts))
 
     def spans(self, start: int, length: int) -> Iterator[Span]:
@@ -99,5 +99,5 @@ class PartList:
 
 
 def list_name(encoded: bytes) -> bytes:
-    """The name of the blob with this encoded list."""
+    """Return the name of the blob with this encoded list."""
     return blake3(encoded, derive_key_context=NAME_CONTEXT).digest()

@@ -106,7 +106,7 @@ class GrownCodec(Codec[T]):
 
 
 def _array_head(count: int) -> bytes:
-    """The first bytes of a msgpack array."""
+    """Return the first bytes of a msgpack array."""
     return bytes((0x90 | count,)) if count < 16 else b"\xdc" + count.to_bytes(2, "big")
 
 

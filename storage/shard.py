@@ -514,7 +514,7 @@ class Snapshot:
                 listener(error)
 
     def commits(self) -> list[int]:
-        """The number of the commit that is shown of each shard."""
+        """Return the number of the commit that is shown of each shard."""
         return [self._read_shard(number).commit for number in range(self._mask + 1)]
 
     def _read(self, key: bytes) -> _ReadTransaction:

@@ -195,8 +195,8 @@ def _check_rows(transaction: Any, pages: _Pages, expected: int, observer: Observ
 
 # --- the process -------------------------------------------------------------------------------------
 def command(path: Path, program: str = "storage.shard_check") -> list[str]:
-    """The command line of the check, to be run in `PACKAGES`. `parse_result` interprets its output. `program`
-    is a module that calls `run`."""
+    """Return the command line of the check, to be run in `PACKAGES`. `parse_result` interprets its output.
+    `program` is a module that calls `run`."""
     return [sys.executable, "-m", program, str(path.absolute())]
 
 

@@ -53,7 +53,7 @@ class StagedParts:
         return self._hash.digest() if self._hash is not None else b"", self._size
 
     def part_list(self) -> PartList:
-        """The parts of a finished upload."""
+        """Return the parts of a finished upload."""
         return PartList(Part(*file.seal()) for file in self.files)
 
     def take_full(self) -> list[Staged]:

@@ -78,21 +78,21 @@ def _idle_rows(run: Run, data: Path, manifest: Manifest) -> list[Row]:
         load.run(reads).require()
         alone, memory = _cost_of_a_page(node.pid, reads), resident_bytes(node.pid, data)
         with _open_streams(node.port, tokens, STREAMS) as streams:
-            together, memory_after = _cost_of_a_page(node.pid, reads), resident_bytes(node.pid, data)
+            together, grown = _cost_of_a_page(node.pid, reads), resident_bytes(node.pid, data)
             ended = sum(_has_ended(stream) for stream in streams)
     if ended:
         raise RuntimeError(f"{ended} of {STREAMS} streams ended")
     what = f"{STREAMS:,} idle event streams while {READERS:,} clients read"
     return [
-        Row(run.benchmark, f"{what}: memory of each", "KB", (memory_after - memory) / STREAMS / 1000, at_most(20),
-            f"the node: {memory_after / 1e6:.0f} MB, without them {memory / 1e6:.0f} MB"),
+        Row(run.benchmark, f"{what}: memory of each", "KB", (grown - memory) / STREAMS / 1000, at_most(20),
+            f"the node: {grown / 1e6:.0f} MB, without them {memory / 1e6:.0f} MB"),
         Row(run.benchmark, "… processor time per feed page, compared with that without streams", "×",
             together / alone, at_most(1.2), f"{together * 1e6:.0f} and {alone * 1e6:.0f} µs"),
     ]  # fmt: skip
 
 
 def _cost_of_a_page(pid: int, reads: Load) -> float:
-    """The node's processor time for each response, in seconds."""
+    """Return the node's processor time for each response, in seconds."""
     before = cpu_seconds([pid])
     answers = load.run(reads).require().answers
     return (cpu_seconds([pid]) - before) / answers
@@ -157,7 +157,8 @@ def _latency_rows(run: Run, folder: Path) -> list[Row]:
     return [
         Row(run.benchmark, "a like on one node → event in a stream on another, p99", "ms",
             percentile(latencies, 99) * 1000, at_most(500),
-            f"p50 {percentile(latencies, 50) * 1000:.0f} ms; {LIKES_PER_S} likes/s and {pages:,.0f} feed pages/s "
+            f"p50 {percentile(latencies, 50) * 1000:.0f} ms; "
+            f"{LIKES_PER_S} likes/s and {pages:,.0f} feed pages/s "
             f"on {NODES} nodes; includes the request"),
     ]  # fmt: skip
 

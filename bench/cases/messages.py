@@ -95,7 +95,7 @@ async def _open(services: Node, members: dict[int, Member], number: int, talks: 
 
 
 async def _send(services: Node, talks: dict[int, int], seconds: float) -> tuple[float, list[float]]:
-    """The messages per second, and the time that each took, in ms. `talks`: the conversation of each
+    """Return the messages per second, and the time that each took, in ms. `talks`: the conversation of each
     sender."""
     latencies: list[float] = []
 

@@ -72,7 +72,7 @@ class _Site:
         return str(self.ask("POST", "/v1/photos", token, files=files)["photo_id"])
 
     def fakes(self, token: str) -> int:
-        """The number of fake accounts among the newest of the directory."""
+        """Return the number of fake accounts among the newest of the directory."""
         shown = self.ask("GET", "/v1/users?limit=100", token)["users"]
         return sum(user["username"].startswith(FAKE) for user in shown)
 

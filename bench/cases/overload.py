@@ -74,7 +74,7 @@ def _measure_kind(run: Run, port: int, kind: Kind, seconds: float) -> Row:
 
 
 def make_requests(url: str) -> tuple[bytes, bytes]:
-    """A request for a feed page of POSTS posts, which this creates, and one that adds a comment."""
+    """Return a request for a feed page of POSTS posts, which this creates, and one that adds a comment."""
     with httpx.Client(base_url=url, timeout=60, trust_env=False) as client:
         people = [
             client.post("/v1/users", json={"username": name, "password": "correct horse battery"}).json()

@@ -54,7 +54,8 @@ def measure(run: Run) -> list[Row]:
 
 
 def _until_visible(run: Run, photo: bytes, naive_ms: float) -> Row:
-    """The time from the first byte of an upload until a follower's feed shows the photo, on an idle node."""
+    """Return the time from the first byte of an upload until a follower's feed shows the photo, on an idle
+    node."""
     rounds = run.size(9, quick=3)
     with (
         tempfile.TemporaryDirectory(dir=run.folder) as folder,

@@ -74,7 +74,7 @@ def compare(benchmark: str, folder: Path, size: int) -> list[Row]:
 
 
 def _video(path: Path, size: int) -> bytes:
-    """The beginning of a playable MP4 file of this size. The rest is a box that players skip."""
+    """Return the beginning of a playable MP4 file of this size. The rest is a box that players skip."""
     import av
     from av.video.frame import VideoFrame
 

@@ -39,7 +39,8 @@ KINDS: Final = ("pass", "shot", "foul", "corner", "save", "substitution")
 
 
 def event(match: int, source: random.Random) -> bytes:
-    """An event of a match as JSON, with RECORD_BYTES bytes. Its id, a random number, fills the rest."""
+    """Return an event of a match as JSON, with RECORD_BYTES bytes. Its id, a random number, fills the
+    rest."""
     value = {
         "match": f"football-{match:02}",
         "minute": source.randint(0, 94),

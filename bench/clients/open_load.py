@@ -222,7 +222,7 @@ class _Client:
 
 
 def multipart(photo: bytes, caption: str) -> bytes:
-    """The form for POST /v1/photos."""
+    """Return the form for POST /v1/photos."""
     head = (
         f'--{BOUNDARY}\r\ncontent-disposition: form-data; name="caption"\r\n\r\n{caption}\r\n'
         f'--{BOUNDARY}\r\ncontent-disposition: form-data; name="photo"; filename="bench.jpg"\r\n'
@@ -232,13 +232,14 @@ def multipart(photo: bytes, caption: str) -> bytes:
 
 
 def variant_paths(post: dict[str, Any]) -> list[str]:
-    """The files that were made for the first photo. The URLs of other sizes and formats only redirect."""
+    """Return the files that were made for the first photo. The URLs of other sizes and formats only
+    redirect."""
     urls = post["media"][0]["urls"]
     return [path_of(urls[size][form]) for size in VARIANTS for form in ("webp", "jpeg")]
 
 
 def path_of(url: str) -> str:
-    """The path of an absolute or relative URL."""
+    """Return the path of an absolute or relative URL."""
     return url if url.startswith("/") else "/" + url.split("/", 3)[3]
 
 

@@ -99,13 +99,13 @@ def cluster(
 
 
 def _program(tree: Path) -> list[str]:
-    """The interpreter of the tree's own environment, or this one if it has none."""
+    """Return the interpreter of the tree's own environment, or this one if it has none."""
     own = tree / ".venv" / "bin" / "python"
     return [str(own) if own.exists() else sys.executable, "-c", PROGRAM]
 
 
 def _environment(tree: Path) -> dict[str, str]:
-    """This environment without settings. The path comes before that of an editable installation."""
+    """Return this environment without settings. The path comes before that of an editable installation."""
     kept = {name: value for name, value in os.environ.items() if not name.startswith("HELIOGRAPH_")}
     return {**kept, "PYTHONPATH": str(tree)}
 

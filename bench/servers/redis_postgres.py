@@ -90,7 +90,8 @@ def fill(config: DatabaseConfig, manifest: Manifest, data: Path) -> None:
 
 
 def _posts(manifest: Manifest, data: Path) -> Iterator[tuple[int, int, str, int, int, str]]:
-    """The rows of the table `posts`. The node's renderer makes their JSON, so they have all its fields."""
+    """Yield the rows of the table `posts`. The node's renderer makes their JSON, so they have all its
+    fields."""
     renderer = Renderer(lambda *_: "")
     with Snapshot([ReadOnlyShard(path, 0) for path in sorted((data / "shards").iterdir())]) as rows:
         for listed in manifest.posts:
@@ -124,7 +125,7 @@ def _json(value: object) -> str:
 
 
 def _members_of(**members: object) -> str:
-    """The members of a JSON object, without its braces."""
+    """Return the members of a JSON object, without its braces."""
     return _json(members)[1:-1]
 
 
@@ -172,7 +173,7 @@ class _Sessions:
         self._idle = deque(connections)
 
     async def read(self, claims: Claims, count: int) -> tuple[bytes | None, list[bytes]]:
-        """The session's user and the newest posts in the user's feed, in one round trip."""
+        """Return the session's user and the newest posts in the user's feed, in one round trip."""
         commands = hiredis.pack_command(("GET", f"session:{claims.session_id}"))
         commands += hiredis.pack_command(("LRANGE", f"feed:{claims.user_id}", 0, count - 1))
         connection = self._idle.popleft()

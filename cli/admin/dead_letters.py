@@ -140,7 +140,7 @@ def drop_failed(target: Target, media: tuple[str, ...], all_of_them: bool) -> No
 
 
 def read_all(client: AdminClient, path: str, field: str) -> Iterator[dict[str, Any]]:
-    """All entries of a paged list, a page at a time."""
+    """Yield all entries of a paged list, a page at a time."""
     after = None
     while True:
         page: dict[str, Any] = client.get(path, dict, after=after)

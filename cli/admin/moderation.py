@@ -53,7 +53,7 @@ def list_cases(target: Target, decided: bool, limit: int, as_json: bool) -> None
 
 
 def name_of(case: dict[str, Any]) -> str:
-    """The account of a case, or what its group is."""
+    """Return the account of a case, or what its group is."""
     return case["account"]["username"] if case["account"] else f"{case['accounts']} accounts: {case['kind']}"
 
 
@@ -108,7 +108,7 @@ def reported(report: dict[str, Any]) -> str:
 
 
 def text_of(item: dict[str, Any]) -> str:
-    """What a reported item says."""
+    """Return what a reported item says."""
     if item["comment"] is not None:
         return str(item["comment"])
     if item["appeal"] is not None:
@@ -197,8 +197,10 @@ def print_decisions(decisions: list[dict[str, Any]], as_json: bool) -> None:
         return
     rows = [
         (
-            decision["id"], decision["at"][:16].replace("T", " "), decision["username"] or f"{decision['accounts']} accounts",
-            ", ".join(decision["actions"]) + (" (undone)" if decision["undone_at"] else ""), str(decision["items"]),
+            decision["id"], decision["at"][:16].replace("T", " "),
+            decision["username"] or f"{decision['accounts']} accounts",
+            ", ".join(decision["actions"]) + (" (undone)" if decision["undone_at"] else ""),
+            str(decision["items"]),
             decision["by"] or "operator", decision["reason"],
         )
         for decision in decisions

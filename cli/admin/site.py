@@ -127,7 +127,7 @@ def change(
 
 
 def read_text(path: Path) -> str:
-    """The text of a file, or of standard input for `-`, with plain line ends."""
+    """Return the text of a file, or of standard input for `-`, with plain line ends."""
     try:
         data = sys.stdin.buffer.read() if str(path) == "-" else path.read_bytes()
         if any(data.startswith(start) for start, _ in OTHER_FILES):
@@ -171,7 +171,7 @@ def _print_site(site: dict[str, Any], as_json: bool) -> None:
 
 
 def _front_page(site: dict[str, Any]) -> str:
-    """The posts that visitors see on the front page."""
+    """Return the posts that visitors see on the front page."""
     if site.get("front_page") != "chosen":
         return (
             "no posts, because only members see photos"

@@ -57,7 +57,7 @@ def read_words(text: str) -> WordList:
 
 
 def _words_in(value: object) -> list[Word]:
-    """The words of a list, also of the only one in an object. Raises msgspec.ValidationError."""
+    """Return the words of a list, also of the only one in an object. Raises msgspec.ValidationError."""
     if isinstance(value, dict):
         lists = {name: inner for name, inner in value.items() if isinstance(inner, list)}
         if lists and lists.keys() <= set(ACTIONS):
@@ -112,7 +112,7 @@ def _headings(rows: list[list[str]]) -> tuple[list[str], int]:
 
 
 def _delimiter(lines: list[str]) -> str:
-    """The separator with which most lines have an action, or else the one that most lines have."""
+    """Return the separator with which most lines have an action, or else the one that most lines have."""
 
     def fit(delimiter: str) -> tuple[int, int]:
         rows = [next(csv.reader([line], delimiter=delimiter), []) for line in lines if line[:1] != "#"]

@@ -92,7 +92,7 @@ class AdminClient:
         return self._ask("GET", path, kind, params={k: v for k, v in query.items() if v is not None})
 
     def account_named(self, username: str) -> dict[str, Any]:
-        """The account with this name, which may be written as `@ada` or as the link of a profile."""
+        """Return the account with this name, which may be written as `@ada` or as the link of a profile."""
         from urllib.parse import quote
 
         bare = username.strip().rstrip("/").rpartition("/")[2].removeprefix("@")
@@ -108,7 +108,7 @@ class AdminClient:
         return self._ask(method, path, kind, content=content, headers=headers, timeout=None)
 
     def lines(self, path: str, body: Any, kind: Any) -> Iterator[Any]:
-        """The response's lines as they arrive, each decoded as `kind`."""
+        """Yield the response's lines as they arrive, each decoded as `kind`."""
         content = msgspec.json.encode(body)
         headers = {"Content-Type": "application/json"}
         with (

@@ -210,7 +210,7 @@ class ApiClient:
             return True
 
     def link(self, post: str) -> str:
-        """The URL of a post for browsers."""
+        """Return the URL of a post for browsers."""
         return f"{self.at}/p/{post}"
 
     def blocked_user(self, name: str) -> ShortUser:
@@ -231,7 +231,7 @@ class ApiClient:
 
     # --- signing in ------------------------------------------------------------------------------------
     def texts_version(self) -> int:
-        """The number with which a new user accepts the site's texts."""
+        """Return the number with which a new user accepts the site's texts."""
         return int(decoded(self._send("GET", "/v1/site"), dict).get("texts_version", 0))
 
     def sign_in(self, path: str, body: dict[str, Any], ask_code: Callable[[], str]) -> StoredSession | None:
@@ -363,7 +363,7 @@ def api_command(command: Callable[..., T]) -> Callable[..., T]:
 
 
 def post_id(written: str) -> str:
-    """The id in a post's id or link. Raises click.UsageError."""
+    """Return the id in a post's id or link. Raises click.UsageError."""
     number = written.rstrip("/").rpartition("/")[2]
     if not number.isascii() or not number.isdigit() or len(number) > ID_DIGITS_MAX:
         raise click.UsageError(f"{written!r} is not a post's id or link")
@@ -371,7 +371,7 @@ def post_id(written: str) -> str:
 
 
 def comment_id(written: str, *, bare: bool) -> str | None:
-    """The id in a comment's link, or with `bare` in a plain id; None if the text names a post. Raises
+    """Return the id in a comment's link, or with `bare` in a plain id; None if the text names a post. Raises
     click.UsageError."""
     _, mark, number = written.rpartition(COMMENT_MARK)
     if not mark and not bare:
@@ -382,7 +382,7 @@ def comment_id(written: str, *, bare: bool) -> str | None:
 
 
 def _second_step(content: bytes) -> str:
-    """The token of a problem that asks for a second factor; empty for any other problem."""
+    """Return the token of a problem that asks for a second factor; empty for any other problem."""
     try:
         return str(msgspec.json.decode(content, type=dict[str, Any])["second_step"]["token"])
     except (msgspec.DecodeError, KeyError, TypeError):
@@ -390,7 +390,7 @@ def _second_step(content: bytes) -> str:
 
 
 def decoded(answer: Any, kind: type[T]) -> T:
-    """The body of a response as `kind`. Raises Failure for an error response."""
+    """Return the body of a response as `kind`. Raises Failure for an error response."""
     if not answer.is_success:
         raise failure(answer.status_code, answer.content)
     try:

@@ -15,7 +15,7 @@ def confirm(question: str, yes: bool) -> None:
 
 
 def number(text: str) -> str:
-    """An id that can be part of a path. Exits for anything else."""
+    """Return an id that can be part of a path. Exits for anything else."""
     if not (text.isascii() and text.isdecimal()):
         raise click.UsageError(f"{text!r}: an id is a decimal number")
     return text

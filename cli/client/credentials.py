@@ -109,7 +109,7 @@ class CredentialStore:
 
 
 def find_store() -> CredentialStore:
-    """The folder `HELIOGRAPH_HOME`, or `heliograph` in the user's configuration (XDG Base Directory
+    """Return the folder `HELIOGRAPH_HOME`, or `heliograph` in the user's configuration (XDG Base Directory
     Specification)."""
     named = os.environ.get("HELIOGRAPH_HOME")
     if named:
@@ -121,7 +121,8 @@ def find_store() -> CredentialStore:
 
 
 def find_url(named: str | None, home: CredentialStore) -> str:
-    """The URL of the node for a command: `--url`, `HELIOGRAPH_URL`, the latest sign-in, or the default."""
+    """Return the URL of the node for a command: `--url`, `HELIOGRAPH_URL`, the latest sign-in, or the
+    default."""
     url = named or os.environ.get("HELIOGRAPH_URL") or home.load().url or DEFAULT_URL
     if "://" not in url:
         url = f"http://{url}"

@@ -10,7 +10,7 @@ ID_SHOWN: Final = 8  # characters of a node's id; commands accept them
 
 
 def node_named(client: AdminClient, name: str) -> str:
-    """The id of the node with this address or beginning of an id. Raises Failure."""
+    """Return the id of the node with this address or beginning of an id. Raises Failure."""
     members: list[dict[str, Any]] = client.get(f"{PATH}/members", dict)["members"]
     matches = [
         member["node_id"] for member in members if member["address"] == name or member["node_id"] == name

@@ -117,14 +117,14 @@ def note(text: str) -> None:
 
 
 def printable(text: str) -> str:
-    """The text on one line. Line ends, tabs and special spaces become spaces; characters that a terminal
-    would interpret, reorder or hide become `·`."""
+    """Return the text on one line. Line ends, tabs and special spaces become spaces; characters that a
+    terminal would interpret, reorder or hide become `·`."""
     return "".join(letter if letter.isprintable() else _visible(letter) for letter in text)
 
 
 def message(text: str) -> str:
-    """A text of several `printable` lines. All but the first are indented, so that quoted text cannot imitate
-    another message."""
+    """Return a text of several `printable` lines. All but the first are indented, so that quoted text cannot
+    imitate another message."""
     return f"\n{INDENT}".join(printable(line) for line in text.split("\n"))
 
 
@@ -158,7 +158,8 @@ def _escaped_in_toml(match: re.Match[str]) -> str:
 
 
 def called() -> str:
-    """The command that starts this program: `heliograph` if that is on the PATH, otherwise its path."""
+    """Return the command that starts this program: `heliograph` if that is on the PATH, otherwise its
+    path."""
     own, on_path = Path(sys.argv[0]), which("heliograph")
     if own.name != "heliograph" or (on_path and Path(on_path).resolve() == own.resolve()):
         return "heliograph"

@@ -42,7 +42,7 @@ class PlainResponse:
         return self.content
 
     def iter_bytes(self, size: int) -> Iterator[memoryview]:
-        """The body in blocks of up to `size` bytes. Each is valid until the next one is read."""
+        """Yield the body in blocks of up to `size` bytes. Each is valid until the next one is read."""
         buffer = memoryview(bytearray(size))
         while True:
             with self._connection_errors():

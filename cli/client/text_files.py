@@ -13,7 +13,8 @@ LINE_SHOWN_MAX: Final = 100  # characters
 
 
 def read_file(path: Path) -> str:
-    """The text of a file. If its encoding is a guess, shows lines that depend on it. Raises Failure."""
+    """Return the text of a file. If its encoding is a guess, shows lines that depend on it. Raises
+    Failure."""
     try:
         reading = read_text(path.read_bytes())
     except OSError as error:

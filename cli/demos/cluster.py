@@ -176,7 +176,7 @@ class DemoCluster:
 
 
 def _settings(flags: Sequence[str]) -> str:
-    """The settings as a --config file, so that a node can be started again without further flags."""
+    """Return the settings as a --config file, so that a node can be started again without further flags."""
     from node.runtime.settings import load
 
     given = load(flags=[*flags, "admin.port=0", f"cluster.port={_free_port('127.0.0.1')}"], environment={})
@@ -202,7 +202,8 @@ def _free_port(host: str) -> int:
 
 
 def _holder(data: Path) -> int:
-    """The process that runs on the directory now, so that a node started again by hand is stopped, too."""
+    """Return the process that runs on the directory now, so that a node started again by hand is stopped,
+    too."""
     try:
         return int((data / "lock").read_text())
     except (OSError, ValueError):

@@ -98,6 +98,6 @@ class Check:
             self.repeated += 1
 
     def lost(self, written: Mapping[str, int]) -> int:
-        """How many of the events that were `written` have not been read. By match."""
+        """Return how many of the events that were `written` have not been read. By match."""
         after = sum(max(0, count - self._last.get(match, 0)) for match, count in written.items())
         return after + sum(map(len, self._missing.values()))

@@ -227,7 +227,7 @@ def drawn() -> list[DemoPhoto]:
 
 
 def found_in(folder: Path) -> list[DemoPhoto]:
-    """The photos of a folder in order of their names, PHOTOS_MAX at most."""
+    """Return the photos of a folder in order of their names, PHOTOS_MAX at most."""
     files = sorted(path for path in folder.iterdir() if path.is_file() and path.suffix.lower() in ENDINGS)
     return [DemoPhoto(path.stem.replace("_", " "), path.read_bytes) for path in files[:PHOTOS_MAX]]
 

@@ -206,7 +206,8 @@ def restore(path: Path, passphrase_file: Any, data: Path, without_photos: bool, 
         note(f"start it with: {called()} node run --data {restored.data}")
         if without_photos:
             note(
-                f"then restore the photos with: {called()} backup restore-photos {path} --data {restored.data}"
+                f"then restore the photos with: "
+                f"{called()} backup restore-photos {path} --data {restored.data}"
             )
     if restored.missing_count:
         fail(f"restored, but {restored.missing_count} blobs are missing or damaged in the backup")

@@ -310,7 +310,8 @@ def revoke(node: str, accept_data_loss: bool, target: Target, as_json: bool) -> 
         print_json(revoked)
     else:
         note(
-            f"{revoked['node_id']} is removed; `{called()} cluster status` shows how its replicas are replaced"
+            f"{revoked['node_id']} is removed; "
+            f"`{called()} cluster status` shows how its replicas are replaced"
         )
 
 
@@ -439,7 +440,8 @@ def digest(target: Target, as_json: bool) -> None:
             note(sentence)
         for difference in comparison["left_out"]:
             note(
-                f"node {difference['node_id'][:ID_SHOWN]} ({difference['address']}) was left out: {difference['why']}"
+                f"node {difference['node_id'][:ID_SHOWN]} ({difference['address']}) was left out: "
+                f"{difference['why']}"
             )
         note(
             f"{comparison['compared']} partitions compared on {_nodes(comparison['replicas'])} in "
@@ -450,7 +452,7 @@ def digest(target: Target, as_json: bool) -> None:
 
 
 def _not_compared(errors: list[dict[str, Any]]) -> list[str]:
-    """One sentence per reason, because a single node can be the reason for all partitions."""
+    """Return one sentence per reason, because a single node can be the reason for all partitions."""
     partitions: dict[str, list[int]] = {}
     for error in errors:
         # Reasons may contain the partition's number and the time waited, which differ for each partition.

@@ -71,7 +71,7 @@ def examine(target: Target) -> list[Finding]:
 
 
 def _stopped(data: Path, reason: str) -> list[Finding]:
-    """What can be said about a node that does not answer."""
+    """Return what can be said about a node that does not answer."""
     if not (data / "node.json").exists():
         return [problem("node", f"{data} has no data of a node", "name its directory with --data")]
     finding = problem("node", reason.rstrip(".?"), "start it, and look at the last lines of its log")
@@ -124,7 +124,7 @@ def _connect(url: str, timeout_s: float) -> HTTPConnection:
 
 
 def _certificate(link: HTTPSConnection) -> Finding:
-    """The age of the certificate of an open connection, which Python has verified."""
+    """Return the age of the certificate of an open connection, which Python has verified."""
     assert isinstance(link.sock, ssl.SSLSocket)
     certificate = link.sock.getpeercert() or {}
     ends_s = ssl.cert_time_to_seconds(str(certificate["notAfter"]))

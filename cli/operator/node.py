@@ -151,7 +151,8 @@ def check(data: Path, as_json: bool) -> None:
                 "data": report.path,
                 "node": report.node_id,
                 "rows": sum(report.rows.values()),
-                "journal": f"{report.journal_entries} commands, {report.journal_ahead} of them not applied yet",
+                "journal": f"{report.journal_entries} commands, "
+                f"{report.journal_ahead} of them not applied yet",
                 "blobs": f"{report.blobs} ({size(report.blob_bytes)})",
                 "partitions compared": "yes"
                 if report.at_rest

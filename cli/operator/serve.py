@@ -129,7 +129,7 @@ class _Started:
 
 
 def greeting(at: Addresses, data: Path) -> str:
-    """The node's addresses, and commands to try."""
+    """Return the node's addresses, and commands to try."""
     setup = (
         f"""
   This site has no admin yet. Open this link to create your account and name the site:
@@ -153,12 +153,12 @@ def greeting(at: Addresses, data: Path) -> str:
 
 
 def _data_flag(data: Path) -> str:
-    """The option with which commands find this node, if they need one."""
+    """Return the option with which commands find this node, if they need one."""
     return "" if data == Path(DATA) else f" --data {data}"
 
 
 def leaves(error: BaseException) -> Iterator[BaseException]:
-    """The exceptions in nested groups."""
+    """Yield the exceptions in nested groups."""
     if isinstance(error, BaseExceptionGroup):
         for inner in error.exceptions:
             yield from leaves(inner)
@@ -180,7 +180,7 @@ def _report(error: BaseException, data: Path, settings: Settings, serving: bool)
 
 
 def _operational(error: BaseException, data: Path, serving: bool) -> str:
-    """The message for an operational error; empty for a bug."""
+    """Return the message for an operational error; empty for a bug."""
     if isinstance(error, JournalDamaged):
         return (
             f"the journal is damaged: {error}. On a node without a cluster, run "

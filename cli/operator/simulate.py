@@ -148,7 +148,7 @@ def _many(
 
 
 def _chosen(workload: str) -> str:
-    """The option that selects the workload."""
+    """Return the option that selects the workload."""
     return "" if workload == WORKLOADS[0] else f" --workload {workload}"
 
 

@@ -62,7 +62,7 @@ class Archive:
             raise Failure(f"{path}: {error.strerror}") from None
 
     def members(self) -> Iterator[Member]:
-        """The files in their order. Raises Failure if the archive is damaged."""
+        """Yield the files in their order. Raises Failure if the archive is damaged."""
         try:
             for number, member in enumerate(self._members()):
                 if number >= MEMBERS_MAX:
@@ -166,7 +166,7 @@ def _open(archive: zipfile.ZipFile, entry: zipfile.ZipInfo) -> BinaryIO:
 
 
 def _copy(archive: tarfile.TarFile, entry: tarfile.TarInfo) -> BinaryIO:
-    """The file, which can be read again when the archive is already further."""
+    """Return the file, which can be read again when the archive is already further."""
     source = archive.extractfile(entry)
     assert source is not None  # it is a file
     copy = SpooledTemporaryFile(IN_MEMORY_BYTES)  # noqa: SIM115  (the caller closes it)

@@ -285,7 +285,7 @@ def _path(event: str) -> str:
 
 
 def _moment(option: str, text: str) -> str:
-    """A time with its zone; without one, that of this computer is meant. Raises click.UsageError."""
+    """Return a time with its zone; without one, that of this computer is meant. Raises click.UsageError."""
     try:
         return datetime.fromisoformat(text).astimezone().isoformat()
     except (ValueError, OverflowError):
@@ -300,7 +300,7 @@ def _local(time: str) -> str:
 
 
 def _pages(api: ApiClient, path: str, name: str, **query: str) -> list[Any]:
-    """All items of a list."""
+    """Return all items of a list."""
     items: list[Any] = []
     query["limit"] = str(PAGE)
     while True:

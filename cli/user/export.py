@@ -71,7 +71,8 @@ def save(call: Call, stream: Stream, path: str, name: str, output: Path | None, 
 
 
 def _made(call: Call, path: str, bar: ProgressBar) -> MadeArchive:
-    """An archive that is ready. One that is being made is used again, so the command can be repeated."""
+    """Return an archive that is ready. One that is being made is used again, so the command can be
+    repeated."""
     archive: MadeArchive = call("POST", path, MadeArchive, json={})
     began = time.monotonic()
     while archive.state == "waiting":

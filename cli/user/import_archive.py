@@ -207,7 +207,7 @@ class Import:
             raise self._failure
 
     def _batches(self, members: Iterator[Member]) -> Iterator[list[Use]]:
-        """The files that posts need: small ones together, each other one alone."""
+        """Yield the files that posts need: small ones together, each other one alone."""
         batch: list[Use] = []
         size = 0
         for member in members:
@@ -269,7 +269,7 @@ class Import:
         self._items += items
 
     def finish(self) -> list[Item]:
-        """The result for every item."""
+        """Return the result for every item."""
         missing: dict[str, list[str]] = defaultdict(list)
         for path, uses in self._wanted.items():
             for post, _ in uses:
@@ -282,8 +282,8 @@ class Import:
         return self._items
 
     def _wanted_as(self, name: str) -> list[tuple[FoundPost, WantedFile]]:
-        """The posts that need this file. Documents may name it without the folders above, or with more of
-        them: somebody has unpacked the archive, and imports its folders one by one."""
+        """Return the posts that need this file. Documents may name it without the folders above, or with more
+        of them: somebody has unpacked the archive, and imports its folders one by one."""
         rest = name
         while rest:
             if rest in self._wanted:
@@ -419,7 +419,7 @@ def _why(post: FoundPost) -> str:
 
 
 def _fields(post: FoundPost) -> dict[str, Any]:
-    """The post as the node creates it."""
+    """Return the post as the node creates it."""
     files = []
     for file in post.files:
         if file.uploaded or file.url:

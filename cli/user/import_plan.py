@@ -107,7 +107,7 @@ class FoundPost(msgspec.Struct):
     done: int = 0  # files that are uploaded or left out
 
     def wanted(self) -> list[WantedFile]:
-        """All files that it needs."""
+        """Return all files that it needs."""
         return [*self.files, *(text for file in self.files for text in file.captions), *self.guest_photos]
 
 
@@ -234,8 +234,8 @@ def _read(member: Member) -> bytes:
 
 
 def _items(content: bytes, document: Document) -> list[bytes]:
-    """The items of the document's list in JSON; none if it has no such list. Raises msgspec.DecodeError,
-    NotText."""
+    """Return the items of the document's list in JSON; none if it has no such list. Raises
+    msgspec.DecodeError, NotText."""
     if document.is_text:
         text = decode(content, WINDOWS)
         pieces = text.split(document.separator)[1:] if document.separator else text.splitlines()
@@ -259,7 +259,8 @@ def _items(content: bytes, document: Document) -> list[bytes]:
 
 
 def _list_in(content: bytes, name: str) -> list[bytes] | None:
-    """The items of a list in an object; None if it has no such list. Raises msgspec.ValidationError."""
+    """Return the items of a list in an object; None if it has no such list. Raises
+    msgspec.ValidationError."""
     fields = msgspec.json.decode(content, type=dict[str, msgspec.Raw])
     if name not in fields:
         return None
@@ -297,7 +298,7 @@ def _batches(items: list[bytes]) -> Iterator[list[bytes]]:
 def _planned(
     api: ApiClient, path: str, document: Document, items: list[bytes], visibility: str
 ) -> Iterator[Answer]:
-    """The plan for these items. If the node refuses them, each is sent alone."""
+    """Yield the plan for these items. If the node refuses them, each is sent alone."""
     body = {
         "path": path[-PATH_MAX:].replace("\0", ""),
         "list": document.list,

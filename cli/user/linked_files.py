@@ -19,7 +19,7 @@ TIMEOUT_S: Final = 30.0
 
 
 def linked(host: str, files: list[FileOfPost]) -> Iterator[Member]:
-    """The files on this host, one after the other. Files that cannot be fetched are left out."""
+    """Yield the files on this host, one after the other. Files that cannot be fetched are left out."""
     import httpx
 
     with httpx.Client(timeout=TIMEOUT_S, follow_redirects=False) as client:

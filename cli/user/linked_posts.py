@@ -29,7 +29,7 @@ class LinkedItems(msgspec.Struct, frozen=True):
 
 
 def results(api: ApiClient, posts: dict[str, FoundPost], bar: ProgressBar) -> list[Item]:
-    """The results of these posts, by their keys."""
+    """Return the results of these posts, by their keys."""
     if not posts:
         return []
     while (fetching := _page(api, {"limit": 1}).fetching) > 0:

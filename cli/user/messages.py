@@ -117,7 +117,7 @@ def _show(api: ApiClient, user: ShortUser, as_json: bool) -> None:
 
 
 def _find(api: ApiClient, user: ShortUser) -> str:
-    """The path of the conversation with a user; empty if there is none among the latest ones."""
+    """Return the path of the conversation with a user; empty if there is none among the latest ones."""
     for requests in ("false", "true"):
         query = f"limit={SEARCHED}&requests={requests}"
         page = api.call("GET", f"/v1/conversations?{query}", dict[str, Any])

@@ -462,7 +462,7 @@ def _wait_until_published(api: ApiClient, number: str, photos: list[LocalPhoto])
 
 
 def failures(post: PostView, photos: list[LocalPhoto]) -> list[str]:
-    """The reasons why a post failed, a line for each faulty file."""
+    """Return the reasons why a post failed, a line for each faulty file."""
     reasons = re.split(r"(?:^|; )medium (?=\d+: )", post.failure or "")
     by_medium = {number: why for number, _, why in (reason.partition(": ") for reason in reasons)}
     pairs = zip(post.media, photos, strict=False)

@@ -17,8 +17,8 @@ F = TypeVar("F", bound=Callable[..., Any])
 
 
 def settings_options(*, is_new: bool) -> Callable[[F], F]:
-    """The options that both commands have. Those of a new topic have defaults; a change leaves the others as
-    they are."""
+    """Return the options that both commands have. Those of a new topic have defaults; a change leaves the
+    others as they are."""
 
     def usual(value: Any) -> dict[str, Any]:
         return {"default": value, "show_default": True} if is_new else {}
@@ -130,7 +130,7 @@ def _ids(api: ApiClient, usernames: tuple[str, ...]) -> list[str]:
 
 
 def _fields(settings: dict[str, Any]) -> dict[str, Any]:
-    """The options that were given, as fields of the API."""
+    """Return the options that were given, as fields of the API."""
     fields = {name: value for name, value in settings.items() if value is not None}
     if (days := fields.pop("keep_days", None)) is not None:
         fields["keep_s"] = max(KEEP_S_MIN, int(days * DAY_S))

@@ -185,7 +185,7 @@ def _content(path: str) -> bytes:
 
 
 def _lines() -> Iterator[str | None]:
-    """The lines of standard input; None when there are none at the moment."""
+    """Yield the lines of standard input; None when there are none at the moment."""
     unfinished = b""
     for data in _input():
         *lines, unfinished = (unfinished + data).split(b"\n")

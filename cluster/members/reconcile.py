@@ -148,7 +148,7 @@ class _Group:
         )
 
     def _removal_order(self, node: bytes) -> tuple[bool, bool, bool, bytes]:
-        """The order in which unwanted voters leave; this node is the last."""
+        """Return the order in which unwanted voters leave; this node is the last."""
         return (node == self._me, node in self._alive, node in self._members, node)
 
     # --- members --------------------------------------------------------------------------------------

@@ -38,8 +38,8 @@ def read_from(rows: Reader, partition: int, offset: int) -> Iterator[StreamRecor
 
 
 def bounds(rows: Reader, partition: int) -> tuple[int, int]:
-    """The first offset that exists, and the next one after the last; (1, 1) if there is none. Read from the
-    records, because a snapshot of several shards does not find the heads of all partitions."""
+    """Return the first offset that exists, and the next one after the last; (1, 1) if there is none. Read
+    from the records, because a snapshot of several shards does not find the heads of all partitions."""
     first = next(STREAMS.scan(rows, partition), None)
     last = next(STREAMS.scan(rows, partition, reverse=True), None)
     return (first[0].offset, last[0].offset + 1) if first and last else (1, 1)

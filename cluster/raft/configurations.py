@@ -53,7 +53,8 @@ class Configurations:
 
 
 def changed(configuration: Configuration, change: Change) -> Configuration:
-    """The configuration after a change of one member. Raises ChangeRefused if the change is impossible."""
+    """Return the configuration after a change of one member. Raises ChangeRefused if the change is
+    impossible."""
     voters, learners, node = set(configuration.voters), set(configuration.learners), change.node
     match change:
         case AddLearner():

@@ -97,11 +97,12 @@ class Log:
         return self.synced_number < self.number
 
     def up_to_date(self, last: int, last_term: int) -> bool:
-        """Whether a log with this last entry is at least as up-to-date as this one (§5.4.1 of the paper)."""
+        """Return whether a log with this last entry is at least as up-to-date as this one (§5.4.1 of the
+        paper)."""
         return last_term > self.last_term or (last_term == self.last_term and last >= self.last)
 
     def agreement(self, index: int, term: int) -> tuple[int, int]:
-        """The last index, at most `index`, whose entry has a term of at most `term`; and that term.
+        """Return the last index, at most `index`, whose entry has a term of at most `term`; and that term.
 
         Another log with `term` at `index` may agree with this one up to there, but not after it. The search
         ends at `base`.
@@ -115,7 +116,8 @@ class Log:
         return self.base, self._terms[0]
 
     def cut(self, first: int, entries_max: int, bytes_max: int) -> tuple[int, list[bytes], int]:
-        """The entries for one Append, from `first` on: their term, the entries, and their size in bytes.
+        """Return the entries for one Append, from `first` on: their term, the entries, and their size in
+        bytes.
 
         All have the same term, and there is at least one. `first` must be in the window.
         """
@@ -132,7 +134,7 @@ class Log:
         return term, entries, size
 
     def run_end(self, first: int, last: int) -> tuple[int, int]:
-        """The term of `first`, and the last index, at most `last`, up to which all entries have it."""
+        """Return the term of `first`, and the last index, at most `last`, up to which all entries have it."""
         run = bisect_right(self._starts, first)
         end = self._starts[run] - 1 if run < len(self._starts) else self.last
         return self._terms[run - 1], min(end, last)

@@ -110,7 +110,7 @@ class Progress:
         return self.flow is Flow.PROBE and not self.waiting and not self.reading
 
     def has_unsent(self, last: int) -> bool:
-        """Whether there is something to send. A probe is sent even if it has no entries."""
+        """Return whether there is something to send. A probe is sent even if it has no entries."""
         return self.next <= last or (self.flow is Flow.PROBE and self.match < last)
 
     def sent(self, last: int, size: int) -> None:

@@ -137,11 +137,11 @@ class QuietGroups:
         return Wakes(sorted(peer.followed), sorted(peer.lagging))
 
     def leaders(self) -> list[bytes]:
-        """The nodes that lead quiet groups of this node."""
+        """Return the nodes that lead quiet groups of this node."""
         return [node for node, peer in self._peers.items() if peer.followed]
 
     def lacking(self, node: bytes) -> list[int]:
-        """The quiet groups led here in which `node` was unreachable and lacks entries."""
+        """Return the quiet groups led here in which `node` was unreachable and lacks entries."""
         return sorted(self._peer(node).lagging)
 
     def silent(self, node: bytes) -> list[int]:

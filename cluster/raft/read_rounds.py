@@ -57,5 +57,5 @@ class ReadRounds:
         return confirmed
 
     def tokens(self) -> list[int]:
-        """All reads that are not confirmed, oldest first."""
+        """Return all reads that are not confirmed, oldest first."""
         return [token for _, _, tokens in self._started for token in tokens] + self.waiting

@@ -183,7 +183,7 @@ class Forwarding:
             changed.set()
 
     def leader(self, partition: int) -> LeaderStatus | None:
-        """The status of the group, if this node leads it or can reach its leader; otherwise None."""
+        """Return the status of the group, if this node leads it or can reach its leader; otherwise None."""
         status = self._engine.leader_status(partition)
         leader = status.leader
         if leader is None or leader == self._engine.me:

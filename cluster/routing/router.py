@@ -308,7 +308,7 @@ class Router:
         return self._indexes.current(partitions)
 
     def read(self) -> Snapshot:
-        """The rows of all partitions as last committed, for one synchronous block (`with`) without an
+        """Return the rows of all partitions as last committed, for one synchronous block (`with`) without an
         await."""
         return self.engine.snapshot()
 

@@ -58,7 +58,7 @@ class AccountQuota:
                 check_quota(rows, owner, size, self._bytes_max, now_ms())
 
     def limited(self, owner: int, command: msgspec.Struct) -> msgspec.Struct:
-        """The command in a form that is refused if it exceeds the quota."""
+        """Return the command in a form that is refused if it exceeds the quota."""
         return WithinQuota(owner, command, self._bytes_max) if self._has_claims else command
 
 

@@ -27,7 +27,7 @@ T = TypeVar("T")
 
 
 def blobs_of(keys: Iterable[bytes]) -> list[bytes]:
-    """The hashes of the blobs whose own rows are among these row keys."""
+    """Return the hashes of the blobs whose own rows are among these row keys."""
     return [key[-HASH_BYTES:] for key in keys if key[2] == BlobKey.KIND]
 
 
@@ -65,7 +65,7 @@ class BlobIndex:
         return [BlobReference(digest, size, index) for digest, size in references]
 
     def collected(self, digests: Iterable[bytes]) -> tuple[list[Collected], list[bytes]]:
-        """The blobs without a row, and the blobs for which this cannot be determined now."""
+        """Return the blobs without a row, and the blobs for which this cannot be determined now."""
         applied = self._engine.committed_index
         indexed = [(digest, applied(self.home(digest))) for digest in digests]
         with self._engine.snapshot() as rows:

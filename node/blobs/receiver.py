@@ -284,7 +284,7 @@ class UploadReceiver:
 
 
 def _received(staged: Staged | StagedParts, digest: bytes, size: int, head: bytes) -> Received:
-    """A finished upload, which begins with `head`."""
+    """Return a finished upload, which begins with `head`."""
     kind = sniff(head)
     wrong = f"this is {name_of(head)}; send an image in one of these formats: {SUPPORTED_TYPES}"
     if sniff_video(head):
@@ -301,12 +301,12 @@ async def _sync(staged: Staged) -> None:
 
 
 def provisional_number() -> int:
-    """A number for a reference whose medium or list does not exist yet."""
+    """Return a number for a reference whose medium or list does not exist yet."""
     return PROVISIONAL | int.from_bytes(os.urandom(7), "big")
 
 
 def first_error(group: BaseExceptionGroup[BaseException]) -> BaseException:
-    """The most informative of several failures: the first that is not a cancellation."""
+    """Return the most informative of several failures: the first that is not a cancellation."""
     rest = group.split(trio.Cancelled)[1]
     if rest is None:
         return group

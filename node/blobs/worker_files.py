@@ -57,8 +57,8 @@ class PhotoFiles:
             await self._lend(part.hash, folder / PARTS / f"{number:04}")
 
     async def _parts_of(self, original: bytes) -> PartList | None:
-        """The parts of an original; None if it is a file. This node may have applied the photo's post before
-        the rows of its original, which are in another partition."""
+        """Return the parts of an original; None if it is a file. This node may have applied the photo's post
+        before the rows of its original, which are in another partition."""
         for _ in range(2):
             with self._database.read() as rows:
                 blob = blob_rows.served(rows, original)

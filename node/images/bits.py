@@ -37,8 +37,8 @@ class Bits:
 
 
 def hevc_code_points(record: bytes) -> CodePoints | None:
-    """The code points in the content of an "hvcC" box (ISO/IEC 14496-15, §8.3.3.1); None if it declares
-    none."""
+    """Return the code points in the content of an "hvcC" box (ISO/IEC 14496-15, §8.3.3.1); None if it
+    declares none."""
     try:
         at = 23
         for _ in range(record[22]):
@@ -137,7 +137,7 @@ def _from_vui(bits: Bits) -> CodePoints | None:
 
 
 def av1_code_points(record: bytes) -> CodePoints | None:
-    """The code points from the start of a picture, which has the sequence header; None if it declares
+    """Return the code points from the start of a picture, which has the sequence header; None if it declares
     none."""
     try:
         at = 0

@@ -14,7 +14,8 @@ EDGE: Final = 16  # pixels
 
 @cache
 def good_picture() -> bytes:
-    """A small PNG in colour (PNG, third edition, §5). Its variants are made like those of any other image."""
+    """Return a small PNG in colour (PNG, third edition, §5). Its variants are made like those of any other
+    image."""
     rows = b"".join(b"\0" + bytes(16 * (at % EDGE) for at in range(y, y + 3 * EDGE)) for y in range(EDGE))
     header = struct.pack(">IIBBBBB", EDGE, EDGE, 8, 2, 0, 0, 0)
     chunks = ((b"IHDR", header), (b"IDAT", zlib.compress(rows)), (b"IEND", b""))

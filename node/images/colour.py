@@ -101,15 +101,15 @@ ADOBE_RGB_COLOURS: Final = Colours(ADOBE_RGB, "gamma", 563 / 256)
 
 
 def from_code_points(primaries: int, transfer: int) -> Colours | None:
-    """The colours of these code points. None for sRGB, and for unspecified or reserved ones, which count as
-    sRGB."""
+    """Return the colours of these code points. None for sRGB, and for unspecified or reserved ones, which
+    count as sRGB."""
     curve, gamma = CURVES.get(transfer, ("srgb", 1.0))
     colours = Colours(PRIMARIES.get(primaries, BT2020 if curve in ("pq", "hlg") else BT709), curve, gamma)
     return None if colours == SRGB else colours
 
 
 def measured(primaries: Primaries, gamma: float | None) -> Colours | None:
-    """The colours of measured values. None if they equal sRGB or make no sense."""
+    """Return the colours of measured values. None if they equal sRGB or make no sense."""
     if gamma is not None and not GAMMA_RANGE[0] <= gamma <= GAMMA_RANGE[1]:
         return None
     try:
@@ -128,7 +128,7 @@ def measured(primaries: Primaries, gamma: float | None) -> Colours | None:
 
 @cache
 def icc_profile(colours: Colours) -> bytes:
-    """An ICC profile (ICC.1:2001-04, a matrix and curves) for ordinary curves, not for PQ and HLG."""
+    """Return an ICC profile (ICC.1:2001-04, a matrix and curves) for ordinary curves, not for PQ and HLG."""
     white = _white(colours.primaries)
     adapted = _multiply(_adaptation(white, D50), _to_xyz(colours.primaries))
     curve = _curve_tag(colours)
@@ -152,8 +152,8 @@ def icc_profile(colours: Colours) -> bytes:
 
 @cache
 def compact_profile(colours: Colours) -> bytes:
-    """An ICC profile (ICC.1:2010, version 4) for primaries with the curve of sRGB. It has only 440 bytes,
-    because it is embedded in every published file."""
+    """Return an ICC profile (ICC.1:2010, version 4) for primaries with the curve of sRGB. It has only 440
+    bytes, because it is embedded in every published file."""
     white = _white(colours.primaries)
     adaptation = _adaptation(white, D50)
     adapted = _multiply(adaptation, _to_xyz(colours.primaries))
@@ -186,7 +186,7 @@ def compact_profile(colours: Colours) -> bytes:
 
 
 def exceeds_srgb(profile: bytes) -> bool:
-    """Whether an ICC profile with a matrix describes clearly stronger colours than sRGB has."""
+    """Return whether an ICC profile with a matrix describes clearly stronger colours than sRGB has."""
     colorants = _colorants(profile)
     if colorants is None:
         return False
@@ -195,7 +195,8 @@ def exceeds_srgb(profile: bytes) -> bool:
 
 
 def _colorants(profile: bytes) -> tuple[Vector, Vector, Vector] | None:
-    """The XYZ values of red, green and blue (ICC.1:2010, §8.3.3); None if the profile has no matrix."""
+    """Return the XYZ values of red, green and blue (ICC.1:2010, §8.3.3); None if the profile has no
+    matrix."""
     colorants: dict[bytes, Vector] = {}
     for entry in range(132, min(132 + 12 * TAGS_MAX, len(profile) - 11), 12):
         tag, at = profile[entry : entry + 4], int.from_bytes(profile[entry + 4 : entry + 8], "big")
@@ -221,7 +222,7 @@ def declared_by(profile: bytes) -> Colours | None:
 
 
 def light(colours: Colours, code: float) -> float:
-    """The light of a grey of this code (0 to 1), in cd/m²."""
+    """Return the light of a grey of this code (0 to 1), in cd/m²."""
     value = _linear(colours, code)
     return value if colours.curve == "pq" else float(HLG_NITS * value**HLG_GAMMA)
 
@@ -237,15 +238,16 @@ def packing(colours: Colours, codes: int, brightest: int) -> tuple[list[int], Co
 
 
 def _linear(colours: Colours, code: float) -> float:
-    """The light of one channel: in cd/m² for PQ, as the camera saw it (0 to 1) for HLG."""
+    """Return the light of one channel: in cd/m² for PQ, as the camera saw it (0 to 1) for HLG."""
     if colours.brightest:
         return float(colours.brightest * code**PACKED_GAMMA)
     return _pq_to_nits(code) if colours.curve == "pq" else _hlg_to_scene(code)
 
 
 def sdr_table(colours: Colours, peak: float, target: Primaries = BT709) -> list[float]:
-    """The table for a PQ or HLG picture whose brightest parts have `peak` cd/m²: TABLE_EDGE³ times red, green
-    and blue from 0 to 1 with the primaries of `target` and the curve of sRGB, red changing fastest."""
+    """Return the table for a PQ or HLG picture whose brightest parts have `peak` cd/m²: TABLE_EDGE³ times
+    red, green and blue from 0 to 1 with the primaries of `target` and the curve of sRGB, red changing
+    fastest."""
     steps = [at / (TABLE_EDGE - 1) for at in range(TABLE_EDGE)]
     unit = WHITE_NITS if colours.curve == "pq" else 1.0
     lights = [_linear(colours, step) / unit for step in steps]
@@ -274,8 +276,8 @@ def sdr_table(colours: Colours, peak: float, target: Primaries = BT709) -> list[
 
 
 def _tone_curve(peak: float) -> Callable[[float], float]:
-    """A function that compresses the light of one colour, where 1 is white, so that `peak` cd/m² become
-    white."""
+    """Return a function that compresses the light of one colour, where 1 is white, so that `peak` cd/m²
+    become white."""
     top = _nits_to_pq(peak)
     white = _nits_to_pq(WHITE_NITS) / top
     knee = 1.5 * white - 0.5
@@ -347,7 +349,7 @@ def _white(primaries: Primaries) -> Vector:
 
 
 def _to_xyz(primaries: Primaries) -> Matrix:
-    """The matrix from linear RGB to CIE XYZ. Raises ZeroDivisionError if the three primaries lie on a
+    """Return the matrix from linear RGB to CIE XYZ. Raises ZeroDivisionError if the three primaries lie on a
     line."""
     points = (primaries.red, primaries.green, primaries.blue)
     columns = [(x / y, 1.0, (1 - x - y) / y) for x, y in points]
@@ -357,7 +359,7 @@ def _to_xyz(primaries: Primaries) -> Matrix:
 
 
 def _adaptation(source: Vector, target: Vector) -> Matrix:
-    """The Bradford matrix, as in ICC.1:2022, annex E."""
+    """Return the Bradford matrix, as in ICC.1:2022, annex E."""
     cones = [to / of for of, to in zip(_apply(BRADFORD, source), _apply(BRADFORD, target), strict=True)]
     scaled: Matrix = tuple(
         tuple(cone * value for value in row) for cone, row in zip(cones, BRADFORD, strict=True)

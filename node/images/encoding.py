@@ -27,7 +27,7 @@ COLOUR_SHARE: Final = 0.005
 
 
 def on_white(picture: Image.Image) -> Image.Image:
-    """An RGB picture; transparent parts become white."""
+    """Return an RGB picture; transparent parts become white."""
     if picture.mode == "RGB":
         return picture
     page = Image.new("RGB", picture.size, WHITE)

@@ -54,14 +54,15 @@ class Exif(msgspec.Struct, frozen=True):
     interoperability: Directory = {}
 
     def numbers(self, entry: Entry | None) -> tuple[int, ...]:
-        """The values of an entry with integers; empty for other types."""
+        """Return the values of an entry with integers; empty for other types."""
         code = NUMBERS.get(entry.type) if entry else None
         if entry is None or code is None:
             return ()
         return struct.unpack(f"{self.order}{entry.count}{code}", entry.data)
 
     def fractions(self, entry: Entry | None) -> tuple[float | None, ...]:
-        """The values of an entry with rationals or other numbers, None where the denominator is zero."""
+        """Return the values of an entry with rationals or other numbers, None where the denominator is
+        zero."""
         if entry and entry.type in (11, 12):  # not in the standard, but some programs write them
             return struct.unpack(f"{self.order}{entry.count}{'fd'[entry.type == 12]}", entry.data)
         if entry is None or entry.type not in (5, 10):
@@ -84,7 +85,8 @@ def read(block: bytes) -> Exif:
 
 
 def declares_adobe_rgb(block: bytes) -> bool:
-    """Whether the colours are Adobe RGB (DCF 2.0, "optional colour space"). Some cameras write no profile."""
+    """Return whether the colours are Adobe RGB (DCF 2.0, "optional colour space"). Some cameras write no
+    profile."""
     exif = read(block)
     space = next(iter(exif.numbers(exif.photo.get(COLOUR_SPACE))), SRGB)
     index = exif.interoperability.get(INTEROPERABILITY_INDEX)
@@ -94,7 +96,7 @@ def declares_adobe_rgb(block: bytes) -> bool:
 
 
 def directory(block: bytes, order: str, at: int) -> Directory:
-    """The readable tags of the directory at an offset."""
+    """Return the readable tags of the directory at an offset."""
     entries: Directory = {}
     count = int.from_bytes(block[at : at + 2], "little" if order == "<" else "big")
     for start in range(at + 2, at + 2 + 12 * min(count, TAGS_MAX), 12):
@@ -121,8 +123,8 @@ def _pointed(block: bytes, exif: Exif, of: Directory, pointer: int) -> Directory
 
 
 def only_shown(block: bytes, has_gain_map: bool = False, orientation: int = 0) -> bytes:
-    """A new block, without PREFIX, with nothing but what viewers need to show the picture; empty if there is
-    nothing of that kind. `orientation` is used if the block has none."""
+    """Return a new block, without PREFIX, with nothing but what viewers need to show the picture; empty if
+    there is nothing of that kind. `orientation` is used if the block has none."""
     exif = read(block)
     image = _only(exif.image, SHOWN_OF_IMAGE)
     if not 1 <= next(iter(exif.numbers(image.get(ORIENTATION))), 0) <= 8:
@@ -150,7 +152,7 @@ def _headroom(note: Entry | None) -> bytes:
 
 
 def write(exif: Exif) -> bytes:
-    """The block, without PREFIX, of tags without pointers."""
+    """Return the block, without PREFIX, of tags without pointers."""
     order = exif.order
     start = (b"II*\0" if order == "<" else b"MM\0*") + struct.pack(f"{order}I", 8)
     photo, others = dict(exif.photo), exif.interoperability
@@ -176,7 +178,7 @@ def write(exif: Exif) -> bytes:
 
 
 def _directory_bytes(tags: Directory, order: str, at: int) -> bytes:
-    """A directory at this offset, followed by its long values."""
+    """Return a directory at this offset, followed by its long values."""
     head = struct.pack(f"{order}H", len(tags))
     values = b""
     values_at = at + 2 + 12 * len(tags) + 4

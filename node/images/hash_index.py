@@ -123,8 +123,8 @@ class HashIndex:
         return False
 
     def nearest(self, hashes: Sequence[bytes], distance_max: int) -> Near | None:
-        """The perceptual hash that is most similar to one of these, if they differ in at most `distance_max`
-        bits, which must be below 32."""
+        """Return the perceptual hash that is most similar to one of these, if they differ in at most
+        `distance_max` bits, which must be below 32."""
         best: Near | None = None
         for version, candidate in enumerate(hashes if self._tables else ()):
             bits = int.from_bytes(candidate, "big")

@@ -61,7 +61,7 @@ class Heif(msgspec.Struct):
 
 
 def boxes(data: bytes, at: int, end: int) -> Iterator[Box]:
-    """The boxes between two offsets. Stops at the first invalid one."""
+    """Yield the boxes between two offsets. Stops at the first invalid one."""
     for _ in range(BOXES_MAX):
         if at + 8 > end:
             return
@@ -86,8 +86,8 @@ def read(data: bytes) -> Heif:
 
 
 def without_metadata(data: bytes) -> bytes:
-    """The same file with its metadata hidden from the decoder, and with the size of its transparency, which
-    old encoders left out."""
+    """Return the same file with its metadata hidden from the decoder, and with the size of its transparency,
+    which old encoders left out."""
     try:
         return _Reader(data).mended()
     except (struct.error, IndexError, KeyError):
@@ -276,8 +276,8 @@ class _Reader:
         return parsed
 
     def _code_points(self, items: list[Item]) -> CodePoints | None:
-        """The colours that the container declares, else the codec's own headers; None if a profile sets
-        them."""
+        """Return the colours that the container declares, else the codec's own headers; None if a profile
+        sets them."""
         data = self._data
         properties = [box for item in items for box in item.properties]
         kinds = [(box, data[box.body : box.body + 4]) for box in properties if box.kind == b"colr"]
@@ -330,8 +330,8 @@ class _Reader:
         return ""
 
     def _coded(self, item: Item, at: int, end: int) -> Iterator[tuple[int, int]]:
-        """The ranges with coded pixels. Cameras of Canon and Sony fill up HEVC data with units full of 0xFF
-        (H.265, §7.4.2.2; 14496-15, §8.3.3.1)."""
+        """Yield the ranges with coded pixels. Cameras of Canon and Sony fill up HEVC data with units full of
+        0xFF (H.265, §7.4.2.2; 14496-15, §8.3.3.1)."""
         record = next((box for box in item.properties if box.kind == b"hvcC"), None)
         if record is None:
             yield at, end

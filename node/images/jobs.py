@@ -31,7 +31,7 @@ class WrittenFile(Protocol):
 
 class WorkerResult(Protocol):
     def files(self) -> Sequence[WrittenFile]:
-        """The written files, in the order of the job's paths."""
+        """Return the written files, in the order of the job's paths."""
         ...
 
 
@@ -47,7 +47,7 @@ class WorkerJob(msgspec.Struct, Generic[R], frozen=True):
     into: Path
 
     def paths(self) -> tuple[Path, ...]:
-        """All files that the job writes. After a failure, none of them is left."""
+        """Return all files that the job writes. After a failure, none of them is left."""
         raise NotImplementedError
 
 

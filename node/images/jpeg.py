@@ -142,8 +142,9 @@ class _Reader:
         return end
 
     def _without_padding(self, start: int) -> int:
-        """The end of the last scan without trailing zeros and erased memory, which do not prove lost data:
-        a copy may have been padded. A decoder must tell whether the picture is complete without them."""
+        """Return the end of the last scan without trailing zeros and erased memory, which do not prove lost
+        data: a copy may have been padded. A decoder must tell whether the picture is complete without
+        them."""
         # 0xFF at the end is no picture data: it is the first half of the end marker, or erased memory.
         last = max(start, len(self._data.rstrip(b"\xff")))
         kept = len(self._data[:last].rstrip(b"\0"))
@@ -191,7 +192,7 @@ class _Reader:
         parsed.coefficient_bytes = self._units(widest, tallest) * blocks * 128
 
     def _units(self, widest: int, tallest: int) -> int:
-        """The number of minimum coded units of a scan whose components have these sampling factors."""
+        """Return the number of minimum coded units of a scan whose components have these sampling factors."""
         parsed = self._found
         return -(-parsed.width // (8 * widest)) * -(-parsed.height // (8 * tallest))
 

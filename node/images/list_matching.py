@@ -32,7 +32,7 @@ _open: dict[Path, HashIndex] = {}  # those of the last job: most jobs of a worke
 
 
 def perceptual_hashes(picture: Image.Image) -> tuple[bytes, ...]:
-    """The hashes of an upright picture and its mirrored and turned versions; none if it has hardly any
+    """Return the hashes of an upright picture and its mirrored and turned versions; none if it has hardly any
     details."""
     small = picture.convert("L").resize((pdq.EDGE, pdq.EDGE), _FILTER)
     fingerprint = pdq.fingerprint(small.tobytes())

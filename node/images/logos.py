@@ -49,7 +49,7 @@ def make_logo(source: Path, into: Path) -> Derived:
 
 
 def _fitting(size: tuple[int, int], bounds: tuple[int, int]) -> tuple[int, int]:
-    """The size with the same proportions that fits. Small pictures stay small."""
+    """Return the size with the same proportions that fits. Small pictures stay small."""
     factor = min(1.0, bounds[0] / size[0], bounds[1] / size[1])
     return max(1, round(size[0] * factor)), max(1, round(size[1] * factor))
 
@@ -57,7 +57,7 @@ def _fitting(size: tuple[int, int], bounds: tuple[int, int]) -> tuple[int, int]:
 def _icon(
     picture: Image.Image, edge: int, share: float = 1.0, ground: tuple[int, int, int, int] = (0, 0, 0, 0)
 ) -> Image.Image:
-    """The whole picture in the middle of a square."""
+    """Return the whole picture in the middle of a square."""
     factor = edge * share / max(picture.size)
     width, height = (max(1, round(side * factor)) for side in picture.size)
     icon = Image.new("RGBA", (edge, edge), ground)

@@ -40,7 +40,7 @@ class Fingerprint(NamedTuple):
 
 
 def fingerprint(pixels: bytes) -> Fingerprint:
-    """The fingerprint of a picture with EDGE × EDGE pixels, given as their luminances, row by row."""
+    """Return the fingerprint of a picture with EDGE × EDGE pixels, given as their luminances, row by row."""
     rows = [pixels[start : start + EDGE] for start in range(0, EDGE * EDGE, EDGE)]
     columns = list(zip(*rows, strict=True))
     vertical = [[sum(map(mul, waves, column)) for column in columns] for waves in _TRANSFORM]
@@ -51,12 +51,12 @@ def fingerprint(pixels: bytes) -> Fingerprint:
 
 
 def distance(first: bytes, other: bytes) -> int:
-    """The number of bits in which two hashes differ."""
+    """Return the number of bits in which two hashes differ."""
     return (int.from_bytes(first, "big") ^ int.from_bytes(other, "big")).bit_count()
 
 
 def _quality(lines: Sequence[Sequence[int]]) -> int:
-    """How much of the picture is detail: a heuristic of the reference implementation."""
+    """Return how much of the picture is detail: a heuristic of the reference implementation."""
     gradients = sum(abs(left - other) * 100 // 255 for line in lines for left, other in pairwise(line))
     return min(100, gradients // 90)
 

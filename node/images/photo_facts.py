@@ -47,7 +47,7 @@ _TIME: Final = re.compile(r"(\d{4})\D(\d\d?)\D(\d\d?)(?:\D+(\d\d?)\D(\d\d?)(?:\D
 
 
 def read_facts(data: bytes, kind: MediaType) -> PhotoFacts:
-    """The facts in a file of this type. Never fails: what is unreadable or impossible is left out."""
+    """Return the facts in a file of this type. Never fails: what is unreadable or impossible is left out."""
     try:
         return facts_of(exif.read(exif_of(data, kind)))
     except (struct.error, ValueError, IndexError, OverflowError):
@@ -55,7 +55,7 @@ def read_facts(data: bytes, kind: MediaType) -> PhotoFacts:
 
 
 def exif_of(data: bytes, kind: MediaType) -> bytes:
-    """The file's EXIF data; empty if it has none."""
+    """Return the file's EXIF data; empty if it has none."""
     if kind == JPEG:
         return _of_jpeg(data)
     if kind in (HEIC, AVIF):
@@ -95,7 +95,7 @@ def _of_jpeg(data: bytes) -> bytes:
 
 
 def png_chunks(data: bytes) -> Iterator[tuple[bytes, bytes]]:
-    """The chunks besides pixels, as (type, content)."""
+    """Yield the chunks besides pixels, as (type, content)."""
     at = 8
     for _ in range(200_000):  # as in png.py
         if at + 8 > len(data):
@@ -107,7 +107,7 @@ def png_chunks(data: bytes) -> Iterator[tuple[bytes, bytes]]:
 
 
 def webp_chunks(data: bytes) -> Iterator[tuple[bytes, bytes]]:
-    """The chunks besides pixels, as (type, content)."""
+    """Yield the chunks besides pixels, as (type, content)."""
     at = 12
     for _ in range(10_000):  # frames of an animation
         if at + 8 > len(data):
@@ -152,7 +152,7 @@ def _text(tags: Directory, tag: int) -> str:
 
 
 def _camera(make: str, model: str) -> str:
-    """The usual name: "NIKON CORPORATION" and "NIKON D750" are a "NIKON D750"."""
+    """Return the usual name: "NIKON CORPORATION" and "NIKON D750" are a "NIKON D750"."""
     words = make.replace(",", " ").split()
     count = next((at for at, word in enumerate(words) if at and word.lower().strip(".") in COMPANY), None)
     brand = " ".join(words[:count])
@@ -165,7 +165,8 @@ def _camera(make: str, model: str) -> str:
 
 
 def _lens(specification: tuple[float | None, ...]) -> str:
-    """A name such as "24–70 mm f/2.8", from the shortest and longest focal length and their f-numbers."""
+    """Return a name such as "24–70 mm f/2.8", from the shortest and longest focal length and their
+    f-numbers."""
     if len(specification) != 4:
         return ""
     shortest, longest, widest, _ = specification

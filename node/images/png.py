@@ -55,7 +55,7 @@ class Chunk(msgspec.Struct):
 
 
 def chunks(data: bytes) -> Iterator[Chunk]:
-    """All chunks up to the end of the picture; the last one may be cut short."""
+    """Yield all chunks up to the end of the picture; the last one may be cut short."""
     view = memoryview(data)
     at = len(SIGNATURE)
     for _ in range(CHUNKS_MAX):
@@ -124,7 +124,7 @@ def _packed(kind: bytes, body: bytes | memoryview) -> tuple[bytes | memoryview, 
 
 
 def _text(chunk: Chunk) -> bytes | None:
-    """The chunk as an uncompressed text chunk; None if it is too long or unreadable."""
+    """Return the chunk as an uncompressed text chunk; None if it is too long or unreadable."""
     keyword, _, value = bytes(chunk.body[:TEXT_BYTES_MAX]).partition(b"\0")
     if chunk.kind == b"zTXt":
         value = _inflated(value[1:], TEXT_BYTES_MAX)
@@ -171,9 +171,9 @@ def _inflates(data: bytes, header: bytes) -> bool:
 
 
 def with_new_checksum(picture: bytes) -> bytes:
-    """The same picture with a correct checksum (Adler-32) behind its pixels, which some encoders get wrong.
-    Only for files whose chunks have correct checksums: those prove that nothing was damaged later. Empty if
-    rows are missing."""
+    """Return the same picture with a correct checksum (Adler-32) behind its pixels, which some encoders get
+    wrong. Only for files whose chunks have correct checksums: those prove that nothing was damaged later.
+    Empty if rows are missing."""
     whole = list(chunks(picture))
     header = next(bytes(chunk.body) for chunk in whole if chunk.kind == b"IHDR")
     packed = b"".join(chunk.body for chunk in whole if chunk.kind == b"IDAT")
@@ -210,7 +210,7 @@ def _is_transparency(header: bytes, body: memoryview) -> bool:
 
 
 def _raw_bytes(header: bytes) -> int:
-    """The number of bytes in all rows, each with its filter's number."""
+    """Return the number of bytes in all rows, each with its filter's number."""
     width, height, depth, colour_type, _, _, interlaced = struct.unpack(">IIBBBBB", header)
     bits = depth * CHANNELS.get(colour_type, 1)
     total = 0
@@ -222,7 +222,7 @@ def _raw_bytes(header: bytes) -> int:
 
 
 def _measured(gamma: bytes | memoryview, chromaticities: bytes | memoryview) -> Colours | None:
-    """The colours given by gAMA and cHRM; None if they equal sRGB or make no sense."""
+    """Return the colours given by gAMA and cHRM; None if they equal sRGB or make no sense."""
     exponent = None
     if len(gamma) == 4 and (value := int.from_bytes(gamma, "big")):
         exponent = 100_000 / value

@@ -40,7 +40,8 @@ GIF_KEPT: Final = frozenset((b"NETSCAPE2.0", b"ANIMEXTS1.0"))
 
 
 def without_private_data(data: bytes, kind: MediaType) -> bytes:
-    """The same picture without private data. Raises UnknownStructure rather than let something through."""
+    """Return the same picture without private data. Raises UnknownStructure rather than let something
+    through."""
     try:
         if kind == JPEG:
             return without_private_segments(data)
@@ -88,7 +89,8 @@ def _png_chunk(kind: bytes, body: bytes) -> bytes:
 
 
 def _png_profile(body: bytes) -> bytes:
-    """The chunk of the colour profile, without the name that a program gave it; empty if it is unreadable."""
+    """Return the chunk of the colour profile, without the name that a program gave it; empty if it is
+    unreadable."""
     packed = body.partition(b"\0")[2][1:]
     inflater = zlib.decompressobj()
     try:
@@ -113,7 +115,7 @@ def _webp(data: bytes) -> bytes:
 
 
 def _webp_chunks(data: bytes, at: int, end: int, kept: frozenset[bytes]) -> bytes:
-    """The chunks that are kept, up to the first incomplete one."""
+    """Return the chunks that are kept, up to the first incomplete one."""
     parts: dict[tuple[bytes, int], bytes] = {}
     while at + 8 <= end:
         kind, size = struct.unpack_from("<4sI", data, at)

@@ -245,7 +245,7 @@ class _Cleaner:
                     self._erase(part)
 
     def _sample_ranges(self, parts: dict[bytes, Box]) -> list[Range]:
-        """Where the frames are: chunks, each with a number of samples (14496-12, §8.7)."""
+        """Return where the frames are: chunks, each with a number of samples (14496-12, §8.7)."""
         places = parts.get(b"stco") or parts.get(b"co64")
         if places is None or b"stsz" not in parts or b"stsc" not in parts:
             raise UnknownStructure("the places of frames have an unknown form")

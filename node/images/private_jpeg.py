@@ -52,7 +52,7 @@ class Picture(msgspec.Struct):
 
 
 def without_private_segments(data: bytes) -> bytes:
-    """The file with the segments that viewers need. Raises UnknownStructure."""
+    """Return the file with the segments that viewers need. Raises UnknownStructure."""
     first = _read(data, 0)
     maps = _gain_maps(data, first)
     if not maps:
@@ -89,7 +89,7 @@ def _gain_maps(data: bytes, first: Picture) -> list[tuple[Picture, xmp.Propertie
 
 
 def _read(data: bytes, start: int) -> Picture:
-    """The picture that starts here. Like decoders, this accepts one without an end marker."""
+    """Return the picture that starts here. Like decoders, this accepts one without an end marker."""
     parsed = Picture(coded=[], profile={})
     at, has_pixels = start + 2, False
     for _ in range(SEGMENTS_MAX):
@@ -126,8 +126,8 @@ def _read(data: bytes, start: int) -> Picture:
 
 
 def _last_scan(picture: bytes, start: int) -> bytes:
-    """The scan that starts here in a picture without an end, without what fills up the file behind it. Raises
-    UnknownStructure if a text follows: only a decoder knows where the scan ends."""
+    """Return the scan that starts here in a picture without an end, without what fills up the file behind it.
+    Raises UnknownStructure if a text follows: only a decoder knows where the scan ends."""
     parsed = jpeg.read(picture)
     scan = picture[start : parsed.end + parsed.padding]
     if TEXT.search(scan, max(0, len(scan) - TEXT_LOOKED_AT_BYTES)):
@@ -153,7 +153,7 @@ def _describe(parsed: Picture, marker: int, body: bytes, at: int) -> None:
 
 
 def _offsets(index: bytes, start: int) -> tuple[int, ...]:
-    """The places of all pictures but the first, from an index that starts at `start`."""
+    """Return the places of all pictures but the first, from an index that starts at `start`."""
     order = "<" if index[:2] == b"II" else ">"
     if len(index) < 8:
         return ()
@@ -169,7 +169,7 @@ def _written(picture: Picture, text: bytes, has_apple_map: bool = False) -> byte
 
 
 def _start(picture: Picture, text: bytes, has_apple_map: bool) -> bytes:
-    """The picture up to the place of the index."""
+    """Return the picture up to the place of the index."""
     shown = exif.only_shown(picture.exif, has_apple_map, xmp.orientation(picture.xmp))
     parts = [START, picture.jfif]
     if shown:
@@ -186,7 +186,7 @@ def _rest(picture: Picture) -> bytes:
 
 
 def _profile(picture: Picture) -> bytes:
-    """The segments of the colour profile (ICC.1:2022, annex B.4)."""
+    """Return the segments of the colour profile (ICC.1:2022, annex B.4)."""
     if not picture.profile:
         return b""
     profile = without_device(b"".join(part for _, part in sorted(picture.profile.items())))
@@ -197,7 +197,7 @@ def _profile(picture: Picture) -> bytes:
 
 
 def _with_index(first: Picture, text: bytes, has_apple_map: bool, maps: list[bytes]) -> bytes:
-    """The first picture with an index, and the gain maps after it."""
+    """Return the first picture with an index, and the gain maps after it."""
     start, rest = _start(first, text, has_apple_map), _rest(first)
     sizes = [0, *map(len, maps)]
     index_at = len(start) + 4 + len(MPF)  # offsets count from here

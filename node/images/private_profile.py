@@ -33,8 +33,8 @@ _KNOWN: Final = re.compile(
 
 
 def without_device(profile: bytes) -> bytes:
-    """The same colours, without names, dates and numbers of a device. Empty if the profile is unreadable:
-    viewers ignore it, too."""
+    """Return the same colours, without names, dates and numbers of a device. Empty if the profile is
+    unreadable: viewers ignore it, too."""
     size = len(profile)
     count = int.from_bytes(profile[HEADER_BYTES : HEADER_BYTES + 4], "big")
     table_end = HEADER_BYTES + 4 + 12 * count

@@ -76,13 +76,13 @@ SUPPORTED_TYPES = "JPEG, PNG, WebP, AVIF, GIF or HEIC"
 
 
 def declared(content_type: str) -> MediaType | None:
-    """The type that a client declares, by any of its names; None if it is not supported."""
+    """Return the type that a client declares, by any of its names; None if it is not supported."""
     name = content_type.partition(";")[0].strip().lower().replace("image/x-", "image/")
     return BY_MIME.get(name) or ALIASES.get(name)
 
 
 def sniff(head: bytes) -> MediaType | None:
-    """The type of the image that starts with `head`, None if it is not supported.
+    """Return the type of the image that starts with `head`, None if it is not supported.
 
     `head`: the first SNIFF_BYTES bytes of the file, or all of a shorter one. The answer selects a decoder; it
     does not promise that decoding succeeds.
@@ -102,8 +102,8 @@ def sniff(head: bytes) -> MediaType | None:
 
 
 def sniff_video(head: bytes) -> MediaType | None:
-    """The type of the video that starts with `head`, None if it is not supported. Takes the same bytes as
-    `sniff`, which must be asked first: images use the same containers."""
+    """Return the type of the video that starts with `head`, None if it is not supported. Takes the same bytes
+    as `sniff`, which must be asked first: images use the same containers."""
     head = head[:SNIFF_BYTES]
     box = head[4:8]
     if box == b"ftyp" and head[8:11] != b"crx":  # a camera's raw file
@@ -121,8 +121,8 @@ def sniff_video(head: bytes) -> MediaType | None:
 
 
 def _by_brands(head: bytes) -> MediaType | None:
-    """The type of a container with brands, which AVIF and HEIC share. The first brand that names a codec
-    decides; without one, the item types in the index after the brands do."""
+    """Return the type of a container with brands, which AVIF and HEIC share. The first brand that names a
+    codec decides; without one, the item types in the index after the brands do."""
     brands = _brands(head)
     for brand in brands:
         if brand in AVIF_BRANDS:
@@ -174,7 +174,8 @@ OTHERS: tuple[tuple[bytes, str], ...] = (
 
 
 def name_of(head: bytes) -> str:
-    """The kind of file that starts with `head`, in words, for the person who uploaded it as an image."""
+    """Return the kind of file that starts with `head`, in words, for the person who uploaded it as an
+    image."""
     if (kind := sniff(head)) is not None:
         return f"a {kind.name} image"
     if head[4:8] == b"ftyp":

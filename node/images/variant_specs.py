@@ -99,7 +99,7 @@ class Processed(msgspec.Struct, frozen=True, tag_field="of", tag="variants"):
 
 
 def more_about(processed: Processed) -> MediaMore:
-    """What is stored of a photo besides its size and files."""
+    """Return what is stored of a photo besides its size and files."""
     facts = processed.facts if processed.facts != PhotoFacts() else None
     return MediaMore(facts=facts, settings=ENCODING_SETTINGS)
 
@@ -116,10 +116,10 @@ class ImageRefused(Exception):
 
 
 def variant_path(into: Path, name: str, format: Format) -> Path:
-    """The path of the variant `name` in `format` within the directory `into`."""
+    """Return the path of the variant `name` in `format` within the directory `into`."""
     return into / f"{name}.{EXTENSIONS[format]}"
 
 
 def variant_paths(into: Path) -> tuple[Path, ...]:
-    """All files that one job may leave in `into`."""
+    """Return all files that one job may leave in `into`."""
     return tuple(variant_path(into, recipe.name, format) for recipe in RECIPES for format in FORMATS)

@@ -114,7 +114,7 @@ def make_variants(source: Path, into: Path, focus: Point = CENTRE, lists: Sequen
 
 
 def read_original(source: Path) -> bytes:
-    """The bytes of an original. Raises ImageRefused if there are too many, and OSError."""
+    """Return the bytes of an original. Raises ImageRefused if there are too many, and OSError."""
     with source.open("rb") as file:
         data = file.read(FILE_BYTES_MAX + 1)
     if len(data) > FILE_BYTES_MAX:
@@ -125,7 +125,7 @@ def read_original(source: Path) -> bytes:
 
 
 def scaled_size(width: int, height: int, recipe: Recipe) -> tuple[int, int]:
-    """The size in pixels of a variant of a `width` × `height` original: never enlarged, at least one
+    """Return the size in pixels of a variant of a `width` × `height` original: never enlarged, at least one
     pixel."""
     if recipe.square:
         edge = min(recipe.edge, width, height)
@@ -137,7 +137,7 @@ def scaled_size(width: int, height: int, recipe: Recipe) -> tuple[int, int]:
 
 
 def placeholder(picture: Image.Image) -> str:
-    """The BlurHash of a published RGB picture, in sRGB: the usual 28 characters
+    """Return the BlurHash of a published RGB picture, in sRGB: the usual 28 characters
     (github.com/woltapp/blurhash, Algorithm.md)."""
     width, height = picture.size
     tiny = picture.resize(
@@ -153,7 +153,7 @@ def placeholder(picture: Image.Image) -> str:
 
 
 def _scale_all(original: Original, passed_over: list[str], focus: Point) -> dict[str, Image.Image]:
-    """The finished picture of every recipe, in the order of RECIPES; an unusable profile is added to
+    """Return the finished picture of every recipe, in the order of RECIPES; an unusable profile is added to
     `passed_over`."""
     # As stored: the longest edge stays the longest when the picture is turned.
     width, height = original.width, original.height
@@ -183,7 +183,7 @@ def resize(picture: Image.Image, size: tuple[int, int]) -> Image.Image:
 
 
 def as_stored(point: Point, orientation: int) -> Point:
-    """The place of a point of the upright picture in the stored one (EXIF 2.32, §4.6.4)."""
+    """Return the place of a point of the upright picture in the stored one (EXIF 2.32, §4.6.4)."""
     x, y = point
     if orientation in LYING:
         x, y = y, x
@@ -194,7 +194,8 @@ def as_stored(point: Point, orientation: int) -> Point:
 
 
 def square(picture: Image.Image, edge: int, focus: Point = CENTRE) -> Image.Image:
-    """The largest square with this point in its middle, or as near to it as possible, `edge` pixels wide."""
+    """Return the largest square with this point in its middle, or as near to it as possible, `edge` pixels
+    wide."""
     side = min(picture.size)
     left, top = (
         min(max(0.0, length * part / 100 - side / 2), length - side)
@@ -211,8 +212,8 @@ def _turned(size: tuple[int, int], orientation: int) -> tuple[int, int]:
 
 
 def finish(picture: Image.Image, original: Original, passed_over: list[str]) -> Image.Image:
-    """The reduced picture, upright, in sRGB or Display P3, as RGB or (if it has transparency) RGBA, without
-    metadata."""
+    """Return the reduced picture, upright, in sRGB or Display P3, as RGB or (if it has transparency) RGBA,
+    without metadata."""
     alpha = picture.getchannel("A") if picture.mode in ("LA", "RGBA") else None
     colours = picture.convert(picture.mode[:-1]) if alpha is not None else picture
     declared = original.colours or declared_by(original.profile)
@@ -248,7 +249,7 @@ def _tone_mapped(picture: Image.Image, colours: Colours) -> Image.Image:
 
 
 def _reached(levels: Sequence[int], share: float) -> int:
-    """The level that this share of the pixels reaches."""
+    """Return the level that this share of the pixels reaches."""
     left = share * sum(levels)
     level = len(levels) - 1
     while level and levels[level] < left:

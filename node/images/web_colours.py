@@ -23,8 +23,8 @@ FLAGS: Final = ImageCms.Flags.BLACKPOINTCOMPENSATION
 
 
 def in_web_colours(picture: Image.Image, profile: bytes, passed_over: list[str]) -> Image.Image:
-    """An L, RGB or CMYK picture as RGB, with a profile in its `info` if it is not in sRGB. Without a matching
-    `profile`, it counts as sRGB already; an unusable one is added to `passed_over`."""
+    """Return an L, RGB or CMYK picture as RGB, with a profile in its `info` if it is not in sRGB. Without a
+    matching `profile`, it counts as sRGB already; an unusable one is added to `passed_over`."""
     if not profile:
         return _plain(picture)
     try:
@@ -48,7 +48,7 @@ def in_web_colours(picture: Image.Image, profile: bytes, passed_over: list[str])
 
 
 def in_srgb(picture: Image.Image) -> Image.Image:
-    """A published RGB picture in sRGB."""
+    """Return a published RGB picture in sRGB."""
     if PROFILE not in picture.info:
         return picture
     transform = ImageCms.buildTransform(_p3(), _srgb(), "RGB", "RGB", INTENT, FLAGS)
@@ -90,7 +90,7 @@ def _transform(profile: bytes, mode: str, is_wide: bool) -> ImageCms.ImageCmsTra
 
 
 def _samples() -> Image.Image:
-    """A picture with colours from the whole RGB cube."""
+    """Return a picture with colours from the whole RGB cube."""
     steps = range(0, 256, 17)
     colours = product(steps, repeat=3)
     return Image.frombytes("RGB", (16, 256), bytes(level for colour in colours for level in colour))

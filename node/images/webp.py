@@ -75,7 +75,7 @@ def read(data: bytes) -> WebP:
 
 
 def _size(kind: bytes, body: bytes) -> tuple[int, int]:
-    """The size in the header of the codec (RFC 6386, §9.1; RFC 9649, §3.4)."""
+    """Return the size in the header of the codec (RFC 6386, §9.1; RFC 9649, §3.4)."""
     if kind == b"VP8 ":
         return tuple(int.from_bytes(body[at : at + 2], "little") & 0x3FFF for at in (6, 8))  # type: ignore[return-value]
     packed = int.from_bytes(body[1:5], "little")

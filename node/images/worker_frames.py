@@ -71,7 +71,8 @@ _encoder = msgspec.msgpack.Encoder(enc_hook=_path_to_wire)
 
 
 def frame(message: msgspec.Struct) -> bytes:
-    """A job, or what a worker says, with its length before it. Raises ValueError above FRAME_BYTES_MAX."""
+    """Return a job, or what a worker says, with its length before it. Raises ValueError above
+    FRAME_BYTES_MAX."""
     body = _encoder.encode(message)
     if len(body) > FRAME_BYTES_MAX:
         raise ValueError(f"a frame of {len(body)} bytes; at most {FRAME_BYTES_MAX}")

@@ -160,8 +160,8 @@ class Worker:
         self.process.stdout.close()
 
     async def ask(self, job: WorkerJob[Any]) -> Answer:
-        """The worker's answer. Raises WorkerDied when it exits, sends an invalid answer or uses too much
-        processor time, WorkerHindered when it stands still, is too slow or is killed from outside."""
+        """Return the worker's answer. Raises WorkerDied when it exits, sends an invalid answer or uses too
+        much processor time, WorkerHindered when it stands still, is too slow or is killed from outside."""
         self.jobs += 1
         self._looks = 0
         self._cpu_ticks_before = _cpu_ticks(self.process.pid)
@@ -353,7 +353,7 @@ class Pool:
                     _clear(job, is_new_directory)
 
     def statistics(self) -> PoolStatistics:
-        """A snapshot of the pool."""
+        """Return a snapshot of the pool."""
         return PoolStatistics(
             busy=len(self._busy),
             idle=len(self._idle),
@@ -387,7 +387,7 @@ class Pool:
             self._slots.release()
 
     def _take(self, alone: bool) -> Worker:
-        """The most recently used idle worker, or a new one."""
+        """Return the most recently used idle worker, or a new one."""
         if not self._open:
             raise RuntimeError("the pool is closed")
         if alone and self._idle:  # otherwise there would be one worker too many
@@ -484,7 +484,7 @@ def _start(limits: Limits, errors: int) -> subprocess.Popen[bytes]:
 
 
 def _environment() -> dict[str, str]:
-    """The worker's environment. It contains nothing of the node's own, which may hold settings and
+    """Return the worker's environment. It contains nothing of the node's own, which may hold settings and
     secrets."""
     return {
         "PYTHONPATH": str(PACKAGES),
@@ -510,8 +510,8 @@ def _make_directory(into: Path) -> bool:
 
 
 def _checked(job: WorkerJob[R], result: Any) -> R:
-    """The result, if it is one of this job and names its files: a worker taken over by an image must not name
-    others. Raises WorkerDied."""
+    """Return the result, if it is one of this job and names its files: a worker taken over by an image must
+    not name others. Raises WorkerDied."""
     if type(result) is not job.RESULT:
         raise WorkerDied(f"answered with what is no result of {type(job).__name__}")
     checked: R = result

@@ -29,13 +29,13 @@ Properties = dict[tuple[str, str], tuple[str, ...]]  # by prefix and name
 
 
 def orientation(xmp: bytes) -> int:
-    """The orientation as in EXIF, 0 if there is none."""
+    """Return the orientation as in EXIF, 0 if there is none."""
     match = _ORIENTATION.search(xmp[:XMP_BYTES_MAX])
     return int(match[1]) if match else 0
 
 
 def gain_map_properties(xmp: bytes) -> Properties:
-    """The numbers that describe a gain map. Never fails: unreadable XMP has none."""
+    """Return the numbers that describe a gain map. Never fails: unreadable XMP has none."""
     if len(xmp) > XMP_BYTES_MAX:
         return {}
     try:

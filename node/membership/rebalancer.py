@@ -329,8 +329,8 @@ class Rebalancer:
         log.info("leads_handed_over", in_time=not scope.cancelled_caught, left=len(self._led_with_others()))
 
     async def _has_unapplied(self) -> bool:
-        """Whether a log has entries that will soon be applied: another node leads the group, and its next
-        heartbeat says what is committed."""
+        """Return whether a log has entries that will soon be applied: another node leads the group, and its
+        next heartbeat says what is committed."""
         groups = await self._engine.group_statistics(self._engine.partitions)
         others = self._planner.detector.alive() - {self._me}
         return any(

@@ -279,5 +279,5 @@ class Application(QuartTrio):
 
 
 def make_application(http: Http, observe: Observe | None = None, name: str = "heliograph") -> Application:
-    """An application without routes. `observe` is called for every request (Metrics.observe)."""
+    """Return an application without routes. `observe` is called for every request (Metrics.observe)."""
     return Application(name, http, observe or (lambda _route, _method, _status, _seconds: None))

@@ -45,7 +45,7 @@ class ArrivingBody(ArrivedBody):
         raise StopAsyncIteration
 
     def _take(self) -> bytes:
-        """All of the body that has arrived."""
+        """Return all of the body that has arrived."""
         parts, events = [], self._parser.events
         while events and not self.is_complete:
             event = events.popleft()
@@ -67,7 +67,8 @@ class ArrivingBody(ArrivedBody):
         self._parser.feed(data)
 
     def take_whole(self) -> bytes | None:
-        """All of the body, if it has arrived in one piece and nobody has read from it; otherwise None."""
+        """Return all of the body, if it has arrived in one piece and nobody has read from it; otherwise
+        None."""
         events = self._parser.events
         if len(events) < 2 or events[1] is not END or not isinstance(events[0], BodyPart):
             return None

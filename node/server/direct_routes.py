@@ -66,7 +66,7 @@ class Paths:
         self._recent.clear()
 
     def find(self, path: str) -> tuple[Endpoint, dict[str, Any]] | None:
-        """The endpoint of a path, and its parameters."""
+        """Return the endpoint of a path, and its parameters."""
         endpoint = self._fixed.get(path)
         if endpoint is not None:
             return endpoint, {}
@@ -112,7 +112,7 @@ class DirectRoutes:
             self._paths.setdefault(route.method.encode(), Paths()).add(endpoint, names)
 
     def find(self, head: RequestHead) -> Found | None:
-        """The endpoint that answers a request; None if the web framework must route it."""
+        """Return the endpoint that answers a request; None if the web framework must route it."""
         began = perf_counter()
         paths = self._paths.get(head.method)
         if paths is None or head.upgrade or (head.has_body and head.method == b"GET"):

@@ -38,7 +38,8 @@ def parts_of(problem: Problem) -> tuple[int, list[tuple[bytes, bytes]], bytes]:
 
 
 def is_whole(data: bytes) -> bool:
-    """Whether `data` is exactly one HTTP/1.1 request, so that the connection can be used again after it.
+    """Return whether `data` is exactly one HTTP/1.1 request, so that the connection can be used again after
+    it.
 
     In doubt it is not: bytes of a body must never be read as the next request.
     """
@@ -53,22 +54,22 @@ def is_whole(data: bytes) -> bool:
 
 
 def is_lone_read(data: bytes) -> bool:
-    """Whether `data` is exactly one GET request over HTTP/1, without a body."""
+    """Return whether `data` is exactly one GET request over HTTP/1, without a body."""
     return data.startswith(b"GET ") and data.find(b"\r\n\r\n") == len(data) - 4 and not FRAMING.search(data)
 
 
 def wants_close(request: bytes) -> bool:
-    """Whether the client asks to close the connection after the response."""
+    """Return whether the client asks to close the connection after the response."""
     return CLOSE.search(request) is not None
 
 
 def target_of(request: bytes) -> bytes:
-    """The target in the request line."""
+    """Return the target in the request line."""
     return request[:2048].partition(b"\r\n")[0].partition(b" ")[2].partition(b" ")[0]
 
 
 def origin_of(request: bytes) -> bytes:
-    """The value of the `Origin` header, or nothing."""
+    """Return the value of the `Origin` header, or nothing."""
     match = ORIGIN.search(request)
     return match[1] if match else b""
 
@@ -76,7 +77,7 @@ def origin_of(request: bytes) -> bytes:
 def http1_answer(
     problem: Problem, origin: bytes, cors_origins: Sequence[str], *, closes: bool, is_head: bool = False
 ) -> bytes:
-    """A complete HTTP/1.1 response. `origin` is the request's `Origin` header, or nothing."""
+    """Return a complete HTTP/1.1 response. `origin` is the request's `Origin` header, or nothing."""
     status, headers, body = parts_of(problem)
     of_origin = cors_headers(origin.decode("latin-1") or None, cors_origins)
     headers += [(name.lower().encode(), value.encode("latin-1")) for name, value in of_origin.items()]

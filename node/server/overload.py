@@ -48,7 +48,7 @@ class Load:
         return bool(self._waiting)
 
     def rejects(self, target: bytes) -> bool:
-        """Whether to reject a new request for `target`."""
+        """Return whether to reject a new request for `target`."""
         return self.waiting * self._interval > WAIT_MAX_S and not is_probe(target)
 
     def add(self, start: Start, target: bytes = b"") -> None:
@@ -94,7 +94,7 @@ def is_probe(target: bytes) -> bool:
 
 
 def overloaded() -> Problem:
-    """The answer to rejected requests."""
+    """Return the answer to rejected requests."""
     detail = f"this node has more requests than it can answer; try again in {RETRY_AFTER_S} s"
     return Problem("unavailable", detail, {"Retry-After": str(RETRY_AFTER_S)})
 

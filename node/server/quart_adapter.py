@@ -82,14 +82,14 @@ def install_problems(app: Quart) -> None:
 
 
 def problem_of_framework(error: HTTPException) -> Problem:
-    """The problem for an error of the web framework, with the methods that a 405 allows."""
+    """Return the problem for an error of the web framework, with the methods that a 405 allows."""
     allowed = getattr(error, "valid_methods", None)
     headers = {"Allow": ", ".join(sorted(allowed))} if allowed else None
     return Problem(FRAMEWORK_CODES.get(error.code or 0, "malformed_request"), headers=headers)
 
 
 def _request() -> Any:
-    """The current request of the framework, without its slow proxy object."""
+    """Return the current request of the framework, without its slow proxy object."""
     return current_request._get_current_object()  # type: ignore[attr-defined]
 
 

@@ -20,7 +20,8 @@ OVERRIDING: Final = {b"PATCH": "PATCH", b"DELETE": "DELETE", b"PUT": "PUT"}
 
 
 def in_origin_form(scope: Any) -> Any:
-    """The ASGI scope with a path that begins with a slash or is `*`; None if the target is not valid."""
+    """Return the ASGI scope with a path that begins with a slash or is `*`; None if the target is not
+    valid."""
     if scope["path"][:1] == "/" or (scope["path"] == SERVER and scope["method"] == "OPTIONS"):
         return scope
     absolute = ABSOLUTE.fullmatch(scope["raw_path"])
@@ -37,7 +38,7 @@ def in_origin_form(scope: Any) -> Any:
 
 
 def overridden_method(scope: Any) -> str | None:
-    """The method that a POST stands for; None if it is an ordinary request."""
+    """Return the method that a POST stands for; None if it is an ordinary request."""
     if scope["method"] != "POST":
         return None
     named = next((value for name, value in scope["headers"] if name == OVERRIDE), b"")

@@ -34,7 +34,7 @@ CONTENT_HEADERS: Final = (
 
 
 def finish(request: Request, response: Response) -> Response:
-    """The response as it is sent: with the headers that all responses have, or 304 or 412 instead."""
+    """Return the response as it is sent: with the headers that all responses have, or 304 or 412 instead."""
     if response.status == 200 and request.method in SAFE:
         response = _apply_conditions(request, response)
     headers = [*response.headers]
@@ -84,7 +84,7 @@ def is_preflight(request: Request) -> bool:
 
 
 def preflight() -> Response:
-    """The response to a CORS preflight: which requests scripts of other sites may send."""
+    """Return the response to a CORS preflight: which requests scripts of other sites may send."""
     return Response(
         204,
         headers=[
@@ -96,7 +96,7 @@ def preflight() -> Response:
 
 
 def server_options() -> Response:
-    """The response to `OPTIONS *`: the methods that the server supports."""
+    """Return the response to `OPTIONS *`: the methods that the server supports."""
     return Response(204, headers=[("Allow", f"{CORS_METHODS}, OPTIONS")])
 
 
@@ -116,7 +116,7 @@ def _apply_conditions(request: Request, response: Response) -> Response:
 
 
 def cors_headers(origin: str | None, allowed: Sequence[str]) -> dict[str, str]:
-    """The CORS headers, which let scripts of allowed origins read the response.
+    """Return the CORS headers, which let scripts of allowed origins read the response.
 
     A cache may use one response for several requests: for an `<img>`, which sends no origin, and for a
     script, which sends one. Therefore `Vary: Origin` is also sent if the request has no origin. If all
@@ -133,5 +133,5 @@ def cors_headers(origin: str | None, allowed: Sequence[str]) -> dict[str, str]:
 
 
 def encode_headers(headers: Iterable[tuple[str, str]]) -> list[tuple[bytes, bytes]]:
-    """The headers as ASGI and HTTP/2 want them."""
+    """Return the headers as ASGI and HTTP/2 want them."""
     return [(name.lower().encode("latin-1"), value.encode("latin-1")) for name, value in headers]

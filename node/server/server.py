@@ -382,7 +382,7 @@ def _allow_descriptors(connections_max: int) -> None:
 
 
 def _peer_of(stream: Any) -> str:
-    """The address of the client. Raises OSError if it has disconnected."""
+    """Return the address of the client. Raises OSError if it has disconnected."""
     below = stream.transport_stream if isinstance(stream, trio.SSLStream) else stream
     peer: str = below.socket.getpeername()[0]
     return peer

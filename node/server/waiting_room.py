@@ -47,7 +47,7 @@ class WaitingRoom:
         return len(self._new)
 
     def is_needed(self) -> bool:
-        """Whether connections should wait here instead of in their own tasks."""
+        """Return whether connections should wait here instead of in their own tasks."""
         return self._is_open and self.load.is_busy
 
     async def receive(self, descriptor: int, queue: Callable[[bytes, trio.Event], None]) -> bytes:

@@ -49,5 +49,5 @@ class GeneratorClient:
 
 
 def retry_scope(user: int, partition: int) -> int:
-    """The scope with which a partition keeps results for retries of this user's commands."""
+    """Return the scope with which a partition keeps results for retries of this user's commands."""
     return user & ~((PARTITIONS_MAX - 1) << SEQUENCE_BITS) | partition << SEQUENCE_BITS

@@ -59,8 +59,8 @@ def broken(ledger: Ledger, rows: Reader, partitions: int) -> Broken:
 
 # --- linearizability ---------------------------------------------------------------------------------------
 def name_model(state: Any, operation: Operation) -> Any:
-    """The state of a name. None: free. An int: a user's id. A tuple: a user known only by the operation.
-    RESTING: for good."""
+    """Return the state of a name. None: free. An int: a user's id. A tuple: a user known only by the
+    operation. RESTING: for good."""
     kind = operation.what[0]
     answered = operation.ended != NEVER
     if kind == "claim":
@@ -92,7 +92,7 @@ def _names(ledger: Ledger) -> Broken:
 
 
 def _told(history: list[Operation]) -> list[Operation]:
-    """The history without unanswered reads, which prove nothing."""
+    """Return the history without unanswered reads, which prove nothing."""
     return [operation for operation in history if operation.ended != NEVER or operation.what[0] != "read"]
 
 
@@ -194,7 +194,8 @@ def _feeds(ledger: Ledger, rows: Reader) -> Broken:
         if len(merged) != len(set(merged)) or set(merged) != expected or not told <= expected:
             yield (
                 law,
-                f"{viewer}: {len(merged)} places, {len(expected)} in timelines, lacks {sorted(told - expected)}",
+                f"{viewer}: {len(merged)} places, {len(expected)} in timelines, "
+                f"lacks {sorted(told - expected)}",
             )
         if places != sorted(places):
             yield law, f"{viewer}: out of order"

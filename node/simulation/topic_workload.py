@@ -110,8 +110,8 @@ class TopicLife:
         command: msgspec.Struct,
         note: Callable[[bytes], None] | None = None,
     ) -> Write:
-        """A command that is repeated until there is a response. `note` gets its result at once: after the end
-        of the history, this client does not continue."""
+        """Return a command that is repeated until there is a response. `note` gets its result at once: after
+        the end of the history, this client does not continue."""
         if note is not None:
             self.client.note = lambda outcome: isinstance(outcome, Accepted) and note(outcome.result)
         return Write(partition, encode(command), retry_scope(self._user, partition), name)
@@ -224,7 +224,7 @@ class TopicLife:
             raise Violation(ONCE, f"log {command.log} refuses {sequence}")
 
     def _is_ending(self, log: int) -> bool:
-        """Whether the log may be deleted, or not yet created."""
+        """Return whether the log may be deleted, or not yet created."""
         return log not in self.ledger.ends or any(
             topic.is_ending and log in map(topic.log, range(topic.logs))
             for topic in self.ledger.topics.values()

@@ -263,7 +263,7 @@ class _Life:
         yield Read(home, lambda rows: people.user_named(rows, home, name) or 0, f"look up {name}")
 
     def _lasting(self) -> int | None:
-        """One of the few users whose profiles all clients use; their accounts are never deleted."""
+        """Return one of the few users whose profiles all clients use; their accounts are never deleted."""
         known = [person.user for person in self.ledger.people.values() if not person.passing]
         return self.random.choice(known[:REGISTERS]) if known else None
 
@@ -489,7 +489,7 @@ def _display_name(rows: Reader, user: int) -> str:
 
 
 def _newest_message(rows: Reader, conversation: int) -> tuple[int, int] | None:
-    """The id and the number of the newest message."""
+    """Return the id and the number of the newest message."""
     newest = next(MESSAGES_SENT.scan(rows, conversation), None)
     return (newest[0].message, newest[1].number) if newest else None
 

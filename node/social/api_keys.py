@@ -71,7 +71,7 @@ class MakeGuestLinkWithKey(msgspec.Struct, array_like=True, frozen=True, tag=125
 
 
 def keys_of(rows: Reader, user: int) -> dict[int, ApiKey]:
-    """An account's keys by id, the oldest first."""
+    """Return an account's keys by id, the oldest first."""
     return {key.key: row for key, row in API_KEYS.scan(rows, user)}
 
 

@@ -64,7 +64,7 @@ OF_HOLDS: Final = 0  # in place of an owner: a legal hold refers to the blob
 
 
 def blob_partition(blob: bytes) -> int:
-    """The partition with all rows of the blob with this BLAKE3 hash."""
+    """Return the partition with all rows of the blob with this BLAKE3 hash."""
     return int.from_bytes(blob[:2], "big") % BLOB_PARTITIONS
 
 
@@ -437,7 +437,7 @@ def _blob(apply: Apply, blob_hash: bytes) -> Blob | None:
 
 
 def _listed(rows: Reader, partition: int, blob_hash: bytes, blob: Blob) -> ListedParts | None:
-    """The list of a large blob; None for a file. Reads no row for a blob of at most PART_BYTES."""
+    """Return the list of a large blob; None for a file. Reads no row for a blob of at most PART_BYTES."""
     return PART_LISTS.get(rows, PartListKey(partition, blob_hash)) if blob.size > PART_BYTES else None
 
 
@@ -457,7 +457,8 @@ def _put(apply: Apply, blob_hash: bytes, before: Blob, after: Blob, idle_since_m
 
 # --- reads ---------------------------------------------------------------------------------------------
 def served(rows: Reader, blob_hash: bytes) -> Blob | None:
-    """A blob with at least one reference (if `public` > 0, serve it to everybody), or None. Costs one get."""
+    """Return a blob with at least one reference (if `public` > 0, serve it to everybody), or None. Costs one
+    get."""
     blob = BLOBS.get(rows, BlobKey(blob_partition(blob_hash), blob_hash))
     return blob if blob is not None and blob.references else None
 
@@ -474,7 +475,7 @@ def is_known(rows: Reader, blob_hash: bytes) -> bool:
 
 
 def part_list(rows: Reader, blob_hash: bytes, blob: Blob) -> PartList | None:
-    """The parts of a blob with this row; None if it is a file."""
+    """Return the parts of a blob with this row; None if it is a file."""
     listed = _listed(rows, blob_partition(blob_hash), blob_hash, blob)
     return PartList.decode(listed.parts) if listed else None
 
@@ -485,13 +486,13 @@ def is_file(rows: Reader, blob_hash: bytes, blob: Blob) -> bool:
 
 
 def owner_of_parts(blob_hash: bytes) -> int:
-    """The beginning of a large blob's name, which its parts' references have in place of an owner's id. So
-    `list_of` finds the blob to which a part belongs."""
+    """Return the beginning of a large blob's name, which its parts' references have in place of an owner's
+    id. So `list_of` finds the blob to which a part belongs."""
     return int.from_bytes(blob_hash[:_OWNER_BYTES], "big")
 
 
 def list_of(rows: Reader, owner: int) -> bytes | None:
-    """The name of the large blob whose reference to a part has this owner; None for an owner's id."""
+    """Return the name of the large blob whose reference to a part has this owner; None for an owner's id."""
     start = owner.to_bytes(_OWNER_BYTES, "big")
     prefix = PartListKey.prefix(blob_partition(start)) + start
     for key, _ in rows.scan(prefix, key_after(prefix)):
@@ -542,7 +543,8 @@ def expired_reservations(
 
 
 def unconfirmed_since(rows: Reader, partition: int) -> int | None:
-    """The time (ms) of the oldest unconfirmed reference; None without one. Sweepers check this first."""
+    """Return the time (ms) of the oldest unconfirmed reference; None without one. Sweepers check this
+    first."""
     for key, _ in UNCONFIRMED_REFERENCES.scan(rows, partition):
         return key.since_ms
     return None

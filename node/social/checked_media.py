@@ -59,7 +59,8 @@ def mark(apply: Apply, media_id: int, category: str) -> None:
 
 
 def mark_of(rows: Reader, media_id: int) -> str:
-    """The category of the list that has a medium; empty if there is none, or a moderator has seen it."""
+    """Return the category of the list that has a medium; empty if there is none, or a moderator has seen
+    it."""
     mark = MARKS.get(rows, MarkKey(media_id))
     return mark.category if mark else ""
 

@@ -180,8 +180,8 @@ HERE: Final = Membership(False)
 
 # --- what follows from them ----------------------------------------------------------------------------
 def pair_id(user: int, other: int) -> int:
-    """The id of the conversation between two people, whoever of them begins it, and on whichever node. Its
-    rows are in the partition of the older account."""
+    """Return the id of the conversation between two people, whoever of them begins it, and on whichever node.
+    Its rows are in the partition of the older account."""
     first, second = min(user, other), max(user, other)
     digest = blake3(first.to_bytes(8, "big") + second.to_bytes(8, "big")).digest(length=8)
     number = int.from_bytes(digest, "big")
@@ -211,14 +211,14 @@ def require_member(rows: Reader, conversation_id: int, user: int) -> tuple[Conve
 
 
 def with_member(conversation: Conversation, after: Member) -> Conversation:
-    """The conversation with this member changed."""
+    """Return the conversation with this member changed."""
     members = tuple([after if member.user == after.user else member for member in conversation.members])
     return msgspec.structs.replace(conversation, members=members)
 
 
 def last_shown(conversation: Conversation, member: Member) -> int:
-    """The number of the newest message that the member sees. A group goes on once somebody has accepted it,
-    but the others see only its first messages, after the line about their joining."""
+    """Return the number of the newest message that the member sees. A group goes on once somebody has
+    accepted it, but the others see only its first messages, after the line about their joining."""
     if member.standing == ACCEPTED or not conversation.is_group:
         return conversation.number
     return min(conversation.number, member.hidden + 1 + WAITING_MAX)
@@ -229,7 +229,7 @@ def unread(conversation: Conversation, member: Member) -> int:
 
 
 def require_message(rows: Reader, conversation_id: int, member: Member, message_id: int) -> Message:
-    """A message that the member sees, even if its content is gone. Raises Refused `not_found`."""
+    """Return a message that the member sees, even if its content is gone. Raises Refused `not_found`."""
     message = MESSAGES_SENT.get(rows, MessageKey(conversation_id, message_id))
     if message is None or message.number <= member.hidden:
         raise Refused("not_found", f"there is no message {message_id}")

@@ -53,7 +53,7 @@ class ReleasePieces(msgspec.Struct, array_like=True, frozen=True, tag=230):
 
 
 def video_files(video: Video) -> list[tuple[str, bytes]]:
-    """The name and hash of all files that were made of a video, besides the variants of its poster."""
+    """Return the name and hash of all files that were made of a video, besides the variants of its poster."""
     files = _files(video)
     files += [(f"captions ({caption.language})", caption.blob) for caption in video.captions]
     if video.remake is not None:
@@ -131,13 +131,13 @@ def continue_releasing(apply: Apply, work: ReleasePieces) -> ReleasePieces | Non
 
 # --- progress ------------------------------------------------------------------------------------------
 def progress_of(encoding: Encoding) -> int:
-    """The finished share of the work, in percent, below 100."""
+    """Return the finished share of the work, in percent, below 100."""
     return _progress(encoding, encoding.steps)
 
 
 def shown_progress(encoding: Encoding) -> int | None:
-    """The progress as posts show it: without the sizes that are made while the nodes are idle. None if only
-    those are missing."""
+    """Return the progress as posts show it: without the sizes that are made while the nodes are idle. None if
+    only those are missing."""
     if all(step.kind == IDLE for step in encoding.steps[encoding.step :]):
         return None
     return _progress(encoding, tuple(step for step in encoding.steps if step.kind != IDLE))
@@ -152,7 +152,7 @@ def _progress(encoding: Encoding, counted: tuple[VideoStep, ...]) -> int:
 
 # --- reads ---------------------------------------------------------------------------------------------
 def encodings(rows: Reader, partition: int, *, reverse: bool = False) -> Iterator[tuple[int, Encoding]]:
-    """The partition's encodings with their media, oldest first, or newest first if `reverse`."""
+    """Return the partition's encodings with their media, oldest first, or newest first if `reverse`."""
     return ((key.media, row) for key, row in ENCODINGS.scan(rows, partition, reverse=reverse))
 
 
@@ -169,7 +169,7 @@ def encoding(rows: Reader, media_id: int) -> Encoding | None:
 
 
 def recorded_pieces(rows: Reader, media_id: int, step: int) -> dict[int, tuple[bytes, ...]]:
-    """The blobs of the finished pieces of a step, by the number of the piece."""
+    """Return the blobs of the finished pieces of a step, by the number of the piece."""
     scan = VIDEO_PIECES.scan(rows, media_id, step)
     return {key.piece: row.blobs for key, row in scan}
 

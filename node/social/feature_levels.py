@@ -45,7 +45,8 @@ _LEVELS: Final = {
 
 
 def level_of(kind: Kind, type_: type[msgspec.Struct]) -> int:
-    """The feature level that all nodes must support before a value of this type is proposed or sent."""
+    """Return the feature level that all nodes must support before a value of this type is proposed or
+    sent."""
     tag = type_.__struct_config__.tag
     assert isinstance(tag, int)
     return max((level for first, level in _BEGIN if tag >= first), default=_LEVELS.get((kind, tag), 1))

@@ -100,7 +100,8 @@ def report(apply: Apply, kind: str, subject: int, author: int, why: Review) -> N
 
 # --- posts ---------------------------------------------------------------------------------------------
 def reasons(apply: Apply, text: Review | None, media: Iterable[int]) -> list[Review]:
-    """Why a moderator must see a post first: because of its texts, or of media that were marked earlier."""
+    """Return why a moderator must see a post first: because of its texts, or of media that were marked
+    earlier."""
     marks = [mark for media_id in media if (mark := checked_media.mark_of(apply, media_id))]
     of_pictures = [
         Review(PICTURES, mark, "a photo that was on a list of forbidden ones") for mark in marks[:1]
@@ -109,7 +110,7 @@ def reasons(apply: Apply, text: Review | None, media: Iterable[int]) -> list[Rev
 
 
 def in_review(post: Post) -> Post:
-    """A new post as one that only its author sees."""
+    """Return a new post as one that only its author sees."""
     return replace(post, more=replace(post.more or NO_POST_MORE, hidden=REVIEW))
 
 

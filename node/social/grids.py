@@ -41,7 +41,7 @@ TOP: Final = Place(ID_MAX, ID_MAX)
 
 
 def grid_key(post_id: int, post: Post) -> GridKey:
-    """The place of a post in its author's grid."""
+    """Return the place of a post in its author's grid."""
     more = post.more
     if more and more.date:
         return GridKey(post.author, date_ms(more.date), post_id)
@@ -101,7 +101,7 @@ def remove(apply: Apply, post_id: int, post: Post) -> None:
 
 # --- reading -------------------------------------------------------------------------------------------
 def places(rows: Reader, author: int, beyond: Place, *, own: bool) -> Iterator[tuple[Place, int]]:
-    """The author's posts after a place, with their places; unfinished ones only if `own`."""
+    """Return the author's posts after a place, with their places; unfinished ones only if `own`."""
     started = GRID_STARTS.get(rows, GridStartKey(partition_of(author)))
     before = started.first if started else ID_MAX
     scans = [_listed(rows, author, beyond, own), _published(rows, author, beyond, before)]
@@ -134,6 +134,6 @@ def _unfinished(rows: Reader, author: int, beyond: Place, before: int) -> Iterat
 
 
 def _id_after(place: Place) -> int:
-    """An id that is larger than all ids minted up to the time of a place."""
+    """Return an id that is larger than all ids minted up to the time of a place."""
     time = place.at_ms - UNIX_EPOCH_MS - EPOCH_MS + 1
     return 0 if time < 0 else ID_MAX if time > TIME_MAX else compose(time, 0, 0)

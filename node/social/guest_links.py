@@ -136,7 +136,7 @@ def links_of(rows: Reader, user: int) -> list[tuple[int, GuestLink]]:
 
 
 def find_link(rows: Reader, user: int, link: int, now: int) -> GuestLink | None:
-    """The link, if guests can use it now."""
+    """Return the link, if guests can use it now."""
     row = GUEST_LINKS.get(rows, GuestLinkKey(user, link))
     if row is None or (row.expires_ms and row.expires_ms <= now):
         return None

@@ -58,7 +58,7 @@ def hashtags(caption: str) -> tuple[str, ...]:
 
 
 def find_hashtags(caption: str) -> Iterator[Hashtag]:
-    """All hashtags in the order of the text."""
+    """Yield all hashtags in the order of the text."""
     if not any(sign in caption for sign in _SIGNS):
         return
     links = list(find_links(caption))
@@ -88,7 +88,8 @@ def _begins(caption: str, position: int, ends: set[int]) -> bool:
 
 
 def _end(caption: str, start: int) -> int:
-    """The end of the word at `start`. Separators belong to it only if the word continues after them."""
+    """Return the end of the word at `start`. Separators belong to it only if the word continues after
+    them."""
     end = place = start
     while place < len(caption):
         if _of_word(caption[place]) and (place > start or unicodedata.category(caption[place])[0] != "M"):
@@ -108,7 +109,7 @@ def _of_word(character: str) -> bool:
 
 
 def _normal(tag: str) -> str:
-    """The form in which a hashtag is stored, independent of the keyboard it was typed on."""
+    """Return the form in which a hashtag is stored, independent of the keyboard it was typed on."""
     usual = "".join(
         unicodedata.normalize("NFKC", letter) if "\uff00" <= letter <= "\uffef" else letter for letter in tag
     )

@@ -76,8 +76,8 @@ def mark_sensitive(apply: Apply, post_id: int, post: Post, sensitive: bool) -> P
 
 
 def limited(user: User, is_limited: bool) -> User:
-    """The account with or without the limit: only followers see its posts, and no list contains it. The
-    caller writes it with `accounts.put`."""
+    """Return the account with or without the limit: only followers see its posts, and no list contains it.
+    The caller writes it with `accounts.put`."""
     more = replace(user.more or UserMore(), limited=is_limited)
     return replace(user, more=None if more == UserMore() else more)
 

@@ -53,7 +53,7 @@ GENERATIONS: Final = Table(GenerationKey, Codec(Generation))
 
 
 def generations(rows: Reader) -> dict[int, Generation]:
-    """All generations by the time from which they are in force, the oldest first."""
+    """Return all generations by the time from which they are in force, the oldest first."""
     return {key.from_ms: generation for key, generation in GENERATIONS.scan(rows, SITE_PARTITION)}
 
 

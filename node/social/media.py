@@ -116,7 +116,7 @@ def get(rows: Reader, owner: int, media: int) -> Media | None:
 
 
 def embedded(media_id: int, media: Media, alt: str) -> PostMedia:
-    """The medium as a post's row embeds it, so that a feed page reads no other row for it."""
+    """Return the medium as a post's row embeds it, so that a feed page reads no other row for it."""
     return PostMedia(
         media_id,
         media.type,
@@ -130,7 +130,7 @@ def embedded(media_id: int, media: Media, alt: str) -> PostMedia:
 
 
 def shown_more(media: Media) -> ShownMore:
-    """What a post's row embeds of the medium besides `embedded`."""
+    """Return what a post's row embeds of the medium besides `embedded`."""
     more = media.more or NO_MORE
     derived = tuple(file for file in more.derived if file.name != ORIGINAL)
     video = more.video
@@ -140,7 +140,7 @@ def shown_more(media: Media) -> ShownMore:
 
 
 def blob_visibility(media: Media) -> dict[bytes, bool]:
-    """Every blob that the medium refers to, and whether it is public.
+    """Return every blob that the medium refers to, and whether it is public.
 
     Variants of a small image may have the same bytes: one blob, public if any of its uses is.
     """
@@ -162,12 +162,12 @@ def is_photo(media: Media) -> bool:
 
 
 def album_of(media: Media) -> int:
-    """The post to which a guest added the medium; 0: it is its owner's."""
+    """Return the post to which a guest added the medium; 0: it is its owner's."""
     return media.more.album if media.more else 0
 
 
 def message_of(media: Media) -> int:
-    """The message that contains the medium; 0: none does."""
+    """Return the message that contains the medium; 0: none does."""
     return media.more.message if media.more else 0
 
 
@@ -177,23 +177,23 @@ def is_apart(media: Media) -> bool:
 
 
 def derived_blobs(media: Media) -> dict[str, bytes]:
-    """The files that were made from the original later, by name."""
+    """Return the files that were made from the original later, by name."""
     return {file.name: file.blob for file in media.more.derived} if media.more else {}
 
 
 def focus_of(media: Media) -> tuple[int, int]:
-    """The focal point, in percent from the left and from the top."""
+    """Return the focal point, in percent from the left and from the top."""
     return (media.more and media.more.focus) or (50, 50)
 
 
 def with_more(media: Media, **changes: Any) -> Media:
-    """The medium with these fields of `MediaMore` changed."""
+    """Return the medium with these fields of `MediaMore` changed."""
     more = replace(media.more or NO_MORE, **changes)
     return replace(media, more=None if more == NO_MORE else more)
 
 
 def with_caption_size(apply: Apply, media: Media, language: str, size: int) -> Media:
-    """The medium with this size of its captions in a language; 0: none."""
+    """Return the medium with this size of its captions in a language; 0: none."""
     if apply.level < Level.STRICT:
         return media
     sizes = {**dict((media.more or NO_MORE).caption_sizes), language: size}
@@ -401,7 +401,7 @@ def delete_media_piece(apply: Apply, owner: int, limit: int) -> bool:
 
 
 def signed_until(now_ms: int) -> int:
-    """The expiry, in seconds since 1970, of signatures made now: 45 to 60 minutes ahead."""
+    """Return the expiry, in seconds since 1970, of signatures made now: 45 to 60 minutes ahead."""
     now_s = now_ms // 1000
     return now_s - now_s % SIGNED_STEP_S + SIGNED_S
 

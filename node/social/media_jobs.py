@@ -182,7 +182,7 @@ def complete_job(apply: Apply, command: CompleteJob) -> None:
 
 
 def found_out(more: MediaMore) -> dict[str, Any]:
-    """The fields that a worker has filled. The medium's others stay as they are."""
+    """Return the fields that a worker has filled. The medium's others stay as they are."""
     return {
         name: value for name, value in msgspec.structs.asdict(more).items() if value != getattr(NO_MORE, name)
     }
@@ -296,7 +296,7 @@ def jobs_due(
 
 
 def next_due_ms(rows: Reader, partition: int, after_ms: int | None = None) -> int | None:
-    """The time at which the partition's next job after `after_ms` is due; None without one."""
+    """Return the time at which the partition's next job after `after_ms` is due; None without one."""
     beyond = None if after_ms is None else JobDueKey(partition, after_ms, MEDIA_ID_MAX)
     for key, _ in JOBS_DUE.scan(rows, partition, beyond=beyond):
         return key.due_ms

@@ -104,7 +104,7 @@ _NO_COUNTS = Counts(0, 0, 0, 0, 0)
 
 
 def post_count(head: TimelineHead | None, numbers: Counts, audiences: Sequence[str] = AUDIENCES) -> int:
-    """The number of published posts with these audiences, imported ones among them."""
+    """Return the number of published posts with these audiences, imported ones among them."""
     count, more = head.posts if head else 0, numbers.more
     if more is None:
         return count
@@ -124,8 +124,8 @@ def rfc3339(at_ms: int) -> str:
 
 # --- signing in ----------------------------------------------------------------------------------------
 def check_session(rows: Reader, user: int, session: int, now: int) -> Signed | None:
-    """The user of the session or API key, or None if it ended or the account is not active. Two rows in one
-    read for a session."""
+    """Return the user of the session or API key, or None if it ended or the account is not active. Two rows
+    in one read for a session."""
     keys = session_keys(user, session)
     values = rows.get_many(keys)
     if len(values) != 2:
@@ -134,14 +134,15 @@ def check_session(rows: Reader, user: int, session: int, now: int) -> Signed | N
 
 
 def session_keys(user: int, session: int) -> tuple[bytes, bytes]:
-    """The rows of a session and of its user."""
+    """Return the rows of a session and of its user."""
     return SessionKey(user, session).encode(), UserKey(user).encode()
 
 
 def read_session(
     values: Mapping[bytes, bytes], keys: tuple[bytes, bytes], user: int, session: int, now: int
 ) -> tuple[Signed | None, int]:
-    """The session in these two rows, and when it expires; None if it has, or if the account is not active."""
+    """Return the session in these two rows, and when it expires; None if it has, or if the account is not
+    active."""
     held = SESSIONS.codec.decode(keys[0], values[keys[0]])
     account = USERS.codec.decode(keys[1], values[keys[1]])
     if held.expires_ms <= now or account.state != "active":
@@ -160,13 +161,13 @@ def check_api_key(rows: Reader, user: int, key: int) -> Signed | None:
 
 
 def user_named(rows: Reader, partition: int, username: str) -> int | None:
-    """The id of the account with this name; `partition` is that of the name's keyed hash."""
+    """Return the id of the account with this name; `partition` is that of the name's keyed hash."""
     name = NAMES.get(rows, NameKey(partition, folded(username)))
     return name.user if name is not None and not name.rests_until_ms else None
 
 
 def credential(rows: Reader, user: int) -> Credential | None:
-    """The credential for checking a password; its `changed_ms` goes into the command that the check
+    """Return the credential for checking a password; its `changed_ms` goes into the command that the check
     permits."""
     return CREDENTIALS.get(rows, CredentialKey(user))
 
@@ -177,8 +178,8 @@ def counts(rows: Reader, user: int) -> Counts:
 
 
 def following_edge(rows: Reader, viewer: int, author: int) -> FollowingEdge | None:
-    """The viewer's end of a follow. After the follow's message was applied, None means that it was declined
-    because the viewer follows FOLLOWS_MAX accounts already (or blocks the author)."""
+    """Return the viewer's end of a follow. After the follow's message was applied, None means that it was
+    declined because the viewer follows FOLLOWS_MAX accounts already (or blocks the author)."""
     return FOLLOWING.get(rows, FollowingKey(viewer, author))
 
 
@@ -191,7 +192,8 @@ def may_follow_more(rows: Reader, viewer: int) -> bool:
 
 # --- users as the API shows them -----------------------------------------------------------------------
 def user_view(rows: Reader, user: int, viewer: int, avatar_url: AvatarUrl) -> UserView:
-    """One user. Raises Refused `not_found` if the user is absent, not active or hidden from the viewer."""
+    """Return one user. Raises Refused `not_found` if the user is absent, not active or hidden from the
+    viewer."""
     views = user_views(rows, [user], viewer, avatar_url, lists=False)
     if not views:
         raise user_not_found(user)
@@ -289,7 +291,7 @@ def _view(
 
 
 def short_users(rows: Reader, users: Iterable[int], avatar_url: AvatarUrl) -> dict[int, ShortUser]:
-    """The active ones among the users, by id. The caller checks blocks."""
+    """Return the active ones among the users, by id. The caller checks blocks."""
     accounts = USERS.get_many(rows, [UserKey(user) for user in users])
     return {
         key.user: ShortUser(
@@ -314,6 +316,6 @@ def is_suspended(rows: Reader, user: int) -> bool:
 
 
 def usernames(rows: Reader, users: set[int]) -> dict[int, str]:
-    """The names of these accounts, without deleted ones."""
+    """Return the names of these accounts, without deleted ones."""
     accounts = USERS.get_many(rows, [UserKey(user) for user in sorted(users)])
     return {key.user: account.username for key, account in accounts.items() if account.username}

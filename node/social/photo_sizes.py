@@ -20,7 +20,7 @@ LOGO_NAMES: Final = ("logo.png", "icon-192.png", "icon-512.png", "maskable-512.p
 
 
 def exact_size(size: str, width: int, height: int) -> str:
-    """The size that stands for `size`, which a photo of `width` × `height` pixels may not fill."""
+    """Return the size that stands for `size`, which a photo of `width` × `height` pixels may not fill."""
     longest = max(width, height)
     if size == THUMBNAIL or EDGES[size] <= longest:
         return size
@@ -28,12 +28,12 @@ def exact_size(size: str, width: int, height: int) -> str:
 
 
 def has_size(size: str, width: int, height: int) -> bool:
-    """Whether a photo has more pixels than the next smaller size."""
+    """Return whether a photo has more pixels than the next smaller size."""
     return exact_size(size, width, height) == size
 
 
 def files_of(variants: Iterable[VariantPair], derived: Iterable[DerivedBlob]) -> dict[str, bytes]:
-    """The existing files of a photo, by name."""
+    """Return the existing files of a photo, by name."""
     files = {file.name: file.blob for file in derived}
     for size, pair in zip(VARIANTS, variants, strict=False):
         files[f"{size}.webp"], files[f"{size}.jpeg"] = pair.webp, pair.jpeg
@@ -41,8 +41,8 @@ def files_of(variants: Iterable[VariantPair], derived: Iterable[DerivedBlob]) ->
 
 
 def next_best(size: str, form: str, files: Mapping[str, bytes]) -> str:
-    """The name of the file that is shown while `size` in this format does not exist: of the largest size up
-    to it, in the same format if possible. All browsers that know AVIF know WebP too."""
+    """Return the name of the file that is shown while `size` in this format does not exist: of the largest
+    size up to it, in the same format if possible. All browsers that know AVIF know WebP too."""
     sizes = (
         [size]
         if size == THUMBNAIL

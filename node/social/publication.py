@@ -76,7 +76,8 @@ _COUNTED: Final = {FOLLOWERS: "for_followers", CLOSE: "for_close_friends", ME: "
 
 
 def status_of(states: Iterable[str]) -> str:
-    """The status of a post with media in these states: failed if any is, complete when all are ready."""
+    """Return the status of a post with media in these states: failed if any is, complete when all are
+    ready."""
     present = set(states)
     for state, status in STATUS.items():
         if state in present:
@@ -210,7 +211,7 @@ def update_ready(
 
 
 def _with_media(post: Post, entries: tuple[PostMedia, ...], album: Album) -> Post:
-    """The post with these media, whose present rows are in `album`."""
+    """Return the post with these media, whose present rows are in `album`."""
     more = post.more or NO_POST_MORE
     media = tuple(_shown_of(album[entry.media][1], more.shows) for entry in entries)
     more = replace(more, media=media if any(shown != _NOTHING for shown in media) else ())
@@ -218,7 +219,7 @@ def _with_media(post: Post, entries: tuple[PostMedia, ...], album: Album) -> Pos
 
 
 def _shown_of(medium: Media, shows: tuple[str, ...]) -> ShownMore:
-    """What the post shows of a medium: only the facts that its author chose."""
+    """Return what the post shows of a medium: only the facts that its author chose."""
     shown = media_rows.shown_more(medium)
     facts = medium.more.facts if medium.more and shows else None
     if facts is None:

@@ -45,7 +45,7 @@ def section(name: str, *tables: Table[Any, Any], own: bool = False) -> Callable[
 
 
 def link(post: int) -> str:
-    """The address of a post, on the site that made the archive."""
+    """Return the address of a post, on the site that made the archive."""
     return f"/p/{post}"
 
 

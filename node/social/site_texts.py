@@ -145,7 +145,7 @@ def forget_acceptances(apply: Apply, user: int) -> None:
 
 # --- reads -----------------------------------------------------------------------------------------------
 def versions(rows: Reader, partition: int) -> list[tuple[int, SiteText]]:
-    """All versions of all texts, newest first."""
+    """Return all versions of all texts, newest first."""
     return [(key.number, row) for key, row in SITE_TEXTS.scan(rows, partition)]
 
 

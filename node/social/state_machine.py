@@ -60,5 +60,5 @@ class SocialMachine:
 
 
 def encode(command: msgspec.Struct) -> bytes:
-    """The bytes of a command, message or piece of work."""
+    """Return the bytes of a command, message or piece of work."""
     return _encode(command)

@@ -130,7 +130,7 @@ class DropFiles(msgspec.Struct, array_like=True, frozen=True, tag=781):
 
 # --- what posts call -----------------------------------------------------------------------------------
 def with_story(post: Post, **changes: Any) -> Post:
-    """The post with these fields of `StoryMore` changed."""
+    """Return the post with these fields of `StoryMore` changed."""
     assert post.more is not None
     story = replace(post.more.story or StoryMore(), **changes)
     return replace(post, more=replace(post.more, story=story))
@@ -210,7 +210,7 @@ def forget_viewers(apply: Apply, story_id: int, author: int) -> None:
 
 
 def with_stories(highlight: Highlight, stories: tuple[int, ...]) -> Highlight | None:
-    """The highlight with these stories; None if it has none."""
+    """Return the highlight with these stories; None if it has none."""
     if not stories:
         return None
     cover = highlight.cover if highlight.cover in stories else stories[0]

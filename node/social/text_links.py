@@ -71,7 +71,7 @@ class Address(msgspec.Struct, frozen=True):
 
 
 def find_links(text: str) -> Iterator[Mention | Address]:
-    """The mentions and addresses in the order of the text."""
+    """Yield the mentions and addresses in the order of the text."""
     position, last_end = 0, -1
     while match := _TOKEN.search(text, position):
         position = match.end()
@@ -100,7 +100,7 @@ def _may_begin(text: str, start: int, last_end: int, *, is_address: bool) -> boo
 
 
 def _address(start: int, run: str) -> Address | None:
-    """The address at the beginning of `run`, which may have text after it; None if there is none."""
+    """Return the address at the beginning of `run`, which may have text after it; None if there is none."""
     if len(run) > ADDRESS_MAX or not (parts := _PARTS.fullmatch(run)):
         return None
     scheme, authority, rest = parts.groups()
@@ -125,7 +125,7 @@ def _address(start: int, run: str) -> Address | None:
 
 
 def _without_punctuation(typed: str) -> str:
-    """The address without the punctuation of its sentence: a full stop, or a bracket opened before the
+    """Return the address without the punctuation of its sentence: a full stop, or a bracket opened before the
     address."""
     while typed:
         last = typed[-1]
@@ -137,7 +137,7 @@ def _without_punctuation(typed: str) -> str:
 
 
 def _ascii_host(host: str) -> str | None:
-    """The host as it is looked up (UTS 46); None if it is invalid."""
+    """Return the host as it is looked up (UTS 46); None if it is invalid."""
     if not host.isascii():
         try:
             labels = idna.uts46_remap(host, std3_rules=False, transitional=False).split(".")

@@ -30,7 +30,7 @@ IMPORT_MARK_BYTES: Final = 16
 
 
 def folded(username: str) -> str:
-    """The form in which a name is unique: lower case. Names contain only ASCII letters."""
+    """Return the form in which a name is unique: lower case. Names contain only ASCII letters."""
     return username.lower()
 
 
@@ -85,7 +85,7 @@ UNIX_EPOCH_MS: Final = 719_162 * DAY_MS  # 1970-01-01, counted from 0001-01-01
 
 
 def date_ms(date: str) -> int:
-    """The beginning of the date, in the order of grids. Raises Refused `invalid_field`."""
+    """Return the beginning of the date, in the order of grids. Raises Refused `invalid_field`."""
     match = _DATE.fullmatch(date)
     if match:
         year, month, day = int(match[1]), int(match[2] or 1), int(match[3] or 1)
@@ -100,5 +100,5 @@ def date_ms(date: str) -> int:
 
 
 def id_ms(identifier: int) -> int:
-    """The time at which an id was minted, in the order of grids."""
+    """Return the time at which an id was minted, in the order of grids."""
     return time_of(identifier) + UNIX_EPOCH_MS

@@ -50,7 +50,7 @@ def is_closed(user: User) -> bool:
 
 
 def listed(rows: Reader, accounts: Mapping[int, User], viewer: int) -> set[int]:
-    """The active ones of these accounts that lists show to the viewer. The caller checks blocks."""
+    """Return the active ones of these accounts that lists show to the viewer. The caller checks blocks."""
     active = {user for user, account in accounts.items() if account.state == "active"}
     limited = {user for user in active if user != viewer and is_limited(accounts[user])}
     if not limited:
@@ -95,8 +95,8 @@ def require_access(rows: Reader, owner: int, viewer: int) -> None:
 
 
 def muted(rows: Reader, viewer: int, users: Iterable[int]) -> set[int]:
-    """Those of the users whom the viewer muted. Feeds, notifications and everything that suggests something
-    leave them out."""
+    """Return those of the users whom the viewer muted. Feeds, notifications and everything that suggests
+    something leave them out."""
     if viewer in (NOBODY, GUESTS):
         return set()
     return {key.other for key in MUTES.get_many(rows, [MuteKey(viewer, user) for user in users])}
@@ -129,7 +129,7 @@ def find_post(rows: Reader, post_id: int, viewer: int) -> Post | None:
 
 # --- stories -------------------------------------------------------------------------------------------
 def story_of(post: Post) -> StoryMore | None:
-    """What makes the post a story; None if it is none."""
+    """Return what makes the post a story; None if it is none."""
     return post.more.story if post.more else None
 
 
@@ -149,8 +149,8 @@ def shows_story(rows: Reader, post: Post, viewer: int, now_ms: int) -> bool:
 def published_stories(
     rows: Reader, author: int, story_ids: Iterable[int], viewer: int, now_ms: int
 ) -> Iterator[tuple[int, Post]]:
-    """Those of an author's stories that are published and that `shows_story` accepts. Reads the viewer's
-    rights only once."""
+    """Yield those of an author's stories that are published and that `shows_story` accepts. Reads the
+    viewer's rights only once."""
     if not account_access(rows, author, viewer).posts:
         return
     addressed = audiences(rows, author, viewer)
@@ -171,8 +171,8 @@ def _is_open_story(post: Post, viewer: int, now_ms: int) -> bool:
 
 # --- audiences -----------------------------------------------------------------------------------------
 def audiences(rows: Reader, author: int, viewer: int) -> tuple[str, ...]:
-    """The audiences to which the viewer belongs, who may see the posts of the account. Somebody with a guest
-    link counts as a follower."""
+    """Return the audiences to which the viewer belongs, who may see the posts of the account. Somebody with a
+    guest link counts as a follower."""
     if viewer == author:
         return AUDIENCES
     if viewer == GUESTS:

@@ -142,5 +142,5 @@ def end_key_webhooks(apply: Apply, work: EndKeyWebhooks) -> EndKeyWebhooks | Non
 
 
 def webhooks_of(rows: Reader, owner: int) -> list[tuple[int, Webhook]]:
-    """The oldest first."""
+    """Return the oldest first."""
     return [(key.hook, row) for key, row in WEBHOOKS.scan(rows, partition_of(owner), owner)]
