@@ -337,7 +337,7 @@ class Raft:
                 self._send(sender, VoteResponse(self.group, self.term, False))
 
     def _is_response_of_stranger(self, sender: bytes, message: Message) -> bool:
-        """Return a response of a node that is no longer a member must not depose a leader. Requests are
+        """A response of a node that is no longer a member must not depose a leader. Requests are
         different: a candidate or a new leader may be a member by entries that this replica lacks."""
         if not self.is_leader or sender in self.progress:
             return False
