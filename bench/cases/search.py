@@ -24,7 +24,7 @@ from bench.results import Row, at_most
 from node.app import open_node
 from node.features.discovery import index as discovery_index
 from node.features.discovery.index import DiscoveryIndex
-from node.features.discovery.search_api import MIXED, find
+from node.features.discovery.search_views import MIXED, find
 from node.features.posts.commands import Created, CreatePost
 from node.runtime.node import Node
 from node.runtime.settings import load

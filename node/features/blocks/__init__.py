@@ -1,0 +1,1 @@
+"""Blocks, which also end follows and conversations."""

@@ -1,4 +1,4 @@
-"""Installs the feature."""
+"""Installs the routes of blocks."""
 
 from node.features.blocks import api
 from node.features.installation import ReadApp

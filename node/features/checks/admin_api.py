@@ -5,10 +5,10 @@ from typing import Annotated, Final, Literal
 import msgspec
 from msgspec import Meta
 
-from cluster.partition.commands import Refused
+from node.features.checks import actions
 from node.features.checks import forbidden_word_commands as forbidden_words
 from node.features.checks import hash_list_commands as hash_lists
-from node.features.checks.forbidden_word_commands import NewWord, PutForbiddenWords, RemoveForbiddenWords
+from node.features.checks.forbidden_word_commands import NewWord
 from node.features.checks.hash_files import Problem as LineProblem
 from node.features.checks.hash_list_commands import HashListInfo
 from node.features.checks.picture_lists import FILE_BYTES_MAX
@@ -17,10 +17,8 @@ from node.http.admin_routes import AdminRoutes
 from node.http.bodies import stream
 from node.http.problems import Body
 from node.http.request import Request, Response, empty, render
-from node.runtime.caller import AuditNote
+from node.runtime.caller import Caller
 from node.runtime.node import Node
-from node.social.feature_levels import Level
-from node.social.keys import SITE_PARTITION
 from node.social.people import rfc3339
 from storage.rows import Reader
 
@@ -97,13 +95,12 @@ def list_hashes(node: Node) -> Response:
     upload="application/octet-stream", query=HashListQuery, answers={200: ImportedList},
     problems=("invalid_field", "conflict", "too_large", "unsupported_media"),
 )  # fmt: skip
-async def import_hashes(node: Node, request: Request, viewer: int, query: HashListQuery) -> Response:
-    lists = node.get(SiteChecks).lists
+async def import_hashes(caller: Caller, request: Request, query: HashListQuery) -> Response:
     body = stream(request, FILE_BYTES_MAX)
-    made = await lists.add(body, query.name, query.category, query.type, viewer)
-    request.note = AuditNote(query.name, str(made.list or "nothing usable"))
-    view = next((_view(*one) for one in lists.all() if one[0] == made.list), None)
-    read = made.read
+    imported = await actions.import_hashes(caller, body, query.name, query.category, query.type)
+    info = dict(caller.node.get(SiteChecks).lists.all()).get(imported.list)
+    view = None if info is None else _view(imported.list, info)
+    read = imported.read
     return render(ImportedList(view, read.problems, read.wrong, read.withdrawn))
 
 
@@ -111,8 +108,8 @@ async def import_hashes(node: Node, request: Request, viewer: int, query: HashLi
     "POST", f"{HASHES}/<id:list_id>/remove", "Remove a list of hashes", answers={204: None},
     problems=("not_found", "conflict"),
 )  # fmt: skip
-async def remove_hashes(node: Node, list_id: int) -> Response:
-    await node.get(SiteChecks).lists.remove(list_id)
+async def remove_hashes(caller: Caller, list_id: int) -> Response:
+    await actions.remove_hashes(caller, list_id)
     return empty()
 
 
@@ -135,12 +132,9 @@ def list_words(node: Node, rows: Reader) -> Response:
     "POST", WORDS, "Add forbidden words, or change them", body=GivenWords, answers={204: None},
     problems=("invalid_field", "conflict"),
 )  # fmt: skip
-async def put_words(node: Node, request: Request, viewer: int, body: GivenWords) -> Response:
-    _check_level(node)
-    words = tuple(NewWord(one.entry.strip(), one.action == "reject", one.message) for one in body.words)
-    await node.database.do(SITE_PARTITION, PutForbiddenWords(viewer, words))
-    await node.database.visible(SITE_PARTITION)
-    request.note = AuditNote(f"{len(words)} words")
+async def put_words(caller: Caller, body: GivenWords) -> Response:
+    words = tuple(NewWord(word.entry.strip(), word.action == "reject", word.message) for word in body.words)
+    await actions.put_words(caller, words)
     return empty()
 
 
@@ -148,16 +142,5 @@ async def put_words(node: Node, request: Request, viewer: int, body: GivenWords)
     "POST", f"{WORDS}/remove", "Remove forbidden words", body=GivenEntries, answers={200: Removed},
     problems=("invalid_field", "conflict"),
 )  # fmt: skip
-async def remove_words(node: Node, request: Request, body: GivenEntries) -> Response:
-    _check_level(node)
-    command = RemoveForbiddenWords(body.entries)
-    done = await node.database.do(SITE_PARTITION, command, int, grows=False)
-    await node.database.visible(SITE_PARTITION)
-    request.note = AuditNote(f"{done.result} words")
-    return render(Removed(done.result))
-
-
-def _check_level(node: Node) -> None:
-    """Raises Refused conflict."""
-    if node.engine.level < Level.MODERATION:
-        raise Refused("conflict", "all nodes of the cluster must be upgraded first")
+async def remove_words(caller: Caller, body: GivenEntries) -> Response:
+    return render(Removed(await actions.remove_words(caller, body.entries)))

@@ -1,4 +1,4 @@
-"""Installs the feature."""
+"""Installs the checks of texts and pictures, their tasks, and the admins' routes for their lists."""
 
 from node.blobs.worker_files import PhotoFiles
 from node.features.checks import admin_api

@@ -17,7 +17,6 @@ from typing import Final, NamedTuple
 import msgspec
 import trio
 
-from cluster.partition.commands import Refused
 from cluster.replication.waiters import Postponed
 from node.blobs.worker_files import remove_folder
 from node.features.checks import hash_list_commands as hash_lists
@@ -34,7 +33,6 @@ from node.images.matches import ListResult
 from node.images.worker_pool import Pool, PoolFull, PoolSettings, WorkerDied, WorkerHindered
 from node.runtime.database import Database
 from node.runtime.logs import get_logger
-from node.social.feature_levels import Level
 from node.social.findings import PictureChecks
 from node.social.keys import SITE_PARTITION
 
@@ -110,8 +108,6 @@ class PictureLists:
 
     def result(self, lists: tuple[int, ...], found: ListResult) -> PictureChecks | None:
         """What the state machine must know about a photo that was compared with these lists, if anything."""
-        if self._database.level < Level.MODERATION:
-            return None
         self._unchecked += bool(found.failures or self._waiting)
         match = found.match
         if match is None:
@@ -236,8 +232,6 @@ class PictureLists:
     async def _do(
         self, command: msgspec.Struct, result: type[msgspec.Struct] | None = None, *, grows: bool = True
     ) -> hash_lists.MadeList:
-        if self._database.level < Level.MODERATION:
-            raise Refused("conflict", "all nodes of the cluster must be upgraded first")
         done = await self._database.do(SITE_PARTITION, command, result, grows=grows)
         found: hash_lists.MadeList = done.result
         return found

@@ -1,18 +1,10 @@
-"""Pages around Explore: its suggestions, trends, the order of the feed, and why a post is at its place."""
+"""Pages around Explore: trends, the order of the feed, and why a post is at its place."""
 
-from typing import Any, Final
+from typing import Final
 
 from cluster.clock import now_ms
-from node.features.discovery.explore_api import (
-    EXPLORE_LIMIT,
-    FoundPerson,
-    explain,
-    find_posts,
-    save_order,
-    view_hashtags,
-    view_people,
-    view_posts,
-)
+from node.features.discovery import actions
+from node.features.discovery.explore_views import explain, view_hashtags, view_posts
 from node.features.discovery.explorer import Explorer
 from node.features.discovery.feed_orders import RANKED
 from node.features.discovery.popularity import PERIODS
@@ -22,8 +14,8 @@ from node.http.pagination import PAGE_LIMIT
 from node.http.request import Request, Response
 from node.http.request_checks import WEB
 from node.http.routes import Routes
+from node.runtime.caller import Caller
 from node.runtime.node import Node
-from node.runtime.problems import Problem
 from node.web.shell import Web
 from storage.rows import Reader
 
@@ -31,23 +23,6 @@ HOUR_S: Final = 3600
 TRENDS: Final = 3 * PAGE_LIMIT  # photos on the page
 
 routes = Routes(WEB)
-
-
-async def suggestions(node: Node, request: Request) -> dict[str, Any]:
-    """The values of `explore_part.html`: people on the first page, and photos."""
-    viewer, cursor = request.viewer, request.query.get("cursor")
-    try:
-        found, following = await find_posts(node, viewer, cursor, EXPLORE_LIMIT)
-    except Problem:  # the link is old or another user's
-        cursor = None
-        found, following = await find_posts(node, viewer, cursor, EXPLORE_LIMIT)
-    people: list[FoundPerson] = []
-    if cursor is None:
-        suggested = await node.get(Explorer).people(viewer)
-        node.get(Explorer).note_shown(viewer, [one.user for one in suggested])
-        with node.database.read() as rows:
-            people = view_people(node, rows, viewer, suggested)
-    return {"found_photos": found, "found_cursor": following, "found_people": people}
 
 
 @routes.add("GET", "/explore/trends", "Photos and hashtags that many people like", sign_in="optional")
@@ -79,7 +54,7 @@ def why_page(node: Node, web: Web, request: Request, rows: Reader, viewer: int, 
 
 
 @routes.add("POST", "/preferences/feed-order", "Choose the order of the feed")
-async def choose_order(node: Node, web: Web, request: Request, viewer: int) -> Response:
+async def choose_order(caller: Caller, web: Web, request: Request) -> Response:
     fields = await web.session_form(request, "/", "home")
-    await save_order(node, request, viewer, fields.get("order") == RANKED)
+    await actions.choose_feed_order(caller, is_ranked=fields.get("order") == RANKED)
     return web.redirect("/")

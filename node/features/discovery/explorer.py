@@ -22,7 +22,6 @@ from node.features.discovery.reader_commands import NoteShown
 from node.features.discovery.trend_watch import TrendWatch
 from node.runtime.database import Database
 from node.runtime.logs import get_logger
-from node.social.feature_levels import Level
 from node.social.people import NOBODY
 from storage.ids import partition_of
 from storage.rows import Reader
@@ -36,14 +35,10 @@ log = get_logger("discovery")
 
 
 class Explorer:
-    def __init__(
-        self, index: DiscoveryIndex, database: Database, trends: TrendWatch, level: Callable[[], int]
-    ) -> None:
-        """`level`: the cluster's feature level."""
+    def __init__(self, index: DiscoveryIndex, database: Database, trends: TrendWatch) -> None:
         self.trends = trends
         self._index = index
         self._database = database
-        self._level = level
         self._shown: dict[int, dict[int, None]] = {}  # by reader: posts and people
         self._has_shown = trio.Event()
 
@@ -110,8 +105,6 @@ class Explorer:
             self._has_shown = trio.Event()
             await trio.sleep(STORE_INTERVAL_S)
             waiting, self._shown = self._shown, {}
-            if self._level() < Level.CONVERSATIONS:
-                continue
             for viewer, shown in waiting.items():
                 marks = reading.marks(shown)[: reading.NOTED_MAX * reading.MARK_BYTES]
                 try:

@@ -1,4 +1,4 @@
-"""Installs the feature."""
+"""Installs the discovery index and the explorer, with their tasks, routes and pages."""
 
 from functools import partial
 
@@ -16,10 +16,8 @@ from node.features.installation import App
 def install(app: App) -> None:
     node, engine = app.node, app.node.engine
     folder = node.directory.cache / "discovery"
-    index = DiscoveryIndex(
-        folder, ShardSource(app.shards), node.partitions, INDEX_PARTS, lambda: engine.level
-    )
-    explorer = Explorer(index, node.database, TrendWatch(index, node.database), lambda: engine.level)
+    index = DiscoveryIndex(folder, ShardSource(app.shards), node.partitions, INDEX_PARTS)
+    explorer = Explorer(index, node.database, TrendWatch(index, node.database))
     app.add(index, explorer)
     node.get(Feeds).with_tags(partial(tag_places, index))
     engine.on_changes(index.changed)

@@ -12,6 +12,9 @@ A database that is damaged, has an older format or lies behind the streams is re
 one next to the present one, which answers until the new one is complete.
 
 Deleted words are scrubbed from the files. That rewrites all words, so a large index is scrubbed less often.
+
+The index is a file under `cache/discovery`, and never part of a backup. It only finds ids: who may see them
+is decided from the rows. To add tables, write a part (`index_part.py`) and list it in `index_parts.py`.
 """
 
 import sqlite3
@@ -108,19 +111,11 @@ class DiscoveryStatistics(msgspec.Struct, frozen=True):
 class DiscoveryIndex:
     """`changed` and `installed` receive the engine's events; `run` runs in the node's nursery."""
 
-    def __init__(
-        self,
-        folder: Path,
-        source: Source,
-        partitions: int,
-        features: Sequence[Feature],
-        level: Callable[[], int],
-    ) -> None:
+    def __init__(self, folder: Path, source: Source, partitions: int, features: Sequence[Feature]) -> None:
         self._folder = folder
         self._source = source
         self._partitions = range(partitions)
         self._features = features
-        self._level = level
         self._changed: dict[int, float] = {}  # partitions, and since when they have new changes
         self._installed: set[int] = set()  # partitions whose rows a snapshot has replaced
         self._woken = threading.Event()
@@ -276,7 +271,7 @@ class DiscoveryIndex:
 
     def _is_outdated(self, index: IndexFile) -> bool:
         try:
-            return index.lacks_changes(self._level()) or index.is_worn()
+            return index.is_worn()
         except sqlite3.DatabaseError as error:
             if not is_lost(error):
                 raise
@@ -351,7 +346,7 @@ class DiscoveryIndex:
     def _make(self, number: int) -> IndexFile:
         """Open a file, or create it. Raises Unusable, sqlite3.DatabaseError."""
         heads = self._source.heads(self._partitions)
-        index = IndexFile(self._path(number), number, self._features, level=self._level())
+        index = IndexFile(self._path(number), number, self._features)
         try:
             index.check(heads)
             index.add_partitions(heads)

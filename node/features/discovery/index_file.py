@@ -22,7 +22,6 @@ from cluster.partition.keys import Head
 from node.features.discovery.index_part import Batch, Feature
 from node.social import changes
 from node.social.changes import Change
-from node.social.feature_levels import Level
 from node.social.records import COMMENT_POSTS, NAMES, POSTS
 from node.social.visibility import story_of
 from storage.keys import after
@@ -78,11 +77,9 @@ STAGES: Final = (
 class IndexFile:
     """Opens or creates the database. One thread uses it. Raises Unusable, sqlite3.Error."""
 
-    def __init__(self, path: Path, number: int, features: Sequence[Feature], *, level: int) -> None:
-        """`level`: the cluster's feature level. Below `Level.CONVERSATIONS`, streams lack most changes."""
+    def __init__(self, path: Path, number: int, features: Sequence[Feature]) -> None:
         self.path = path
         self.number = number
-        self._has_all_changes = level >= Level.CONVERSATIONS
         self._features = features
         self._records = 0
         self._merging: list[tuple[str, int]] = []  # the steps that are left of a scrub: table and pages
@@ -90,7 +87,7 @@ class IndexFile:
             path, isolation_level=None, check_same_thread=False, timeout=BUSY_TIMEOUT_S
         )
         try:
-            self._prepare(_description(features, self._has_all_changes))
+            self._prepare(_description(features))
         except BaseException:
             self.tables.close()
             raise
@@ -145,11 +142,6 @@ class IndexFile:
     @property
     def is_built(self) -> bool:
         return not self._unbuilt
-
-    def lacks_changes(self, level: int) -> bool:
-        """Return whether the database was begun before the streams had all changes, and they have them
-        now."""
-        return level >= Level.CONVERSATIONS and not self._has_all_changes
 
     def is_worn(self) -> bool:
         """Return whether the database must be replaced instead of being scrubbed again. So must one that was
@@ -262,8 +254,8 @@ class _Transaction:
             self._tables.execute("ROLLBACK")
 
 
-def _description(features: Sequence[Feature], has_all_changes: bool) -> str:
-    formats = {"index": FORMAT, "all_changes": int(has_all_changes)}
+def _description(features: Sequence[Feature]) -> str:
+    formats = {"index": FORMAT, "all_changes": 1}  # files without all changes are built again
     formats |= {feature.name: feature.format for feature in features}
     return msgspec.json.encode(formats).decode()
 

@@ -1,44 +1,25 @@
-"""Search for people, posts, hashtags, places and comments.
+"""Search for people, posts, hashtags, places and comments."""
 
-The index finds ids (`search.py`). Who may see them is decided here, from the present rows.
-"""
-
-from collections.abc import Callable, Iterable, Mapping, Sequence
-from functools import partial
-from typing import Annotated, Any, Final, TypeVar
+from collections.abc import Mapping
+from typing import Annotated, Any, Final
 
 import msgspec
 from msgspec import Meta
 
-from cluster.clock import now_ms
-from node.features.discovery.index import DiscoveryIndex, NotReady
-from node.features.discovery.search import Kind, Match, Rank, search
-from node.features.discovery.text import QUERY_MAX, has_all, terms, words
-from node.features.feeds import tag_rule_commands as tag_rules
-from node.features.feeds.reader import Feeds
-from node.features.follows import following_index
-from node.features.posts import reads as post_pages
-from node.features.posts.reads import CommentView, comment_view
-from node.features.posts.views import PostView, covered
+from node.features.discovery.search import Kind, Rank
+from node.features.discovery.search_views import MIXED, PAGE, PlaceView, TagView, find, list_name
+from node.features.discovery.text import QUERY_MAX
+from node.features.posts.reads import CommentView
+from node.features.posts.views import PostView
 from node.http.pagination import ListCursors, PageQuery
 from node.http.problems import Body
 from node.http.request import Response, render
 from node.http.routes import Routes
 from node.runtime.node import Node
-from node.runtime.problems import Problem
-from node.social import people, visibility
-from node.social.hashtags import hashtags
-from node.social.keys import CommentKey, CommentPostKey
-from node.social.people import NOBODY, UserView
-from node.social.records import COMMENT_POSTS, COMMENTS, Comment
-from storage.rows import Reader
+from node.social.people import UserView
 
-# How many results of each kind a search without `kind` shows, in the order of the page.
-MIXED: Final[dict[Kind, int]] = {"people": 6, "tags": 8, "places": 4, "posts": 24, "comments": 4}
 SUGGESTED: Final[dict[Kind, int]] = {"people": 5, "tags": 5, "places": 3}
-PAGE: Final = 24  # results of one kind
 
-T = TypeVar("T")
 routes = Routes("search")
 
 SearchText = Annotated[str, Meta(max_length=QUERY_MAX)]
@@ -51,17 +32,6 @@ class SearchQuery(PageQuery, frozen=True):
 
 class SuggestionQuery(Body, frozen=True):
     q: SearchText = ""  # what has been typed so far
-
-
-class TagView(msgspec.Struct, frozen=True):
-    name: str  # without the sign
-    post_count: int  # posts that everybody may see
-    sensitive: bool  # clients cover its photos until the reader uncovers them
-
-
-class PlaceView(msgspec.Struct, frozen=True):
-    name: str
-    post_count: int  # posts that everybody may see
 
 
 class SearchResults(msgspec.Struct, frozen=True):
@@ -79,17 +49,6 @@ class Suggestions(msgspec.Struct, frozen=True):
     people: tuple[UserView, ...]
     tags: tuple[TagView, ...]
     places: tuple[PlaceView, ...]
-
-
-class Found(msgspec.Struct):
-    """The visible results of each kind; posts as JSON."""
-
-    people: list[UserView] = []
-    tags: list[TagView] = []
-    places: list[PlaceView] = []
-    posts: list[bytes] = []
-    comments: list[CommentView] = []
-    after: Rank | None = None  # of the last result, if there are more of a single kind
 
 
 @routes.add(
@@ -114,183 +73,3 @@ async def search_all(node: Node, viewer: int, query: SearchQuery) -> Response:
 async def suggest(node: Node, viewer: int, query: SuggestionQuery) -> Response:
     found = await find(node, viewer, query.q, SUGGESTED, suggests=True)
     return render(Suggestions(tuple(found.people), tuple(found.tags), tuple(found.places)))
-
-
-def list_name(kind: Kind | None, text: str) -> str:
-    """The name of the list for cursors: each search is a list of its own."""
-    return f"search/{kind}/{text}"
-
-
-# --- finding -------------------------------------------------------------------------------------------
-async def find(
-    node: Node,
-    viewer: int,
-    text: str,
-    limits: Mapping[Kind, int],
-    after: Rank | None = None,
-    *,
-    suggests: bool = False,
-) -> Found:
-    """The results that the viewer may see, up to the limit of each kind. `suggests`: hashtags with a rule are
-    only there if the text is exactly their name. Raises Problem unavailable."""
-    with node.database.read() as rows:
-        follows = {viewer, *following_index.read(rows, viewer)} if viewer != NOBODY else set()
-    query = partial(search, kinds=tuple(limits), text=text, follows=follows)
-    try:
-        matches = await node.get(DiscoveryIndex).read(query)
-    except NotReady as error:
-        raise Problem("unavailable", str(error)) from None
-    with node.database.read() as rows:
-        return _Visible(node, rows, viewer, text, suggests).results(matches, limits, after)
-
-
-class _Visible:
-    """Selects what the viewer may see, and renders it."""
-
-    def __init__(self, node: Node, rows: Reader, viewer: int, text: str, suggests: bool) -> None:
-        self._node = node
-        self._rows = rows
-        self._viewer = viewer
-        # Anybody who knows a username can look it up, even that of a private account.
-        self._named = node.find_user(rows, text.strip().removeprefix("@")) or 0
-        self._rules = tag_rules.all_rules(rows)
-        self._unsuggested = self._rules.keys() - {tag_rules.tag_named(text)} if suggests else set()
-        wanted = terms(text)
-        self._all_banned = {tag for tag, rule in self._rules.items() if rule == tag_rules.BANNED}
-        self._banned = {
-            tag for tag in self._all_banned if any(has_all(" ".join(words(tag)), (term,)) for term in wanted)
-        }
-
-    def results(
-        self, matches: Mapping[Kind, list[Match]], limits: Mapping[Kind, int], after: Rank | None
-    ) -> Found:
-        found = Found()
-        views: dict[Kind, Callable[[Sequence[Match]], Mapping[int, Any]]] = {
-            "people": self._people,
-            "tags": self._tags,
-            "places": self._places,
-            "posts": self._posts,
-            "comments": self._comments,
-        }
-        for kind, limit in limits.items():
-            candidates = matches[kind]
-            if kind == "people" and self._named:  # on the first page, and on no other one
-                first = [Match(Rank(-1, 0, 0, 0, -self._named))] if after is None else []
-                candidates = [*first, *(one for one in candidates if one.id != self._named)]
-            shown, last = take(candidates, after, limit, views[kind])
-            setattr(found, kind, shown)
-            if len(limits) == 1:
-                found.after = last
-        return found
-
-    def _people(self, matches: Sequence[Match]) -> Mapping[int, UserView]:
-        found, avatar_url = [one.id for one in matches], self._node.avatar_url
-        views = people.user_views(self._rows, found, self._viewer, avatar_url)
-        if self._named in found and self._named not in {int(view.id) for view in views}:
-            views += people.user_views(self._rows, [self._named], self._viewer, avatar_url, lists=False)
-        muted = visibility.muted(self._rows, self._viewer, [int(view.id) for view in views])
-        always = (self._named, self._viewer)
-        return {
-            user: view
-            for view in views
-            if (user := int(view.id)) in always
-            or (user not in muted and (not view.private or view.followed_by_me))
-        }
-
-    def _tags(self, matches: Sequence[Match]) -> Mapping[int, TagView]:
-        rules = self._rules
-        return {
-            one.id: TagView(one.name, one.posts, rules.get(one.name) == tag_rules.SENSITIVE)
-            for one in matches
-            if rules.get(one.name) != tag_rules.BANNED and one.name not in self._unsuggested
-        }
-
-    def _places(self, matches: Sequence[Match]) -> Mapping[int, PlaceView]:
-        """Places as the author of the newest post wrote them that the viewer may see."""
-        found = {}
-        for one in matches:
-            for example in one.examples:
-                post = visibility.find_post(self._rows, example, self._viewer)
-                if post and not visibility.muted(self._rows, self._viewer, [post.author]):
-                    found[one.id] = PlaceView(post.location, one.posts)
-                    break
-        return found
-
-    def _posts(self, matches: Sequence[Match]) -> Mapping[int, bytes]:
-        """Without posts that a banned hashtag of the search text would find."""
-        found = visible_posts(self._node, self._rows, self._viewer, [one.id for one in matches])
-        banned = {one.id: self._banned_for(one) for one in matches} if self._all_banned else {}
-        return {
-            post: raw
-            for post, raw in found.items()
-            if not banned.get(post) or banned[post].isdisjoint(_decode(raw).hashtags)
-        }
-
-    def _banned_for(self, match: Match) -> set[str]:
-        """The banned hashtags that may have led to this match; after a correction, it could be any."""
-        return self._all_banned if match.rank.is_corrected else self._banned
-
-    def _comments(self, matches: Sequence[Match]) -> Mapping[int, CommentView]:
-        rows, viewer = self._rows, self._viewer
-        found: list[tuple[int, int, Comment]] = []
-        for one in matches:
-            of = COMMENT_POSTS.get(rows, CommentPostKey(one.id))
-            comment = COMMENTS.get(rows, CommentKey(of.post, one.id)) if of else None
-            if not (of and comment and visibility.find_post(rows, of.post, viewer)):
-                continue
-            if (banned := self._banned_for(one)) and not banned.isdisjoint(hashtags(comment.text)):
-                continue
-            found.append((one.id, of.post, comment))
-        visible = post_pages.visible_users(rows, viewer, {comment.author for _, _, comment in found})
-        users = people.short_users(rows, visible, self._node.avatar_url)
-        return {
-            number: comment_view(number, post, comment, users[comment.author])
-            for number, post, comment in found
-            if comment.author in users
-        }
-
-
-class _Shown(msgspec.Struct, frozen=True):
-    """The fields of a `PostView` that are needed here."""
-
-    id: str
-    hashtags: tuple[str, ...]
-
-
-_decode: Final = msgspec.json.Decoder(_Shown).decode
-
-
-def visible_posts(node: Node, rows: Reader, viewer: int, posts: Iterable[int]) -> dict[int, bytes]:
-    """Those of the posts that the viewer may see, as JSON, without those of muted people. Pictures with a
-    sensitive hashtag are covered."""
-    rules = tag_rules.all_rules(rows).items()
-    sensitive = {tag for tag, rule in rules if rule == tag_rules.SENSITIVE}
-    found = {}
-    for raw in node.get(Feeds).visible(rows, viewer, list(posts), now_ms(), suggested=True):
-        post = _decode(raw)
-        found[int(post.id)] = raw if sensitive.isdisjoint(post.hashtags) else covered(raw)
-    return found
-
-
-def take(
-    matches: Sequence[Match],
-    after: Rank | None,
-    limit: int,
-    view: Callable[[Sequence[Match]], Mapping[int, T]],
-) -> tuple[list[T], Rank | None]:
-    """Up to `limit` visible results after a cursor, and the cursor for the next page. Hidden ones are
-    replaced by the next, so nobody can see how many there are."""
-    left = [one for one in matches if after is None or one.rank > after]
-    found: list[T] = []
-    last: Rank | None = None
-    for start in range(0, len(left), limit + 1):
-        batch = left[start : start + limit + 1]
-        visible = view(batch)
-        for one in batch:
-            if one.id not in visible:
-                continue
-            if len(found) == limit:
-                return found, last
-            found.append(visible[one.id])
-            last = one.rank
-    return found, None

@@ -2,27 +2,26 @@
 them."""
 
 from functools import partial
-from typing import Final, get_args
+from typing import Any, Final, get_args
 from urllib.parse import quote
 
 from cluster.partition.commands import Refused
+from node.features.discovery import actions, search_views, tag_posts, tag_views
 from node.features.discovery import followed_tag_commands as followed_tags
-from node.features.discovery import search_api as search
-from node.features.discovery import tag_posts
-from node.features.discovery import tags_api as tags
-from node.features.discovery.explore_pages import suggestions
+from node.features.discovery.explore_views import EXPLORE_LIMIT, FoundPerson, find_posts, view_people
+from node.features.discovery.explorer import Explorer
 from node.features.discovery.search import Kind, Rank
-from node.features.discovery.search_api import MIXED
+from node.features.discovery.search_views import MIXED, read_index
 from node.features.discovery.tag_posts import Order, Place
 from node.features.discovery.text import QUERY_MAX
 from node.features.feeds import tag_rule_commands as tag_rules
 from node.features.posts.views import decode_post
-from node.http.admin_routes import log_action
 from node.http.request import Request, Response
 from node.http.request_checks import WEB
 from node.http.routes import Routes
-from node.runtime.caller import is_moderator
+from node.runtime.caller import Caller, is_moderator
 from node.runtime.node import Node
+from node.runtime.problems import Problem
 from node.web.admin_shell import DONE, admin_page, error_text
 from node.web.lists import list_of
 from node.web.shell import Web
@@ -39,9 +38,9 @@ async def explore(node: Node, web: Web, request: Request, viewer: int) -> Respon
     if not text:
         return await start_page(node, web, request)
     kind = next((one for one in get_args(Kind) if one == request.query.get("kind")), None)
-    cursors, after = list_of(node, request, search.list_name(kind, text), Rank)
-    limits = {kind: search.PAGE} if kind else MIXED
-    found = await search.find(node, viewer, text, limits, after if kind else None)
+    cursors, after = list_of(node, request, search_views.list_name(kind, text), Rank)
+    limits = {kind: search_views.PAGE} if kind else MIXED
+    found = await search_views.find(node, viewer, text, limits, after if kind else None)
     return web.page(
         request, "explore.html", text=text, kind=kind, found=found, popular=(), followed=(),
         posts=list(map(decode_post, found.posts)), cursor=cursors.next(found.after), text_max=QUERY_MAX,
@@ -50,14 +49,14 @@ async def explore(node: Node, web: Web, request: Request, viewer: int) -> Respon
 
 async def start_page(node: Node, web: Web, request: Request) -> Response:
     """Explore without a search."""
-    popular = await tags.read_index(node, partial(tag_posts.popular_tags, most=2 * POPULAR_TAGS))
+    popular = await read_index(node, partial(tag_posts.popular_tags, most=2 * POPULAR_TAGS))
     with node.database.read() as rows:
         followed = followed_tags.read(rows, request.viewer) if request.signed else []
         followed = tag_rules.not_banned(rows, followed)
         others = [one for one in popular if one[0] not in followed]
-        shown = tags.shown_tags(others, tag_rules.all_rules(rows))[:POPULAR_TAGS]
+        shown = tag_views.shown_tags(others, tag_rules.all_rules(rows))[:POPULAR_TAGS]
     return web.page(
-        request, "explore.html", text="", kind=None, found=search.Found(), posts=[], cursor=None,
+        request, "explore.html", text="", kind=None, found=search_views.Found(), posts=[], cursor=None,
         popular=shown, text_max=QUERY_MAX, followed=followed, **await suggestions(node, request),
     )  # fmt: skip
 
@@ -65,11 +64,11 @@ async def start_page(node: Node, web: Web, request: Request) -> Response:
 # --- hashtags ------------------------------------------------------------------------------------------
 @routes.add("GET", "/tags/<name>", "The posts with a hashtag", sign_in="optional")
 async def tag_page(node: Node, web: Web, request: Request, viewer: int, name: str) -> Response:
-    tag = tags.require_tag(node, name)
+    tag = tag_views.require_tag(node, name)
     order: Order = "most_liked" if request.query.get("sort") == "most_liked" else "newest"
     cursors, after = list_of(node, request, f"tags/{order}/{tag}", Place)
-    details = await tags.tag_details(node, viewer, tag)
-    posts, last = await tags.posts_page(node, viewer, tag, order, after, tags.PAGE)
+    details = await tag_views.tag_details(node, viewer, tag)
+    posts, last = await tag_views.posts_page(node, viewer, tag, order, after, tag_views.PAGE)
     return web.page(
         request, "tag.html", tag=details, tiles=list(map(decode_post, posts)), order=order,
         cursor=cursors.next(last), moderates=request.signed is not None and is_moderator(request.signed),
@@ -77,12 +76,12 @@ async def tag_page(node: Node, web: Web, request: Request, viewer: int, name: st
 
 
 @routes.add("POST", "/tags/<name>/follow", "Follow a hashtag, or stop following it")
-async def follow_tag(node: Node, web: Web, request: Request, viewer: int, name: str) -> Response:
-    tag = tags.require_tag(node, name)
+async def follow_tag(node: Node, caller: Caller, web: Web, request: Request, name: str) -> Response:
+    tag = tag_views.require_tag(node, name)
     page = f"/tags/{quote(tag, safe='')}"
     fields = await web.session_form(request, page, "explore")
-    command = followed_tags.UnfollowTag if fields.get("do") == "unfollow" else followed_tags.FollowTag
-    await tags.change_follow(node, request, command(viewer, tag))
+    change = actions.unfollow_tag if fields.get("do") == "unfollow" else actions.follow_tag
+    await change(caller, name)
     return web.redirect(page)
 
 
@@ -94,19 +93,35 @@ def show_rules(node: Node, web: Web, request: Request) -> Response:
 
 def rules_page(node: Node, web: Web, request: Request, tag: str, error: str = "") -> Response:
     with node.database.read() as rows:
-        found = tags.read_rules(rows)
+        found = tag_views.read_rules(rows)
     return admin_page(
         web, request, "admin_tags.html", error, rules=found.rules, choices=tag_rules.RULES, tag=tag
     )
 
 
 @routes.add("POST", RULES, "Set the rule of a hashtag", moderators_only=True)
-async def set_rule(node: Node, web: Web, request: Request) -> Response:
+async def set_rule(node: Node, caller: Caller, web: Web, request: Request) -> Response:
     fields = await web.session_form(request, RULES, "tag_rules")
     tag = fields.get("tag", "")
     try:
-        await tags.change_rule(node, request, tag, fields.get("rule", ""))
+        await actions.set_tag_rule(caller, tag, fields.get("rule", ""))
     except Refused as refusal:
         return rules_page(node, web, request, tag, error_text(web, request, refusal))
-    await log_action(node, request, "set_tag_rule", request.note)
     return web.redirect(f"{RULES}?{DONE}")
+
+
+async def suggestions(node: Node, request: Request) -> dict[str, Any]:
+    """The values of `explore_part.html`: people on the first page, and photos."""
+    viewer, cursor = request.viewer, request.query.get("cursor")
+    try:
+        found, following = await find_posts(node, viewer, cursor, EXPLORE_LIMIT)
+    except Problem:  # the link is old or another user's
+        cursor = None
+        found, following = await find_posts(node, viewer, cursor, EXPLORE_LIMIT)
+    people: list[FoundPerson] = []
+    if cursor is None:
+        suggested = await node.get(Explorer).people(viewer)
+        node.get(Explorer).note_shown(viewer, [one.user for one in suggested])
+        with node.database.read() as rows:
+            people = view_people(node, rows, viewer, suggested)
+    return {"found_photos": found, "found_cursor": following, "found_people": people}

@@ -1,0 +1,1 @@
+"""Feeds, which are merged from the posts of followed accounts and cached, and reels."""

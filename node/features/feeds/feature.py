@@ -1,4 +1,4 @@
-"""Installs the feature."""
+"""Installs the feeds with their cache, and the route and page of reels."""
 
 from cluster.clock import now_ms
 from node.features.feeds import reels_api, reels_pages

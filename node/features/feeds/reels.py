@@ -17,6 +17,8 @@ from storage.rows import Reader
 POSTS_SEARCHED_MAX: Final = 1000  # for one page; then it ends short, with a cursor
 BATCH: Final = 50  # posts read at once
 _VIDEO: Final = VIDEO.encode()  # every row of a post with a video contains it
+REELS_LIMIT: Final = 5  # posts of a page, if the request does not say otherwise: each is a screen
+LIST: Final = "reels"
 
 
 class Reels:

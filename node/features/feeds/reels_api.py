@@ -1,20 +1,16 @@
 """Reels: the upright videos of a feed."""
 
-from typing import Final
-
 import msgspec
 
 from cluster.clock import now_ms
 from node.features.feeds.reader import Feeds
+from node.features.feeds.reels import LIST, REELS_LIMIT
 from node.features.posts.views import PostList
 from node.http.pagination import ListCursors, PageQuery
 from node.http.request import JSON, Response
 from node.http.routes import Routes
 from node.runtime.node import ReadNode
 from storage.rows import Reader
-
-REELS_LIMIT: Final = 5  # posts of a page, if the request does not say otherwise: each is a screen
-LIST: Final = "reels"
 
 routes = Routes("posts")
 

@@ -4,8 +4,7 @@ import msgspec
 
 from cluster.clock import now_ms
 from node.features.feeds.reader import Feeds
-from node.features.feeds.reels import reel_of
-from node.features.feeds.reels_api import LIST, REELS_LIMIT
+from node.features.feeds.reels import LIST, REELS_LIMIT, reel_of
 from node.features.posts.html import PostHtml
 from node.features.posts.views import decode_post
 from node.http.request import Request, Response

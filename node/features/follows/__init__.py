@@ -1,0 +1,1 @@
+"""Follows, follow requests, close friends and mutes."""

@@ -1,16 +1,16 @@
 """The pages for close friends and muted people. They work without scripts, like the buttons at profiles."""
 
+from collections.abc import Awaitable, Callable
 from typing import Final
 
 from cluster.partition.commands import Refused
+from node.features.follows import actions
 from node.features.follows import reads as listings
-from node.features.follows.close_friend_commands import AddCloseFriend, RemoveCloseFriend
-from node.features.follows.close_friends_api import change
-from node.features.follows.mute_commands import MuteUser, UnmuteUser
 from node.http.pagination import PAGE_LIMIT
 from node.http.request import Request, Response
 from node.http.request_checks import WEB
 from node.http.routes import Routes
+from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.social.validation import USERNAME_MAX, check_username
@@ -20,9 +20,12 @@ from storage.ids import IdError, parse_id
 
 FRIENDS: Final = "/settings/close-friends"
 MUTES: Final = "/settings/mutes"
-COMMANDS: Final = {
-    "add_friend": AddCloseFriend, "remove_friend": RemoveCloseFriend, "mute": MuteUser, "unmute": UnmuteUser,
-}  # fmt: skip
+ACTIONS: Final[dict[str, Callable[[Caller, int], Awaitable[None]]]] = {
+    "add_friend": actions.add_close_friend,
+    "remove_friend": actions.remove_close_friend,
+    "mute": actions.mute,
+    "unmute": actions.unmute,
+}
 
 routes = Routes(WEB)
 
@@ -49,18 +52,18 @@ def people_page(node: Node, web: Web, request: Request, path: str, error: str = 
 
 
 @routes.add("POST", FRIENDS, "Add or remove a close friend, or mute or unmute somebody")
-async def change_people(node: Node, web: Web, request: Request) -> Response:
+async def change_people(node: Node, caller: Caller, web: Web, request: Request) -> Response:
     """The fields: `do`, `user` or `username`, and `at`, the page to which the response leads."""
     fields = await web.session_form(request, "/settings", "settings")
     at, t = fields.get("at", ""), web.words(request)
-    command = COMMANDS.get(fields.get("do", ""))
-    if command is None:
-        raise Problem("invalid_field", f"do: want one of {', '.join(COMMANDS)}")
+    action = ACTIONS.get(fields.get("do", ""))
+    if action is None:
+        raise Problem("invalid_field", f"do: want one of {', '.join(ACTIONS)}")
     other = _user_of(node, fields)
     try:
         if not other:
             raise Problem("not_found")
-        await change(node, request, command(request.viewer, other))
+        await action(caller, other)
     except (Problem, Refused) as error:
         if at or error.code not in ("not_found", "conflict", "invalid_field"):
             raise

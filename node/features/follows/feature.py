@@ -1,4 +1,4 @@
-"""Installs the feature."""
+"""Installs the routes and pages of follows, close friends and mutes, and the count of follow requests."""
 
 from node.features.follows import api, close_friends_api, close_friends_pages
 from node.features.follows.reads import count_follow_requests

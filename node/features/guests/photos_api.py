@@ -11,8 +11,8 @@ from cluster.partition.commands import Refused
 from node.blobs.receiver import Received, TooLarge, UploadReceiver
 from node.features.checks.publishing import screen_text
 from node.features.guests.commands import AddGuestPhoto
+from node.features.media.actions import wait_for_variants
 from node.features.media.job_runner import JobRunner
-from node.features.media.uploads_api import wait_for_variants
 from node.features.posts import reads as post_pages
 from node.features.posts.photo_form import OVERHEAD_BYTES, file_chunks
 from node.features.posts.views import Renderer

@@ -1,0 +1,1 @@
+"""The routes and pages that combine several features: the feed, a profile and a post."""

@@ -1,9 +1,8 @@
 """The feed, and a post with the reason for its removal: reads that combine several features."""
 
-from typing import Final
-
 from cluster.partition.commands import Refused
 from node.features.discovery.feed_orders import RANKED, Order, newest_page, ranked_page
+from node.features.home.home_feed import FEED_LIMIT
 from node.features.moderation import decision_commands as decisions
 from node.features.moderation import removal_commands as removals
 from node.features.posts import reads as post_pages
@@ -18,7 +17,6 @@ from node.social.people import rfc3339
 from storage.rows import Reader
 
 routes = Routes("posts")
-FEED_LIMIT: Final = 10  # posts of a page, if the request does not say otherwise
 
 
 class FeedQuery(PageQuery, frozen=True):

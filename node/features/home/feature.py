@@ -1,4 +1,4 @@
-"""Installs the feature."""
+"""Installs the routes and pages of the feed, profiles and posts."""
 
 from node.features.home import api, pages
 from node.features.installation import ReadApp

@@ -2,12 +2,12 @@
 empty."""
 
 from collections.abc import Callable, Sequence
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from markupsafe import escape
 
 from node.features.discovery import reader_commands as reading
-from node.features.discovery.explore_api import FoundPerson, view_people
+from node.features.discovery.explore_views import FoundPerson, view_people
 from node.features.discovery.explorer import Explorer
 from node.features.discovery.feed_orders import newest_page, ranked_page
 from node.features.feeds.page_builder import Page
@@ -20,6 +20,8 @@ from node.web.i18n import Words
 from node.web.packing import Piece
 from node.web.shell import Web
 from storage.rows import Reader
+
+FEED_LIMIT: Final = 10  # posts of a page, if the request does not say otherwise
 
 
 class HomeFeed(NamedTuple):

@@ -16,8 +16,7 @@ from node.features.feeds.post_lists import posts_of
 from node.features.feeds.reader import Feeds
 from node.features.follows import reads as listings
 from node.features.guests.photos_api import view_guest_photos
-from node.features.home.api import FEED_LIMIT
-from node.features.home.home_feed import explained, people_to_follow, read_home
+from node.features.home.home_feed import FEED_LIMIT, explained, people_to_follow, read_home
 from node.features.moderation import decision_commands as decisions
 from node.features.moderation import removal_commands as removals
 from node.features.notifications.views import LIST, find_entries

@@ -55,11 +55,10 @@ from node.features.imports.formats.planned import (
     iso_ms,
 )
 from node.features.imports.linked_post_commands import AddLinkedPost
-from node.features.posts.api import Caption, Location
 from node.features.posts.choices import Choices
 from node.features.posts.commands import ALBUM_MAX
 from node.features.posts.comment_commands import COMMENT_MAX
-from node.features.posts.options_api import Date, Facts, License, audience_given
+from node.features.posts.fields import Caption, Date, Facts, License, Location, audience_given
 from node.http.consistency import add_token
 from node.http.problems import Body, refusal
 from node.http.request import Request, Response, render
@@ -386,7 +385,7 @@ def _command(node: Node, viewer: int, post: ImportedPost) -> ImportPost:
         shows=None if post.show_facts is None else tuple(post.show_facts),
         offers_original=post.original_download,
         draft=post.draft,
-        audience=audience_given(node, post.audience),
+        audience=audience_given(post.audience),
         publish_at_ms=publish_at_ms if publish_at_ms > now else None,
     )
     files = tuple(imported_file(node, viewer, file) for file in post.files)

@@ -16,10 +16,11 @@ from node.blobs.receiver import Received, Stored, UploadReceiver
 from node.features.imports.commands import FileDetails, ImportedCaption, ImportedFile
 from node.features.media.focal_point_commands import PERCENT_MAX
 from node.features.media.part_receiver import PartReceiver
-from node.features.posts.api import Alt
-from node.features.video.captions_api import LANGUAGE, WEBVTT, store_captions
+from node.features.posts.fields import Alt
+from node.features.video import webvtt
+from node.features.video.actions import LANGUAGE, WEBVTT, store_captions
 from node.features.video.commands import CAPTIONS_MAX, LABEL_MAX, LANGUAGE_MAX
-from node.http.bodies import stream
+from node.http.bodies import read_whole, stream
 from node.http.idempotency import IdempotencyKeys
 from node.http.problems import Body
 from node.http.request import Request, Response, render
@@ -112,7 +113,7 @@ async def upload_captions(
 ) -> Response:
     check_level(node, Level.CONVERSATIONS)
     async with idempotency.once(request):
-        stored = await store_captions(node, request, viewer, "")
+        stored = await store_captions(node, await read_whole(request, webvtt.BYTES_MAX), viewer, "")
     return render(_token(node, viewer, stored, WEBVTT.mime), 201)
 
 

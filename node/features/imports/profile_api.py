@@ -12,7 +12,7 @@ from node.features.accounts.commands import AVATAR_KEPT
 from node.features.imports.api import require_fetching
 from node.features.imports.commands import ImportPicture
 from node.features.imports.files_api import URL_MAX, NewFile, Token, check_level, imported_file, store_file
-from node.features.media.uploads_api import wait_for_variants
+from node.features.media.actions import wait_for_variants
 from node.http.problems import Body, refusal
 from node.http.request import Response, render
 from node.http.routes import Routes

@@ -4,18 +4,16 @@ from typing import Annotated
 
 import msgspec
 
-from node.features.media.focal_point_commands import PERCENT_MAX, SetFocus
-from node.features.media.remaker import Remaker
+from node.features.media import actions
+from node.features.media.focal_point_commands import PERCENT_MAX
 from node.features.media.views import FactsView, Focus, facts_view, focus_view
-from node.http.consistency import add_token
 from node.http.problems import Body
-from node.http.request import Request, Response, render
+from node.http.request import Response, render
 from node.http.routes import Routes
-from node.runtime.node import Node, ReadNode
+from node.runtime.caller import Caller
 from node.runtime.problems import Problem
 from node.social import media
 from node.social.records import MediaMore
-from storage.ids import partition_of
 from storage.rows import Reader
 
 Percent = Annotated[int, msgspec.Meta(ge=0, le=PERCENT_MAX)]
@@ -50,7 +48,7 @@ class OwnMedium(msgspec.Struct, frozen=True):
     "GET", "/v1/media/<id:media_id>", "One of your photos, with everything known about how it was taken",
     answers={200: OwnMedium}, problems=("not_found",),
 )  # fmt: skip
-def medium(node: ReadNode, rows: Reader, viewer: int, media_id: int) -> Response:
+def medium(rows: Reader, viewer: int, media_id: int) -> Response:
     found = media.get(rows, viewer, media_id)
     if found is None:
         raise Problem("not_found")
@@ -67,13 +65,7 @@ def medium(node: ReadNode, rows: Reader, viewer: int, media_id: int) -> Response
     "PATCH", "/v1/media/<id:media_id>", "Choose the point that thumbnails and other crops show",
     body=MediumChange, answers={200: OwnMedium}, problems=("not_found", "conflict"),
 )  # fmt: skip
-async def change_medium(
-    node: Node, request: Request, viewer: int, body: MediumChange, media_id: int
-) -> Response:
-    focus = (body.focus.x, body.focus.y) if body.focus else None
-    home = partition_of(viewer)
-    add_token(request, await node.database.do(home, SetFocus(viewer, media_id, focus)))
-    await node.database.require_visible(home)
-    node.get(Remaker).request(viewer, media_id)
-    with node.database.read() as rows:
-        return medium(node, rows, viewer, media_id)
+async def change_medium(caller: Caller, body: MediumChange, media_id: int) -> Response:
+    await actions.set_focus(caller, media_id, (body.focus.x, body.focus.y) if body.focus else None)
+    with caller.node.database.read() as rows:
+        return medium(rows, caller.user, media_id)

@@ -29,7 +29,6 @@ from node.runtime.database import ALL_DESTINATIONS, Database
 from node.runtime.logs import get_logger
 from node.social import changes
 from node.social import media as media_rows
-from node.social.feature_levels import Level
 from node.social.keys import PostKey
 from node.social.photo_sizes import exact_size
 from node.social.records import POSTS, DerivedBlob, Media
@@ -94,7 +93,7 @@ class DerivedFiles:
     def request(self, photo: Photo, name: str) -> bool:
         """Have a file made. Call this only for readers who may see it. Returns False if it cannot be made
         now."""
-        if self._database.level < Level.VIDEOS or not self._queue.request(photo, name, trio.current_time()):
+        if not self._queue.request(photo, name, trio.current_time()):
             return False
         self._resting.unpark()
         return True
@@ -112,8 +111,6 @@ class DerivedFiles:
 
     def changed(self, records: Iterable[StreamRecord]) -> None:
         """Note new posts whose partitions this node leads, so that one node makes their files."""
-        if self._database.level < Level.VIDEOS:
-            return
         leads, oldest = self._database.router.engine.leads, now_ms() - NEW_POST_AGE_MS_MAX
         for record in records:
             change = changes.decode(record.body)

@@ -1,4 +1,4 @@
-"""Installs the feature."""
+"""Installs the jobs that make the files of media, the expiry of uploads, and their routes."""
 
 from node.blobs.gc import has_come
 from node.blobs.receiver import UploadReceiver

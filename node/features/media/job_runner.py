@@ -43,18 +43,17 @@ from node.blobs.worker_files import (
 from node.features.checks.picture_lists import PictureLists
 from node.features.video import support as video_support
 from node.features.video.commands import CompleteVideo
-from node.features.video.recipes import VIDEO_SETTINGS, plays_at_once, steps
+from node.features.video.recipes import VIDEO_SETTINGS, steps
 from node.features.video.tasks import INSPECTIONS_PARALLEL_MAX, Medium, VideoTasks
 from node.images.canary_image import good_picture
 from node.images.probe import VIDEO
-from node.images.variant_specs import CENTRE, MIME, ImageRefused, Point, Processed, more_about
+from node.images.variant_specs import CENTRE, ImageRefused, Point, Processed, more_about
 from node.images.worker_pool import FAILED_TRIES, Pool, WorkerDied, WorkerHindered
 from node.runtime import supervision
 from node.runtime.database import ALL_DESTINATIONS, Database
 from node.runtime.logs import get_logger
 from node.social import media as media_rows
 from node.social import media_jobs as jobs
-from node.social.feature_levels import Level
 from node.social.keys import JobDueKey, JobKey
 from node.social.media_jobs import STALE, DueJob
 from node.social.records import JOBS, Job, Video
@@ -483,7 +482,7 @@ class JobRunner:
         more = more_about(processed)
         return jobs.CompleteJob(
             media, job.attempt, processed.width, processed.height, processed.placeholder, variants,
-            more if self._database.level >= Level.VIDEOS else None,
+            more,
             self._lists.result(lists, processed.listed),
         )  # fmt: skip
 
@@ -491,31 +490,18 @@ class JobRunner:
         self, media: int, job: Job, claimed: jobs.Claimed, folder: Path
     ) -> CompleteVideo:
         """The first result for a video, with which its post is published."""
-        level = self._database.level
         lists = await self._lists.current()
-        found = await self._videos.inspect(
-            claimed.original,
-            claimed.mime,
-            folder,
-            has_preview=level < Level.MODERATION,
-            lists=self._lists.files(lists),
+        inspected = await self._videos.inspect(
+            claimed.original, claimed.mime, folder, lists=self._lists.files(lists)
         )
-        facts, poster, preview = found.facts, found.poster, found.preview
-        if plays_at_once(facts, level):
-            self._prepare(Medium(media, claimed.owner, claimed.original, claimed.mime), facts.duration_ms)
-        variants = await store_variants(self._intake, media, claimed.owner, poster)
-        settings = VIDEO_SETTINGS if level >= Level.MODERATION else Video().settings
-        video = Video(duration_ms=facts.duration_ms, has_sound=facts.has_sound, settings=settings)
-        if preview is not None:
-            await self._intake.place(
-                preview.path, preview.digest, preview.size, MIME["avif"], claimed.owner, media
-            )
-            video = msgspec.structs.replace(video, preview=preview.digest)
+        facts, poster = inspected.facts, inspected.poster
         size = facts.width, facts.height
-        if plays_at_once(facts, level):
+        video = Video(duration_ms=facts.duration_ms, has_sound=facts.has_sound, settings=VIDEO_SETTINGS)
+        if facts.can_copy:  # players get segments of the original while it is being copied
+            self._prepare(Medium(media, claimed.owner, claimed.original, claimed.mime), facts.duration_ms)
             video = msgspec.structs.replace(video, early=size)
-        todo = steps(facts, level)
-        checks = self._lists.result(lists, found.listed)
+        variants = await store_variants(self._intake, media, claimed.owner, poster)
+        todo, checks = steps(facts), self._lists.result(lists, inspected.listed)
         return CompleteVideo(media, job.attempt, *size, poster.placeholder, variants, video, todo, checks)
 
     async def _process(

@@ -36,7 +36,6 @@ from node.runtime.database import ALL_DESTINATIONS, Database
 from node.runtime.leader_tasks import LeaderTask
 from node.runtime.logs import get_logger
 from node.social import media as media_rows
-from node.social.feature_levels import Level
 from node.social.media import focus_of
 from node.social.records import Media
 from storage.ids import ID_MAX, partition_of
@@ -127,8 +126,7 @@ class Remaker(LeaderTask):
                 now = remakes.remake_of(rows, partition)
                 if now is None or now.ended_ms or now.begun_ms != remake.begun_ms:
                     return  # stopped or replaced
-                new = VIDEO_SETTINGS if self._database.level >= Level.MODERATION else 0
-                place = remakes.next_old(rows, partition, remake, place.owner, place.media, new)
+                place = remakes.next_old(rows, partition, remake, place.owner, place.media, VIDEO_SETTINGS)
             is_complete = place.owner == ID_MAX
             if place.medium is not None:
                 began = trio.current_time()

@@ -11,22 +11,20 @@ from typing import Final
 import msgspec
 
 from cluster.clock import now_ms, now_s
-from node.blobs.receiver import TooLarge, provisional_number
+from node.features.media import resumable_upload_actions as actions
 from node.features.media import resumable_upload_commands as uploads
-from node.features.media.accepted_types import TypeNotAccepted
-from node.features.media.job_runner import JobRunner
 from node.features.media.part_receiver import CHECKSUMS, Checksum, PartReceiver
 from node.features.media.resumable_upload_commands import Begun, Resumable
 from node.http.bodies import stream
-from node.http.consistency import add_token
+from node.http.callers import caller_of
 from node.http.forwarded import answer_problem as answer
 from node.http.idempotency import IdempotencyKeys
 from node.http.request import Request, Response, empty, render
 from node.http.routes import Routes
+from node.runtime.caller import Caller
 from node.runtime.database import Behind
 from node.runtime.node import Node, ReadNode
 from node.runtime.problems import Problem
-from node.social.feature_levels import Level
 from node.social.people import rfc3339
 from storage.ids import IdError, parse_id, partition_of
 
@@ -83,48 +81,35 @@ def describe(node: Node) -> Response:
     idempotent_by_key=True, allows_slash=True,  # the documentation of all clients shows it with a slash
 )  # fmt: skip
 async def begin(node: Node, request: Request, idempotency: IdempotencyKeys, viewer: int) -> Response:
-    check_version(node, request)
+    check_version(request)
     metadata, concat = request.header("upload-metadata") or "", request.header("upload-concat") or ""
     if concat.startswith(FINAL):
-        return await join(node, request, viewer, concat.removeprefix(FINAL).split(), metadata)
+        return await join(caller_of(node, request), request, concat.removeprefix(FINAL).split(), metadata)
     if concat not in ("", "partial"):
         raise Problem("invalid_field", "Upload-Concat: expected partial, or final; and addresses of uploads")
     size = length_in(request, "upload-length")
-    check_size(node, size, metadata, is_partial=bool(concat))
+    actions.check_size(node, size, metadata, is_partial=bool(concat))  # a rejected file is not counted
     if not concat:
         count_upload(node, request)
-    node.database.require_space()
-    media = node.settings.media
-    command = uploads.BeginUpload(
-        viewer, size, bool(concat), metadata, provisional_number(), media.unfinished_uploads_max,
-        media.account_bytes_max,
-    )  # fmt: skip
-    # Without the number, which is different in each attempt.
-    wanted = msgspec.msgpack.encode((size, concat, metadata))
-    async with idempotency.once(request, wanted) as retry:
-        done = await node.database.do(partition_of(viewer), command, Begun, by=viewer, retry=retry)
-    add_token(request, done)
-    begun = done.result
-    headers = [("Location", address(node, begun.upload)), ("Upload-Expires", http_date(begun.expires_ms))]
+    async with idempotency.once(request, msgspec.msgpack.encode((size, concat, metadata))) as retry:
+        caller = caller_of(node, request, retry)
+        begun = await actions.begin_upload(caller, size, metadata, is_partial=bool(concat))
+    response = created(node, begun)
     if request.mimetype == BODY_TYPE:
-        await node.database.require_visible(partition_of(viewer))
-        found = state_of(node, viewer, begun.upload)
-        if found is not None and found.offset == 0:  # else this is a retry
-            await receive(node, request, viewer, begun.upload, found)
-        headers.append(("Upload-Offset", str(await stored_bytes(node, viewer, begun.upload))))
-    return Response(201, headers=headers)
+        await node.database.require_visible(caller.home)
+        upload = state_of(node, viewer, begun.upload)
+        if upload is not None and upload.offset == 0:  # else this is a retry
+            chunks = stream(request, upload.size)
+            await actions.continue_upload(caller, begun.upload, 0, chunks, checksum_in(request))
+        response.add("Upload-Offset", str(await stored_bytes(node, viewer, begun.upload)))
+    return response
 
 
-async def join(node: Node, request: Request, viewer: int, addresses: list[str], metadata: str) -> Response:
+async def join(caller: Caller, request: Request, addresses: list[str], metadata: str) -> Response:
     if request.header("upload-length") is not None:
         raise Problem("invalid_field", "Upload-Length: the length of joined uploads is the sum of theirs")
-    count_upload(node, request)
-    done = await node.get(PartReceiver).join(viewer, tuple(map(id_in, addresses)), metadata)
-    add_token(request, done)
-    node.get(JobRunner).wake(done.result.upload)
-    expires = http_date(done.result.expires_ms)
-    headers = [("Location", address(node, done.result.upload)), ("Upload-Expires", expires)]
-    return Response(201, headers=headers)
+    count_upload(caller.node, request)
+    return created(caller.node, await actions.join_uploads(caller, tuple(map(id_in, addresses)), metadata))
 
 
 @routes.add(
@@ -133,7 +118,7 @@ async def join(node: Node, request: Request, viewer: int, addresses: list[str], 
 )  # fmt: skip
 async def look(node: Node, request: Request, viewer: int, media_id: int) -> Response:
     if request.method == "HEAD":  # the client is about to continue, so the offset must not change any more
-        check_version(node, request)
+        check_version(request)
         await node.get(PartReceiver).interrupt(viewer, media_id)
     found = await find(node, request, viewer, media_id)
     media = str(found.media) if found.media else None
@@ -161,8 +146,8 @@ async def look(node: Node, request: Request, viewer: int, media_id: int) -> Resp
         "forbidden",
     ),
 )  # fmt: skip
-async def append(node: Node, request: Request, viewer: int, media_id: int) -> Response:
-    check_version(node, request)
+async def append(node: Node, caller: Caller, request: Request, viewer: int, media_id: int) -> Response:
+    check_version(request)
     if request.mimetype != BODY_TYPE:
         raise Problem("unsupported_media", f"send the next bytes as {BODY_TYPE}")
     offset = length_in(request, "upload-offset")
@@ -172,7 +157,8 @@ async def append(node: Node, request: Request, viewer: int, media_id: int) -> Re
     announced = request.content_length
     if announced is not None and announced < min(SMALL_BYTES, found.size - offset):
         request.answer_headers.update(node.limits.take("writes", [f"user:{viewer}"], now_s()).headers())
-    await receive(node, request, viewer, media_id, found, offset)
+    chunks = stream(request, max(0, found.size - offset))
+    await actions.continue_upload(caller, media_id, offset, chunks, checksum_in(request))
     response = empty().add("Upload-Offset", str(await stored_bytes(node, viewer, media_id)))
     return response.add("Upload-Expires", http_date(found.expires_ms))
 
@@ -181,23 +167,19 @@ async def append(node: Node, request: Request, viewer: int, media_id: int) -> Re
     "DELETE", PATH + "/<id:media_id>", "Delete a resumable upload (tus)", answers={204: None},
     problems=("not_found", "conflict"),
 )  # fmt: skip
-async def end(node: Node, request: Request, viewer: int, media_id: int) -> Response:
-    check_version(node, request)
-    await node.get(PartReceiver).interrupt(viewer, media_id)
-    command = uploads.EndUpload(viewer, media_id)
-    add_token(request, await node.database.do(partition_of(viewer), command, grows=False))
+async def end(caller: Caller, request: Request, media_id: int) -> Response:
+    check_version(request)
+    await actions.delete_upload(caller, media_id)
     return empty()
 
 
 # --- checks --------------------------------------------------------------------------------------------
-def check_version(node: Node, request: Request) -> None:
-    """Raises Problem precondition_failed, unavailable."""
+def check_version(request: Request) -> None:
+    """Raises Problem precondition_failed."""
     request.answer_headers["Tus-Resumable"] = VERSION
     if request.header("tus-resumable") != VERSION:
         detail = f"send the header Tus-Resumable: {VERSION}"
         raise Problem("precondition_failed", detail, {"Tus-Version": VERSION})
-    if node.engine.level < Level.VIDEOS:
-        raise Problem("unavailable", "resumable uploads work as soon as all nodes have been upgraded")
 
 
 def length_in(request: Request, header: str) -> int:
@@ -223,18 +205,6 @@ def checksum_in(request: Request) -> Checksum | None:
         return Checksum(algorithm, b64decode(expected, validate=True))
     except ValueError:
         raise Problem("malformed_request", "Upload-Checksum: the checksum is not base64") from None
-
-
-def check_size(node: Node, size: int, metadata: str, *, is_partial: bool) -> None:
-    """Reject a file that would be rejected later. Raises TooLarge, TypeNotAccepted, Refused."""
-    types = node.get(PartReceiver).types
-    described = uploads.described(metadata)
-    declared = described.get("filetype") or described.get("type") or ""
-    try:
-        types.check_declared(declared, size)
-    except TooLarge:
-        if not is_partial or size > types.bytes_max:
-            raise
 
 
 def count_upload(node: Node, request: Request) -> None:
@@ -271,21 +241,6 @@ async def find(node: Node, request: Request, viewer: int, upload: int) -> Resuma
     return found
 
 
-async def receive(
-    node: Node, request: Request, viewer: int, upload: int, found: Resumable, offset: int = 0
-) -> None:
-    """Store the body. An upload whose type is not accepted is deleted."""
-    chunks = stream(request, max(0, found.size - offset))
-    try:
-        done = await node.get(PartReceiver).receive(viewer, upload, offset, chunks, checksum_in(request))
-    except (TypeNotAccepted, TooLarge):
-        await node.database.do(partition_of(viewer), uploads.EndUpload(viewer, upload), grows=False)
-        raise
-    if done is not None:
-        add_token(request, done)
-        node.get(JobRunner).wake(upload)
-
-
 async def stored_bytes(node: Node, viewer: int, upload: int) -> int:
     """The offset after a request."""
     await node.database.require_visible(partition_of(viewer))
@@ -293,6 +248,11 @@ async def stored_bytes(node: Node, viewer: int, upload: int) -> int:
     if found is None:
         raise Problem("not_found", "this upload was deleted")
     return found.offset
+
+
+def created(node: Node, begun: Begun) -> Response:
+    headers = [("Location", address(node, begun.upload)), ("Upload-Expires", http_date(begun.expires_ms))]
+    return Response(201, headers=headers)
 
 
 def address(node: Node, upload: int) -> str:

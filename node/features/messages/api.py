@@ -10,11 +10,11 @@ import msgspec
 from msgspec import Meta
 
 from node.features.checks.publishing import count_use, screen_text
+from node.features.media.actions import wait_for_media
 from node.features.messages.commands import DeleteMessage, MarkRead, SendMessage, Sent
 from node.features.messages.conversations_api import open_pair
 from node.features.messages.reads import find_conversation, find_message, message_page
 from node.features.messages.views import MessageView, view_messages
-from node.features.posts.api import wait_for_media
 from node.http.consistency import add_token
 from node.http.idempotency import IdempotencyKeys
 from node.http.pagination import PAGE_LIMIT, ListCursors, PageQuery

@@ -1,0 +1,1 @@
+"""Posts, drafts, likes and comments."""

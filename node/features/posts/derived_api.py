@@ -10,18 +10,18 @@ from typing import Final
 from cluster.clock import now_ms
 from node.features.media.derived_files import DerivedFiles
 from node.features.media.derived_queue import Photo
-from node.features.media.originals_api import original_file
+from node.features.media.original_downloads import original_file
+from node.features.posts.viewing import find_photo
 from node.features.posts.views import Renderer
 from node.http.media_files import PRIVATE, ViewQuery, viewer_of
 from node.http.request import Request, Response
 from node.http.routes import Routes
 from node.runtime.node import Node
 from node.runtime.problems import Problem
-from node.social import photo_sizes, visibility
-from node.social.keys import UserKey
+from node.social import photo_sizes
 from node.social.media import ORIGINAL
-from node.social.records import USERS, VARIANTS, Post, PostMedia
-from node.social.visibility import GUESTS, find_post, find_story
+from node.social.records import Post, PostMedia
+from node.social.visibility import GUESTS
 from storage.ids import partition_of
 
 # How long browsers may keep a redirect to an existing file. Shorter than the day for which a replaced file
@@ -78,26 +78,13 @@ async def photo_file(
 async def _find(node: Node, post_id: int, media_id: int, viewer: int) -> tuple[Post, PostMedia, bool]:
     """The post, its photo, and whether everybody may see it. Raises Problem not_found if the reader may not.
     Another node may have published the post a moment ago."""
-    found = _look(node, post_id, media_id, viewer)
+    found = find_photo(node, post_id, media_id, viewer)
     if found is None and not node.database.is_single_node:
         await node.database.require_current(partition_of(post_id))
-        found = _look(node, post_id, media_id, viewer)
+        found = find_photo(node, post_id, media_id, viewer)
     if found is None:
         raise Problem("not_found")
     return found
-
-
-def _look(node: Node, post_id: int, media_id: int, viewer: int) -> tuple[Post, PostMedia, bool] | None:
-    with node.database.read() as rows:
-        post = find_post(rows, post_id, viewer) or find_story(rows, post_id, viewer, now_ms())
-        author = USERS.get(rows, UserKey(post.author)) if post else None
-    if post is None or author is None:
-        return None
-    is_public = visibility.is_public(post, author)
-    for entry in post.media:
-        if entry.media == media_id and len(entry.variants) == len(VARIANTS):
-            return post, entry, is_public
-    return None
 
 
 def _files(post: Post, entry: PostMedia) -> dict[str, bytes]:

@@ -1,10 +1,10 @@
-"""Installs the feature."""
+"""Installs the renderers of posts, the publishing of scheduled ones, and their routes and pages."""
 
 from functools import partial
 from typing import Final
 
 from node.features.installation import App, ReadApp
-from node.features.posts import api, derived_api, options_api, pages, reactions_api, replies_pages
+from node.features.posts import api, derived_api, pages, preferences_api, reactions_api
 from node.features.posts.draft_commands import PublishScheduled, next_scheduled_ms
 from node.features.posts.html import PostHtml
 from node.features.posts.views import Renderer
@@ -27,4 +27,4 @@ def install(app: App) -> None:
         event="scheduled_posts_published",
         grows=True,
     )
-    app.serve(derived_api.routes, options_api.routes, pages.routes, replies_pages.routes)
+    app.serve(derived_api.routes, preferences_api.routes, pages.routes)

@@ -1,12 +1,13 @@
-"""The pages on which authors write, change and keep their posts."""
+"""The pages on which authors write, change and keep their posts, and the page with all replies to a
+comment."""
 
 from typing import Any
 
 from node.features.posts import reads as post_pages
 from node.features.posts.choices import ALL_RIGHTS_RESERVED, usual_choices
-from node.features.posts.viewing import view_post, view_posts
+from node.features.posts.threads import first_comment, replies_page
+from node.features.posts.viewing import bytes_max, view_post, view_posts
 from node.features.posts.views import PostView
-from node.features.video import support as video_support
 from node.http.pagination import PAGE_LIMIT
 from node.http.request import Request, Response
 from node.http.request_checks import WEB
@@ -58,8 +59,22 @@ def drafts_page(node: ReadNode, web: Web, request: Request, rows: Reader, viewer
     return web.page(request, "drafts.html", rows=rows, drafts=views, cursor=cursors.next(page.after))
 
 
-def bytes_max(node: ReadNode) -> dict[str, Any]:
-    """The sizes of the largest photo and video that can be selected; 0 if the node accepts no videos."""
-    media = node.settings.media
-    video = 0 if video_support.missing() else media.video_bytes_max
-    return {"photo_bytes_max": media.photo_bytes_max, "video_bytes_max": video}
+@routes.add(
+    "GET", "/p/<id:post_id>/comments/<id:comment_id>", "A comment with all replies", sign_in="optional"
+)
+def show_replies(
+    node: ReadNode,
+    web: Web,
+    request: Request,
+    rows: Reader,
+    viewer: int,
+    post_id: int,
+    comment_id: int,
+) -> Response:
+    cursors, after = list_of(node, request, f"replies/{comment_id}", int)
+    page = replies_page(rows, post_id, comment_id, viewer, after, PAGE_LIMIT, node.avatar_url)
+    first = first_comment(rows, post_id, comment_id, viewer, node.avatar_url)
+    return web.page(
+        request, "replies.html", rows=rows, post_id=post_id, first=first, replies=page.comments,
+        cursor=cursors.next(page.after),
+    )  # fmt: skip

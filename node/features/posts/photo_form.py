@@ -8,7 +8,7 @@ import trio
 
 from node.blobs.receiver import Received, UploadReceiver
 from node.features.posts import commands as posts
-from node.features.posts.options_api import PostOptions
+from node.features.posts.fields import PostOptions
 from node.http.bodies import Field, FileChunk, FileEnd, FileStart, form
 from node.http.problems import of_validation, text
 from node.http.request import Request

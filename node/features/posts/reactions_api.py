@@ -5,26 +5,20 @@ from typing import Annotated
 
 import msgspec
 
-from node.features.checks.publishing import count_use, screen_text
+from node.features.posts import actions
 from node.features.posts import comment_commands as comments
-from node.features.posts import like_commands as likes
 from node.features.posts import reads as post_pages
-from node.features.posts.mentioned import mentioned
 from node.features.posts.reads import CommentView
 from node.features.posts.threads import REPLIES_SHOWN, Thread, replies_page, threads_page
-from node.http.consistency import add_token
+from node.http.callers import caller_of
 from node.http.idempotency import IdempotencyKeys
-from node.http.pagination import PAGE_LIMIT, ListCursors, PageQuery, Users, render_people
+from node.http.pagination import Page, PageQuery, Users, render_people
 from node.http.problems import Body, checked_id
 from node.http.request import Request, Response, empty, render
 from node.http.routes import Routes
+from node.runtime.caller import Caller
 from node.runtime.node import Node, ReadNode
-from node.runtime.problems import Problem
-from node.social.feature_levels import Level
-from node.social.newcomers import COMMENTS
 from node.social.people import rfc3339, short_users
-from node.social.validation import is_blank
-from storage.ids import partition_of
 from storage.rows import Reader
 
 routes = Routes("posts")
@@ -55,28 +49,18 @@ class Threads(msgspec.Struct, frozen=True):
     "POST", "/v1/posts/<id:post_id>/like", "Like a post", answers={200: LikeState},
     problems=("not_found", "conflict"), idempotent_by_key=True, publishes=True,
 )  # fmt: skip
-async def like(
-    node: Node, request: Request, idempotency: IdempotencyKeys, viewer: int, post_id: int
-) -> Response:
-    home, viewer_home = partition_of(post_id), partition_of(viewer)
-    async with idempotency.once(request) as retry:
-        done = await node.database.do(
-            home, likes.Like(viewer, post_id), likes.Likes, by=viewer, retry=retry, delivered_to=viewer_home
-        )
-    add_token(request, done)
-    return render(LikeState(done.result.like_count, done.result.liked_by_me))
+async def like(caller: Caller, post_id: int) -> Response:
+    likes = await actions.like(caller, post_id)
+    return render(LikeState(likes.like_count, likes.liked_by_me))
 
 
 @routes.add(
     "DELETE", "/v1/posts/<id:post_id>/like", "Remove a like", answers={200: LikeState},
     problems=("not_found",),
 )  # fmt: skip
-async def unlike(node: Node, request: Request, viewer: int, post_id: int) -> Response:
-    home, viewer_home = partition_of(post_id), partition_of(viewer)
-    command = likes.Unlike(viewer, post_id)
-    done = await node.database.do(home, command, likes.Likes, grows=False, delivered_to=viewer_home)
-    add_token(request, done)
-    return render(LikeState(done.result.like_count, done.result.liked_by_me))
+async def unlike(caller: Caller, post_id: int) -> Response:
+    likes = await actions.unlike(caller, post_id)
+    return render(LikeState(likes.like_count, likes.liked_by_me))
 
 
 @routes.add(
@@ -96,47 +80,25 @@ def likers(node: ReadNode, rows: Reader, viewer: int, query: PageQuery, post_id:
     idempotent_by_key=True, publishes=True,
 )  # fmt: skip
 async def add_comment(
-    node: Node,
-    request: Request,
-    idempotency: IdempotencyKeys,
-    viewer: int,
-    body: NewComment,
-    post_id: int,
+    node: Node, request: Request, idempotency: IdempotencyKeys, viewer: int, body: NewComment, post_id: int
 ) -> Response:
-    home, viewer_home = partition_of(post_id), partition_of(viewer)
-    if is_blank(body.text):
-        raise Problem("invalid_field", f"text: empty, want 1 to {comments.COMMENT_MAX} characters")
-    review = screen_text(node, body.text)
-    answers = checked_id("reply_to", body.reply_to) if body.reply_to else 0
-    if answers and node.engine.level < Level.CONVERSATIONS:
-        raise Problem("unavailable", "all nodes of the cluster must be upgraded first")
-    people = mentioned(node, body.text)
-    command = comments.AddComment(viewer, post_id, body.text, review, answers, people)
+    reply_to = checked_id("reply_to", body.reply_to) if body.reply_to else 0
     async with idempotency.once(request, body.text.encode()) as retry:
-        await count_use(node, viewer, retry, COMMENTS, (body.text,))
-        done = await node.database.do(
-            home, command, comments.Added, by=viewer, retry=retry, delivered_to=viewer_home
-        )
-    add_token(request, done)
+        added = await actions.add_comment(caller_of(node, request, retry), post_id, body.text, reply_to)
     with node.database.read() as rows:
         author = short_users(rows, [viewer], node.avatar_url)[viewer]
-    made = done.result
-    at, is_held = rfc3339(made.created_ms), review is not None
-    reply_to = str(made.first) if made.first else None
-    comment = CommentView(str(made.comment), str(post_id), author, body.text, at, is_held, reply_to)
-    return render(comment, 201)
+    at, thread = rfc3339(added.created_ms), str(added.thread) if added.thread else None
+    return render(CommentView(str(added.id), str(post_id), author, body.text, at, added.is_held, thread), 201)
 
 
 @routes.add(
     "GET", "/v1/posts/<id:post_id>/comments", "A post's comments, newest first", query=PageQuery,
     answers={200: Comments}, sign_in="optional", problems=("not_found", "invalid_cursor"),
 )  # fmt: skip
-def comments_of(node: ReadNode, rows: Reader, viewer: int, query: PageQuery, post_id: int) -> Response:
-    cursors = ListCursors(node.cursors, f"comments/{post_id}", viewer)
-    after = cursors.position(query.cursor, int)
-    limit = query.limit or PAGE_LIMIT
-    page = post_pages.comments_page(rows, post_id, viewer, after, limit, node.avatar_url)
-    return render(Comments(page.comments, cursors.next(page.after)))
+def comments_of(node: ReadNode, rows: Reader, viewer: int, page: Page, post_id: int) -> Response:
+    after = page.open(f"comments/{post_id}", int)
+    listed = post_pages.comments_page(rows, post_id, viewer, after, page.limit, node.avatar_url)
+    return render(Comments(listed.comments, page.seal(listed.after)))
 
 
 @routes.add(
@@ -144,11 +106,10 @@ def comments_of(node: ReadNode, rows: Reader, viewer: int, query: PageQuery, pos
     f"A post's comments, newest first, each with up to {REPLIES_SHOWN} replies", query=PageQuery,
     answers={200: Threads}, sign_in="optional", problems=("not_found", "invalid_cursor"),
 )  # fmt: skip
-def threads_of(node: ReadNode, rows: Reader, viewer: int, query: PageQuery, post_id: int) -> Response:
-    cursors = ListCursors(node.cursors, f"threads/{post_id}", viewer)
-    after = cursors.position(query.cursor, int)
-    page = threads_page(rows, post_id, viewer, after, query.limit or PAGE_LIMIT, node.avatar_url)
-    return render(Threads(page.threads, cursors.next(page.after)))
+def threads_of(node: ReadNode, rows: Reader, viewer: int, page: Page, post_id: int) -> Response:
+    after = page.open(f"threads/{post_id}", int)
+    listed = threads_page(rows, post_id, viewer, after, page.limit, node.avatar_url)
+    return render(Threads(listed.threads, page.seal(listed.after)))
 
 
 @routes.add(
@@ -156,20 +117,17 @@ def threads_of(node: ReadNode, rows: Reader, viewer: int, query: PageQuery, post
     query=PageQuery, answers={200: Comments}, sign_in="optional", problems=("not_found", "invalid_cursor"),
 )  # fmt: skip
 def replies_to(
-    node: ReadNode, rows: Reader, viewer: int, query: PageQuery, post_id: int, comment_id: int
+    node: ReadNode, rows: Reader, viewer: int, page: Page, post_id: int, comment_id: int
 ) -> Response:
-    cursors = ListCursors(node.cursors, f"replies/{comment_id}", viewer)
-    after, limit = cursors.position(query.cursor, int), query.limit or PAGE_LIMIT
-    page = replies_page(rows, post_id, comment_id, viewer, after, limit, node.avatar_url)
-    return render(Comments(page.comments, cursors.next(page.after)))
+    after = page.open(f"replies/{comment_id}", int)
+    listed = replies_page(rows, post_id, comment_id, viewer, after, page.limit, node.avatar_url)
+    return render(Comments(listed.comments, page.seal(listed.after)))
 
 
 @routes.add(
     "DELETE", "/v1/comments/<id:comment_id>", "Delete a comment, as its author or the post's author",
     answers={204: None}, problems=("not_found", "forbidden"),
 )  # fmt: skip
-async def delete_comment(node: Node, request: Request, viewer: int, comment_id: int) -> Response:
-    home, viewer_home = partition_of(comment_id), partition_of(viewer)
-    command = comments.DeleteComment(viewer, comment_id)
-    add_token(request, await node.database.do(home, command, grows=False, delivered_to=viewer_home))
+async def delete_comment(caller: Caller, comment_id: int) -> Response:
+    await actions.delete_comment(caller, comment_id)
     return empty()

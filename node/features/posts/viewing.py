@@ -1,13 +1,17 @@
 """Posts as one viewer sees them, with the checks of access."""
 
 from collections.abc import Iterator, Sequence
+from typing import Any
 
 from cluster.clock import now_ms
 from node.features.posts.reads import SeenPost
 from node.features.posts.views import PostView, Renderer
-from node.runtime.node import ReadNode
+from node.features.video import support as video_support
+from node.runtime.node import Node, ReadNode
+from node.social import visibility
 from node.social.keys import UserKey
-from node.social.records import USERS
+from node.social.records import USERS, VARIANTS, Post, PostMedia
+from node.social.visibility import find_post, find_story
 from storage.rows import Reader
 
 
@@ -20,3 +24,24 @@ def view_posts(node: ReadNode, rows: Reader, viewer: int, seen: Sequence[SeenPos
     for one in seen:
         author = authors[UserKey(one.post.author)]
         yield node.get(Renderer).view(one.id, one.post, author, viewer, one.liked, now_ms())
+
+
+def find_photo(node: Node, post_id: int, media_id: int, viewer: int) -> tuple[Post, PostMedia, bool] | None:
+    """Return a post or story that the viewer may see, its processed photo, and whether it is public."""
+    with node.database.read() as rows:
+        post = find_post(rows, post_id, viewer) or find_story(rows, post_id, viewer, now_ms())
+        author = USERS.get(rows, UserKey(post.author)) if post else None
+    if post is None or author is None:
+        return None
+    is_public = visibility.is_public(post, author)
+    for entry in post.media:
+        if entry.media == media_id and len(entry.variants) == len(VARIANTS):
+            return post, entry, is_public
+    return None
+
+
+def bytes_max(node: ReadNode) -> dict[str, Any]:
+    """The sizes of the largest photo and video that can be selected; 0 if the node accepts no videos."""
+    media = node.settings.media
+    video = 0 if video_support.missing() else media.video_bytes_max
+    return {"photo_bytes_max": media.photo_bytes_max, "video_bytes_max": video}

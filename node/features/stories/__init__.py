@@ -1,0 +1,1 @@
+"""Stories, which others see for 24 hours, and highlights, which keep them on a profile."""

@@ -5,33 +5,32 @@ from typing import Annotated, Final, Literal
 import msgspec
 
 from cluster.clock import now_ms
-from node.features.checks.publishing import CHECKED, count_use, screen_text
-from node.features.media.uploads_api import wait_for_variants
-from node.features.posts import reads as post_pages
-from node.features.posts.commands import Created
+from node.features.checks.publishing import CHECKED
+from node.features.media.actions import wait_for_variants
+from node.features.stories import actions
 from node.features.stories import commands as stories
-from node.features.stories.seen_stories import SeenStories
 from node.features.stories.views import (
+    Stories,
     StoryAuthorView,
     StoryView,
+    StoryViewer,
     find_author_views,
+    find_viewers,
     view_stories,
     view_story,
 )
-from node.http.consistency import add_token
+from node.http.callers import caller_of
 from node.http.idempotency import IdempotencyKeys
-from node.http.pagination import PAGE_LIMIT, ListCursors, PageQuery
+from node.http.pagination import Page, PageQuery
 from node.http.problems import Body, checked_id
 from node.http.request import Request, Response, empty, render
 from node.http.routes import Routes
+from node.runtime.caller import Caller
 from node.runtime.node import Node, ReadNode
 from node.runtime.problems import Problem
 from node.social.audiences import BY_NAME
-from node.social.newcomers import POSTS
-from node.social.people import ShortUser, rfc3339, short_users
-from node.social.story_rows import STORY_VIEWERS, StoryViewerKey, stories_of
+from node.social.story_rows import stories_of
 from node.social.visibility import find_story, require_access
-from storage.ids import partition_of, time_of
 from storage.rows import Reader
 
 PATH: Final = "/v1/stories/<id:story_id>"
@@ -56,16 +55,6 @@ class StoryAuthors(msgspec.Struct, frozen=True):
     authors: tuple[StoryAuthorView, ...]  # the reader first, then those with something new
 
 
-class Stories(msgspec.Struct, frozen=True):
-    stories: tuple[StoryView, ...]  # the oldest first
-
-
-class StoryViewer(msgspec.Struct, frozen=True):
-    user: ShortUser
-    seen_at: str
-    reaction: str | None
-
-
 class StoryViewers(msgspec.Struct, frozen=True):
     viewers: tuple[StoryViewer, ...]
     next_cursor: str | None
@@ -81,23 +70,19 @@ async def create_story(
     node: Node, request: Request, idempotency: IdempotencyKeys, viewer: int, body: NewStory
 ) -> Response:
     media = checked_id("media_id", body.media_id)
-    async with idempotency.once(request, msgspec.json.encode(body)) as retry:
-        review = screen_text(node, body.caption)
-        await count_use(node, viewer, retry, POSTS, (body.caption,))
-        command = stories.CreateStory(viewer, media, body.caption, BY_NAME[body.audience], review)
-        done = await node.database.do(partition_of(viewer), command, Created, by=viewer, retry=retry)
-    add_token(request, done)
-    if done.result.status != "complete":
+    async with idempotency.once(request, msgspec.json.encode(body)) as retry:  # retries may wait, too
+        caller = caller_of(node, request, retry)
+        created = await actions.publish_story(caller, media, body.caption, BY_NAME[body.audience])
+    if created.status != "complete":
         await wait_for_variants(node, media)
-    await node.database.require_visible(partition_of(viewer))
+    await node.database.require_visible(caller.home)
     with node.database.read() as rows:
-        return render(_view(node, rows, done.result.post, viewer), 201)
+        return render(_view(node, rows, created.post, viewer), 201)
 
 
 @routes.add("DELETE", PATH, "Delete a story", answers={204: None}, problems=("not_found",))
-async def delete_story(node: Node, request: Request, viewer: int, story_id: int) -> Response:
-    command = stories.DeleteStory(viewer, story_id)
-    add_token(request, await node.database.do(partition_of(story_id), command, grows=False))
+async def delete_story(caller: Caller, story_id: int) -> Response:
+    await actions.delete_story(caller, story_id)
     return empty()
 
 
@@ -105,33 +90,10 @@ async def delete_story(node: Node, request: Request, viewer: int, story_id: int)
     "GET", f"{PATH}/viewers", "Who has seen your story, newest first", query=PageQuery,
     answers={200: StoryViewers}, problems=("not_found", "invalid_cursor"),
 )  # fmt: skip
-def viewers(node: ReadNode, rows: Reader, viewer: int, query: PageQuery, story_id: int) -> Response:
-    cursors = ListCursors(node.cursors, f"stories/{story_id}", viewer)
-    after = cursors.position(query.cursor, int)
-    found, last = find_viewers(node, rows, viewer, story_id, after, query.limit or PAGE_LIMIT)
-    return render(StoryViewers(found, cursors.next(last)))
-
-
-def find_viewers(
-    node: ReadNode, rows: Reader, viewer: int, story_id: int, after: int | None, limit: int
-) -> tuple[tuple[StoryViewer, ...], int | None]:
-    """A page of the people who have seen a story, and where the next one begins. Raises Problem not_found for
-    everybody but the author."""
-    post = find_story(rows, story_id, viewer, now_ms())
-    if post is None or post.author != viewer:
-        raise Problem("not_found")
-    beyond = None if after is None else StoryViewerKey(story_id, after)
-    scan = STORY_VIEWERS.scan(rows, story_id, beyond=beyond)
-    entries = ((key.version, end.user, None) for key, end in scan)
-    page, last = post_pages.visible_entries(rows, viewer, entries, limit, author=viewer)
-    users = short_users(rows, [user for _, user, _ in page], node.avatar_url)
-    views = {user: stories.view_of(rows, story_id, user) for _, user, _ in page}
-    return tuple(
-        StoryViewer(
-            users[user], rfc3339(time_of(version)), (seen.reaction or None) if (seen := views[user]) else None
-        )
-        for version, user, _ in page
-    ), last
+def viewers(node: ReadNode, rows: Reader, viewer: int, page: Page, story_id: int) -> Response:
+    after = page.open(f"stories/{story_id}", int)
+    listed, last = find_viewers(node, rows, viewer, story_id, after, page.limit)
+    return render(StoryViewers(listed, page.seal(last)))
 
 
 # --- readers -------------------------------------------------------------------------------------------
@@ -170,13 +132,8 @@ def _view(node: ReadNode, rows: Reader, story_id: int, viewer: int) -> StoryView
     "PUT", f"{PATH}/view", "Note that you have seen a story; its author can read that", answers={204: None},
     problems=("not_found",),
 )  # fmt: skip
-async def see_story(
-    node: Node, request: Request, seen_stories: SeenStories, viewer: int, story_id: int
-) -> Response:
-    with node.database.read() as rows:
-        is_seen = stories.view_of(rows, story_id, viewer) is not None
-    if not is_seen:
-        add_token(request, await seen_stories.add(story_id, viewer))
+async def see_story(caller: Caller, story_id: int) -> Response:
+    await actions.see_story(caller, story_id)
     return empty()
 
 
@@ -184,18 +141,14 @@ async def see_story(
     "PUT", f"{PATH}/reaction", "React to a story", body=NewReaction, answers={204: None},
     problems=("not_found", "invalid_field"), publishes=True,
 )  # fmt: skip
-async def react(node: Node, request: Request, viewer: int, body: NewReaction, story_id: int) -> Response:
-    if not body.reaction:
-        raise Problem("invalid_field", "reaction: empty; DELETE takes one back")
-    command = stories.ReactToStory(viewer, story_id, stories.as_reaction(body.reaction))
-    add_token(request, await node.database.do(partition_of(story_id), command))
+async def react(caller: Caller, body: NewReaction, story_id: int) -> Response:
+    await actions.react(caller, story_id, body.reaction)
     return empty()
 
 
 @routes.add(
     "DELETE", f"{PATH}/reaction", "Take your reaction back", answers={204: None}, problems=("not_found",)
 )
-async def take_back_reaction(node: Node, request: Request, viewer: int, story_id: int) -> Response:
-    command = stories.ReactToStory(viewer, story_id, "")
-    add_token(request, await node.database.do(partition_of(story_id), command))
+async def take_back_reaction(caller: Caller, story_id: int) -> Response:
+    await actions.remove_reaction(caller, story_id)
     return empty()

@@ -1,4 +1,4 @@
-"""Installs the feature."""
+"""Installs the routes and pages of stories, the batching of their views, and the task that ends them."""
 
 from typing import Final
 

@@ -6,19 +6,16 @@ import msgspec
 import trio
 
 from cluster.clock import now_ms
+from node.features.stories import actions
 from node.features.stories import highlight_commands as highlights
-from node.features.stories.api import Stories
-from node.features.stories.views import HighlightView, view_highlights, view_stories
-from node.http.consistency import add_token
-from node.http.idempotency import IdempotencyKeys
+from node.features.stories.views import HighlightView, Stories, find_highlight, view_highlights, view_stories
 from node.http.problems import Body, checked_id
-from node.http.request import Request, Response, empty, render
+from node.http.request import Response, empty, render
 from node.http.routes import Routes
-from node.runtime.node import Node, ReadNode
+from node.runtime.caller import Caller
+from node.runtime.node import ReadNode
 from node.runtime.problems import Problem
-from node.social.story_rows import HIGHLIGHTS, HighlightKey
 from node.social.visibility import published_stories, require_access
-from storage.ids import partition_of
 from storage.rows import Reader
 
 PATH: Final = "/v1/highlights/<id:highlight_id>"
@@ -58,7 +55,7 @@ async def highlights_of_user(node: ReadNode, viewer: int, user_id: int) -> Respo
     for view in covers:
         await trio.lowlevel.checkpoint()  # other requests get their turn after each highlight
         with node.database.read() as rows:
-            row = HIGHLIGHTS.get(rows, HighlightKey(user_id, int(view.id)))
+            row = find_highlight(rows, user_id, int(view.id))
             shown = published_stories(rows, user_id, row.stories if row else (), viewer, now_ms())
             if story_ids := tuple(str(story_id) for story_id, _ in shown):
                 views.append(msgspec.structs.replace(view, story_ids=story_ids))
@@ -71,7 +68,7 @@ async def highlights_of_user(node: ReadNode, viewer: int, user_id: int) -> Respo
 )  # fmt: skip
 def highlight(node: ReadNode, rows: Reader, viewer: int, user_id: int, highlight_id: int) -> Response:
     require_access(rows, user_id, viewer)
-    found = HIGHLIGHTS.get(rows, HighlightKey(user_id, highlight_id))
+    found = find_highlight(rows, user_id, highlight_id)
     views = view_stories(node, rows, found.stories, viewer, now_ms()) if found else ()
     if not views:
         raise Problem("not_found")
@@ -83,27 +80,17 @@ def highlight(node: ReadNode, rows: Reader, viewer: int, user_id: int, highlight
     answers={201: MadeHighlight}, problems=("invalid_field", "conflict"), idempotent_by_key=True,
     publishes=True,
 )  # fmt: skip
-async def add_highlight(
-    node: Node, request: Request, idempotency: IdempotencyKeys, viewer: int, body: NewHighlight
-) -> Response:
-    async with idempotency.once(request, msgspec.json.encode(body)) as retry:
-        command = _command(viewer, 0, body)
-        done = await node.database.do(partition_of(viewer), command, int, by=viewer, retry=retry)
-    add_token(request, done)
-    return render(MadeHighlight(str(done.result)), 201)
+async def add_highlight(caller: Caller, body: NewHighlight) -> Response:
+    highlight_id = await actions.add_highlight(caller, body.title, *_stories_and_cover(body))
+    return render(MadeHighlight(str(highlight_id)), 201)
 
 
 @routes.add(
     "PUT", PATH, "Change the title, the cover or the stories of a highlight", body=NewHighlight,
     answers={204: None}, problems=("not_found", "invalid_field"), publishes=True,
 )  # fmt: skip
-async def change_highlight(
-    node: Node, request: Request, viewer: int, body: NewHighlight, highlight_id: int
-) -> Response:
-    if not highlight_id:
-        raise Problem("not_found")
-    command = _command(viewer, highlight_id, body)
-    add_token(request, await node.database.do(partition_of(viewer), command, int))
+async def change_highlight(caller: Caller, body: NewHighlight, highlight_id: int) -> Response:
+    await actions.change_highlight(caller, highlight_id, body.title, *_stories_and_cover(body))
     return empty()
 
 
@@ -111,9 +98,8 @@ async def change_highlight(
     "DELETE", PATH, "Delete a highlight, and those of its stories that are over", answers={204: None},
     problems=("not_found",),
 )  # fmt: skip
-async def delete_highlight(node: Node, request: Request, viewer: int, highlight_id: int) -> Response:
-    command = highlights.DeleteHighlight(viewer, highlight_id)
-    add_token(request, await node.database.do(partition_of(viewer), command, grows=False))
+async def delete_highlight(caller: Caller, highlight_id: int) -> Response:
+    await actions.delete_highlight(caller, highlight_id)
     return empty()
 
 
@@ -121,15 +107,11 @@ async def delete_highlight(node: Node, request: Request, viewer: int, highlight_
     "PUT", "/v1/highlights", "Sort your highlights: these come first", body=HighlightOrder,
     answers={204: None}, problems=("not_found", "invalid_field"),
 )  # fmt: skip
-async def order_highlights(node: Node, request: Request, viewer: int, body: HighlightOrder) -> Response:
-    order = tuple(checked_id("highlight_ids", text) for text in body.highlight_ids)
-    add_token(
-        request, await node.database.do(partition_of(viewer), highlights.OrderHighlights(viewer, order))
-    )
+async def order_highlights(caller: Caller, body: HighlightOrder) -> Response:
+    await actions.order_highlights(caller, [checked_id("highlight_ids", text) for text in body.highlight_ids])
     return empty()
 
 
-def _command(author: int, highlight_id: int, body: NewHighlight) -> highlights.SetHighlight:
-    stories = tuple(checked_id("story_ids", text) for text in body.story_ids)
-    cover = checked_id("cover_id", body.cover_id) if body.cover_id is not None else 0
-    return highlights.SetHighlight(author, highlight_id, body.title, cover, stories)
+def _stories_and_cover(body: NewHighlight) -> tuple[list[int], int]:
+    stories = [checked_id("story_ids", text) for text in body.story_ids]
+    return stories, checked_id("cover_id", body.cover_id) if body.cover_id is not None else 0

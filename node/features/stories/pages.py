@@ -3,22 +3,26 @@
 from typing import Any
 
 from cluster.clock import now_ms
-from node.features.posts.pages import bytes_max
-from node.features.stories.api import find_viewers
-from node.features.stories.commands import CAPTION_MAX, REACTIONS, is_running
+from node.features.posts.viewing import bytes_max
+from node.features.stories.commands import CAPTION_MAX, REACTIONS
 from node.features.stories.tray import find_authors
-from node.features.stories.views import StoryView, view_authors, view_highlights, view_stories
+from node.features.stories.views import (
+    StoryView,
+    find_highlight,
+    find_viewers,
+    story_path,
+    view_authors,
+    view_highlights,
+    view_stories,
+)
 from node.http.pagination import PAGE_LIMIT
 from node.http.request import Request, Response
 from node.http.request_checks import WEB
 from node.http.routes import Routes
 from node.runtime.node import ReadNode
 from node.runtime.problems import Problem
-from node.social.keys import UserKey
 from node.social.people import UserView
-from node.social.records import USERS
-from node.social.story_rows import HIGHLIGHTS, HighlightKey, highlights_of, stories_of
-from node.social.visibility import find_story
+from node.social.story_rows import stories_of
 from node.web.lists import list_of, user_named
 from node.web.shell import Web
 from storage.rows import Reader
@@ -54,7 +58,7 @@ def highlight_page(
     highlight_id: int,
 ) -> Response:
     user = user_named(node, rows, viewer, username)
-    highlight = HIGHLIGHTS.get(rows, HighlightKey(int(user.id), highlight_id))
+    highlight = find_highlight(rows, int(user.id), highlight_id)
     found = view_stories(node, rows, highlight.stories, viewer, now_ms()) if highlight else ()
     if highlight is None or not found:
         raise Problem("not_found")
@@ -71,19 +75,11 @@ def _page(
 
 
 @routes.add("GET", "/stories/<id:story_id>", "Leads to a story, among the others of its author")
-def story_page(
-    node: ReadNode, web: Web, request: Request, rows: Reader, viewer: int, story_id: int
-) -> Response:
-    now = now_ms()
-    post = find_story(rows, story_id, viewer, now)
-    author = USERS.get(rows, UserKey(post.author)) if post else None
-    if post is None or author is None:
+def story_page(web: Web, request: Request, rows: Reader, viewer: int, story_id: int) -> Response:
+    path = story_path(rows, story_id, viewer, now_ms())
+    if path is None:
         return web.message(request, web.words(request)("story_over"), "", 404, rows=rows)
-    place = "stories"
-    if not is_running(post, now):
-        kept = [id for id, one in highlights_of(rows, post.author) if story_id in one.stories]
-        place = f"highlights/{kept[0]}" if kept else place
-    return web.redirect(f"/@{author.username}/{place}#story-{story_id}")
+    return web.redirect(path)
 
 
 @routes.add("GET", "/stories/<id:story_id>/viewers", "Who has seen your story")

@@ -8,16 +8,25 @@ from itertools import islice
 import msgspec
 
 from cluster.clock import now_ms
+from node.features.posts import reads as post_pages
 from node.features.posts.views import MediaView, Renderer
 from node.features.stories.commands import is_running, view_count, view_of
 from node.features.stories.tray import StoryAuthor, find_authors
 from node.http.media_files import sign_view
 from node.runtime.node import ReadNode
+from node.runtime.problems import Problem
 from node.social.audiences import NAMES, AudienceName, audience_of
 from node.social.keys import UserKey
 from node.social.people import ShortUser, rfc3339, short_users
 from node.social.records import USERS, Post
-from node.social.story_rows import highlights_of
+from node.social.story_rows import (
+    HIGHLIGHTS,
+    STORY_VIEWERS,
+    Highlight,
+    HighlightKey,
+    StoryViewerKey,
+    highlights_of,
+)
 from node.social.visibility import find_story, published_stories, story_of
 from storage.ids import time_of
 from storage.rows import Reader
@@ -54,6 +63,16 @@ class HighlightView(msgspec.Struct, frozen=True):
     title: str
     cover_url: str | None
     story_ids: tuple[str, ...]  # those that the reader may see
+
+
+class Stories(msgspec.Struct, frozen=True):
+    stories: tuple[StoryView, ...]  # the oldest first
+
+
+class StoryViewer(msgspec.Struct, frozen=True):
+    user: ShortUser
+    seen_at: str
+    reaction: str | None
 
 
 def view_story(
@@ -133,3 +152,43 @@ def view_highlights(
             url = story_renderer(node, cover).thumbnail_url(cover, viewer, True, now_ms)
             views.append(HighlightView(str(highlight_id), highlight.title, url, ()))
     return tuple(views)
+
+
+def find_viewers(
+    node: ReadNode, rows: Reader, viewer: int, story_id: int, after: int | None, limit: int
+) -> tuple[tuple[StoryViewer, ...], int | None]:
+    """A page of the people who have seen a story, and where the next one begins. Raises Problem not_found for
+    everybody but the author."""
+    post = find_story(rows, story_id, viewer, now_ms())
+    if post is None or post.author != viewer:
+        raise Problem("not_found")
+    beyond = None if after is None else StoryViewerKey(story_id, after)
+    scan = STORY_VIEWERS.scan(rows, story_id, beyond=beyond)
+    entries = ((key.version, end.user, None) for key, end in scan)
+    page, last = post_pages.visible_entries(rows, viewer, entries, limit, author=viewer)
+    users = short_users(rows, [user for _, user, _ in page], node.avatar_url)
+    views = {user: view_of(rows, story_id, user) for _, user, _ in page}
+    return tuple(
+        StoryViewer(
+            users[user], rfc3339(time_of(version)), (seen.reaction or None) if (seen := views[user]) else None
+        )
+        for version, user, _ in page
+    ), last
+
+
+def find_highlight(rows: Reader, author: int, highlight_id: int) -> Highlight | None:
+    """Return the highlight with all its stories; `view_stories` selects those that a viewer may see."""
+    return HIGHLIGHTS.get(rows, HighlightKey(author, highlight_id))
+
+
+def story_path(rows: Reader, story_id: int, viewer: int, now: int) -> str | None:
+    """Return the path of the page that shows the story, or None if the viewer may not see it."""
+    post = find_story(rows, story_id, viewer, now)
+    author = USERS.get(rows, UserKey(post.author)) if post else None
+    if post is None or author is None:
+        return None
+    page = "stories"
+    if not is_running(post, now):
+        keeping = [id for id, highlight in highlights_of(rows, post.author) if story_id in highlight.stories]
+        page = f"highlights/{keeping[0]}" if keeping else page
+    return f"/@{author.username}/{page}#story-{story_id}"

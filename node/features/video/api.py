@@ -9,7 +9,7 @@ import re
 from typing import Final
 
 from cluster.clock import now_ms
-from node.features.video.early_api import early_sources
+from node.features.video.early_playback import early_sources
 from node.features.video.files import CHANGING, find_video, read_file_index
 from node.features.video.playlists import (
     DASH,

@@ -1,4 +1,4 @@
-"""Installs the feature."""
+"""Installs the worker pools and the runner that encode videos, and the routes that play them."""
 
 from node.blobs.receiver import UploadReceiver
 from node.blobs.services import BlobServices

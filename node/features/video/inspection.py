@@ -17,7 +17,6 @@ from PIL import Image, ImageStat
 
 from node.features.video.filters import Pictures
 from node.features.video.jobs import (
-    PREVIEW_NAME,
     Inspected,
     InspectVideo,
     MadePreview,
@@ -80,15 +79,11 @@ def inspect(job: InspectVideo) -> Inspected:
             with refusing(UNREADABLE):
                 facts = _facts(original, poster)
                 processed = _variants(original, poster, facts, job.into)
-                preview = None
-                if job.has_preview:
-                    size = facts.width, facts.height
-                    preview = _preview(original, size, facts.duration_ms, job.into / PREVIEW_NAME)
                 forbidden = ForbiddenPictures(job.lists)
                 listed = forbidden.find(lambda: _bytes(file), _checked_frames(original, poster, facts))
     finally:
         file.close()
-    return Inspected(facts, processed, preview, listed)
+    return Inspected(facts, processed, listed)
 
 
 def make_preview(job: MakePreview) -> MadePreview:

@@ -36,24 +36,21 @@ PREVIEW_NAME: Final = "preview.avif"
 class Inspected(msgspec.Struct, frozen=True, tag="inspected", tag_field="of"):
     facts: VideoFacts
     poster: Processed
-    preview: OutputFile | None
     listed: ListResult = NOT_CHECKED  # on the lists of forbidden pictures
 
     def files(self) -> Sequence[WrittenFile]:
-        return (*self.poster.variants, *([self.preview] if self.preview else []))
+        return self.poster.variants
 
 
 class InspectVideo(OriginalJob[Inspected], frozen=True, tag="inspect video"):
-    """Finds out what a video is, and makes its poster, and its preview if `has_preview`."""
+    """Finds out what a video is, and makes its poster."""
 
     RESULT = Inspected
-
-    has_preview: bool = False
 
     lists: tuple[Path, ...] = ()  # of forbidden pictures, with which frames are compared
 
     def paths(self) -> tuple[Path, ...]:
-        return (*variant_paths(self.into), *([self.into / PREVIEW_NAME] if self.has_preview else []))
+        return tuple(variant_paths(self.into))
 
 
 class MadePreview(msgspec.Struct, frozen=True, tag="preview", tag_field="of"):

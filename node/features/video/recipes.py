@@ -22,7 +22,6 @@ import msgspec
 
 from node.social.encodings import ENCODED, FIRST, IDLE, PLAIN, PREVIEW, STREAMS
 from node.social.encodings import SIZES as ENCODE
-from node.social.feature_levels import Level
 from node.social.records import VideoStep
 
 # The number of the settings of all files made of videos. Raise it with each change that viewers see:
@@ -107,22 +106,9 @@ def span_ms(step: VideoStep, piece: int) -> tuple[int, int]:
     return start, end + PIECE_S * 1000 if piece + 1 == step.pieces else end
 
 
-def plays_at_once(facts: VideoFacts, level: int) -> bool:
-    """Whether players get segments of the original while it is being copied (`early_copies.py`)."""
-    return facts.can_copy and level >= Level.TOPICS
-
-
-def steps(facts: VideoFacts, level: int = Level.MODERATION) -> tuple[VideoStep, ...]:
-    """All steps for a new video, in order, for a cluster with this feature level."""
-    found = _steps(facts)
-    if level >= Level.MODERATION:
-        return found
-    return tuple(_as_sizes(facts, step, ENCODE) for step in found if step.kind != PREVIEW)
-
-
 def steps_again(facts: VideoFacts) -> tuple[VideoStep, ...]:
     """All steps for a video that is made again: it can be played already, so others go before it."""
-    return tuple(_as_sizes(facts, step, IDLE) for step in _steps(facts))
+    return tuple(_as_sizes(facts, step, IDLE) for step in steps(facts))
 
 
 def _as_sizes(facts: VideoFacts, step: VideoStep, kind: str) -> VideoStep:
@@ -132,7 +118,8 @@ def _as_sizes(facts: VideoFacts, step: VideoStep, kind: str) -> VideoStep:
     return VideoStep(kind, step.sizes, _pieces(facts), step.work)
 
 
-def _steps(facts: VideoFacts) -> tuple[VideoStep, ...]:
+def steps(facts: VideoFacts) -> tuple[VideoStep, ...]:
+    """Return all steps for a new video, in order."""
     pieces = _pieces(facts)
     edge = min(facts.width, facts.height)
     is_short = facts.duration_ms <= PLAIN_S_MAX * 1000

@@ -53,7 +53,6 @@ from node.runtime.logs import get_logger
 from node.social import encodings
 from node.social import media as media_rows
 from node.social.encodings import ENCODED, PLAIN, PREVIEW
-from node.social.feature_levels import Level
 from node.social.keys import EncodingKey
 from node.social.media_jobs import STALE
 from node.social.records import Encoding, Media, Rendition, VideoStep
@@ -280,7 +279,7 @@ class VideoRunner:
     def _other_nodes(self, now: int) -> list[bytes]:
         """Reachable nodes that may encode. Edge nodes are spared: they are far away."""
         links = self._links
-        if links is None or self._engine.level < Level.VIDEOS:
+        if links is None:
             return []
         return [
             node

@@ -121,13 +121,12 @@ class VideoTasks:
         mime: str,
         folder: Path,
         *,
-        has_preview: bool = False,
         lists: tuple[Path, ...] = (),
     ) -> Inspected:
         """The first look at a video. The files are in `folder`, which is the caller's. `lists`: of forbidden
         pictures."""
         async with self._originals.lent(original, folder / "original") as sizes:
-            job = InspectVideo(folder / "original", folder / "into", sizes, mime, has_preview, lists)
+            job = InspectVideo(folder / "original", folder / "into", sizes, mime, lists)
 
             async def run() -> Inspected:
                 try:

@@ -10,6 +10,7 @@ from node.features.accounts.commands import SignedUp, SignUp
 from node.features.follows import api as follows
 from node.features.posts import reactions_api as reactions
 from node.http import forwarded
+from node.http.callers import caller_of
 from node.http.idempotency import IdempotencyKeys
 from node.http.pagination import PageQuery
 from node.http.request import Request
@@ -43,7 +44,8 @@ async def test_a_follow_handler_works_without_a_server(services):
     ada, bob = await sign_up(services, "ada"), await sign_up(services, "bob")
     keys = IdempotencyKeys(services.retry_key)
     for _ in range(2):  # the idempotency key is the same, so there is one follow
-        made = await follows.follow_user(services, bob, keys, ada.viewer)
+        async with keys.once(bob) as retry:
+            made = await follows.follow_user(caller_of(services, bob, retry), ada.viewer)
         assert (made.status, made.body) == (200, b'{"status":"SUCCESS"}')
     assert "Heliograph-Token" in bob.answer_headers
     await services.database.require_visible(*range(services.partitions))

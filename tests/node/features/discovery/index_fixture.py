@@ -1,6 +1,5 @@
 """An index file that follows the social state machine in memory."""
 
-from cluster.partition.commands import FEATURE_LEVEL
 from node.features.discovery.index_file import IndexFile
 from node.features.discovery.index_parts import INDEX_PARTS
 from tests.node.social.media_fixture import MediaNetwork
@@ -12,8 +11,8 @@ def heads(network):
     return [(number, network.head(number)) for number in PARTITIONS]
 
 
-def open_index(network, path, features=INDEX_PARTS, level=FEATURE_LEVEL):
-    index = IndexFile(path, 1, features, level=level)
+def open_index(network, path, features=INDEX_PARTS):
+    index = IndexFile(path, 1, features)
     index.check(heads(network))
     index.add_partitions(heads(network))
     return index

@@ -102,4 +102,4 @@ def test_an_index_behind_its_streams_or_of_another_format_is_unusable(network, t
     index.close()
     path.write_bytes(b"no database" * 1000)
     with pytest.raises(sqlite3.DatabaseError):
-        IndexFile(path, 1, (), level=7)
+        IndexFile(path, 1, ())

@@ -3,7 +3,7 @@
 import pytest
 import trio
 
-from node.features.discovery import tags_api as tags
+from node.features.discovery import tag_views
 from tests.node.node_fixture import picture, running
 
 WITHIN_S = 5.0
@@ -101,8 +101,8 @@ async def test_pages_of_results_are_full_whatever_is_hidden(tmp_path, monkeypatc
         shown = [f"shown {6 - n} sunset #sun" for n in range(7)]
         assert await read("/v1/search", q="sunset", kind="posts") == (shown, [3, 3, 1])
         assert await read("/v1/tags/sun/posts") == (shown, [3, 3, 1])
-        monkeypatch.setattr(tags, "SPARE", 0)
-        monkeypatch.setattr(tags, "READ_MAX", 2)
+        monkeypatch.setattr(tag_views, "SPARE", 0)
+        monkeypatch.setattr(tag_views, "READ_MAX", 2)
         seen, sizes = await read("/v1/tags/sun/posts")
         assert seen == shown and max(sizes) == 2, "a request reads a limited number of posts"
 

@@ -8,8 +8,7 @@ import trio
 import trio.testing
 from PIL import Image
 
-from node.features.media import admin_api as admin_media
-from node.features.media import remaker
+from node.features.media import remake_actions, remaker
 from node.features.media.derived_files import DerivedFiles
 from node.features.media.derived_queue import Photo
 from node.images import variant_specs
@@ -200,7 +199,7 @@ async def test_old_photos_are_made_again(tmp_path, monkeypatch):
             return found["made"], found["failed"]
 
         assert await remake() == (0, 0), "they were just made with the present settings"
-        monkeypatch.setattr(admin_media, "ENCODING_SETTINGS", NEXT_SETTINGS)
+        monkeypatch.setattr(remake_actions, "ENCODING_SETTINGS", NEXT_SETTINGS)
         monkeypatch.setattr(variant_specs, "ENCODING_SETTINGS", NEXT_SETTINGS)
         assert await remake(username="bob") == (1, 0)
         assert await remake(since="2999-01-01") == (0, 0)
@@ -238,7 +237,7 @@ async def test_a_focal_point_does_not_wait_for_a_remake(tmp_path, monkeypatch):
     async with running(tmp_path / "node") as node:
         ada = await node.sign_up("ada")
         posts = [await ada.post_photo(encode(photo(600 + number, 300), "jpeg")) for number in range(3)]
-        monkeypatch.setattr(admin_media, "ENCODING_SETTINGS", NEXT_SETTINGS)
+        monkeypatch.setattr(remake_actions, "ENCODING_SETTINGS", NEXT_SETTINGS)
         monkeypatch.setattr(variant_specs, "ENCODING_SETTINGS", NEXT_SETTINGS)
         assert (await node.admin.post("/v1/admin/media/remake", json={})).status_code == 202
         await trio.sleep(1)  # the first photo is made
@@ -257,7 +256,7 @@ async def test_a_remake_continues_after_a_restart(tmp_path, monkeypatch):
         ada = await node.sign_up("ada")
         for number in range(3):
             await ada.post_photo(picture((number, 90, 90)))
-        monkeypatch.setattr(admin_media, "ENCODING_SETTINGS", NEXT_SETTINGS)
+        monkeypatch.setattr(remake_actions, "ENCODING_SETTINGS", NEXT_SETTINGS)
         monkeypatch.setattr(variant_specs, "ENCODING_SETTINGS", NEXT_SETTINGS)
         monkeypatch.setattr(remaker, "REST", 1e6)  # after the first photo, nothing happens before the restart
         assert (await node.admin.post(path, json={})).status_code == 202

@@ -2,7 +2,7 @@
 
 from msgspec.structs import replace
 
-from node.features.video.recipes import VideoFacts, plays_at_once, steps, steps_again
+from node.features.video.recipes import VideoFacts, steps, steps_again
 from node.features.video.schedule import (
     HERE,
     IDLE_MS_MAX,
@@ -28,13 +28,6 @@ def encoding(seconds, step=None, recorded=0, make=steps):
     if step is None:
         step = 0 if seconds <= 60 else 1
     return Encoding(1, found, step, recorded, (), "")
-
-
-def test_copies_play_at_once_if_all_nodes_have_their_segments():
-    copied = VideoFacts(1920, 1080, 60_000, False, True, 9000)
-    encoded = replace(copied, can_copy=False)
-    assert [plays_at_once(copied, level) for level in (7, 8)] == [False, True]
-    assert not plays_at_once(encoded, 8)
 
 
 def chosen(waiting, running=(), recorded=(), free=FREE, now_ms=UPLOADED_MS):

@@ -385,10 +385,8 @@ def test_one_size_is_close_to_the_original():
     assert sizes(2160, can_copy=True, kbit_s=8000) == copied[:3]
 
 
-def test_the_steps_for_older_nodes_and_for_old_videos():
-    older = [("sizes", [360], 2), ("sizes", [720], 2), ("plain", [], 1), ("sizes", [1080], 2)]
+def test_the_steps_for_old_videos():
     facts = {"duration_ms": 30_000, "has_sound": False}
-    assert kinds(lambda found: recipes.steps(found, 5), **facts) == older
     again = [
         ("idle", [360], 2),
         ("preview", [], 1),

@@ -1,0 +1,106 @@
+"""Hashtags, their posts and their rules, as a viewer sees them."""
+
+from collections.abc import Collection
+from functools import partial
+from typing import Final, Literal
+
+import msgspec
+
+from node.features.discovery import followed_tag_commands as followed_tags
+from node.features.discovery import tag_posts
+from node.features.discovery.search_views import TagView, read_index, visible_posts
+from node.features.discovery.tag_posts import Order, Place
+from node.features.feeds import tag_rule_commands as tag_rules
+from node.features.follows import following_index
+from node.runtime.node import Node
+from node.runtime.problems import Problem
+from node.social.keys import SITE_PARTITION
+from node.social.people import NOBODY, rfc3339
+from storage.rows import Reader
+
+PAGE: Final = 24
+SPARE: Final = 10  # places that are read in case some posts are hidden
+READ_MAX: Final = 1000  # places read for one page; then it ends short, with a cursor
+
+
+class TagDetails(msgspec.Struct, frozen=True):
+    """The `tag` of the API."""
+
+    name: str  # without the sign
+    post_count: int  # posts that everybody may see
+    sensitive: bool  # clients cover its photos until the reader uncovers them
+    followed_by_me: bool
+    related: tuple[TagView, ...]
+
+
+class TagRuleView(msgspec.Struct, frozen=True):
+    tag: str
+    rule: Literal["quiet", "sensitive", "banned"]
+    by: str | None  # the id of the moderator; None: the operator
+    at: str
+
+
+class TagRules(msgspec.Struct, frozen=True):
+    rules: tuple[TagRuleView, ...]
+
+
+async def tag_details(node: Node, viewer: int, tag: str) -> TagDetails:
+    count = await read_index(node, partial(tag_posts.tag_count, tag=tag))
+    related = await read_index(node, partial(tag_posts.related_tags, tag=tag))
+    with node.database.read() as rows:
+        rules = tag_rules.all_rules(rows)
+        follows = viewer != NOBODY and followed_tags.follows(rows, viewer, tag)
+    return TagDetails(tag, count, rules.get(tag) == tag_rules.SENSITIVE, follows, shown_tags(related, rules))
+
+
+def shown_tags(found: Collection[tuple[str, int]], rules: dict[str, str]) -> tuple[TagView, ...]:
+    """Hashtags for a list that nobody asked for: without those that have a rule."""
+    return tuple(TagView(name, count, False) for name, count in found if name not in rules and count)
+
+
+async def posts_page(
+    node: Node, viewer: int, tag: str, order: Order, after: Place | None, limit: int
+) -> tuple[list[bytes], Place | None]:
+    """Up to `limit` posts that the viewer may see, as JSON, and the cursor for the next page."""
+    with node.database.read() as rows:
+        follows = {viewer, *following_index.read(rows, viewer)} if viewer != NOBODY else set()
+    shown: list[bytes] = []
+    last: Place | None = None
+    places_read = 0
+    while True:
+        wanted = limit + 1 - len(shown) + SPARE
+        query = partial(tag_posts.tag_posts, tag=tag, order=order, after=after, follows=follows, most=wanted)
+        places = await read_index(node, query)
+        with node.database.read() as rows:
+            visible = visible_posts(node, rows, viewer, [place.post for place in places])
+        for place in places:
+            if place.post in visible:
+                if len(shown) == limit:
+                    return shown, last
+                shown.append(visible[place.post])
+                last = place
+        if len(places) < wanted:
+            return shown, None
+        after = places[-1]
+        places_read += len(places)
+        if places_read >= READ_MAX:
+            return shown, after
+
+
+def require_tag(node: Node, name: str) -> str:
+    """The hashtag that a path names. Raises Problem not_found for one that is banned."""
+    found = tag_rules.tag_named(name)
+    with node.database.read() as rows:
+        if not found or tag_rules.rule_of(rows, found) == tag_rules.BANNED:
+            raise Problem("not_found", "there is no such hashtag")
+    return found
+
+
+def read_rules(rows: Reader) -> TagRules:
+    found = tag_rules.TAG_RULES.scan(rows, SITE_PARTITION)
+    return TagRules(
+        tuple(
+            TagRuleView(key.tag, rule.rule, str(rule.by) if rule.by else None, rfc3339(rule.at_ms))  # type: ignore[arg-type]
+            for key, rule in found
+        )
+    )

@@ -1,0 +1,46 @@
+"""The progress of making media again, as the API shows it to admins."""
+
+from typing import Literal
+
+import msgspec
+
+from node.features.media import remake_commands as remakes
+from node.social.keys import UserKey
+from node.social.people import rfc3339
+from node.social.records import USERS
+from storage.rows import Reader
+
+State = Literal["none", "running", "complete", "stopped"]
+
+
+class RemakeStatus(msgspec.Struct, frozen=True):
+    state: State
+    begun_at: str | None
+    since: str | None
+    username: str | None
+    partitions: int  # that take part
+    partitions_done: int
+    made: int  # photos and videos; recorded every 20 of a partition
+    failed: int  # those that stay as they were
+
+
+def view_remake(rows: Reader, partitions: int) -> RemakeStatus:
+    """The newest remake, summed up over its partitions."""
+    found = [one for number in range(partitions) if (one := remakes.remake_of(rows, number)) is not None]
+    if not found:
+        return RemakeStatus("none", None, None, None, 0, 0, 0, 0)
+    newest = max(one.begun_ms for one in found)
+    mine = [one for one in found if one.begun_ms == newest]
+    user = USERS.get(rows, UserKey(mine[0].user)) if mine[0].user else None
+    done = sum(one.ended_ms > 0 for one in mine)
+    state: State = "stopped" if any(one.stopped for one in mine) else "complete"
+    return RemakeStatus(
+        state=state if done == len(mine) else "running",
+        begun_at=rfc3339(newest),
+        since=rfc3339(mine[0].since_ms) if mine[0].since_ms else None,
+        username=user.username if user else None,
+        partitions=len(mine),
+        partitions_done=done,
+        made=sum(one.made for one in mine),
+        failed=sum(one.failed for one in mine),
+    )

@@ -1,0 +1,197 @@
+"""Publishing, editing and deleting posts, likes and comments, with all rules that apply to them.
+
+The actions raise Refused and Problem. They return when the write is committed; call `require_visible` for the
+post's partition before reading it.
+"""
+
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Final, NamedTuple
+
+import msgspec
+
+from node.blobs.receiver import Received, UploadReceiver
+from node.features.checks.publishing import before_publishing, screen_text, use_allowance
+from node.features.media.actions import Promise, declared_upload, upload_lifetime_ms, wait_for_media
+from node.features.media.upload_commands import Promised
+from node.features.posts import preference_commands
+from node.features.posts.choices import NONE, Choices, checked_facts, checked_license
+from node.features.posts.commands import Created, CreatePhoto, CreatePost, DeletePost, EditPost, PromisePost
+from node.features.posts.comment_commands import COMMENT_MAX, AddComment, Added, DeleteComment
+from node.features.posts.like_commands import Like, Likes, Unlike
+from node.features.posts.preference_commands import Preferences, SetPreferences
+from node.runtime.caller import Caller
+from node.runtime.node import Node
+from node.runtime.problems import Problem
+from node.social.findings import Review
+from node.social.hashtags import hashtags
+from node.social.mentions import MENTIONS_MAX
+from node.social.newcomers import COMMENTS, POSTS
+from node.social.text_links import Mention, find_links
+from node.social.validation import is_blank
+from storage.ids import partition_of
+
+MENTION_SIGNS: Final = "@＠"
+
+
+class AddedComment(NamedTuple):
+    id: int
+    created_ms: int
+    thread: int  # the comment below which it is shown; 0 if it is no reply
+    is_held: bool  # others see it once a moderator has read it
+
+
+# --- posts ---------------------------------------------------------------------------------------------
+async def publish_media(
+    caller: Caller, media: Sequence[int], *, caption: str = "", location: str = "", choices: Choices = NONE
+) -> Created:
+    """Create a post of one or more media that the caller has uploaded. It appears once they are processed."""
+    review = await _check_texts(caller, POSTS, caption, (location,))
+    chosen = _with_mentions(caller.node, choices, caption)
+    command = CreatePost(caller.user, caption, location, hashtags(caption), tuple(media), chosen, review)
+    return await caller.do(caller.home, command, Created)
+
+
+async def publish_photo(
+    caller: Caller,
+    photo: Received,
+    *,
+    caption: str = "",
+    location: str = "",
+    alt: str = "",
+    choices: Choices = NONE,
+) -> Created:
+    """Create a post of a photo that has arrived. Abandon its staged file afterwards, whatever the outcome."""
+    if photo.type is None:
+        raise Problem("unsupported_media", photo.refusal)
+    review = await _check_texts(caller, POSTS, caption, (location, alt))
+    receiver = caller.node.get(UploadReceiver)
+    stored = await receiver.store(photo, caller.user)
+    command = CreatePhoto(
+        caller.user, caption, location, hashtags(caption), alt, stored.hash, photo.type.mime, stored.size,
+        stored.media, _with_mentions(caller.node, choices, caption), review,
+    )  # fmt: skip
+    limited = receiver.quota.limited(caller.user, command)
+    return await caller.do(caller.home, limited, Created, step=CreatePhoto.__name__)
+
+
+async def promise_post(
+    caller: Caller,
+    content_type: str,
+    size: int,
+    *,
+    caption: str = "",
+    location: str = "",
+    alt: str = "",
+    choices: Choices = NONE,
+) -> Promise:
+    """Create a post whose only file is sent next, with `receive_upload`."""
+    content_type, size = declared_upload(caller.node, content_type, size)
+    review = await _check_texts(caller, POSTS, caption, (location, alt))
+    command = PromisePost(
+        caller.user, caption, location, hashtags(caption), alt, content_type, size,
+        upload_lifetime_ms(caller.node), _with_mentions(caller.node, choices, caption), review,
+    )  # fmt: skip
+    return Promise(await caller.do(caller.home, command, Promised), content_type, size)
+
+
+async def edit_post(
+    caller: Caller,
+    post: int,
+    *,
+    caption: str | None = None,
+    location: str | None = None,
+    alts: Mapping[int, str] | None = None,
+    media: Sequence[int] | None = None,
+    choices: Choices = NONE,
+) -> None:
+    """Change a post, or publish a draft. None leaves a part unchanged. `alts` has descriptions by medium, and
+    `media` are all media of the post, in their new order."""
+    if media is not None:
+        await wait_for_media(caller.node, caller.user, media)
+    alts = dict(sorted((alts or {}).items()))
+    review = await _check_texts(caller, "", caption, (location, *alts.values()))
+    command = EditPost(
+        caller.user, post, caption, () if caption is None else hashtags(caption), location,
+        tuple(alts.items()), None if media is None else tuple(media),
+        _with_mentions(caller.node, choices, caption), review,
+    )  # fmt: skip
+    await caller.do(partition_of(post), command)
+
+
+async def delete_post(caller: Caller, post: int) -> None:
+    await caller.do(partition_of(post), DeletePost(caller.user, post), grows=False)
+
+
+async def change_preferences(caller: Caller, choices: Choices) -> None:
+    """Make these choices of licence, facts, originals and audience the defaults of the caller's new posts."""
+    with caller.node.database.read() as rows:
+        before = preference_commands.read(rows, caller.user)
+    after = Preferences(
+        before.license if choices.license is None else checked_license(choices.license),
+        before.shows if choices.shows is None else checked_facts(choices.shows),
+        before.offers_original if choices.offers_original is None else choices.offers_original,
+        before.audience if choices.audience is None else choices.audience,
+    )
+    await caller.do(caller.home, SetPreferences(caller.user, after))
+    await caller.node.database.require_visible(caller.home)
+
+
+async def _check_texts(
+    caller: Caller, kind: str, caption: str | None, other_texts: Iterable[str | None]
+) -> Review | None:
+    """Apply the rules of `before_publishing`, but count only the links of the caption."""
+    caller.require_accepted_texts()
+    review = screen_text(caller.node, caption, *other_texts)
+    await use_allowance(caller, kind, (caption,))
+    return review
+
+
+# --- likes and comments --------------------------------------------------------------------------------
+async def like(caller: Caller, post: int) -> Likes:
+    caller.require_accepted_texts()
+    return await caller.do(partition_of(post), Like(caller.user, post), Likes, delivered_to=caller.home)
+
+
+async def unlike(caller: Caller, post: int) -> Likes:
+    command = Unlike(caller.user, post)
+    return await caller.do(partition_of(post), command, Likes, grows=False, delivered_to=caller.home)
+
+
+async def add_comment(caller: Caller, post: int, text: str, reply_to: int = 0) -> AddedComment:
+    """Comment on a post, or reply to its comment `reply_to`."""
+    if is_blank(text):
+        raise Problem("invalid_field", f"text: empty, want 1 to {COMMENT_MAX} characters")
+    review = await before_publishing(caller, COMMENTS, text)
+    command = AddComment(caller.user, post, text, review, reply_to, _mentioned(caller.node, text))
+    added = await caller.do(partition_of(post), command, Added, delivered_to=caller.home)
+    return AddedComment(added.comment, added.created_ms, added.first, is_held=review is not None)
+
+
+async def delete_comment(caller: Caller, comment: int) -> None:
+    """Delete a comment of the caller, or one below the caller's post."""
+    command = DeleteComment(caller.user, comment)
+    await caller.do(partition_of(comment), command, grows=False, delivered_to=caller.home)
+
+
+# --- mentions ------------------------------------------------------------------------------------------
+def _mentioned(node: Node, text: str) -> tuple[int, ...]:
+    """Return up to MENTIONS_MAX accounts that the text mentions."""
+    if not any(sign in text for sign in MENTION_SIGNS):
+        return ()
+    users: dict[int, None] = {}
+    with node.database.read() as rows:
+        for link in find_links(text):
+            if isinstance(link, Mention) and (user := node.find_user(rows, link.name)):
+                users[user] = None
+            if len(users) == MENTIONS_MAX:
+                break
+    return tuple(users)
+
+
+def _with_mentions(node: Node, choices: Choices, caption: str | None) -> Choices | None:
+    """Return the choices for a command, with the accounts that a new caption mentions; None if it is
+    empty."""
+    users = None if caption is None else _mentioned(node, caption)
+    if choices == NONE and not users:
+        return None
+    return msgspec.structs.replace(choices, mentions=users)

@@ -1,0 +1,78 @@
+"""The fields of requests that describe a post: its texts, and what its author decides about it."""
+
+from datetime import datetime
+from typing import Annotated, Final
+
+import msgspec
+
+from node.features.posts import commands as posts
+from node.features.posts.choices import FACTS, LICENSES, Choices
+from node.http.moments import Moment, moment_ms
+from node.http.problems import Body
+from node.social import audiences
+from node.social.audiences import AudienceName
+from node.social.media import ALT_MAX
+
+DATE_MAX: Final = 16  # "1954-07-12T18:30"
+NAME_MAX: Final = 20  # of licences and facts
+
+
+License = Annotated[str, msgspec.Meta(max_length=NAME_MAX, extra_json_schema={"enum": [*LICENSES]})]
+
+
+Fact = Annotated[str, msgspec.Meta(max_length=NAME_MAX, extra_json_schema={"enum": [*FACTS]})]
+
+
+Facts = Annotated[list[Fact], msgspec.Meta(max_length=len(FACTS))]
+
+
+Date = Annotated[str, msgspec.Meta(max_length=DATE_MAX)]
+Caption = Annotated[str, msgspec.Meta(max_length=posts.CAPTION_MAX)]
+Location = Annotated[str, msgspec.Meta(max_length=posts.LOCATION_MAX)]
+Alt = Annotated[str, msgspec.Meta(max_length=ALT_MAX)]
+
+
+class PostOptions(Body, frozen=True):
+    """A field that is left out is unchanged; for a new post, it follows from the author's preferences.
+
+    `date` is the post's own date, as exact as it is known: "1954", "1954-07", "1954-07-12" or
+    "1954-07-12T18:30". `show_facts` names the facts about the photos that others see. `original_download`
+    lets others download the originals, without private data. `draft` hides a new post until it is set to
+    false, or until `publish_at`.
+    """
+
+    date: Date | msgspec.UnsetType | None = msgspec.UNSET  # null removes it
+    license: License | None = None
+    show_facts: Facts | None = None
+    original_download: bool | None = None
+    draft: bool | None = None
+    publish_at: Moment | msgspec.UnsetType | None = msgspec.UNSET  # null removes it
+    audience: AudienceName | None = None  # who sees the post
+
+
+def choices_of(options: PostOptions) -> Choices:
+    """Return the options as actions take them. Raises Problem invalid_field."""
+    return Choices(
+        date=_text_or_none(options.date),
+        license=options.license,
+        shows=None if options.show_facts is None else tuple(options.show_facts),
+        offers_original=options.original_download,
+        draft=options.draft,
+        publish_at_ms=_time_or_none(options.publish_at),
+        audience=audience_given(options.audience),
+    )
+
+
+def audience_given(name: AudienceName | None) -> str | None:
+    """Return the audience as it is stored, or None if the request names none."""
+    return None if name is None else audiences.BY_NAME[name]
+
+
+def _text_or_none(date: str | msgspec.UnsetType | None) -> str | None:
+    return None if date is msgspec.UNSET else date or ""
+
+
+def _time_or_none(time: datetime | msgspec.UnsetType | None) -> int | None:
+    if isinstance(time, datetime):
+        return moment_ms("publish_at", time)
+    return 0 if time is None else None

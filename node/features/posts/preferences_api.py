@@ -1,0 +1,64 @@
+"""The preferences for new posts."""
+
+from node.features.posts import actions
+from node.features.posts import preference_commands as preferences
+from node.features.posts.choices import (
+    ALL_RIGHTS_RESERVED,
+    Choices,
+)
+from node.features.posts.fields import Facts, License, audience_given
+from node.http.problems import Body
+from node.http.request import Response, render
+from node.http.routes import Routes
+from node.runtime.caller import Caller
+from node.social import audiences
+from node.social.audiences import AudienceName
+from storage.rows import Reader
+
+routes = Routes("accounts")
+
+
+class PreferencesView(Body, frozen=True):
+    """What applies to new posts if they do not say otherwise."""
+
+    license: License = ALL_RIGHTS_RESERVED
+    show_facts: Facts = []
+    original_download: bool = False
+    audience: AudienceName = "everyone"
+
+
+class PreferencesChange(Body, frozen=True):
+    license: License | None = None
+    show_facts: Facts | None = None
+    original_download: bool | None = None
+    audience: AudienceName | None = None
+
+
+@routes.add(
+    "GET", "/v1/users/me/preferences", "Your preferences for new posts", answers={200: PreferencesView}
+)
+def show_preferences(rows: Reader, viewer: int) -> Response:
+    found = preferences.read(rows, viewer)
+    view = PreferencesView(
+        license=found.license or ALL_RIGHTS_RESERVED,
+        show_facts=list(found.shows),
+        original_download=found.offers_original,
+        audience=audiences.NAMES[found.audience],
+    )
+    return render(view)
+
+
+@routes.add(
+    "PATCH", "/v1/users/me/preferences", "Change your preferences for new posts", body=PreferencesChange,
+    answers={200: PreferencesView}, problems=("invalid_field",),
+)  # fmt: skip
+async def change_preferences(caller: Caller, body: PreferencesChange) -> Response:
+    choices = Choices(
+        license=body.license,
+        shows=None if body.show_facts is None else tuple(body.show_facts),
+        offers_original=body.original_download,
+        audience=audience_given(body.audience),
+    )
+    await actions.change_preferences(caller, choices)
+    with caller.node.database.read() as rows:
+        return show_preferences(rows, caller.user)
