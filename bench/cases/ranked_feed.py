@@ -21,7 +21,7 @@ from bench.results import Row, at_most
 from cluster.clock import now_ms
 from cluster.replication.engine import Engine
 from node.features.discovery.index_part import Batch
-from node.features.discovery.popular_posts import PopularPosts, Standings
+from node.features.discovery.popular_posts import PopularPosts, Reputations
 from node.features.discovery.ranked_feed import RankedFeed
 from node.features.discovery.trend_watch import find_candidates
 from node.features.discovery.trending import Trending, find_trends
@@ -68,7 +68,7 @@ def _trending(engine: Engine, posts: list[int]) -> Trending:
     with engine.snapshot() as rows:
         feature.update(tables, rows, Batch(0, posts=posts, is_build=True))
         candidates, popularity, newest = find_candidates(tables, at_ms)
-        trends = find_trends(rows, candidates, at_ms, partial(Standings().read, at_ms=at_ms))
+        trends = find_trends(rows, candidates, at_ms, partial(Reputations().read, at_ms=at_ms))
     return Trending(trends, {}, popularity, newest)
 
 

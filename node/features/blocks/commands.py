@@ -127,10 +127,10 @@ def _put(apply: Apply, user: int, other: int, block: Block) -> None:
         BLOCKS.delete(apply, BlockKey(user, other))
 
 
-def _count(apply: Apply, user: int, more: int) -> None:
+def _count(apply: Apply, user: int, change: int) -> None:
     counts = COUNTS.get(apply, CountsKey(user))
     if counts is not None:  # without counts the account is being deleted
-        counts = msgspec.structs.replace(counts, blocks=counts.blocks + more)
+        counts = msgspec.structs.replace(counts, blocks=counts.blocks + change)
         COUNTS.put(apply, CountsKey(user), counts)
 
 

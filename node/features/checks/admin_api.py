@@ -87,7 +87,7 @@ class Removed(msgspec.Struct, frozen=True):
 # --- forbidden pictures --------------------------------------------------------------------------------
 @routes.add("GET", HASHES, "Lists of hashes of forbidden pictures", answers={200: HashLists})
 def list_hashes(node: Node) -> Response:
-    return render(HashLists(tuple(_view(*one) for one in node.get(SiteChecks).lists.all())))
+    return render(HashLists(tuple(_view(*entry) for entry in node.get(SiteChecks).lists.all())))
 
 
 @routes.add(
@@ -121,11 +121,11 @@ def _view(list_id: int, info: HashListInfo) -> HashListView:
 # --- forbidden words -----------------------------------------------------------------------------------
 @routes.add("GET", WORDS, "Forbidden words", answers={200: Words})
 def list_words(node: Node, rows: Reader) -> Response:
-    found = tuple(
+    words = tuple(
         WordView(entry, "reject" if word.rejects else "hold", word.message)
         for entry, word in forbidden_words.all_words(rows)
     )
-    return render(Words(found))
+    return render(Words(words))
 
 
 @routes.add(

@@ -106,12 +106,12 @@ class Classifier(LeaderTask):
         limiter = trio.CapacityLimiter(PARALLEL_MAX)
         while True:
             self._woken = trio.Event()
-            found = self._due(partitions)
+            due = self._due(partitions)
             async with trio.open_nursery() as nursery:
-                for media_id, waiting in found:
+                for media_id, waiting in due:
                     nursery.start_soon(self._look_at, media_id, waiting, limiter)
-            if found:
-                await self._database.visible(*{partition_of(media_id) for media_id, _ in found})
+            if due:
+                await self._database.visible(*{partition_of(media_id) for media_id, _ in due})
                 continue
             next_ms = min((wait.until_ms for wait in self._waits.values()), default=None)
             delay_s = float("inf") if next_ms is None else max(0.1, (next_ms - now_ms()) / 1000)
@@ -121,18 +121,18 @@ class Classifier(LeaderTask):
     def _due(self, partitions: Sequence[int]) -> list[tuple[int, ToClassify]]:
         """Media to look at now, in the partitions that this node leads."""
         leads, now = self._database.router.engine.leads, now_ms()
-        found: list[tuple[int, ToClassify]] = []
+        due: list[tuple[int, ToClassify]] = []
         waiting: dict[int, Wait] = {}
         with self._database.read() as rows:
             for partition in filter(leads, partitions):
-                for media_id, one in checked_media.waiting(rows, partition, 0, WAITING_MAX):
+                for media_id, unclassified in checked_media.waiting(rows, partition, 0, WAITING_MAX):
                     wait = self._waits.get(media_id)
                     if wait is not None:
                         waiting[media_id] = wait
-                    if (wait is None or wait.until_ms <= now) and len(found) < WAITING_MAX:
-                        found.append((media_id, one))
+                    if (wait is None or wait.until_ms <= now) and len(due) < WAITING_MAX:
+                        due.append((media_id, unclassified))
         self._waits = waiting  # without those that were deleted, or that others lead now
-        return found
+        return due
 
     async def _look_at(self, media_id: int, waiting: ToClassify, limiter: trio.CapacityLimiter) -> None:
         async with limiter:
@@ -189,7 +189,8 @@ class Classifier(LeaderTask):
                 await trio.to_thread.run_sync(remove_folder, folder)
 
     async def _ask(self, picture: bytes) -> tuple[Review, ...]:
-        """The findings of the operator's program. The address is a setting, so it may be a local one."""
+        """Return the findings of the operator's program. The address is a setting, so it may be a local
+        one."""
         body = bytearray()
         timeout_s = self._settings.classifier_timeout_s
         try:
@@ -209,14 +210,18 @@ class Classifier(LeaderTask):
                         body += chunk
                         if len(body) > ANSWER_BYTES_MAX:
                             raise ClassifierFailed(f"a response of more than {ANSWER_BYTES_MAX} bytes")
-            found = msgspec.json.decode(body, type=HookAnswer).findings or ()
+            findings = msgspec.json.decode(body, type=HookAnswer).findings or ()
         except trio.TooSlowError:
             raise ClassifierFailed(f"no response within {timeout_s:g} s") from None
         except (httpx.HTTPError, httpx.InvalidURL, msgspec.DecodeError) as error:
             raise ClassifierFailed(f"{type(error).__name__}: {error}") from error
         return tuple(
-            Review(CLASSIFIER, one.category.lower(), str("" if one.text is None else one.text)[:TEXT_MAX])
-            for one in found[:FINDINGS_MAX]
+            Review(
+                CLASSIFIER,
+                finding.category.lower(),
+                str("" if finding.text is None else finding.text)[:TEXT_MAX],
+            )
+            for finding in findings[:FINDINGS_MAX]
         )
 
     def _findings_of(self, scores: tuple[float, ...]) -> tuple[Review, ...]:
@@ -224,20 +229,20 @@ class Classifier(LeaderTask):
             raise ClassifierFailed(
                 f"the model has {len(scores)} results, but there are {len(self._labels)} labels"
             )
-        found = [
+        reviews = [
             Review(CLASSIFIER, label.category, f"{label.name}: {score:.0%}")
             for label, score in zip(self._labels, scores, strict=True)
             if score >= label.threshold
         ]
-        return tuple(found[:FINDINGS_MAX])
+        return tuple(reviews[:FINDINGS_MAX])
 
 
 def labels_of(texts: Iterable[str]) -> tuple[Label, ...]:
-    """The labels in the setting `moderation.classifier_labels`, whose pattern was checked."""
-    found = []
+    """Return the labels in the setting `moderation.classifier_labels`, whose pattern was checked."""
+    labels = []
     for text in texts:
         match = _LABEL.fullmatch(text)
         assert match is not None
         name, threshold, category = match.groups()
-        found.append(Label(name, float(threshold) if threshold else 2.0, category or "other"))
-    return tuple(found)
+        labels.append(Label(name, float(threshold) if threshold else 2.0, category or "other"))
+    return tuple(labels)

@@ -58,9 +58,12 @@ def put_words(apply: Apply, command: PutForbiddenWords) -> None:
     _check_number(len(command.words))
     new = 0
     for word in command.words:
-        for name, text, most in (("entry", word.entry, ENTRY_MAX), ("message", word.message, MESSAGE_MAX)):
-            if len(text) > most or has_control(text):
-                raise Refused("invalid_field", f"{name}: want one line of at most {most} characters")
+        for name, text, length_max in (
+            ("entry", word.entry, ENTRY_MAX),
+            ("message", word.message, MESSAGE_MAX),
+        ):
+            if len(text) > length_max or has_control(text):
+                raise Refused("invalid_field", f"{name}: want one line of at most {length_max} characters")
         if not word.entry.strip():
             raise Refused("invalid_field", "entry: empty")
         key = ForbiddenWordKey(apply.partition, word.entry)
@@ -88,7 +91,7 @@ def _check_number(count: int) -> None:
 
 
 def all_words(rows: Reader) -> list[tuple[str, ForbiddenWord]]:
-    """All entries in the order of their letters."""
+    """Return all entries in the order of their letters."""
     return [(key.entry, word) for key, word in FORBIDDEN_WORDS.scan(rows, SITE_PARTITION)]
 
 

@@ -79,8 +79,8 @@ class HashList:
         self.withdrawn = 0  # entries
 
     def digests(self) -> dict[str, bytes]:
-        """The digests of each kind, sorted and joined."""
-        return {kind: b"".join(sorted(found)) for kind, found in self._found.items() if found}
+        """Return the digests of each kind, sorted and joined."""
+        return {kind: b"".join(sorted(digests)) for kind, digests in self._found.items() if digests}
 
     def read(self, text: str) -> None:
         start = text[:1000].lstrip()[:1]
@@ -171,7 +171,9 @@ class HashList:
                 self.withdrawn += 1
                 continue
             if isinstance(value, list):
-                pending.extend({"hash": one} if isinstance(one, str) else one for one in reversed(value))
+                pending.extend(
+                    {"hash": element} if isinstance(element, str) else element for element in reversed(value)
+                )
                 continue
             if not isinstance(value, dict):
                 continue
@@ -191,7 +193,7 @@ class HashList:
                 if isinstance(inner, list) and name in _WITHDRAWN:
                     self.withdrawn += len(inner)
                 elif isinstance(inner, list):
-                    pending.append([_named(one, name, texts) for one in inner])
+                    pending.append([_named(element, name, texts) for element in inner])
                 elif isinstance(inner, dict):
                     pending.append(inner)
 
@@ -213,7 +215,7 @@ class HashList:
     def _read_xml(self, text: str) -> None:
         parser = expat.ParserCreate()
         content: list[str] = []
-        found: list[tuple[int, str, str]] = []  # line, kind, digits; a state may follow its hashes
+        hashes: list[tuple[int, str, str]] = []  # line, kind, digits; a state may follow its hashes
         starts: list[int] = []  # in `found`, of each open element
         withdrawn: set[int] = set()  # the depths of such elements
 
@@ -222,8 +224,8 @@ class HashList:
 
         def start(name: str, attributes: dict[str, str]) -> None:
             content.clear()
-            starts.append(len(found))
-            names = [_plain(one) for one in attributes]
+            starts.append(len(hashes))
+            names = [_plain(attribute) for attribute in attributes]
             is_deleted = _local(name).startswith("deleted") or _local(name) in _WITHDRAWN
             if is_deleted or _is_withdrawn(names, attributes.values()):
                 withdrawn.add(len(starts))
@@ -232,7 +234,7 @@ class HashList:
             value, kind, depth = "".join(content).strip(), kind_of(_local(name)), len(starts)
             content.clear()
             if kind and value:
-                found.append((parser.CurrentLineNumber, kind, value))
+                hashes.append((parser.CurrentLineNumber, kind, value))
             first = starts.pop()
             if not kind and depth > 1 and _is_withdrawn([_plain(_local(name))], [value]):
                 withdrawn.add(depth - 1)
@@ -240,7 +242,7 @@ class HashList:
             elif depth in withdrawn:
                 withdrawn.remove(depth)
                 self.withdrawn += not withdrawn and value.lower() not in _NO
-                del found[first:]
+                del hashes[first:]
 
         parser.StartDoctypeDeclHandler = refuse
         parser.StartElementHandler = start
@@ -250,13 +252,14 @@ class HashList:
             parser.Parse(text, True)
         except (expat.ExpatError, ValueError) as error:
             self._report(parser.CurrentLineNumber, f"this is no XML that can be read: {error}")
-        for line, kind, digits in found[: starts[min(withdrawn) - 1] if withdrawn else None]:
+        for line, kind, digits in hashes[: starts[min(withdrawn) - 1] if withdrawn else None]:
             if wrong := self._add(kind, digits):
                 self._report(line, wrong)
 
 
 def kind_of(name: str) -> str:
-    """The kind of hash that a column, an element or a type stands for, such as `HASH_PDQ`; else empty."""
+    """Return the kind of hash that a column, an element or a type stands for, such as `HASH_PDQ`; else
+    empty."""
     plain = _plain(name)
     if len(plain) > LINE_SHOWN_MAX or _is_digest(plain) or "vpdq" in plain:  # vPDQ has a hash for each frame
         return ""
@@ -264,7 +267,8 @@ def kind_of(name: str) -> str:
 
 
 def _is_withdrawn(names: list[str], values: Iterable[object]) -> bool:
-    """Whether the entry with these fields is withdrawn. A line without headings has only its values."""
+    """Return whether the entry with these fields is withdrawn. A line without headings has only its
+    values."""
     for name, value in zip(names or repeat(_STATES[0]), values, strict=False):
         text = "" if isinstance(value, dict | list) else str(value).lower()
         flag = _DATED.sub("", name)
@@ -278,8 +282,8 @@ def _is_withdrawn(names: list[str], values: Iterable[object]) -> bool:
 
 
 def _named(item: object, name: str, record: Mapping[str, str]) -> object:
-    """An item of the list with this name in a record. A text becomes a record with the same type of hash.
-    Lists of other names, such as ids, have no hashes."""
+    """Return an item of the list with this name in a record. A text becomes a record with the same type of
+    hash. Lists of other names, such as ids, have no hashes."""
     if not isinstance(item, str):
         return item
     if kind_of(name):
@@ -293,7 +297,7 @@ def _plain(name: str) -> str:
 
 
 def _local(name: str) -> str:
-    """The name of an XML element without its name space."""
+    """Return the name of an XML element without its name space."""
     return name.rpartition(":")[2].lower()
 
 
@@ -306,18 +310,19 @@ def _has_digest(field: str) -> bool:
 
 
 def _fields(line: str, usual: str) -> tuple[list[str], str]:
-    """The fields of a line, and its separator. `usual` is that of the lines before: notes may have others."""
+    """Return the fields of a line, and its separator. `usual` is that of the lines before: notes may have
+    others."""
     if len(line) == _AMBIGUOUS and line.isalnum():  # most lines of most lists
         return [line], usual
     if match := _SUM.fullmatch(line) or _TAGGED_SUM.fullmatch(line):
         return list(match.groups()), usual
-    present = [one for one in dict.fromkeys(usual + _DELIMITERS) if one in line]
-    found = [(_split(line, one), one) for one in present[:1]]
-    if found and not any(map(_has_digest, found[0][0])):
-        found += [(_split(line, one), one) for one in present[1:]]
-    if not found:
+    present = [candidate for candidate in dict.fromkeys(usual + _DELIMITERS) if candidate in line]
+    splits = [(_split(line, candidate), candidate) for candidate in present[:1]]
+    if splits and not any(map(_has_digest, splits[0][0])):
+        splits += [(_split(line, candidate), candidate) for candidate in present[1:]]
+    if not splits:
         return [field.strip(" '\"") for field in line.partition(" #")[0].split()], usual
-    return max(found, key=lambda one: sum(map(_has_digest, one[0])))
+    return max(splits, key=lambda split: sum(map(_has_digest, split[0])))
 
 
 def _split(line: str, delimiter: str) -> list[str]:
@@ -328,7 +333,7 @@ def _split(line: str, delimiter: str) -> list[str]:
 
 
 def _columns(fields: Iterable[str]) -> list[str]:
-    """The kinds of the columns below a header; none if the line is no header."""
+    """Return the kinds of the columns below a header; none if the line is no header."""
     kinds = [kind_of(field) for field in fields]
     is_header = any(kinds) or any(_plain(field) in (*_VALUES, *_TYPES) for field in fields)
     return kinds if is_header else []

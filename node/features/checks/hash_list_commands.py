@@ -116,8 +116,8 @@ def make_list(apply: Apply, command: MakeHashList) -> MadeList:
     abandoned = [
         key.list for key, info in known if not info.complete and info.made_ms < apply.now - ABANDONED_MS
     ]
-    for one in abandoned:
-        _remove(apply, one)
+    for abandoned_id in abandoned:
+        _remove(apply, abandoned_id)
     if len(known) - len(abandoned) >= LISTS_MAX:
         raise Refused("conflict", f"there are {LISTS_MAX} lists, the most that are used; remove one first")
     list_id = apply.mint()
@@ -158,10 +158,10 @@ def _remove(apply: Apply, list_id: int) -> None:
 
 
 def forget_hashes(apply: Apply, work: ForgetHashes) -> ForgetHashes | None:
-    found = [key for key, _ in islice(HASH_CHUNKS.scan(apply, apply.partition, work.list), CHUNKS_PER_PIECE)]
-    for key in found:
+    keys = [key for key, _ in islice(HASH_CHUNKS.scan(apply, apply.partition, work.list), CHUNKS_PER_PIECE)]
+    for key in keys:
         HASH_CHUNKS.delete(apply, key)
-    return work if len(found) == CHUNKS_PER_PIECE else None
+    return work if len(keys) == CHUNKS_PER_PIECE else None
 
 
 # --- reads ---------------------------------------------------------------------------------------------
@@ -170,14 +170,14 @@ def find(rows: Reader, list_id: int) -> HashListInfo | None:
 
 
 def all_lists(rows: Reader) -> list[tuple[int, HashListInfo]]:
-    """Pairs (id, list), the newest first, also those whose import is under way."""
+    """Return pairs (id, list), the newest first, also those whose import is under way."""
     return [(key.list, info) for key, info in HASH_LISTS.scan(rows, SITE_PARTITION)]
 
 
-def chunks(rows: Reader, list_id: int, first: int, most: int) -> Iterator[HashChunk]:
-    """Up to `most` chunks of a list, from the number `first` on."""
+def chunks(rows: Reader, list_id: int, first: int, limit: int) -> Iterator[HashChunk]:
+    """Yield up to `limit` chunks of a list, from the number `first` on."""
     beyond = HashChunkKey(SITE_PARTITION, list_id, first - 1) if first else None
-    for _, chunk in islice(HASH_CHUNKS.scan(rows, SITE_PARTITION, list_id, beyond=beyond), most):
+    for _, chunk in islice(HASH_CHUNKS.scan(rows, SITE_PARTITION, list_id, beyond=beyond), limit):
         yield chunk
 
 

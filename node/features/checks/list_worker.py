@@ -16,15 +16,15 @@ REASON_MAX: Final = 200  # characters
 
 
 def read_hashes(job: ReadHashes) -> HashesRead:
-    found = HashList(job.kind)
+    hash_list = HashList(job.kind)
     data = job.source.read_bytes()
     try:  # The letters of file names in an older character set do not matter.
         text = read_text(data).text if b"\0" in data else data.decode("utf-8-sig", "replace")
     except NotText as error:
         return HashesRead(_write_kinds(job, {}), (Problem(1, str(error)),), 1, 0)
-    found.read(text)
-    problems = tuple(Problem(one.line, one.reason[:REASON_MAX]) for one in found.problems)
-    return HashesRead(_write_kinds(job, found.digests()), problems, found.wrong, found.withdrawn)
+    hash_list.read(text)
+    problems = tuple(Problem(problem.line, problem.reason[:REASON_MAX]) for problem in hash_list.problems)
+    return HashesRead(_write_kinds(job, hash_list.digests()), problems, hash_list.wrong, hash_list.withdrawn)
 
 
 def _write_kinds(job: ReadHashes, digests: dict[str, bytes]) -> tuple[CheckFile, ...]:

@@ -15,14 +15,14 @@ from node.features.checks.jobs import Classify, Scores
 def classify(job: Classify) -> Scores:
     """Raises the errors of onnxruntime for a file that is no usable model."""
     session = _session(job.model)
-    wanted = session.get_inputs()[0]
+    model_input = session.get_inputs()[0]
     with Image.open(job.source) as picture:
         small = picture.convert("RGB").resize((job.edge, job.edge), Image.Resampling.BICUBIC)
     pixels = numpy.asarray(small, numpy.float32) * ((job.highest - job.lowest) / 255) + job.lowest
-    if len(wanted.shape) == 4 and wanted.shape[-1] != 3:  # colours come before rows and columns
+    if len(model_input.shape) == 4 and model_input.shape[-1] != 3:  # colours come before rows and columns
         pixels = pixels.transpose(2, 0, 1)
-    found = session.run(None, {wanted.name: pixels[None]})[0]
-    return Scores(_as_shares([float(value) for value in numpy.ravel(found)]))
+    scores = session.run(None, {model_input.name: pixels[None]})[0]
+    return Scores(_as_shares([float(value) for value in numpy.ravel(scores)]))
 
 
 @lru_cache(1)

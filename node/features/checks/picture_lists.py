@@ -96,7 +96,7 @@ class PictureLists:
 
     # --- checking photos -------------------------------------------------------------------------------
     async def current(self) -> tuple[int, ...]:
-        """The lists with which a photo is compared. After a start, waits briefly for their indexes."""
+        """Return the lists with which a photo is compared. After a start, waits briefly for their indexes."""
         if not self._started.is_set():
             self._waits_until = min(self._waits_until, trio.current_time() + START_TIMEOUT_S)
             with trio.move_on_at(self._waits_until):
@@ -106,10 +106,11 @@ class PictureLists:
     def files(self, lists: Iterable[int]) -> tuple[Path, ...]:
         return tuple(map(self._path, lists))
 
-    def result(self, lists: tuple[int, ...], found: ListResult) -> PictureChecks | None:
-        """What the state machine must know about a photo that was compared with these lists, if anything."""
-        self._unchecked += bool(found.failures or self._waiting)
-        match = found.match
+    def result(self, lists: tuple[int, ...], comparison: ListResult) -> PictureChecks | None:
+        """Return what the state machine must know about a photo that was compared with these lists, if
+        anything."""
+        self._unchecked += bool(comparison.failures or self._waiting)
+        match = comparison.match
         if match is None:
             return PictureChecks(classify=True) if self._classifies else None
         self._matches += 1
@@ -134,11 +135,11 @@ class PictureLists:
     async def _update(self) -> bool:
         """Make missing indexes, and remove those of removed lists. Returns whether none is missing."""
         with self._database.read() as rows:
-            wanted = [list_id for list_id, info in hash_lists.all_lists(rows) if info.complete]
+            complete_ids = [list_id for list_id, info in hash_lists.all_lists(rows) if info.complete]
         present = await trio.to_thread.run_sync(self._present)
-        self._lists = tuple(one for one in wanted if one in present)
-        self._waiting = len(wanted) - len(self._lists)
-        for list_id in wanted:
+        self._lists = tuple(list_id for list_id in complete_ids if list_id in present)
+        self._waiting = len(complete_ids) - len(self._lists)
+        for list_id in complete_ids:
             if list_id in present:
                 continue
             try:
@@ -148,7 +149,7 @@ class PictureLists:
                 continue
             self._lists = (*self._lists, list_id)
             self._waiting -= 1
-        for unused in present - set(wanted):
+        for unused in present - set(complete_ids):
             # Workers that have it open keep it; others count it as one that cannot be read.
             await trio.to_thread.run_sync(partial(self._path(unused).unlink, missing_ok=True))
         return not self._waiting
@@ -164,13 +165,13 @@ class PictureLists:
             number = 0
             while True:
                 with self._database.read() as rows:
-                    found = list(hash_lists.chunks(rows, list_id, number, CHUNKS_READ))
-                await trio.to_thread.run_sync(_append, folder, found)
-                number += len(found)
-                if len(found) < CHUNKS_READ:
+                    chunks = list(hash_lists.chunks(rows, list_id, number, CHUNKS_READ))
+                await trio.to_thread.run_sync(_append, folder, chunks)
+                number += len(chunks)
+                if len(chunks) < CHUNKS_READ:
                     break
-            made = await self._pool.run(IndexHashes(folder, folder / "made"))
-            await trio.to_thread.run_sync(_move_durably, made.index.path, self._path(list_id))
+            indexed = await self._pool.run(IndexHashes(folder, folder / "made"))
+            await trio.to_thread.run_sync(_move_durably, indexed.index.path, self._path(list_id))
 
     def _next_folder(self) -> Path:
         self._number += 1
@@ -193,8 +194,8 @@ class PictureLists:
             )
             if not any(count for _, count in counts):
                 return Imported(0, read)
-            made = await self._do(hash_lists.MakeHashList(by, name, category, counts), hash_lists.MadeList)
-            list_id: int = made.list
+            created = await self._do(hash_lists.MakeHashList(by, name, category, counts), hash_lists.MadeList)
+            list_id: int = created.list
             try:
                 await self._store(list_id, read)
                 await self._do(hash_lists.FinishHashList(list_id))
@@ -225,7 +226,7 @@ class PictureLists:
         await self._database.visible(SITE_PARTITION)
 
     def all(self) -> list[tuple[int, HashListInfo]]:
-        """Pairs (id, list), the newest first."""
+        """Return pairs (id, list), the newest first."""
         with self._database.read() as rows:
             return hash_lists.all_lists(rows)
 
@@ -233,8 +234,8 @@ class PictureLists:
         self, command: msgspec.Struct, result: type[msgspec.Struct] | None = None, *, grows: bool = True
     ) -> hash_lists.MadeList:
         done = await self._database.do(SITE_PARTITION, command, result, grows=grows)
-        found: hash_lists.MadeList = done.result
-        return found
+        created: hash_lists.MadeList = done.result
+        return created
 
 
 class _Folder:
@@ -252,8 +253,8 @@ class _Folder:
             await trio.to_thread.run_sync(remove_folder, self._path)
 
 
-def _append(folder: Path, found: list[HashChunk]) -> None:
-    for chunk in found:
+def _append(folder: Path, chunks: list[HashChunk]) -> None:
+    for chunk in chunks:
         with (folder / chunk.kind).open("ab") as file:
             file.write(chunk.digests)
 

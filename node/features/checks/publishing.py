@@ -22,8 +22,8 @@ CHECKED: Final = ("text_not_allowed", "new_account_limit")
 
 
 def screen_text(node: Node, *texts: str | None) -> Review | None:
-    """Why a moderator must read these texts before others do; None if they may be published. Raises Problem
-    text_not_allowed."""
+    """Return why a moderator must read these texts before others do; None if they may be published. Raises
+    Problem text_not_allowed."""
     try:
         return node.get(SiteChecks).texts.check(filter(None, texts))
     except ForbiddenText as error:
@@ -56,15 +56,15 @@ async def count_use(
         account = USERS.get(rows, UserKey(viewer))
     if account is not None and not newcomers.is_new(account, now_ms(), new_ms):
         return
-    links = sum(isinstance(one, Address) for text in texts if text for one in find_links(text))
-    most = {
+    links = sum(isinstance(link, Address) for text in texts if text for link in find_links(text))
+    limits = {
         newcomers.POSTS: settings.new_account_posts,
         newcomers.COMMENTS: settings.new_account_comments,
         newcomers.FOLLOWS: settings.new_account_follows,
         newcomers.LINKS: settings.new_account_links,
     }
     counts = {kind: 1, newcomers.LINKS: links}
-    uses = tuple(Use(name, count, most[name]) for name, count in counts.items() if name and count)
+    uses = tuple(Use(name, count, limits[name]) for name, count in counts.items() if name and count)
     if uses:
         command = UseAllowance(viewer, new_ms, uses)
         # A retry does not count again. After some time it must, because the limit may have ended since.

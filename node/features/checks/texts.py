@@ -39,13 +39,13 @@ class TextChecks:
             with self._database.read() as rows:
                 known = forbidden_words.all_words(rows)
             self._filter = WordFilter((entry, (entry, word)) for entry, word in known)
-        found = [one for text in texts if text for one in self._filter.find(text)]
-        for _, word in found:
+        matches = [match for text in texts if text for match in self._filter.find(text)]
+        for _, word in matches:
             if word.rejects:
                 self.rejected += 1
                 raise ForbiddenText(word.message or MESSAGE)
-        if not found:
+        if not matches:
             return None
         self.held += 1
-        entries = ", ".join(dict.fromkeys(entry for entry, _ in found))
+        entries = ", ".join(dict.fromkeys(entry for entry, _ in matches))
         return Review(WORDS, OTHER, f"forbidden words: {entries}")

@@ -56,7 +56,7 @@ T = TypeVar("T")
 
 
 def folded(text: str) -> str:
-    """The text without case, accents and invisible characters."""
+    """Return the text without case, accents and invisible characters."""
     text = unicodedata.normalize("NFKD", _INVISIBLE.sub("", text)).casefold()
     return unicodedata.normalize("NFC", _MARKS.sub("", text)).translate(_PLAIN)
 
@@ -77,13 +77,13 @@ def readings(text: str) -> list[str]:
         ]
     stretched = list(filter(_REPEATED.search, spellings))
     spellings += [_REPEATED.sub(fewer, spelling) for spelling in stretched for fewer in (r"\1", r"\1\1")]
-    found: dict[str, None] = {}
+    variants: dict[str, None] = {}
     for spelling in spellings:
         separate = _SIGNS.sub(" ", spelling).strip()
         without_signs = _SPACES.sub(" ", _SIGNS_WITHIN.sub("", spelling)).strip()
         joined = _SINGLE_LETTERS.sub(lambda match: match[0].replace(" ", ""), separate)
-        found |= dict.fromkeys(f" {reading} " for reading in (separate, without_signs, joined))
-    return list(found)
+        variants |= dict.fromkeys(f" {reading} " for reading in (separate, without_signs, joined))
+    return list(variants)
 
 
 class WordFilter(Generic[T]):
@@ -118,13 +118,13 @@ class WordFilter(Generic[T]):
 
 
 def normalized(entry: str) -> str:
-    """The words of an entry as they are compared; empty if it has neither letters nor digits."""
+    """Return the words of an entry as they are compared; empty if it has neither letters nor digits."""
     plain = " ".join(_NOT_IN_ENTRIES.sub(" ", folded(entry)).split())
     return plain if re.search(r"\w", plain) else ""
 
 
 def _search(phrase: str) -> tuple[str, re.Pattern[str] | None]:
-    """How to find a phrase, which may have wildcards, in a reading."""
+    """Return how to find a phrase, which may have wildcards, in a reading."""
     whole = f" {phrase} ".removeprefix(" *").removesuffix("* ")  # the letters around it do not matter
     parts = re.split(r"[*?]", whole)
     if len(parts) == 1:

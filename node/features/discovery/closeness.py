@@ -42,14 +42,14 @@ _AUTHORS: Final = Codec(_AuthorOf)
 
 
 def authors_of(rows: Reader, posts: set[int]) -> dict[int, int]:
-    """The authors of the posts that exist."""
+    """Return the authors of the posts that exist."""
     keys = {PostKey(post).encode(): post for post in posts}
     return {keys[key]: _AUTHORS.decode(key, value).author for key, value in rows.get_many(keys).items()}
 
 
 def closest(rows: Reader, reader: int, now_ms: int) -> list[Closeness]:
-    """The authors to whom the reader is closest, the closest first. A like counts by the age of its post,
-    which its key contains, because decoding the rows would take most of the time."""
+    """Return the authors to whom the reader is closest, the closest first. A like counts by the age of its
+    post, which its key contains, because decoding the rows would take most of the time."""
     since_ms = now_ms - PERIOD_MS
     prefix = LikeGivenKey.prefix(reader)
     keys = islice(rows.scan(prefix, after(prefix), reverse=True), LIKES_READ_MAX)
@@ -61,18 +61,18 @@ def closest(rows: Reader, reader: int, now_ms: int) -> list[Closeness]:
         if time_of(key.comment) >= since_ms
     ]
     authors = authors_of(rows, {post for post, _ in (*likes, *comments)})
-    found: dict[int, list[Any]] = {}
+    totals: dict[int, list[Any]] = {}
     for number, entries, weight in ((0, likes, 1.0), (1, comments, COMMENT_WEIGHT)):
         for post, at_ms in entries:
             author = authors.get(post, reader)
             if author == reader:
                 continue
-            held = found.setdefault(author, [0, 0, 0.0])
+            held = totals.setdefault(author, [0, 0, 0.0])
             held[number] += 1
             held[2] += weight * 2 ** (-max(0, now_ms - at_ms) / HALF_LIFE_MS)
-    ranked = sorted((Closeness(author, *held) for author, held in found.items()), key=_order)
+    ranked = sorted((Closeness(author, *held) for author, held in totals.items()), key=_order)
     return ranked[:AUTHORS_MAX]
 
 
-def _order(one: Closeness) -> tuple[float, int]:
-    return -one.strength, one.author
+def _order(closeness: Closeness) -> tuple[float, int]:
+    return -closeness.strength, closeness.author

@@ -75,7 +75,7 @@ def circle_of(rows: Reader, viewer: int, now_ms: int) -> Circle:
         return Circle(viewer, frozenset(), (), frozenset(), {})
     followed = following_index.read(rows, viewer)
     known = frozenset(followed)
-    close = [one.author for one in closest(rows, viewer, now_ms) if one.author in known]
+    close = [closeness.author for closeness in closest(rows, viewer, now_ms) if closeness.author in known]
     friends = list(dict.fromkeys((*close, *followed)))[:FRIENDS_READ]
     seen = visible_users(rows, viewer, set(friends))  # without muted people
     friends = [friend for friend in friends if friend in seen]
@@ -112,7 +112,7 @@ def choose_posts(
 
 
 def _liked_by_friends(rows: Reader, friends: Iterable[int], now_ms: int) -> Counter[int]:
-    """How many of these people like each post, of the newest ones that they like."""
+    """Return how many of these people like each post, of the newest ones that they like."""
     return Counter(
         key.post
         for friend in friends
@@ -122,12 +122,12 @@ def _liked_by_friends(rows: Reader, friends: Iterable[int], now_ms: int) -> Coun
 
 
 def _not_suggested(rows: Reader, circle: Circle, users: set[int]) -> set[int]:
-    """Those whom the viewer follows already, or asked to, or muted; and the viewer."""
+    """Return those whom the viewer follows already, or asked to, or muted; and the viewer."""
     if circle.viewer == NOBODY:
         return set()
     viewer = circle.viewer
-    asked = FOLLOWING.get_many(rows, [FollowingKey(viewer, user) for user in users - circle.followed])
-    return {viewer, *circle.followed, *muted(rows, viewer, users), *(key.author for key in asked)}
+    requested = FOLLOWING.get_many(rows, [FollowingKey(viewer, user) for user in users - circle.followed])
+    return {viewer, *circle.followed, *muted(rows, viewer, users), *(key.author for key in requested)}
 
 
 def _varied(candidates: Sequence[int], authors: Mapping[int, int], hidden: set[int]) -> Iterator[int]:
@@ -152,7 +152,7 @@ def _visible(rows: Reader, viewer: int, posts: Iterable[int]) -> Iterator[int]:
 
 
 def reason_of(rows: Reader, circle: Circle, trending: Trending, post_id: int, now_ms: int) -> Reason:
-    """The reason for which Explore shows a visible post."""
+    """Return the reason for which Explore shows a visible post."""
     if circle.followed:
         likers = islice(LIKE_LIST.scan(rows, post_id), LIKERS_READ)
         friends = {end.user for _, end in likers if end.user in circle.followed}
@@ -195,11 +195,11 @@ def suggest_people(
         points.setdefault(author, 1 - place / len(newest))
     seen = circle.seen
     if circle.followed:  # somebody who follows nobody yet needs suggestions, even if they are the same again
-        points = {user: one for user, one in points.items() if seen.get(mark(user), 0) < SEEN_MAX}
+        points = {user: score for user, score in points.items() if seen.get(mark(user), 0) < SEEN_MAX}
     ranked = sorted(points, key=lambda user: (-points[user], user))[:CANDIDATES_MAX]
     accounts = {key.user: account for key, account in USERS.get_many(rows, map(UserKey, ranked)).items()}
     shown = listed(rows, accounts, circle.viewer) - _not_suggested(rows, circle, set(ranked))
-    found, unwanted = [], unsuggested_hashtags(rows)
+    suggestions, unwanted = [], unsuggested_hashtags(rows)
     for user in ranked:
         if user in shown and (photos := _photos(rows, circle.viewer, user, unwanted)):
             if friends[user]:
@@ -208,14 +208,14 @@ def suggest_people(
                 reason = Reason(POPULAR, period=popular[user])
             else:
                 reason = _of_author(rows, user, now_ms)
-            found.append(Suggestion(user, reason, photos))
-            if len(found) == PEOPLE_MAX:
+            suggestions.append(Suggestion(user, reason, photos))
+            if len(suggestions) == PEOPLE_MAX:
                 break
-    return found
+    return suggestions
 
 
 def _photos(rows: Reader, viewer: int, user: int, unwanted: set[str]) -> list[int]:
-    """The newest photos of somebody that may be suggested, if the viewer may see them."""
+    """Return the newest photos of somebody that may be suggested, if the viewer may see them."""
     try:
         grid = grid_page(rows, user, viewer, None, PHOTOS_READ)
     except Refused:  # blocked or private

@@ -72,10 +72,10 @@ async def explore(node: Node, viewer: int, query: PageQuery) -> Response:
     answers={200: FoundPeople}, sign_in="optional",
 )  # fmt: skip
 async def explore_people(node: Node, viewer: int) -> Response:
-    found = await node.get(Explorer).people(viewer)
-    node.get(Explorer).note_shown(viewer, [one.user for one in found])
+    suggestions = await node.get(Explorer).people(viewer)
+    node.get(Explorer).note_shown(viewer, [suggestion.user for suggestion in suggestions])
     with node.database.read() as rows:
-        return render(FoundPeople(tuple(view_people(node, rows, viewer, found))))
+        return render(FoundPeople(tuple(view_people(node, rows, viewer, suggestions))))
 
 
 @routes.add(
@@ -86,11 +86,11 @@ async def trends(node: Node, viewer: int, query: TrendsQuery) -> Response:
     cursors = ListCursors(node.cursors, f"trends/{query.period}", viewer)
     start, limit = cursors.position(query.cursor, int) or 0, query.limit or PAGE_LIMIT
     trending = await node.get(Explorer).trends.current()
-    found = [trend.post for trend in trending.posts[query.period]]
+    post_ids = [trend.post for trend in trending.posts[query.period]]
     with node.database.read() as rows:
-        posts = view_posts(node, rows, viewer, found[start : start + limit])
+        posts = view_posts(node, rows, viewer, post_ids[start : start + limit])
         hashtags = view_hashtags(rows, trending.hashtags[query.period])
-    following = start + limit if start + limit < len(found) else None
+    following = start + limit if start + limit < len(post_ids) else None
     return render(Trends(tuple(posts), hashtags, cursors.next(following)))
 
 

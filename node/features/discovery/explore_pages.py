@@ -31,8 +31,8 @@ async def trends_page(node: Node, web: Web, request: Request, viewer: int) -> Re
     period = period if period in PERIODS else "week"
     trending = await node.get(Explorer).trends.current()
     with node.database.read() as rows:
-        found = [trend.post for trend in trending.posts[period][:TRENDS]]
-        tiles = view_posts(node, rows, viewer, found)
+        post_ids = [trend.post for trend in trending.posts[period][:TRENDS]]
+        tiles = view_posts(node, rows, viewer, post_ids)
         hashtags = view_hashtags(rows, trending.hashtags[period])
         return web.page(
             request, "trends.html", rows=rows, tiles=tiles, hashtags=hashtags, period=period,

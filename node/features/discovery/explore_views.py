@@ -70,8 +70,8 @@ class FeedReasons(Body, frozen=True):
 async def find_posts(
     node: Node, viewer: int, cursor: str | None, limit: int
 ) -> tuple[list[FoundPost], str | None]:
-    """A page of Explore. The cursor has the posts that follow, so nothing appears twice. Raises Problem
-    invalid_cursor."""
+    """Return a page of Explore. The cursor has the posts that follow, so nothing appears twice. Raises
+    Problem invalid_cursor."""
     cursors = ListCursors(node.cursors, LIST, viewer)
     rest = cursors.position(cursor, bytes)
     if rest is None:
@@ -85,10 +85,10 @@ async def find_posts(
 
 
 def view_found(node: Node, rows: Reader, viewer: int, ids: Sequence[int]) -> list[FoundPost]:
-    """Those of the posts that the viewer may see, with their authors and reasons."""
+    """Return those of the posts that the viewer may see, with their authors and reasons."""
     posts = view_posts(node, rows, viewer, ids)
     authors = {post.user.id: int(post.user.id) for post in posts}
-    users = {one.id: one for one in people.user_views(rows, authors.values(), viewer, node.avatar_url)}
+    users = {user.id: user for user in people.user_views(rows, authors.values(), viewer, node.avatar_url)}
     circle, trending = node.get(Explorer).circle(rows, viewer), node.get(Explorer).trends.trending
     return [
         FoundPost(
@@ -102,25 +102,25 @@ def view_found(node: Node, rows: Reader, viewer: int, ids: Sequence[int]) -> lis
 
 
 def view_posts(node: Node, rows: Reader, viewer: int, ids: Sequence[int]) -> list[PostView]:
-    """Those of the posts that may be suggested to the viewer. Moderators may have decided about a hashtag
-    since the posts were chosen."""
+    """Return those of the posts that may be suggested to the viewer. Moderators may have decided about a
+    hashtag since the posts were chosen."""
     decode, unwanted = msgspec.json.Decoder(PostView).decode, unsuggested_hashtags(rows)
-    found = map(decode, node.get(Feeds).visible(rows, viewer, ids, now_ms(), suggested=True))
-    return [post for post in found if unwanted.isdisjoint(post.hashtags)]
+    posts = map(decode, node.get(Feeds).visible(rows, viewer, ids, now_ms(), suggested=True))
+    return [post for post in posts if unwanted.isdisjoint(post.hashtags)]
 
 
 def view_hashtags(rows: Reader, trends: Iterable[HashtagTrend]) -> tuple[HashtagTrendView, ...]:
     """Without those for which moderators have set a rule since."""
     rules = all_rules(rows)
-    return tuple(HashtagTrendView(one.name, one.posts) for one in trends if one.name not in rules)
+    return tuple(HashtagTrendView(trend.name, trend.posts) for trend in trends if trend.name not in rules)
 
 
 def view_reason(reason: Reason) -> ReasonView:
     return ReasonView(**reason._asdict())
 
 
-def view_people(node: Node, rows: Reader, viewer: int, found: Iterable[Suggestion]) -> list[FoundPerson]:
-    suggestions = {str(one.user): one for one in found}
+def view_people(node: Node, rows: Reader, viewer: int, suggested: Iterable[Suggestion]) -> list[FoundPerson]:
+    suggestions = {str(suggestion.user): suggestion for suggestion in suggested}
     users = people.user_views(rows, map(int, suggestions), viewer, node.avatar_url)
     return [
         FoundPerson(
@@ -136,12 +136,12 @@ def explain(node: Node, rows: Reader, viewer: int, post_id: int) -> FeedReasons:
     """Raises Refused not_found, Problem not_found."""
     require_visible_post(rows, post_id, viewer)
     feed = RankedFeed(node.get(Feeds), node.get(Explorer).trends.trending)
-    found = feed.explain(rows, viewer, post_id, now_ms())
-    if found is None:
+    reasons = feed.explain(rows, viewer, post_id, now_ms())
+    if reasons is None:
         raise Problem("not_found")
-    place, close = found.ranked, found.closeness
+    place, close = reasons.ranked, reasons.closeness
     return FeedReasons(
-        position=found.position,
+        position=reasons.position,
         published_at=rfc3339(place.published_ms),
         counts_as=rfc3339(place.counts_as_ms),
         closeness_s=place.closeness_ms // 1000,

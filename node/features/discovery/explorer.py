@@ -78,7 +78,7 @@ class Explorer:
         return await trio.to_thread.run_sync(run)
 
     async def _tagged(self, hashtags: Sequence[str]) -> list[int]:
-        """The newest posts with these hashtags."""
+        """Return the newest posts with these hashtags."""
         if not hashtags:
             return []
         try:

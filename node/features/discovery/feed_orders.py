@@ -22,7 +22,7 @@ Order = Literal["newest", "ranked"]
 def newest_page(
     node: ReadNode, rows: Reader, viewer: int, cursor: str | None, limit: int
 ) -> tuple[Page, str | None]:
-    """A page, and the cursor of the next one. Raises Problem invalid_cursor."""
+    """Return a page, and the cursor of the next one. Raises Problem invalid_cursor."""
     cursors = ListCursors(node.cursors, "feed", viewer)
     page = node.get(Feeds).page(rows, viewer, cursors.position(cursor, int), limit, now_ms())
     return page, cursors.next(page.next)
@@ -31,7 +31,7 @@ def newest_page(
 def ranked_page(
     node: ReadNode, rows: Reader, viewer: int, cursor: str | None, limit: int
 ) -> tuple[Page, str | None]:
-    """A page, and the cursor of the next one. Raises Problem invalid_cursor."""
+    """Return a page, and the cursor of the next one. Raises Problem invalid_cursor."""
     if not isinstance(node, Node):
         raise ForMainProcess
     cursors = ListCursors(node.cursors, LIST, viewer)

@@ -14,13 +14,15 @@ from storage.rows import Reader
 _NEWEST: Final = (1 << 63) - 1  # above every minted id
 
 
-def tag_places(index: DiscoveryIndex, rows: Reader, viewer: int, start: bytes, most: int) -> list[TagPlace]:
-    """The next places from `start` on; none if the index cannot be read; then the feed has only followed
-    people. Called in the event loop, because it takes less time than asking a thread."""
+def tag_places(index: DiscoveryIndex, rows: Reader, viewer: int, start: bytes, limit: int) -> list[TagPlace]:
+    """Return the next places from `start` on; none if the index cannot be read; then the feed has only
+    followed people. Called in the event loop, because it takes less time than asking a thread."""
     tags = tag_rules.not_banned(rows, followed_tags.read(rows, viewer))
     before = published_of(start) + 1 if start else _NEWEST
     try:
-        found = index.read_now(partial(newest_tagged, tags=tags, before=before, most=most))
+        tagged_posts = index.read_now(partial(newest_tagged, tags=tags, before=before, limit=limit))
     except NotReady:
         return []
-    return [TagPlace(place(one.published, one.post, one.author), one.tag) for one in found]
+    return [
+        TagPlace(place(tagged.published, tagged.post, tagged.author), tagged.tag) for tagged in tagged_posts
+    ]

@@ -73,7 +73,7 @@ def _count(apply: Apply, user: int, by: int) -> None:
 
 
 def read(rows: Reader, user: int) -> list[str]:
-    """The hashtags that the user follows, in the order of their letters."""
+    """Return the hashtags that the user follows, in the order of their letters."""
     return [key.tag for key, _ in FOLLOWED_TAGS.scan(rows, user)]
 
 

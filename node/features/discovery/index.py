@@ -72,15 +72,15 @@ class ShardSource:
         self._shards = shards
 
     def heads(self, partitions: Iterable[int]) -> list[tuple[int, Head]]:
-        wanted, mask = tuple(partitions), len(self._shards) - 1
-        found = []
+        partition_ids, mask = tuple(partitions), len(self._shards) - 1
+        partition_heads = []
         for number, shard in enumerate(self._shards):
             with shard.reading() as rows:
-                for partition in wanted:
+                for partition in partition_ids:
                     if partition & mask == number:
                         head = HEADS.get(rows, HeadKey(HEADS_PARTITION, partition))
-                        found.append((partition, head or Head()))
-        return found
+                        partition_heads.append((partition, head or Head()))
+        return partition_heads
 
     def read(self) -> Snapshot:
         return Snapshot(self._shards)
@@ -152,12 +152,12 @@ class DiscoveryIndex:
         self._woken.set()
 
     def statistics(self) -> DiscoveryStatistics:
-        found, oldest = self._statistics, min(self._changed.copy().values(), default=None)
+        latest, oldest = self._statistics, min(self._changed.copy().values(), default=None)
         return DiscoveryStatistics(
-            records=found.records,
+            records=latest.records,
             behind_s=0.0 if oldest is None else time.monotonic() - oldest,
-            building=found.built < found.partitions,
-            built_percent=100 * found.built // max(1, found.partitions),
+            building=latest.built < latest.partitions,
+            built_percent=100 * latest.built // max(1, latest.partitions),
             rebuilds=self._rebuilds,
             bytes=self._bytes,
             failure=self._failure,
@@ -186,7 +186,7 @@ class DiscoveryIndex:
                 connection = sqlite3.connect(path, isolation_level=None, check_same_thread=False)
                 connection.execute(f"PRAGMA cache_size = -{READ_CACHE_KIB}")
                 connection.execute("PRAGMA query_only = ON")
-            found = query(connection)
+            result = query(connection)
         except sqlite3.DatabaseError as error:
             if connection is not None:
                 connection.close()
@@ -195,7 +195,7 @@ class DiscoveryIndex:
             log.warning("search_index_unreadable", reason=str(error))
             raise NotReady("the search index cannot be read") from error
         self._connections.append((path, connection))
-        return found
+        return result
 
     # --- writing ---------------------------------------------------------------------------------------
     async def run(self) -> None:

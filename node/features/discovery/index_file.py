@@ -91,10 +91,10 @@ class IndexFile:
         except BaseException:
             self.tables.close()
             raise
-        found = self.tables.execute("SELECT partition, next, stage FROM followed")
+        followed = self.tables.execute("SELECT partition, next, stage FROM followed")
         self._next: dict[int, int] = {}
         self._unbuilt: set[int] = set()
-        for partition, following, stage in found:
+        for partition, following, stage in followed:
             self._next[partition] = following
             if stage < len(STAGES):
                 self._unbuilt.add(partition)
@@ -115,10 +115,10 @@ class IndexFile:
             run("COMMIT")
             return
         try:
-            found = run("SELECT value FROM about WHERE name = 'features'").fetchone()
+            stored = run("SELECT value FROM about WHERE name = 'features'").fetchone()
         except sqlite3.OperationalError as error:
             raise Unusable(f"it is incomplete: {error}") from error
-        if found != (description,):
+        if stored != (description,):
             raise Unusable("it has another format")
 
     def check(self, heads: Iterable[tuple[int, Head]]) -> None:
@@ -177,7 +177,7 @@ class IndexFile:
         return False
 
     def size(self) -> int:
-        """The bytes of the file."""
+        """Return the bytes of the file."""
         return self.path.stat().st_size
 
     def add_partitions(self, heads: Iterable[tuple[int, Head]]) -> None:
@@ -214,13 +214,15 @@ class IndexFile:
         stage, beyond = self.tables.execute(find, (partition,)).fetchone()
         kind, table, number = STAGES[stage]
         prefix = struct.pack(">HB", partition, table.key.KIND)
-        found = list(islice(rows.scan(beyond + b"\0" if beyond else prefix, after(prefix)), OBJECTS_MAX))
-        ids = [number(table.key.decode(key), table.codec.decode(key, value)) for key, value in found]
+        entries = list(islice(rows.scan(beyond + b"\0" if beyond else prefix, after(prefix)), OBJECTS_MAX))
+        ids = [number(table.key.decode(key), table.codec.decode(key, value)) for key, value in entries]
         with _Transaction(self.tables):
-            if objects := [one for one in ids if one]:  # names of deleted accounts have no user
+            if objects := [
+                object_id for object_id in ids if object_id
+            ]:  # names of deleted accounts have no user
                 found_objects: dict[str, Any] = {kind: objects}
                 self._update(rows, Batch(partition, is_build=True, **found_objects))
-            stage, beyond = (stage, found[-1][0]) if len(found) == OBJECTS_MAX else (stage + 1, b"")
+            stage, beyond = (stage, entries[-1][0]) if len(entries) == OBJECTS_MAX else (stage + 1, b"")
             change = "UPDATE followed SET stage = ?, beyond = ? WHERE partition = ?"
             self.tables.execute(change, (stage, beyond, partition))
         if stage == len(STAGES):
@@ -260,13 +262,13 @@ def _description(features: Sequence[Feature]) -> str:
     return msgspec.json.encode(formats).decode()
 
 
-def changed_objects(partition: int, found: Sequence[Change | changes.Unknown]) -> Batch:
-    """The objects that these changes are about, each once."""
+def changed_objects(partition: int, stream_changes: Sequence[Change | changes.Unknown]) -> Batch:
+    """Return the objects that these changes are about, each once."""
     users: dict[int, None] = {}
     posts: dict[int, None] = {}
     comments: dict[int, None] = {}
     known: list[Change] = []
-    for change in found:
+    for change in stream_changes:
         match change:
             case changes.Unknown():
                 continue

@@ -40,7 +40,7 @@ class Feature(Protocol):
 
     @property
     def format(self) -> int:
-        """A number that is raised when the tables change. Nodes then build the index again."""
+        """Return a number that is raised when the tables change. Nodes then build the index again."""
         ...
 
     @property

@@ -13,7 +13,7 @@ from typing import Final
 from cluster.clock import now_ms
 from node.features.discovery.index_part import Batch
 from node.features.discovery.popularity import PERIODS, measure, rank_of
-from node.features.discovery.reputation import DAY_MS, NO_STANDING, Standing, standing
+from node.features.discovery.reputation import DAY_MS, NO_REPUTATION, Reputation, reputation_of
 from node.social.keys import CountsKey, PostKey, TimelineHeadKey, UserKey
 from node.social.people import post_count
 from node.social.records import COUNTS, POSTS, TIMELINE_HEADS, USERS, Post
@@ -25,29 +25,29 @@ POPULARITY_MIN: Final = 0.05  # this year's; older posts below it are deleted
 ROWS_MAX: Final = 200_000  # about 15 MB; the least popular posts are deleted first
 LIKES_SHARE: Final = 50  # a post is measured again after a fiftieth of its likes is new
 CLEANED_EVERY: Final = 2000  # measured posts
-STANDINGS_MAX: Final = 50_000  # about 8 MB
-STANDING_MS: Final = 3600 * 1000  # how long a standing is used; it changes slowly
+REPUTATIONS_MAX: Final = 50_000  # about 8 MB
+REPUTATION_MS: Final = 3600 * 1000  # how long a reputation is used; it changes slowly
 
 
-_UNKNOWN: Final = (0, NO_STANDING)
+_UNKNOWN: Final = (0, NO_REPUTATION)
 
 
-class Standings:
-    """The standing of accounts, remembered for a while."""
+class Reputations:
+    """The reputation of accounts, remembered for a while."""
 
     def __init__(self) -> None:
-        self._known: dict[int, tuple[int, Standing]] = {}  # when it was computed, and the standing
+        self._known: dict[int, tuple[int, Reputation]] = {}  # when it was computed, and the reputation
 
     def forget(self, users: Sequence[int]) -> None:
         for user in users:
             self._known.pop(user, None)
 
-    def read(self, rows: Reader, users: Sequence[int], at_ms: int) -> dict[int, Standing]:
-        """Those that count at all."""
+    def read(self, rows: Reader, users: Sequence[int], at_ms: int) -> dict[int, Reputation]:
+        """Return those that count at all."""
         known = self._known
-        new = [user for user in users if known.get(user, _UNKNOWN)[0] < at_ms - STANDING_MS]
+        new = [user for user in users if known.get(user, _UNKNOWN)[0] < at_ms - REPUTATION_MS]
         if new:
-            if len(known) + len(new) > STANDINGS_MAX:
+            if len(known) + len(new) > REPUTATIONS_MAX:
                 known.clear()
                 new = list(users)
             accounts = USERS.get_many(rows, [UserKey(user) for user in new])
@@ -56,9 +56,9 @@ class Standings:
             for key, account in accounts.items():
                 numbers = counts.get(CountsKey(key.user))
                 posts = post_count(heads.get(TimelineHeadKey(key.user)), numbers) if numbers else 0
-                known[key.user] = at_ms, standing(key.user, account, numbers, posts)
-        found = ((user, known.get(user, _UNKNOWN)[1]) for user in users)
-        return {user: one for user, one in found if one.activity}
+                known[key.user] = at_ms, reputation_of(key.user, account, numbers, posts)
+        reputations = ((user, known.get(user, _UNKNOWN)[1]) for user in users)
+        return {user: reputation for user, reputation in reputations if reputation.activity}
 
 
 class PopularPosts:
@@ -76,12 +76,12 @@ CREATE TABLE popular(
 
     def __init__(self, now: Callable[[], int] = now_ms) -> None:
         self._now = now
-        self._standings = Standings()
+        self._reputations = Reputations()
         self._measured = 0
 
     def update(self, tables: sqlite3.Connection, rows: Reader, batch: Batch) -> None:
         at_ms = self._now()
-        self._standings.forget(batch.users)
+        self._reputations.forget(batch.users)
         posts = POSTS.get_many(rows, [PostKey(post) for post in batch.posts])
         shown = {key.post: post for key, post in posts.items() if post.published and not post.deleting}
         kept = [
@@ -100,8 +100,8 @@ CREATE TABLE popular(
             clean(tables, at_ms)
 
     def _row(self, rows: Reader, post_id: int, post: Post, at_ms: int) -> tuple[float | None, ...]:
-        found = measure(rows, post_id, post, at_ms, partial(self._standings.read, at_ms=at_ms))
-        return (*found[:3], post.likes, *found[3:])
+        measured = measure(rows, post_id, post, at_ms, partial(self._reputations.read, at_ms=at_ms))
+        return (*measured[:3], post.likes, *measured[3:])
 
 
 def has_changed(tables: sqlite3.Connection, post: int, likes: int) -> bool:

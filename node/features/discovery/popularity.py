@@ -1,6 +1,6 @@
 """Computes the popularity of posts by day, week, month and year from their likes; pure.
 
-A like counts with the standing of its account (`reputation.py`), half as much after each quarter of the
+A like counts with the reputation of its account (`reputation.py`), half as much after each quarter of the
 period, and less if the same person also liked the author's posts before: regular fans move little.
 
 The result depends only on the rows and the time. So the index can compute it again whenever something
@@ -14,7 +14,7 @@ from itertools import islice
 from math import log2
 from typing import Final, NamedTuple
 
-from node.features.discovery.reputation import DAY_MS, Standing, sum_of_groups
+from node.features.discovery.reputation import DAY_MS, Reputation, sum_of_groups
 from node.social.keys import LikeKey, TimelineKey
 from node.social.records import LIKE_LIST, TIMELINES, Post
 from storage.ids import time_of
@@ -27,7 +27,9 @@ LIKES_READ_MAX: Final = 5000
 # The author's posts before this one that tell who is a fan. Somebody who liked all of them counts a sixth.
 EARLIER_POSTS: Final = 5
 
-Standings = Callable[[Reader, Sequence[int]], Mapping[int, Standing]]  # of users; without those that count 0
+Reputations = Callable[
+    [Reader, Sequence[int]], Mapping[int, Reputation]
+]  # of users; without those that count 0
 
 
 class Popularity(NamedTuple):
@@ -43,14 +45,14 @@ class Popularity(NamedTuple):
     year: float | None
 
 
-def measure(rows: Reader, post_id: int, post: Post, now_ms: int, standings: Standings) -> Popularity:
-    """The popularity of a published post."""
+def measure(rows: Reader, post_id: int, post: Post, now_ms: int, reputations: Reputations) -> Popularity:
+    """Return the popularity of a published post."""
     ages = _ages(rows, post_id, post.author, now_ms) if post.likes else {}
-    known = standings(rows, list(ages)) if ages else {}
+    known = reputations(rows, list(ages)) if ages else {}
     fans = _fans(rows, post.author, post.published, list(known)) if known else {}
     likes = [
-        (one.group, one.weight(now_ms - ages[user]) / (1 + fans.get(user, 0)), ages[user])
-        for user, one in known.items()
+        (reputation.group, reputation.weight(now_ms - ages[user]) / (1 + fans.get(user, 0)), ages[user])
+        for user, reputation in known.items()
     ]
     ranks = [
         rank_of(
@@ -66,33 +68,33 @@ def measure(rows: Reader, post_id: int, post: Post, now_ms: int, standings: Stan
 
 
 def _ages(rows: Reader, post_id: int, author: int, now_ms: int) -> dict[int, int]:
-    """The ages of the post's likes by others, in ms."""
-    found: dict[int, int] = {}
+    """Return the ages of the post's likes by others, in ms."""
+    ages: dict[int, int] = {}
     for key, end in islice(LIKE_LIST.scan(rows, post_id), LIKES_READ_MAX):
         age = max(0, now_ms - time_of(key.version))
         if age > PERIODS["year"]:
             break
         if end.user != author:
-            found[end.user] = age
-    return found
+            ages[end.user] = age
+    return ages
 
 
 def _fans(rows: Reader, author: int, published: int, users: Sequence[int]) -> dict[int, int]:
-    """How many of the author's posts before this one each user likes."""
+    """Return how many of the author's posts before this one each user likes."""
     earlier = TIMELINES.scan(rows, author, beyond=TimelineKey(author, published))
     posts = [LikeKey.prefix(entry.post) for _, entry in islice(earlier, EARLIER_POSTS)]
     # There are many keys, and it only matters which ones exist.
     ends = [user.to_bytes(8, "big") for user in users]
-    found = Counter(key[-8:] for key in rows.get_many([post + end for post in posts for end in ends]))
-    return {user: found[end] for user, end in zip(users, ends, strict=True)}
+    likes_by_user = Counter(key[-8:] for key in rows.get_many([post + end for post in posts for end in ends]))
+    return {user: likes_by_user[end] for user, end in zip(users, ends, strict=True)}
 
 
 def rank_of(popularity: float, period_ms: int, now_ms: int) -> float | None:
-    """The rank that a popularity has at this time."""
+    """Return the rank that a popularity has at this time."""
     return log2(popularity) + now_ms * HALVINGS / period_ms if popularity > 0 else None
 
 
 def popularity_of(rank: float | None, period_ms: int, now_ms: int) -> float:
-    """The popularity that a rank means at this time. One established account that likes a post now gives
-    1."""
+    """Return the popularity that a rank means at this time. One established account that likes a post now
+    gives 1."""
     return 0.0 if rank is None else 2 ** min(64.0, rank - now_ms * HALVINGS / period_ms)

@@ -83,11 +83,12 @@ class RankedFeed:
     def page(
         self, rows: Reader, viewer: int, position: Position | None, limit: int, now_ms: int
     ) -> tuple[Page, Position | None]:
-        """Up to `limit` posts, and where the next page begins; None at the end. `Page.next` means nothing."""
+        """Return up to `limit` posts, and where the next page begins; None at the end. `Page.next` means
+        nothing."""
         limit = max(1, min(limit, LIMIT_MAX))
         if position is None:
             selected, newest = self.select(rows, viewer, closest(rows, viewer, now_ms), now_ms)
-            position = Position(b"".join(one.place[8:16] for one in selected), b"", newest)
+            position = Position(b"".join(ranked.place[8:16] for ranked in selected), b"", newest)
         if position.rest:
             return self._selected(rows, viewer, position, limit, now_ms)
         return self._others(rows, viewer, position, limit, now_ms)
@@ -95,44 +96,44 @@ class RankedFeed:
     def select(
         self, rows: Reader, viewer: int, closeness: Sequence[Closeness], now_ms: int
     ) -> tuple[list[Ranked], int]:
-        """The posts for the first pages, in order; and `Position.before` of the others."""
+        """Return the posts for the first pages, in order; and `Position.before` of the others."""
         rows = self._feeds.hot.over(rows)
-        found = self._feeds.followed(rows, viewer)
-        if found is None:
+        following = self._feeds.followed(rows, viewer)
+        if following is None:
             return [], 0
-        places = self._feeds.newest(rows, found)[0].take(NEWEST_READ)
+        places = self._feeds.newest(rows, following)[0].take(NEWEST_READ)
         newest = published_of(places[0]) + 1 if places else 0
         is_complete = len(places) < NEWEST_READ
         if not is_complete:
-            followed = _ids(found.authors)
-            close = [one.author.to_bytes(8, "big") for one in closeness[:CLOSEST_AUTHORS]]
+            followed = _ids(following.authors)
+            close = [friend.author.to_bytes(8, "big") for friend in closeness[:CLOSEST_AUTHORS]]
             since = published_of(places[-1])
             close = [author for author in close if author in followed]
             places += self._older(rows, close, followed, since, now_ms)
         ranked = rank(dict.fromkeys(places), closeness, self._trending.popularity)
-        ranked.sort(key=lambda one: not is_own_new(one, viewer, now_ms))
+        ranked.sort(key=lambda entry: not is_own_new(entry, viewer, now_ms))
         return ranked[:SELECTED_MAX], 0 if is_complete and len(ranked) <= SELECTED_MAX else newest
 
     def _older(
         self, rows: Reader, close: Sequence[bytes], followed: set[bytes], since: int, now_ms: int
     ) -> list[bytes]:
         """Places before `since` that may still be among the best."""
-        found = self._feeds.merge(rows, b"".join(close), since).take(CLOSEST_READ) if close else []
-        found += [
+        older = self._feeds.merge(rows, b"".join(close), since).take(CLOSEST_READ) if close else []
+        older += [
             place(trend.published, trend.post, trend.author)
             for trend in self._trending.posts["week"]
             if trend.published < since and trend.author.to_bytes(8, "big") in followed
         ]
-        return [one for one in found if time_of(published_of(one)) > now_ms - PERIOD_MS]
+        return [post_place for post_place in older if time_of(published_of(post_place)) > now_ms - PERIOD_MS]
 
     def _selected(
         self, rows: Reader, viewer: int, position: Position, limit: int, now_ms: int
     ) -> tuple[Page, Position | None]:
-        ids, found = position.rest, self._feeds.followed(rows, viewer)
-        if found is None:
+        ids, followed = position.rest, self._feeds.followed(rows, viewer)
+        if followed is None:
             return Page(b"[]", 0, None), None
-        places = _Selected(rows, ids, found)
-        page = self._feeds.fill(rows, places, places.tags, found.viewer, limit, now_ms)
+        places = _Selected(rows, ids, followed)
+        page = self._feeds.fill(rows, places, places.tags, followed.viewer, limit, now_ms)
         passed = len(ids) if page.next is None else places.after(page.next)
         shown = position.shown + b"".join(_mark(ids[at : at + 8]) for at in range(0, passed, 8))
         rest = ids[passed:]
@@ -143,44 +144,44 @@ class RankedFeed:
     def _others(
         self, rows: Reader, viewer: int, position: Position, limit: int, now_ms: int
     ) -> tuple[Page, Position | None]:
-        found = self._feeds.followed(rows, viewer) if position.before else None
-        if found is None:
+        followed = self._feeds.followed(rows, viewer) if position.before else None
+        if followed is None:
             return Page(b"[]", 0, None), None
-        places, tags = self._feeds.newest(rows, found, position.before)
+        places, tags = self._feeds.newest(rows, followed, position.before)
         others = _Others(places, position.shown)
-        page = self._feeds.fill(rows, others, tags, found.viewer, limit, now_ms)
+        page = self._feeds.fill(rows, others, tags, followed.viewer, limit, now_ms)
         return page, None if page.next is None else Position(b"", position.shown, page.next)
 
     def explain(self, rows: Reader, viewer: int, post_id: int, now_ms: int) -> Reasons | None:
-        """Why a post is at its place, if the feed were read now. The caller has checked the viewer's access.
-        None if the post is not in the viewer's feed."""
+        """Return why a post is at its place, if the feed were read now. The caller has checked the viewer's
+        access. None if the post is not in the viewer's feed."""
         closeness = closest(rows, viewer, now_ms)
-        by_author = {one.author.to_bytes(8, "big"): one for one in closeness}
+        by_author = {friend.author.to_bytes(8, "big"): friend for friend in closeness}
         selected, _ = self.select(rows, viewer, closeness, now_ms)
-        wanted = post_id.to_bytes(8, "big")
-        for number, one in enumerate(selected, 1):
-            if one.place[8:16] == wanted:
-                return Reasons(number, one, by_author.get(one.place[16:]))
+        post_bytes = post_id.to_bytes(8, "big")
+        for number, entry in enumerate(selected, 1):
+            if entry.place[8:16] == post_bytes:
+                return Reasons(number, entry, by_author.get(entry.place[16:]))
         followed = self._feeds.followed(rows, viewer)
         places = places_of(rows, [post_id])
-        for one in rank(places, closeness, self._trending.popularity):
-            if followed and (one.place[16:] in _ids(followed.authors) or tags_of(rows, followed, places)):
-                return Reasons(None, one, by_author.get(one.place[16:]))
+        for entry in rank(places, closeness, self._trending.popularity):
+            if followed and (entry.place[16:] in _ids(followed.authors) or tags_of(rows, followed, places)):
+                return Reasons(None, entry, by_author.get(entry.place[16:]))
         return None
 
 
-def is_own_new(one: Ranked, viewer: int, now_ms: int) -> bool:
-    return one.published_ms > now_ms - OWN_FIRST_MS and one.place[16:] == viewer.to_bytes(8, "big")
+def is_own_new(ranked: Ranked, viewer: int, now_ms: int) -> bool:
+    return ranked.published_ms > now_ms - OWN_FIRST_MS and ranked.place[16:] == viewer.to_bytes(8, "big")
 
 
 def places_of(rows: Reader, posts: Sequence[int]) -> list[bytes]:
-    """The places of those of the posts that are published, in their order."""
+    """Return the places of those of the posts that are published, in their order."""
     keys = [PostKey(post).encode() for post in posts]
-    found = rows.get_many(keys)
+    values = rows.get_many(keys)
     return [
-        place(one.published, post, one.author)
+        place(placed.published, post, placed.author)
         for post, key in zip(posts, keys, strict=True)
-        if key in found and (one := _PLACED.decode(key, found[key])).published
+        if key in values and (placed := _PLACED.decode(key, values[key])).published
     ]
 
 
@@ -190,7 +191,11 @@ def tags_of(rows: Reader, followed: FollowedAuthors, places: Sequence[bytes]) ->
         return {}
     authors = _ids(followed.authors)
     tags = tag_rules.not_banned(rows, followed_tags.read(rows, followed.viewer.id))
-    others = {PostKey(int.from_bytes(one[8:16], "big")): one for one in places if one[16:] not in authors}
+    others = {
+        PostKey(int.from_bytes(post_place[8:16], "big")): post_place
+        for post_place in places
+        if post_place[16:] not in authors
+    }
     return {
         others[key]: next(tag for tag in post.hashtags if tag in tags)
         for key, post in POSTS.get_many(rows, others).items()
@@ -209,20 +214,20 @@ class _Selected:
         self._at = 0
         self._posts: dict[int, bytes] = {}  # by `published`
 
-    def take(self, most: int) -> list[bytes]:
+    def take(self, limit: int) -> list[bytes]:
         taken: list[bytes] = []
-        while len(taken) < most and self._at < len(self._ids):
-            batch = self._ids[self._at : self._at + 8 * (most - len(taken))]
+        while len(taken) < limit and self._at < len(self._ids):
+            batch = self._ids[self._at : self._at + 8 * (limit - len(taken))]
             self._at += len(batch)
             posts = [int.from_bytes(batch[at : at + 8], "big") for at in range(0, len(batch), 8)]
-            found = places_of(self._rows, posts)
-            self._posts.update((published_of(one), one[8:16]) for one in found)
-            self.tags |= tags_of(self._rows, self._followed, found)
-            taken += found
+            post_places = places_of(self._rows, posts)
+            self._posts.update((published_of(post_place), post_place[8:16]) for post_place in post_places)
+            self.tags |= tags_of(self._rows, self._followed, post_places)
+            taken += post_places
         return taken
 
     def after(self, published: int) -> int:
-        """The offset in `ids` after this post."""
+        """Return the offset in `ids` after this post."""
         post = self._posts[published]
         return next(at + 8 for at in range(0, len(self._ids), 8) if self._ids[at : at + 8] == post)
 
@@ -234,13 +239,13 @@ class _Others:
         self._places = places
         self._shown = {shown[at : at + MARK_BYTES] for at in range(0, len(shown), MARK_BYTES)}
 
-    def take(self, most: int) -> list[bytes]:
+    def take(self, limit: int) -> list[bytes]:
         taken: list[bytes] = []
-        while len(taken) < most:
-            wanted = most - len(taken)
-            batch = self._places.take(wanted)
-            taken += [one for one in batch if _mark(one[8:16]) not in self._shown]
-            if len(batch) < wanted:
+        while len(taken) < limit:
+            missing = limit - len(taken)
+            batch = self._places.take(missing)
+            taken += [post_place for post_place in batch if _mark(post_place[8:16]) not in self._shown]
+            if len(batch) < missing:
                 break
         return taken
 

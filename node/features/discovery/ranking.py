@@ -39,19 +39,19 @@ class Ranked(NamedTuple):
 def rank(
     places: Iterable[bytes], closeness: Iterable[Closeness], popularity: Mapping[int, float]
 ) -> list[Ranked]:
-    """The places in the order of the ranked feed. `popularity` is by post."""
-    close = {one.author: int(CLOSE_MAX_MS * _share(one.strength, CLOSE_HALF)) for one in closeness}
-    found = []
+    """Return the places in the order of the ranked feed. `popularity` is by post."""
+    close = {friend.author: int(CLOSE_MAX_MS * _share(friend.strength, CLOSE_HALF)) for friend in closeness}
+    scored = []
     for place in places:
         complement, post, author = _unpack(place)
         at_ms = time_of(ID_MAX - complement)
         closer, liked = close.get(author, 0), popularity.get(post)
         popular = int(POPULAR_MAX_MS * _share(liked, POPULAR_HALF)) if liked else 0
-        found.append((at_ms + closer + popular, place, at_ms, closer, popular))
-    found.sort(reverse=True)
+        scored.append((at_ms + closer + popular, place, at_ms, closer, popular))
+    scored.sort(reverse=True)
     better: dict[bytes, int] = {}  # posts of each author so far
     ranked = []
-    for counts_as, place, at_ms, closer, popular in found:
+    for counts_as, place, at_ms, closer, popular in scored:
         author = place[16:]
         count = better.get(author, 0)
         better[author] = count + 1

@@ -57,7 +57,7 @@ class ChooseFeedOrder(msgspec.Struct, array_like=True, frozen=True, tag=771):
 
 
 def mark(identifier: int) -> bytes:
-    """The mark of a post or a user."""
+    """Return the mark of a post or a user."""
     return (identifier * _SPREAD & ID_MAX).to_bytes(8, "big")[:MARK_BYTES]
 
 
@@ -70,7 +70,7 @@ def read(rows: Reader, user: int) -> Reading:
 
 
 def times_shown(reading: Reading) -> Mapping[bytes, int]:
-    """The number of times that each mark was shown."""
+    """Return the number of times that each mark was shown."""
     shown = reading.shown
     return {shown[at : at + MARK_BYTES]: shown[at + MARK_BYTES] for at in range(0, len(shown), _ENTRY_BYTES)}
 
@@ -84,10 +84,10 @@ def note_shown(apply: Apply, command: NoteShown) -> None:
     before = read(apply, command.user)
     held = dict(times_shown(before))
     noted = {
-        one: min(TIMES_MAX, held.pop(one, 0) + 1)
-        for one in (new[at : at + MARK_BYTES] for at in range(0, len(new), MARK_BYTES))
+        shown_mark: min(TIMES_MAX, held.pop(shown_mark, 0) + 1)
+        for shown_mark in (new[at : at + MARK_BYTES] for at in range(0, len(new), MARK_BYTES))
     }
-    entries = [one + bytes((times,)) for one, times in (*noted.items(), *held.items())]
+    entries = [shown_mark + bytes((times,)) for shown_mark, times in (*noted.items(), *held.items())]
     after = msgspec.structs.replace(before, shown=b"".join(entries[:MARKS_MAX]))
     READING.put(apply, ReadingKey(command.user), after)
 

@@ -32,7 +32,7 @@ ESTABLISHED: Final = 0.5  # the activity from which on it matters who invited an
 NEW_SHARE: Final = 0.001
 
 
-class Standing(NamedTuple):
+class Reputation(NamedTuple):
     """Of an account. It does not depend on the time, so what follows from it can be stored."""
 
     activity: float  # 0 to 1, by posts and followers
@@ -40,19 +40,19 @@ class Standing(NamedTuple):
     group: int  # the same for accounts that were made together
 
     def weight(self, at_ms: int) -> float:
-        """The weight of a like at this time. Waiting makes a like of a new account no better."""
+        """Return the weight of a like at this time. Waiting makes a like of a new account no better."""
         return self.activity * min(1.0, max(NEW_SHARE, (at_ms - self.created_ms) / GROWN_MS))
 
 
-NO_STANDING: Final = Standing(0.0, 0, 0)
+NO_REPUTATION: Final = Reputation(0.0, 0, 0)
 
 
-def standing(user: int, account: User, counts: Counts | None, posts: int) -> Standing:
+def reputation_of(user: int, account: User, counts: Counts | None, posts: int) -> Reputation:
     """`posts` is the number of published posts."""
     if account.state != "active" or counts is None or is_limited(account):
-        return NO_STANDING
+        return NO_REPUTATION
     if account.role != "user":
-        return Standing(1.0, 0, user)
+        return Reputation(1.0, 0, user)
     activity = (
         FOR_AGE
         + FOR_POSTS * min(1.0, posts / ACTIVE_POSTS)
@@ -61,16 +61,16 @@ def standing(user: int, account: User, counts: Counts | None, posts: int) -> Sta
     more = account.more
     # Until an account is established, its inviter says nothing: a chain of invitations costs nobody anything.
     if activity >= ESTABLISHED and more is not None and more.invitation:
-        return Standing(activity, account.created_ms, more.invited_by or more.invitation)
-    return Standing(activity, account.created_ms, account.created_ms // DAY_MS)
+        return Reputation(activity, account.created_ms, more.invited_by or more.invitation)
+    return Reputation(activity, account.created_ms, account.created_ms // DAY_MS)
 
 
 def sum_of_groups(likes: Iterable[tuple[int, float]]) -> float:
-    """The popularity that these likes make. Each has the group of its account, and what it counts by
+    """Return the popularity that these likes make. Each has the group of its account, and what it counts by
     itself."""
     strongest: dict[int, float] = {}
     together: dict[int, float] = {}
     for group, counted in likes:
         together[group] = together.get(group, 0.0) + counted
         strongest[group] = max(counted, strongest.get(group, 0.0))
-    return sum(most * (1 + log(together[group] / most)) for group, most in strongest.items() if most)
+    return sum(peak * (1 + log(together[group] / peak)) for group, peak in strongest.items() if peak)

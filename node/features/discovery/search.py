@@ -84,21 +84,21 @@ _TABLES: Final[dict[Kind, _Table]] = {
 def search(
     tables: sqlite3.Connection, kinds: Sequence[Kind], text: str, follows: Collection[int]
 ) -> dict[Kind, list[Match]]:
-    """The matches of each kind, the best first. `follows`: whose posts the reader may see, even if others may
-    not; with the reader."""
-    wanted = terms(text)
-    if not wanted:
+    """Return the matches of each kind, the best first. `follows`: whose posts the reader may see, even if
+    others may not; with the reader."""
+    query_terms = terms(text)
+    if not query_terms:
         return {kind: [] for kind in kinds}
     run = _Search(tables, follows)
-    joined = together(wanted)
-    searches = [wanted, (joined,)] if joined else [wanted]
-    found = {kind: run.find(kind, searches, 0) for kind in kinds}
-    few = [kind for kind in kinds if len(found[kind]) < (1 if _TABLES[kind].is_name else ENOUGH)]
+    joined = together(query_terms)
+    searches = [query_terms, (joined,)] if joined else [query_terms]
+    matches = {kind: run.find(kind, searches, 0) for kind in kinds}
+    few = [kind for kind in kinds if len(matches[kind]) < (1 if _TABLES[kind].is_name else ENOUGH)]
     if few and (corrected := [*map(run.corrected, searches)]) != searches:
         for kind in few:
-            known = {one.id for one in found[kind]}
-            found[kind] += [one for one in run.find(kind, corrected, 1) if one.id not in known]
-    return found
+            known = {hit.id for hit in matches[kind]}
+            matches[kind] += [hit for hit in run.find(kind, corrected, 1) if hit.id not in known]
+    return matches
 
 
 class _Search:
@@ -108,7 +108,7 @@ class _Search:
         self._values = {"follows": msgspec.json.encode(sorted(follows)).decode()}
 
     def find(self, kind: Kind, searches: Sequence[Sequence[Term]], is_corrected: int) -> list[Match]:
-        """The matches of one of the searches. The second one has all words as one, as names are often
+        """Return the matches of one of the searches. The second one has all words as one, as names are often
         written: `golden hour` finds #goldenhour."""
         table = _TABLES[kind]
         alternatives = searches if table.is_name else searches[:1]
@@ -119,13 +119,15 @@ class _Search:
             {table.join} WHERE w.words MATCH :match AND {table.shown} ORDER BY w.rowid DESC LIMIT
             {CANDIDATES_MAX}
         """
-        found = self._run(newest, {**self._values, "match": " OR ".join(map(match, alternatives))}).fetchall()
-        if len(found) == CANDIDATES_MAX and table.popularity != "0":
-            found += self._popular(kind, table, what, alternatives)
-        complete = [tuple(map(whole, one)) for one in alternatives]
+        candidates = self._run(
+            newest, {**self._values, "match": " OR ".join(map(match, alternatives))}
+        ).fetchall()
+        if len(candidates) == CANDIDATES_MAX and table.popularity != "0":
+            candidates += self._popular(kind, table, what, alternatives)
+        complete = [tuple(map(whole, alternative)) for alternative in alternatives]
         matches = {}
-        for number, popularity, owner, name, own_words in found:
-            is_longer = table.is_name and not any(has_all(own_words, one) for one in complete)
+        for number, popularity, owner, name, own_words in candidates:
+            is_longer = table.is_name and not any(has_all(own_words, alternative) for alternative in complete)
             rank = Rank(is_corrected, int(owner not in self._follows), int(is_longer), -popularity, -number)
             matches[number] = Match(rank, name, popularity if name else 0)
         ordered = sorted(matches.values())
@@ -133,7 +135,7 @@ class _Search:
 
     def _with_examples(self, places: Sequence[Match]) -> list[Match]:
         find = f"SELECT id FROM search_posts WHERE place = ? AND public ORDER BY id DESC LIMIT {EXAMPLES_MAX}"
-        return [one._replace(examples=tuple([id for (id,) in self._run(find, (one.id,))])) for one in places]
+        return [hit._replace(examples=tuple([id for (id,) in self._run(find, (hit.id,))])) for hit in places]
 
     def _popular(
         self, kind: Kind, table: _Table, what: str, alternatives: Sequence[Sequence[Term]]
@@ -146,26 +148,26 @@ class _Search:
             return f"instr(' ' || w.words || ' ', :{name})"
 
         conditions = [
-            " AND ".join(f"({' OR '.join(map(occurs, patterns(term)))})" for term in wanted)
-            for wanted in alternatives
+            " AND ".join(f"({' OR '.join(map(occurs, patterns(term)))})" for term in alternative)
+            for alternative in alternatives
         ]
         popular = table.popularity.removeprefix("o.")
         sources = [f"(SELECT * FROM search_{kind} ORDER BY {popular} DESC LIMIT {POPULAR_MAX})"]
         if kind == "people":
             sources.append(f"(SELECT * FROM search_people WHERE id {_FOLLOWED})")
-        found = []
+        candidates = []
         for source in sources:
             query = f"""
                 SELECT {what} FROM {source} AS o CROSS JOIN search_{kind}_words AS w ON w.rowid = o.id
                 WHERE {table.shown} AND ({" OR ".join(conditions)})
             """
-            found += self._run(query, values).fetchall()
-        return found
+            candidates += self._run(query, values).fetchall()
+        return candidates
 
     # --- typing errors ---------------------------------------------------------------------------------
-    def corrected(self, wanted: Sequence[Term]) -> tuple[Term, ...]:
-        """The search with similar words that occur in the index, in addition to its own."""
-        return tuple(map(self._with_neighbours, wanted))
+    def corrected(self, query_terms: Sequence[Term]) -> tuple[Term, ...]:
+        """Return the search with similar words that occur in the index, in addition to its own."""
+        return tuple(map(self._with_neighbours, query_terms))
 
     def _with_neighbours(self, term: Term) -> Term:
         """Add up to CORRECTIONS_MAX words with one difference, the most frequent ones."""
@@ -184,5 +186,5 @@ class _Search:
             SELECT value FROM (SELECT value, {count} AS number FROM json_each(?)) WHERE number > 0
             ORDER BY number DESC, value LIMIT {CORRECTIONS_MAX}
         """
-        found = self._run(query, (msgspec.json.encode(similar).decode(),))
-        return Term(tuple(dict.fromkeys((*term.forms, *(word + end for (word,) in found)))))
+        known_words = self._run(query, (msgspec.json.encode(similar).decode(),))
+        return Term(tuple(dict.fromkeys((*term.forms, *(word + end for (word,) in known_words)))))

@@ -60,10 +60,10 @@ async def search_all(node: Node, viewer: int, query: SearchQuery) -> Response:
     cursors = ListCursors(node.cursors, list_name(query.kind, query.q), viewer)
     after = cursors.position(query.cursor, Rank) if query.kind else None
     limits: Mapping[Kind, int] = {query.kind: query.limit or PAGE} if query.kind else MIXED
-    found = await find(node, viewer, query.q, limits, after)
-    shown: dict[str, Any] = {name: getattr(found, name) for name in MIXED}
-    shown["posts"] = [msgspec.Raw(post) for post in found.posts]
-    return render({**shown, "next_cursor": cursors.next(found.after)})
+    results = await find(node, viewer, query.q, limits, after)
+    shown: dict[str, Any] = {name: getattr(results, name) for name in MIXED}
+    shown["posts"] = [msgspec.Raw(post) for post in results.posts]
+    return render({**shown, "next_cursor": cursors.next(results.after)})
 
 
 @routes.add(
@@ -71,5 +71,5 @@ async def search_all(node: Node, viewer: int, query: SearchQuery) -> Response:
     query=SuggestionQuery, answers={200: Suggestions}, sign_in="optional", problems=("unavailable",),
 )  # fmt: skip
 async def suggest(node: Node, viewer: int, query: SuggestionQuery) -> Response:
-    found = await find(node, viewer, query.q, SUGGESTED, suggests=True)
-    return render(Suggestions(tuple(found.people), tuple(found.tags), tuple(found.places)))
+    results = await find(node, viewer, query.q, SUGGESTED, suggests=True)
+    return render(Suggestions(tuple(results.people), tuple(results.tags), tuple(results.places)))

@@ -37,23 +37,23 @@ async def explore(node: Node, web: Web, request: Request, viewer: int) -> Respon
     text = request.query.get("q", "").strip()[:QUERY_MAX]
     if not text:
         return await start_page(node, web, request)
-    kind = next((one for one in get_args(Kind) if one == request.query.get("kind")), None)
+    kind = next((name for name in get_args(Kind) if name == request.query.get("kind")), None)
     cursors, after = list_of(node, request, search_views.list_name(kind, text), Rank)
     limits = {kind: search_views.PAGE} if kind else MIXED
-    found = await search_views.find(node, viewer, text, limits, after if kind else None)
+    results = await search_views.find(node, viewer, text, limits, after if kind else None)
     return web.page(
-        request, "explore.html", text=text, kind=kind, found=found, popular=(), followed=(),
-        posts=list(map(decode_post, found.posts)), cursor=cursors.next(found.after), text_max=QUERY_MAX,
+        request, "explore.html", text=text, kind=kind, found=results, popular=(), followed=(),
+        posts=list(map(decode_post, results.posts)), cursor=cursors.next(results.after), text_max=QUERY_MAX,
     )  # fmt: skip
 
 
 async def start_page(node: Node, web: Web, request: Request) -> Response:
     """Explore without a search."""
-    popular = await read_index(node, partial(tag_posts.popular_tags, most=2 * POPULAR_TAGS))
+    popular = await read_index(node, partial(tag_posts.popular_tags, limit=2 * POPULAR_TAGS))
     with node.database.read() as rows:
         followed = followed_tags.read(rows, request.viewer) if request.signed else []
         followed = tag_rules.not_banned(rows, followed)
-        others = [one for one in popular if one[0] not in followed]
+        others = [entry for entry in popular if entry[0] not in followed]
         shown = tag_views.shown_tags(others, tag_rules.all_rules(rows))[:POPULAR_TAGS]
     return web.page(
         request, "explore.html", text="", kind=None, found=search_views.Found(), posts=[], cursor=None,
@@ -93,9 +93,9 @@ def show_rules(node: Node, web: Web, request: Request) -> Response:
 
 def rules_page(node: Node, web: Web, request: Request, tag: str, error: str = "") -> Response:
     with node.database.read() as rows:
-        found = tag_views.read_rules(rows)
+        listed = tag_views.read_rules(rows)
     return admin_page(
-        web, request, "admin_tags.html", error, rules=found.rules, choices=tag_rules.RULES, tag=tag
+        web, request, "admin_tags.html", error, rules=listed.rules, choices=tag_rules.RULES, tag=tag
     )
 
 
@@ -111,17 +111,17 @@ async def set_rule(node: Node, caller: Caller, web: Web, request: Request) -> Re
 
 
 async def suggestions(node: Node, request: Request) -> dict[str, Any]:
-    """The values of `explore_part.html`: people on the first page, and photos."""
+    """Return the values of `explore_part.html`: people on the first page, and photos."""
     viewer, cursor = request.viewer, request.query.get("cursor")
     try:
-        found, following = await find_posts(node, viewer, cursor, EXPLORE_LIMIT)
+        photos, following = await find_posts(node, viewer, cursor, EXPLORE_LIMIT)
     except Problem:  # the link is old or another user's
         cursor = None
-        found, following = await find_posts(node, viewer, cursor, EXPLORE_LIMIT)
+        photos, following = await find_posts(node, viewer, cursor, EXPLORE_LIMIT)
     people: list[FoundPerson] = []
     if cursor is None:
         suggested = await node.get(Explorer).people(viewer)
-        node.get(Explorer).note_shown(viewer, [one.user for one in suggested])
+        node.get(Explorer).note_shown(viewer, [suggestion.user for suggestion in suggested])
         with node.database.read() as rows:
             people = view_people(node, rows, viewer, suggested)
-    return {"found_photos": found, "found_cursor": following, "found_people": people}
+    return {"found_photos": photos, "found_cursor": following, "found_people": people}

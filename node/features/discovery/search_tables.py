@@ -114,8 +114,8 @@ class _Update:
             self._counts.update(set(new.split(" ")))
 
     def _words_of(self, kind: str, number: int) -> str | None:
-        found = self._run(f"SELECT words FROM search_{kind}_words WHERE rowid = ?", (number,)).fetchone()
-        return None if found is None else str(found[0])
+        row = self._run(f"SELECT words FROM search_{kind}_words WHERE rowid = ?", (number,)).fetchone()
+        return None if row is None else str(row[0])
 
     def vocabulary(self) -> None:
         """Count the words that corrections may suggest."""
@@ -188,8 +188,8 @@ class _Update:
             FROM search_posts AS post JOIN search_posts_words AS found ON found.rowid = post.id
             LEFT JOIN search_places AS place ON place.id = post.place WHERE post.id = ?
         """
-        found = self._run(find, (number,)).fetchone()
-        old = _Indexed(*found) if found else None
+        row = self._run(find, (number,)).fetchone()
+        old = _Indexed(*row) if row else None
         if post is None:
             self._remove_comments(number)
         if post is None or not post.published:
@@ -278,7 +278,8 @@ class _Update:
 
 
 def place_in_time(number: int, post: Post) -> int:
-    """When the post was published, as a minted id; of an imported post, when it was first, elsewhere."""
+    """Return when the post was published, as a minted id; of an imported post, when it was first,
+    elsewhere."""
     if post.more is None or not post.more.imported:
         return post.published
     at_ms = max(0, post.created_ms - EPOCH_MS)
@@ -291,12 +292,12 @@ def is_for_some(post: Post) -> bool:
 
 
 def names_of(account: User) -> str:
-    """The words with which an account is found. `ada.lovelace` is also found as `adalovelace`."""
-    found = words(f"{account.username} {account.display_name}")
+    """Return the words with which an account is found. `ada.lovelace` is also found as `adalovelace`."""
+    name_words = words(f"{account.username} {account.display_name}")
     joined = "".join(folded(account.username).split())
-    return " ".join(dict.fromkeys((*found, joined)))
+    return " ".join(dict.fromkeys((*name_words, joined)))
 
 
 def text_of(post: Post) -> str:
-    """All texts with which a post is found."""
+    """Return all texts with which a post is found."""
     return "\n".join((post.caption, post.location, *(medium.alt for medium in post.media[:_ALTS_MAX])))

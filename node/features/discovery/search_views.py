@@ -67,16 +67,18 @@ class _Visible:
         self._named = node.find_user(rows, text.strip().removeprefix("@")) or 0
         self._rules = tag_rules.all_rules(rows)
         self._unsuggested = self._rules.keys() - {tag_rules.tag_named(text)} if suggests else set()
-        wanted = terms(text)
+        query_terms = terms(text)
         self._all_banned = {tag for tag, rule in self._rules.items() if rule == tag_rules.BANNED}
         self._banned = {
-            tag for tag in self._all_banned if any(has_all(" ".join(words(tag)), (term,)) for term in wanted)
+            tag
+            for tag in self._all_banned
+            if any(has_all(" ".join(words(tag)), (term,)) for term in query_terms)
         }
 
     def results(
         self, matches: Mapping[Kind, list[Match]], limits: Mapping[Kind, int], after: Rank | None
     ) -> Found:
-        found = Found()
+        results = Found()
         views: dict[Kind, Callable[[Sequence[Match]], Mapping[int, Any]]] = {
             "people": self._people,
             "tags": self._tags,
@@ -88,17 +90,17 @@ class _Visible:
             candidates = matches[kind]
             if kind == "people" and self._named:  # on the first page, and on no other one
                 first = [Match(Rank(-1, 0, 0, 0, -self._named))] if after is None else []
-                candidates = [*first, *(one for one in candidates if one.id != self._named)]
+                candidates = [*first, *(match for match in candidates if match.id != self._named)]
             shown, last = take(candidates, after, limit, views[kind])
-            setattr(found, kind, shown)
+            setattr(results, kind, shown)
             if len(limits) == 1:
-                found.after = last
-        return found
+                results.after = last
+        return results
 
     def _people(self, matches: Sequence[Match]) -> Mapping[int, UserView]:
-        found, avatar_url = [one.id for one in matches], self._node.avatar_url
-        views = people.user_views(self._rows, found, self._viewer, avatar_url)
-        if self._named in found and self._named not in {int(view.id) for view in views}:
+        user_ids, avatar_url = [match.id for match in matches], self._node.avatar_url
+        views = people.user_views(self._rows, user_ids, self._viewer, avatar_url)
+        if self._named in user_ids and self._named not in {int(view.id) for view in views}:
             views += people.user_views(self._rows, [self._named], self._viewer, avatar_url, lists=False)
         muted = visibility.muted(self._rows, self._viewer, [int(view.id) for view in views])
         always = (self._named, self._viewer)
@@ -112,52 +114,52 @@ class _Visible:
     def _tags(self, matches: Sequence[Match]) -> Mapping[int, TagView]:
         rules = self._rules
         return {
-            one.id: TagView(one.name, one.posts, rules.get(one.name) == tag_rules.SENSITIVE)
-            for one in matches
-            if rules.get(one.name) != tag_rules.BANNED and one.name not in self._unsuggested
+            match.id: TagView(match.name, match.posts, rules.get(match.name) == tag_rules.SENSITIVE)
+            for match in matches
+            if rules.get(match.name) != tag_rules.BANNED and match.name not in self._unsuggested
         }
 
     def _places(self, matches: Sequence[Match]) -> Mapping[int, PlaceView]:
         """Places as the author of the newest post wrote them that the viewer may see."""
-        found = {}
-        for one in matches:
-            for example in one.examples:
+        places = {}
+        for match in matches:
+            for example in match.examples:
                 post = visibility.find_post(self._rows, example, self._viewer)
                 if post and not visibility.muted(self._rows, self._viewer, [post.author]):
-                    found[one.id] = PlaceView(post.location, one.posts)
+                    places[match.id] = PlaceView(post.location, match.posts)
                     break
-        return found
+        return places
 
     def _posts(self, matches: Sequence[Match]) -> Mapping[int, bytes]:
         """Without posts that a banned hashtag of the search text would find."""
-        found = visible_posts(self._node, self._rows, self._viewer, [one.id for one in matches])
-        banned = {one.id: self._banned_for(one) for one in matches} if self._all_banned else {}
+        visible = visible_posts(self._node, self._rows, self._viewer, [match.id for match in matches])
+        banned = {match.id: self._banned_for(match) for match in matches} if self._all_banned else {}
         return {
             post: raw
-            for post, raw in found.items()
+            for post, raw in visible.items()
             if not banned.get(post) or banned[post].isdisjoint(_decode(raw).hashtags)
         }
 
     def _banned_for(self, match: Match) -> set[str]:
-        """The banned hashtags that may have led to this match; after a correction, it could be any."""
+        """Return the banned hashtags that may have led to this match; after a correction, it could be any."""
         return self._all_banned if match.rank.is_corrected else self._banned
 
     def _comments(self, matches: Sequence[Match]) -> Mapping[int, CommentView]:
         rows, viewer = self._rows, self._viewer
-        found: list[tuple[int, int, Comment]] = []
-        for one in matches:
-            of = COMMENT_POSTS.get(rows, CommentPostKey(one.id))
-            comment = COMMENTS.get(rows, CommentKey(of.post, one.id)) if of else None
+        comments: list[tuple[int, int, Comment]] = []
+        for match in matches:
+            of = COMMENT_POSTS.get(rows, CommentPostKey(match.id))
+            comment = COMMENTS.get(rows, CommentKey(of.post, match.id)) if of else None
             if not (of and comment and visibility.find_post(rows, of.post, viewer)):
                 continue
-            if (banned := self._banned_for(one)) and not banned.isdisjoint(hashtags(comment.text)):
+            if (banned := self._banned_for(match)) and not banned.isdisjoint(hashtags(comment.text)):
                 continue
-            found.append((one.id, of.post, comment))
-        visible = post_pages.visible_users(rows, viewer, {comment.author for _, _, comment in found})
+            comments.append((match.id, of.post, comment))
+        visible = post_pages.visible_users(rows, viewer, {comment.author for _, _, comment in comments})
         users = people.short_users(rows, visible, self._node.avatar_url)
         return {
             number: comment_view(number, post, comment, users[comment.author])
-            for number, post, comment in found
+            for number, post, comment in comments
             if comment.author in users
         }
 
@@ -170,7 +172,7 @@ class _Shown(msgspec.Struct, frozen=True):
 
 
 def list_name(kind: Kind | None, text: str) -> str:
-    """The name of the list for cursors: each search is a list of its own."""
+    """Return the name of the list for cursors: each search is a list of its own."""
     return f"search/{kind}/{text}"
 
 
@@ -183,8 +185,8 @@ async def find(
     *,
     suggests: bool = False,
 ) -> Found:
-    """The results that the viewer may see, up to the limit of each kind. `suggests`: hashtags with a rule are
-    only there if the text is exactly their name. Raises Problem unavailable."""
+    """Return the results that the viewer may see, up to the limit of each kind. `suggests`: hashtags with a
+    rule are only there if the text is exactly their name. Raises Problem unavailable."""
     with node.database.read() as rows:
         follows = {viewer, *following_index.read(rows, viewer)} if viewer != NOBODY else set()
     query = partial(search, kinds=tuple(limits), text=text, follows=follows)
@@ -197,15 +199,15 @@ _decode: Final = msgspec.json.Decoder(_Shown).decode
 
 
 def visible_posts(node: Node, rows: Reader, viewer: int, posts: Iterable[int]) -> dict[int, bytes]:
-    """Those of the posts that the viewer may see, as JSON, without those of muted people. Pictures with a
-    sensitive hashtag are covered."""
+    """Return those of the posts that the viewer may see, as JSON, without those of muted people. Pictures
+    with a sensitive hashtag are covered."""
     rules = tag_rules.all_rules(rows).items()
     sensitive = {tag for tag, rule in rules if rule == tag_rules.SENSITIVE}
-    found = {}
+    visible = {}
     for raw in node.get(Feeds).visible(rows, viewer, list(posts), now_ms(), suggested=True):
         post = _decode(raw)
-        found[int(post.id)] = raw if sensitive.isdisjoint(post.hashtags) else covered(raw)
-    return found
+        visible[int(post.id)] = raw if sensitive.isdisjoint(post.hashtags) else covered(raw)
+    return visible
 
 
 def take(
@@ -214,22 +216,22 @@ def take(
     limit: int,
     view: Callable[[Sequence[Match]], Mapping[int, T]],
 ) -> tuple[list[T], Rank | None]:
-    """Up to `limit` visible results after a cursor, and the cursor for the next page. Hidden ones are
+    """Return up to `limit` visible results after a cursor, and the cursor for the next page. Hidden ones are
     replaced by the next, so nobody can see how many there are."""
-    left = [one for one in matches if after is None or one.rank > after]
-    found: list[T] = []
+    left = [match for match in matches if after is None or match.rank > after]
+    results: list[T] = []
     last: Rank | None = None
     for start in range(0, len(left), limit + 1):
         batch = left[start : start + limit + 1]
         visible = view(batch)
-        for one in batch:
-            if one.id not in visible:
+        for candidate in batch:
+            if candidate.id not in visible:
                 continue
-            if len(found) == limit:
-                return found, last
-            found.append(visible[one.id])
-            last = one.rank
-    return found, None
+            if len(results) == limit:
+                return results, last
+            results.append(visible[candidate.id])
+            last = candidate.rank
+    return results, None
 
 
 async def read_index(node: Node, query: Any) -> Any:

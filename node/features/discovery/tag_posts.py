@@ -34,9 +34,9 @@ class Tagged(NamedTuple):
 
 
 def tag_count(tables: sqlite3.Connection, tag: str) -> int:
-    """The number of public posts."""
-    found = tables.execute("SELECT posts FROM search_tags WHERE name = ?", (tag,)).fetchone()
-    return int(found[0]) if found else 0
+    """Return the number of public posts."""
+    row = tables.execute("SELECT posts FROM search_tags WHERE name = ?", (tag,)).fetchone()
+    return int(row[0]) if row else 0
 
 
 def tag_posts(
@@ -45,7 +45,7 @@ def tag_posts(
     order: Order,
     after: Place | None,
     follows: Collection[int],
-    most: int,
+    limit: int,
 ) -> list[Place]:
     key, source = "t.published", "search_tagged"
     if order == "most_liked":
@@ -57,13 +57,13 @@ def tag_posts(
     query = f"""
         SELECT {key}, t.post FROM {source} AS t CROSS JOIN search_posts AS p ON p.id = t.post
         WHERE t.tag = :tag {beyond} AND (p.public OR p.author IN (SELECT value FROM json_each(:follows)))
-        ORDER BY {key} DESC, t.post DESC LIMIT :most
+        ORDER BY {key} DESC, t.post DESC LIMIT :limit
     """
     known = tables.execute("SELECT id FROM search_tags WHERE name = ?", (tag,)).fetchone()
     if known is None:
         return []
     place = after or Place(0, 0)
-    values = {"tag": known[0], "follows": msgspec.json.encode(sorted(follows)).decode(), "most": most}
+    values = {"tag": known[0], "follows": msgspec.json.encode(sorted(follows)).decode(), "limit": limit}
     return [Place(*row) for row in tables.execute(query, {**values, **place._asdict()})]
 
 
@@ -81,22 +81,22 @@ def related_tags(tables: sqlite3.Connection, tag: str) -> list[tuple[str, int]]:
     return tables.execute(query, {"tag": tag}).fetchall()
 
 
-def popular_tags(tables: sqlite3.Connection, most: int) -> list[tuple[str, int]]:
-    """The hashtags with the most public posts."""
+def popular_tags(tables: sqlite3.Connection, limit: int) -> list[tuple[str, int]]:
+    """Return the hashtags with the most public posts."""
     query = "SELECT name, posts FROM search_tags WHERE posts > 0 ORDER BY posts DESC, name LIMIT ?"
-    return tables.execute(query, (most,)).fetchall()
+    return tables.execute(query, (limit,)).fetchall()
 
 
-def newest_tagged(tables: sqlite3.Connection, tags: Collection[str], before: int, most: int) -> list[Tagged]:
-    """The newest public posts with one of the hashtags, published before the minted id `before`. Each
+def newest_tagged(tables: sqlite3.Connection, tags: Collection[str], before: int, limit: int) -> list[Tagged]:
+    """Return the newest public posts with one of the hashtags, published before the minted id `before`. Each
     once."""
-    found: dict[int, Tagged] = {}
+    by_post: dict[int, Tagged] = {}
     query = """
         SELECT t.published, t.post, p.author FROM search_tags AS this CROSS JOIN search_tagged AS t ON t.tag =
         this.id CROSS JOIN search_posts AS p ON p.id = t.post WHERE this.name = ? AND t.published < ? AND
         p.public ORDER BY t.published DESC LIMIT ?
     """
     for tag in tags:
-        for published, post, author in tables.execute(query, (tag, before, most)):
-            found.setdefault(post, Tagged(published, post, author, tag))
-    return sorted(found.values(), reverse=True)[:most]
+        for published, post, author in tables.execute(query, (tag, before, limit)):
+            by_post.setdefault(post, Tagged(published, post, author, tag))
+    return sorted(by_post.values(), reverse=True)[:limit]

@@ -53,23 +53,25 @@ async def tag_details(node: Node, viewer: int, tag: str) -> TagDetails:
     return TagDetails(tag, count, rules.get(tag) == tag_rules.SENSITIVE, follows, shown_tags(related, rules))
 
 
-def shown_tags(found: Collection[tuple[str, int]], rules: dict[str, str]) -> tuple[TagView, ...]:
+def shown_tags(counts: Collection[tuple[str, int]], rules: dict[str, str]) -> tuple[TagView, ...]:
     """Hashtags for a list that nobody asked for: without those that have a rule."""
-    return tuple(TagView(name, count, False) for name, count in found if name not in rules and count)
+    return tuple(TagView(name, count, False) for name, count in counts if name not in rules and count)
 
 
 async def posts_page(
     node: Node, viewer: int, tag: str, order: Order, after: Place | None, limit: int
 ) -> tuple[list[bytes], Place | None]:
-    """Up to `limit` posts that the viewer may see, as JSON, and the cursor for the next page."""
+    """Return up to `limit` posts that the viewer may see, as JSON, and the cursor for the next page."""
     with node.database.read() as rows:
         follows = {viewer, *following_index.read(rows, viewer)} if viewer != NOBODY else set()
     shown: list[bytes] = []
     last: Place | None = None
     places_read = 0
     while True:
-        wanted = limit + 1 - len(shown) + SPARE
-        query = partial(tag_posts.tag_posts, tag=tag, order=order, after=after, follows=follows, most=wanted)
+        batch_size = limit + 1 - len(shown) + SPARE
+        query = partial(
+            tag_posts.tag_posts, tag=tag, order=order, after=after, follows=follows, limit=batch_size
+        )
         places = await read_index(node, query)
         with node.database.read() as rows:
             visible = visible_posts(node, rows, viewer, [place.post for place in places])
@@ -79,7 +81,7 @@ async def posts_page(
                     return shown, last
                 shown.append(visible[place.post])
                 last = place
-        if len(places) < wanted:
+        if len(places) < batch_size:
             return shown, None
         after = places[-1]
         places_read += len(places)
@@ -88,19 +90,19 @@ async def posts_page(
 
 
 def require_tag(node: Node, name: str) -> str:
-    """The hashtag that a path names. Raises Problem not_found for one that is banned."""
-    found = tag_rules.tag_named(name)
+    """Return the hashtag that a path names. Raises Problem not_found for one that is banned."""
+    tag = tag_rules.tag_named(name)
     with node.database.read() as rows:
-        if not found or tag_rules.rule_of(rows, found) == tag_rules.BANNED:
+        if not tag or tag_rules.rule_of(rows, tag) == tag_rules.BANNED:
             raise Problem("not_found", "there is no such hashtag")
-    return found
+    return tag
 
 
 def read_rules(rows: Reader) -> TagRules:
-    found = tag_rules.TAG_RULES.scan(rows, SITE_PARTITION)
+    rules = tag_rules.TAG_RULES.scan(rows, SITE_PARTITION)
     return TagRules(
         tuple(
             TagRuleView(key.tag, rule.rule, str(rule.by) if rule.by else None, rfc3339(rule.at_ms))  # type: ignore[arg-type]
-            for key, rule in found
+            for key, rule in rules
         )
     )

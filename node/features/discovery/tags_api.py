@@ -65,11 +65,11 @@ async def posts_of_tag(node: Node, viewer: int, query: TagQuery, name: str) -> R
     cursors = ListCursors(node.cursors, f"tags/{query.sort}/{tag}", viewer)
     after = cursors.position(query.cursor, Place)
     posts, last = await posts_page(node, viewer, tag, query.sort, after, query.limit or PAGE)
-    found: dict[str, Any] = {
+    answer: dict[str, Any] = {
         "posts": [msgspec.Raw(post) for post in posts],
         "next_cursor": cursors.next(last),
     }
-    return render(found)
+    return render(answer)
 
 
 # --- following -----------------------------------------------------------------------------------------

@@ -101,23 +101,23 @@ class _Letters(dict[int, str]):
         letter = chr(code)
         category = unicodedata.category(letter)
         if letter in _JOINERS:
-            found = "-"
+            replacement = "-"
         elif letter in ".,":
-            found = "."
+            replacement = "."
         elif _LEFT_OUT.match(letter):
-            found = ""
+            replacement = ""
         elif code in _KATAKANA:
-            found = chr(code - _TO_HIRAGANA)
+            replacement = chr(code - _TO_HIRAGANA)
         elif category == "Nd":
-            found = str(unicodedata.digit(letter))
+            replacement = str(unicodedata.digit(letter))
         elif category[0] in "LNM":
-            found = _SAME.get(letter, letter.casefold())  # some letters decompose to capitals
+            replacement = _SAME.get(letter, letter.casefold())  # some letters decompose to capitals
         elif category == "So" or code in _EMOJI:  # emoji are words
-            found = f" {letter} "
+            replacement = f" {letter} "
         else:
-            found = " "
-        self[code] = found
-        return found
+            replacement = " "
+        self[code] = replacement
+        return replacement
 
 
 _LETTERS: Final = _Letters()
@@ -131,12 +131,12 @@ class Term(msgspec.Struct, frozen=True):
 
 
 def folded(text: str) -> str:
-    """The text without what searches ignore, and with spaces in place of punctuation."""
+    """Return the text without what searches ignore, and with spaces in place of punctuation."""
     return _joined(text).replace("-", " ")
 
 
 def _joined(text: str) -> str:
-    """The same, but with `-` inside words that have a joiner."""
+    """Return the same, but with `-` inside words that have a joiner."""
     plain = unicodedata.normalize("NFKD", text.translate(_ACUTE).casefold()).translate(_LETTERS)
     if not plain.isascii():
         plain = unicodedata.normalize("NFC", plain)
@@ -146,39 +146,39 @@ def _joined(text: str) -> str:
 
 
 def words(text: str) -> list[str]:
-    """The words of a text as the index has them."""
+    """Return the words of a text as the index has them."""
     text = _HUMP.sub("-", text)
-    found = _index_words(_joined(text))
+    text_words = _index_words(_joined(text))
     spelled_out = _spelled_out(text)
     if spelled_out is not None:
-        found += [word for word in _index_words(spelled_out) if word not in found]
-    return found
+        text_words += [word for word in _index_words(spelled_out) if word not in text_words]
+    return text_words
 
 
 def _spelled_out(text: str) -> str | None:
-    """The text as others write it, with `ue` instead of `ü`; None if that changes nothing."""
+    """Return the text as others write it, with `ue` instead of `ü`; None if that changes nothing."""
     usual = unicodedata.normalize("NFC", text.casefold())
     changed = _NASALS.sub("\u0902", usual.translate(_SPELLED_OUT))
     return None if changed == usual else _joined(changed)
 
 
 def _index_words(plain: str) -> list[str]:
-    """The words of the text in its order, so that searches find several in a row, and then their further
-    forms."""
-    found: list[str] = []
+    """Return the words of the text in its order, so that searches find several in a row, and then their
+    further forms."""
+    index_words: list[str] = []
     further: list[str] = []
     for part in _PARTS.findall(plain):
         if _UNSPACED.match(part):
-            found += [part[at : at + 2] for at in range(len(part))]
+            index_words += [part[at : at + 2] for at in range(len(part))]
             further += map(_keys_of, _HANGUL.findall(part))
             continue
         pieces = [piece for piece in part.split("-") if piece]
-        found += pieces
+        index_words += pieces
         if len(pieces) > 1:
             further.append("".join(pieces))
         if not part.isascii():
             further += [piece[start.end() :] for piece in pieces if (start := _ATTACHED.match(piece))]
-    return found + further
+    return index_words + further
 
 
 def _keys_of(korean: str) -> str:
@@ -187,7 +187,7 @@ def _keys_of(korean: str) -> str:
 
 # --- searching -----------------------------------------------------------------------------------------
 def terms(text: str) -> tuple[Term, ...]:
-    """The words that a search text asks for."""
+    """Return the words that a search text asks for."""
     text = _HUMP.sub("-", text)
     plain, other = _joined(text), _spelled_out(text)
     is_open = not plain.endswith(" ")
@@ -196,18 +196,18 @@ def terms(text: str) -> tuple[Term, ...]:
     others = _PARTS.findall(other) if other is not None else parts
     if len(others) != len(parts):
         others = parts
-    found = [
+    query_terms = [
         _term(part, spelled, is_open=is_open and number == len(parts))
         for number, (part, spelled) in enumerate(zip(parts, others, strict=True), 1)
         if part.strip("-")
     ]
-    return tuple(dict.fromkeys(found))[:TERMS_MAX]
+    return tuple(dict.fromkeys(query_terms))[:TERMS_MAX]
 
 
 def _term(part: str, spelled: str, *, is_open: bool) -> Term:
     end = "*" if is_open else ""
     if not _UNSPACED.match(part):
-        forms = [form + end for one in dict.fromkeys((part, spelled)) for form in _forms(one)]
+        forms = [form + end for spelling in dict.fromkeys((part, spelled)) for form in _forms(spelling)]
         return Term(tuple(dict.fromkeys(forms)))
     pairs = " ".join(part[at : at + 2] for at in range(len(part) - 1))
     if is_open and _HANGUL.fullmatch(part):
@@ -216,7 +216,7 @@ def _term(part: str, spelled: str, *, is_open: bool) -> Term:
 
 
 def _forms(part: str) -> list[str]:
-    """The forms of a word that may have joiners."""
+    """Return the forms of a word that may have joiners."""
     pieces = [piece for piece in part.split("-") if piece]
     if len(pieces) == 1:
         (word,) = pieces
@@ -227,9 +227,9 @@ def _forms(part: str) -> list[str]:
     return forms
 
 
-def match(wanted: Sequence[Term]) -> str:
-    """The condition for SQLite's full-text index; words have no characters with a meaning there."""
-    return " AND ".join(map(_match_term, wanted))
+def match(query_terms: Sequence[Term]) -> str:
+    """Return the condition for SQLite's full-text index; words have no characters with a meaning there."""
+    return " AND ".join(map(_match_term, query_terms))
 
 
 def _match_term(term: Term) -> str:
@@ -237,25 +237,26 @@ def _match_term(term: Term) -> str:
     return forms[0] if len(forms) == 1 else f"({' OR '.join(forms)})"
 
 
-def has_all(text: str, wanted: Sequence[Term]) -> bool:
+def has_all(text: str, query_terms: Sequence[Term]) -> bool:
     """Return whether words, joined with spaces, contain what `match` asks for."""
     spaced = f" {text} "
-    return all(any(pattern in spaced for pattern in patterns(term)) for term in wanted)
+    return all(any(pattern in spaced for pattern in patterns(term)) for term in query_terms)
 
 
 def patterns(term: Term) -> list[str]:
-    """What occurs in words that are joined with spaces, with one before the first and one after the last."""
+    """Return what occurs in words that are joined with spaces, with one before the first and one after the
+    last."""
     return [f" {form[:-1]}" if form.endswith("*") else f" {form} " for form in term.forms]
 
 
 def whole(term: Term) -> Term:
-    """The same for complete words only."""
+    """Return the same for complete words only."""
     return Term(tuple(form.rstrip("*") for form in term.forms))
 
 
-def together(wanted: Sequence[Term]) -> Term | None:
+def together(query_terms: Sequence[Term]) -> Term | None:
     """Several words as one, as hashtags have them; None if that is the same."""
-    spelled = [term.forms[0] for term in wanted]
+    spelled = [term.forms[0] for term in query_terms]
     if len(spelled) < 2 or any(" " in form or _UNSPACED.match(form) for form in spelled):
         return None
     return Term(("".join(form.rstrip("*") for form in spelled) + "*" * spelled[-1].endswith("*"),))
@@ -263,7 +264,7 @@ def together(wanted: Sequence[Term]) -> Term | None:
 
 # --- typing errors -------------------------------------------------------------------------------------
 def correctable(term: Term) -> list[str]:
-    """The forms that may have a typing error."""
+    """Return the forms that may have a typing error."""
     return [form for form in term.forms if has_corrections(form.rstrip("*"))]
 
 
@@ -272,7 +273,7 @@ def has_corrections(word: str) -> bool:
 
 
 def neighbours(word: str) -> Iterator[str]:
-    """All words with one typing error: a letter that is wrong, missing or too much, or two that are
+    """Yield all words with one typing error: a letter that is wrong, missing or too much, or two that are
     swapped."""
     alphabet = next((letters for letters in _ALPHABETS if word[0] in letters), "")
     for at in range(len(word)):

@@ -12,7 +12,7 @@ import trio
 
 from cluster.clock import now_ms
 from node.features.discovery.index import DiscoveryIndex, NotReady
-from node.features.discovery.popular_posts import Standings
+from node.features.discovery.popular_posts import Reputations
 from node.features.discovery.popularity import PERIODS, popularity_of
 from node.features.discovery.trending import CANDIDATES_MAX, NOTHING, Trending, find_hashtags, find_trends
 from node.runtime.database import Database
@@ -37,7 +37,7 @@ class TrendWatch:
     def __init__(self, index: DiscoveryIndex, database: Database) -> None:
         self._index = index
         self._database = database
-        self._standings = Standings()  # one thread at a time uses it
+        self._reputations = Reputations()  # one thread at a time uses it
         self._trending = NOTHING
         self._wanted = trio.Event()
         self._updated = trio.Event()
@@ -45,12 +45,12 @@ class TrendWatch:
 
     @property
     def trending(self) -> Trending:
-        """The present state. Reading it keeps it current."""
+        """Return the present state. Reading it keeps it current."""
         self._wanted.set()
         return self._trending
 
     async def current(self) -> Trending:
-        """The same, but waits for a moment if nobody has used them for a while."""
+        """Return the same, but waits for a moment if nobody has used them for a while."""
         self._wanted.set()
         if trio.current_time() - self._at_s > MAX_AGE_S:
             with trio.move_on_after(PATIENCE_S):
@@ -81,9 +81,9 @@ class TrendWatch:
 
         def find() -> Trending:
             with self._database.read() as rows:
-                standings = partial(self._standings.read, at_ms=at_ms)
-                posts = find_trends(rows, candidates, at_ms, standings)
-                hashtags = {period: find_hashtags(rows, found) for period, found in posts.items()}
+                reputations = partial(self._reputations.read, at_ms=at_ms)
+                posts = find_trends(rows, candidates, at_ms, reputations)
+                hashtags = {period: find_hashtags(rows, trends) for period, trends in posts.items()}
             return Trending(posts, hashtags, popularity, newest)
 
         self._trending = await trio.to_thread.run_sync(find)
@@ -92,16 +92,17 @@ class TrendWatch:
 def find_candidates(
     tables: sqlite3.Connection, at_ms: int
 ) -> tuple[dict[str, list[int]], dict[int, float], list[tuple[int, int]]]:
-    """The posts with the highest ranks of each period, the popularity of this week's, and the newest ones."""
+    """Return the posts with the highest ranks of each period, the popularity of this week's, and the newest
+    ones."""
     find = "SELECT post, {0} FROM popular WHERE {0} IS NOT NULL ORDER BY {0} DESC LIMIT ?"
-    found = {
+    ranked = {
         period: tables.execute(
             find.format(period), (POPULAR_MAX if period == "week" else CANDIDATES_MAX,)
         ).fetchall()
         for period in PERIODS
     }
-    candidates = {period: [post for post, _ in posts[:CANDIDATES_MAX]] for period, posts in found.items()}
-    popularity = {post: popularity_of(rank, PERIODS["week"], at_ms) for post, rank in found["week"]}
+    candidates = {period: [post for post, _ in posts[:CANDIDATES_MAX]] for period, posts in ranked.items()}
+    popularity = {post: popularity_of(rank, PERIODS["week"], at_ms) for post, rank in ranked["week"]}
     newest = tables.execute(
         "SELECT post, author FROM popular ORDER BY published DESC LIMIT ?", (NEWEST_MAX,)
     ).fetchall()

@@ -1,6 +1,6 @@
 """Trends: the posts and hashtags that many people like at the moment; pure.
 
-The index proposes the posts with the highest ranks. Each is measured again here, because the standing of
+The index proposes the posts with the highest ranks. Each is measured again here, because the reputation of
 those who like it may have changed: likes of accounts that were limited meanwhile count no more.
 
 A post is in trends only if it has a share of the popularity of the year's best one. So a few new accounts are
@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from node.features.discovery.popularity import PERIODS, Standings, measure, popularity_of
+from node.features.discovery.popularity import PERIODS, Reputations, measure, popularity_of
 from node.features.feeds import tag_rule_commands as tag_rules
 from node.social.visibility import NOBODY, find_post
 from storage.rows import Reader
@@ -50,16 +50,16 @@ NOTHING: Final = Trending(dict.fromkeys(PERIODS, ()), dict.fromkeys(PERIODS, ())
 
 
 def find_trends(
-    rows: Reader, candidates: Mapping[str, Sequence[int]], now_ms: int, standings: Standings
+    rows: Reader, candidates: Mapping[str, Sequence[int]], now_ms: int, reputations: Reputations
 ) -> dict[str, list[Trend]]:
-    """The trends of each period among these posts."""
+    """Return the trends of each period among these posts."""
     unwanted = unsuggested_hashtags(rows)
     measured: dict[str, list[Trend]] = {period: [] for period in PERIODS}
     for post_id in {post for posts in candidates.values() for post in posts}:
         post = find_post(rows, post_id, NOBODY)
         if post is None or not post.published or not unwanted.isdisjoint(post.hashtags):
             continue
-        ranks = measure(rows, post_id, post, now_ms, standings)[3:]
+        ranks = measure(rows, post_id, post, now_ms, reputations)[3:]
         for (period, length_ms), rank in zip(PERIODS.items(), ranks, strict=True):
             popularity = popularity_of(rank, length_ms, now_ms)
             measured[period].append(Trend(post_id, post.author, post.published, popularity, post.hashtags))
@@ -79,8 +79,8 @@ def unsuggested_hashtags(rows: Reader) -> set[str]:
 
 
 def find_hashtags(rows: Reader, trends: Sequence[Trend]) -> list[HashtagTrend]:
-    """The hashtags of these posts, without those that moderators keep out of trends. Each author counts once
-    for a hashtag, with the most popular post."""
+    """Return the hashtags of these posts, without those that moderators keep out of trends. Each author
+    counts once for a hashtag, with the most popular post."""
     rules = tag_rules.all_rules(rows)
     authors: dict[str, dict[int, float]] = {}
     posts: dict[str, int] = {}
@@ -89,9 +89,9 @@ def find_hashtags(rows: Reader, trends: Sequence[Trend]) -> list[HashtagTrend]:
             best = authors.setdefault(name, {})
             best[trend.author] = max(trend.popularity, best.get(trend.author, 0.0))
             posts[name] = posts.get(name, 0) + 1
-    found = [
+    hashtag_trends = [
         HashtagTrend(name, posts[name], sum(best.values()))
         for name, best in authors.items()
         if len(best) >= AUTHORS_MIN and name not in rules
     ]
-    return sorted(found, key=lambda one: (-one.popularity, one.name))[:HASHTAGS_MAX]
+    return sorted(hashtag_trends, key=lambda trend: (-trend.popularity, trend.name))[:HASHTAGS_MAX]

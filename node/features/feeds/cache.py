@@ -140,7 +140,7 @@ class Entry:
             del self.places[at : at + PLACE_BYTES]
 
     def offset_of(self, bound: bytes) -> int:
-        """The offset in bytes of the first place that is not greater (older) than the bound."""
+        """Return the offset in bytes of the first place that is not greater (older) than the bound."""
         low, high = 0, len(self.places) // PLACE_BYTES
         while low < high:
             middle = (low + high) // 2
@@ -171,7 +171,8 @@ class FeedCache:
 
     # --- reading ---------------------------------------------------------------------------------------
     def get(self, reader: int) -> Entry | None:
-        """The reader's entry. The caller compares it with the current packs, then calls `hit` or `stale`."""
+        """Return the reader's entry. The caller compares it with the current packs, then calls `hit` or
+        `stale`."""
         return self._entries.get(reader)
 
     def hit(self, entry: Entry) -> bool:
@@ -295,14 +296,14 @@ class CachedPlaces:
         self._end = entry.offset_of(start) if start else len(entry.places)
         self._merge: Merge | None = None
 
-    def take(self, most: int) -> list[bytes]:
+    def take(self, limit: int) -> list[bytes]:
         end, entry = self._end, self._entry
-        self._end = begin = max(0, end - most * PLACE_BYTES)
+        self._end = begin = max(0, end - limit * PLACE_BYTES)
         held = bytes(entry.places[begin:end])
         taken = [held[i - PLACE_BYTES : i] for i in range(end - begin, 0, -PLACE_BYTES)]
-        if len(taken) < most and not entry.ended:
+        if len(taken) < limit and not entry.ended:
             if self._merge is None:
                 edge = (int.from_bytes(entry.places[:8], "big") + 1).to_bytes(8, "big")
                 self._merge = Merge(self._rows, self._timelines, entry.authors, max(edge, self._start))
-            taken += self._merge.take(most - len(taken))
+            taken += self._merge.take(limit - len(taken))
         return taken

@@ -56,31 +56,32 @@ def published_of(place: bytes) -> int:
 
 
 def place_after(published: int | None) -> bytes:
-    """The bound at which a page after the cursor starts (the cursor is excluded); empty without a cursor."""
+    """Return the bound at which a page after the cursor starts (the cursor is excluded); empty without a
+    cursor."""
     return b"" if published is None else (ID_MAX - max(published, 1) + 1).to_bytes(8, "big")
 
 
 class Places(Protocol):
     """A source of places in a feed."""
 
-    def take(self, most: int) -> list[bytes]:
-        """The next places in order, each once; fewer than `most` only at the end."""
+    def take(self, limit: int) -> list[bytes]:
+        """Return the next places in order, each once; fewer than `limit` only at the end."""
         ...
 
 
 # --- followed authors ----------------------------------------------------------------------------------
 def pack_keys(viewer: int, following: int) -> list[bytes]:
-    """The keys of all the viewer's packs; the last is the pack that the next author will enter."""
+    """Return the keys of all the viewer's packs; the last is the pack that the next author will enter."""
     return [FollowingPackKey(viewer, n).encode() for n in range(following // PACK_AUTHORS_MAX + 1)]
 
 
 def authors_in(packs: dict[bytes, bytes]) -> bytes:
-    """The authors in pack rows: 8 bytes each, unordered. Raises RecordDamaged."""
+    """Return the authors in pack rows: 8 bytes each, unordered. Raises RecordDamaged."""
     return b"".join([FOLLOWING_PACKS.codec.decode(key, value) for key, value in packs.items()])
 
 
 def head_keys(authors: bytes) -> list[bytes]:
-    """The keys of the authors' timeline heads, all computed together.
+    """Return the keys of the authors' timeline heads, all computed together.
 
     A thousand calls of TimelineHeadKey would cost more than reading the rows. So the whole pack is treated as
     one number, in which all the ids' partitions are shifted and masked at once.
@@ -117,13 +118,13 @@ class Followed:
         self.guess = b""
 
     def newest(self, heads: dict[bytes, bytes], likely: int) -> tuple[dict[bytes, bytes], bytes]:
-        """All heads down to some `published`, at least `likely` or all, as `published` → key; and that
+        """Return all heads down to some `published`, at least `likely` or all, as `published` → key; and that
         `published`."""
-        found = self._above(heads) if self.guess else {}
-        if not likely <= len(found) <= _GUESSED_TIMES_MAX * likely:
+        above = self._above(heads) if self.guess else {}
+        if not likely <= len(above) <= _GUESSED_TIMES_MAX * likely:
             self.guess = nlargest(likely, [value[_PUBLISHED] for value in heads.values()])[-1]
-            found = self._above(heads)
-        return found, self.guess
+            above = self._above(heads)
+        return above, self.guess
 
     def _above(self, heads: dict[bytes, bytes]) -> dict[bytes, bytes]:
         guess = self.guess
@@ -161,16 +162,16 @@ class Timelines:
         return tail
 
 
-def scan(rows: Reader, author: bytes, beyond: bytes, most: int) -> list[bytes]:
-    """Up to `most` places of a timeline after the place `beyond`."""
-    if most <= 0:
+def scan(rows: Reader, author: bytes, beyond: bytes, limit: int) -> list[bytes]:
+    """Return up to `limit` places of a timeline after the place `beyond`."""
+    if limit <= 0:
         return []
     prefix = TimelineKey.prefix(int.from_bytes(author, "big"))
-    found = rows.scan(prefix + (int.from_bytes(beyond[:8], "big") + 1).to_bytes(8, "big"), after(prefix))
+    entries = rows.scan(prefix + (int.from_bytes(beyond[:8], "big") + 1).to_bytes(8, "big"), after(prefix))
     decode = TIMELINES.codec.decode
     return [
         key[_KEY_PUBLISHED] + decode(key, value).post.to_bytes(8, "big") + author
-        for key, value in islice(found, most)
+        for key, value in islice(entries, limit)
     ]
 
 
@@ -199,16 +200,16 @@ class Merge:
             while start and self._queue and self._queue[-1] > top:
                 self._add_timeline(self._queue.pop())
 
-    def take(self, most: int) -> list[bytes]:
+    def take(self, limit: int) -> list[bytes]:
         taken: list[bytes] = []
         heap = self._heap
-        newest = self._newest(most)
-        while len(taken) < most:
+        newest = self._newest(limit)
+        while len(taken) < limit:
             if self._replace:
                 self._advance()
             if newest is not None and (not heap or newest < heap[0][0]):
                 self._add_timeline(self._queue.pop())
-                newest = self._newest(most)
+                newest = self._newest(limit)
             if not heap:
                 break
             taken.append(heap[0][0])
@@ -216,8 +217,8 @@ class Merge:
         return taken
 
     def _newest(self, likely: int) -> bytes | None:
-        """The `published` of the newest unused head. Of many, only about as many are sorted at first as a
-        page is likely to need, and all the others if that was too few."""
+        """Return the `published` of the newest unused head. Of many, only about as many are sorted at first
+        as a page is likely to need, and all the others if that was too few."""
         if not self._queue and self._below:
             if self._below == _TOP:
                 self._keys, self._below = self._followed.newest(self._heads, likely + 1)

@@ -68,12 +68,12 @@ def fill(
     count = places_read = 0
     batch = places.take(limit + 1)  # one extra place shows whether there are more
     while True:
-        wanted = batch[: limit - count]
-        count += page.append(wanted)
-        places_read += len(wanted)
-        rest = batch[len(wanted) :]
+        fitting = batch[: limit - count]
+        count += page.append(fitting)
+        places_read += len(fitting)
+        rest = batch[len(fitting) :]
         if not rest or count == limit or places_read >= PLACES_READ_MAX:
-            following = published_of(wanted[-1]) if rest else None
+            following = published_of(fitting[-1]) if rest else None
             return Page(page.body(), count, following)
         batch = rest + places.take(limit + 1 - count - len(rest))
 
@@ -91,7 +91,7 @@ class PageBuilder:
         self._denied: set[Author] = set()
 
     def body(self) -> bytes:
-        """The posts as one JSON array. The bytes of a page are copied once."""
+        """Return the posts as one JSON array. The bytes of a page are copied once."""
         parts = self.parts
         if not parts:
             return b"[]"
@@ -117,29 +117,29 @@ class PageBuilder:
             posts.append((post, key, author))
         for kind in viewer.hides:
             keys += [kind(viewer.id, author.id).encode() for author in edges]
-        found = self._rows.get_many(keys)
+        values = self._rows.get_many(keys)
         for author, edge in edges.items():
-            user = found.get(author.user_key)
+            user = values.get(author.user_key)
             if user != author.value:
                 author.update(user, self._renderer)
-            if not (author.active and edge in found) or viewer.hides:
-                self._check_access(author, edge in found, found)
+            if not (author.active and edge in values) or viewer.hides:
+                self._check_access(author, edge in values, values)
         if denied:
-            posts = [one for one in posts if one[2] not in denied]
-        return self._join(posts, found)
+            posts = [entry for entry in posts if entry[2] not in denied]
+        return self._join(posts, values)
 
-    def _check_access(self, author: Author, follows: bool, found: dict[bytes, bytes]) -> None:
+    def _check_access(self, author: Author, follows: bool, values: dict[bytes, bytes]) -> None:
         viewer = self._viewer
-        hidden = any(kind(viewer.id, author.id).encode() in found for kind in viewer.hides)
+        hidden = any(kind(viewer.id, author.id).encode() in values for kind in viewer.hides)
         if not author.active or hidden or not (follows or author.id == viewer.id):
             self._denied.add(author)
 
-    def _join(self, posts: list[tuple[bytes, bytes, Author]], found: dict[bytes, bytes]) -> int:
+    def _join(self, posts: list[tuple[bytes, bytes, Author]], values: dict[bytes, bytes]) -> int:
         viewer, renderer, parts, count = self._viewer, self._renderer, self.parts, 0
         known = renderer.posts
         liked = likes(self._rows, viewer, [post for post, _, _ in posts])
         for post, key, author in posts:
-            value = found.get(key)
+            value = values.get(key)
             if value is None:
                 continue
             rendered = known.get(post)
@@ -160,7 +160,8 @@ class PageBuilder:
     def _personal(
         self, post: bytes, key: bytes, value: bytes, author: Author, known: Rendered | None
     ) -> Rendered:
-        """A post that is not cached for everyone. It is not `shown` if its audience lacks the viewer."""
+        """Return a post that is not cached for everyone. It is not `shown` if its audience lacks the
+        viewer."""
         is_noted = known is not None and known.value == value and bool(known.audience)
         if known is not None and is_noted and not self._is_addressed(author, known.audience):
             return known
@@ -178,8 +179,8 @@ class PageBuilder:
 
 
 def likes(rows: Reader, viewer: Viewer, posts: list[bytes]) -> set[bytes]:
-    """The posts that the viewer likes. Posts of a page are close in time and ids are ordered by time, so one
-    short scan of the likes between them usually covers all."""
+    """Return the posts that the viewer likes. Posts of a page are close in time and ids are ordered by time,
+    so one short scan of the likes between them usually covers all."""
     if not posts:
         return set()
     prefix = viewer.like_prefix
@@ -187,6 +188,6 @@ def likes(rows: Reader, viewer: Viewer, posts: list[bytes]) -> set[bytes]:
     for key, _ in rows.scan(prefix + min(posts), prefix + max(posts) + b"\x00"):
         liked.add(key[-8:])
         if len(liked) > LIKES_SCANNED_MAX:
-            found = rows.get_many([prefix + post for post in posts])
-            return {key[-8:] for key in found}
+            values = rows.get_many([prefix + post for post in posts])
+            return {key[-8:] for key in values}
     return liked

@@ -91,16 +91,16 @@ class Feeds:
         self.hot.clear()
 
     def page(self, rows: Reader, viewer: int, published: int | None, limit: int, now_ms: int) -> Page:
-        """Up to `limit` posts that come after the cursor `published`. Raises RecordDamaged."""
+        """Return up to `limit` posts that come after the cursor `published`. Raises RecordDamaged."""
         self._pages += 1
         limit = max(1, min(limit, LIMIT_MAX))
         rows = self.hot.over(rows)
         start = place_after(published)
         entry = self._cache.get(viewer)
         if entry is not None:
-            found = rows.get_many(entry.keys)
-            counts = found.pop(entry.keys[0], None)
-            if counts is not None and found == entry.packs and self._cache.hit(entry):
+            values = rows.get_many(entry.keys)
+            counts = values.pop(entry.keys[0], None)
+            if counts is not None and values == entry.packs and self._cache.hit(entry):
                 self._cached += 1
                 if counts != entry.counts:
                     decoded = COUNTS.codec.decode(entry.keys[0], counts)
@@ -113,25 +113,25 @@ class Feeds:
     def reels(self, rows: Reader, viewer: int, published: int | None, limit: int, now_ms: int) -> Page:
         """Like `page`, with only those posts that show an upright video."""
         hot = self.hot.over(rows)
-        found = self.followed(hot, viewer)
-        if found is None:
+        followed = self.followed(hot, viewer)
+        if followed is None:
             return _EMPTY
         # Rows that are only searched do not replace others in the cache.
-        reels = Reels(rows, Merge(rows, self._timelines, found.authors, place_after(published)))
-        page = fill(hot, reels, found.viewer, max(1, min(limit, LIMIT_MAX)), self.renderer, now_ms)
+        reels = Reels(rows, Merge(rows, self._timelines, followed.authors, place_after(published)))
+        page = fill(hot, reels, followed.viewer, max(1, min(limit, LIMIT_MAX)), self.renderer, now_ms)
         return page if page.next is not None else msgspec.structs.replace(page, next=reels.next)
 
     def _merged(self, rows: Reader, viewer: int, start: bytes, limit: int, now_ms: int) -> Page:
-        found = self.followed(rows, viewer)
-        if found is None:
+        followed = self.followed(rows, viewer)
+        if followed is None:
             return _EMPTY
-        places: Places = Merge(rows, self._timelines, found.authors, start)
+        places: Places = Merge(rows, self._timelines, followed.authors, start)
         if not start and self._cache.miss(viewer):
             held = places.take(self._kept)
-            entry = Entry(*found, held, self._kept)
+            entry = Entry(*followed, held, self._kept)
             self._cache.fill(rows, entry, now_ms)
             places = CachedPlaces(rows, self._timelines, entry, start)
-        return self._fill(rows, places, found.viewer, start, limit, now_ms)
+        return self._fill(rows, places, followed.viewer, start, limit, now_ms)
 
     def _fill(
         self, rows: Reader, places: Places, viewer: Viewer, start: bytes, limit: int, now_ms: int
@@ -156,8 +156,9 @@ class Feeds:
         limit: int,
         now_ms: int,
     ) -> Page:
-        """A page of a feed with these places, after the same checks as for any other. `tags` has the hashtags
-        for which the viewer sees posts of people who are not followed; places may add them when taken."""
+        """Return a page of a feed with these places, after the same checks as for any other. `tags` has the
+        hashtags for which the viewer sees posts of people who are not followed; places may add them when
+        taken."""
         if not viewer.follows_tags:
             return fill(rows, places, viewer, limit, self.renderer, now_ms)
 
@@ -170,13 +171,13 @@ class Feeds:
     def newest(
         self, rows: Reader, followed: FollowedAuthors, published: int | None = None
     ) -> tuple[Places, dict[bytes, str]]:
-        """The places of a feed after the cursor `published`, newest first, for `fill`."""
+        """Return the places of a feed after the cursor `published`, newest first, for `fill`."""
         start = place_after(published)
         places = Merge(rows, self._timelines, followed.authors, start)
         return self._with_tags(rows, places, followed.viewer, start)
 
     def merge(self, rows: Reader, authors: bytes, published: int) -> Places:
-        """The places of these authors after the cursor `published`."""
+        """Return the places of these authors after the cursor `published`."""
         return Merge(rows, self._timelines, authors, place_after(published))
 
     def followed(self, rows: Reader, viewer: int) -> FollowedAuthors | None:
@@ -195,22 +196,22 @@ class Feeds:
         return FollowedAuthors(Viewer(viewer, counts), value, [counts_key, *keys], packs, authors)
 
     def render(self, rows: Reader, viewer: int, posts: Sequence[int], now_ms: int) -> list[bytes]:
-        """The posts that exist, as JSON, in the given order, whatever their status: for grids and post pages,
-        whose callers have checked the viewer's access. `viewer` is 0 without a session."""
-        found = POSTS.get_many(rows, [PostKey(post) for post in posts])
-        raw = rows.get_many([key.encode() for key in found])
-        who = {post.author.to_bytes(8, "big") for post in found.values()}
+        """Return the posts that exist, as JSON, in the given order, whatever their status: for grids and post
+        pages, whose callers have checked the viewer's access. `viewer` is 0 without a session."""
+        stored = POSTS.get_many(rows, [PostKey(post) for post in posts])
+        raw = rows.get_many([key.encode() for key in stored])
+        who = {post.author.to_bytes(8, "big") for post in stored.values()}
         authors = {author: self.renderer.authors[author] for author in who}
         users = rows.get_many([author.user_key for author in authors.values()])
         for author in authors.values():
             if users.get(author.user_key) != author.value:
                 author.update(users.get(author.user_key), self.renderer)
         seen = Viewer(viewer)
-        liked = likes(rows, seen, [key.post.to_bytes(8, "big") for key in found]) if viewer else set()
+        liked = likes(rows, seen, [key.post.to_bytes(8, "big") for key in stored]) if viewer else set()
         bodies = []
         for post in posts:
             key = PostKey(post)
-            record = found.get(key)
+            record = stored.get(key)
             if record is None or is_gone(record):
                 continue
             author = authors[record.author.to_bytes(8, "big")]
@@ -226,9 +227,9 @@ class Feeds:
     ) -> list[bytes]:
         """Like `render`, but without posts that are unpublished or hidden from the viewer: for ids from an
         index or a list of somebody's choice. `suggested`: without posts of muted people, too."""
-        found = {post: one for post in posts if (one := find_post(rows, post, viewer)) and one.published}
-        hidden = muted(rows, viewer, {one.author for one in found.values()}) if suggested else set()
-        shown = [post for post in posts if post in found and found[post].author not in hidden]
+        published = {post: row for post in posts if (row := find_post(rows, post, viewer)) and row.published}
+        hidden = muted(rows, viewer, {row.author for row in published.values()}) if suggested else set()
+        shown = [post for post in posts if post in published and published[post].author not in hidden]
         return self.render(rows, viewer, shown, now_ms)
 
     def statistics(self) -> FeedStatistics:

@@ -22,9 +22,9 @@ TAKEN_MAX: Final = 1000
 class RecentChanges:
     """Keeps up to `most` changes. One task owns it."""
 
-    def __init__(self, most: int) -> None:
+    def __init__(self, limit: int) -> None:
         self.next = 0  # the number of the next change
-        self._most = most
+        self._limit = limit
         self._authors: list[bytes] = []
         self._changes: list[bytes] = []
         # For each change, how far back in these lists the same author's previous one is. If that is no longer
@@ -45,12 +45,12 @@ class RecentChanges:
         self._authors += authors
         self._changes += changes
         self.next += len(changes)
-        if len(steps) > self._most:  # drop many at once, because each drop rebuilds the dictionary
-            self._drop(max(len(steps) - self._most, self._most // 2))
+        if len(steps) > self._limit:  # drop many at once, because each drop rebuilds the dictionary
+            self._drop(max(len(steps) - self._limit, self._limit // 2))
 
     def since(self, number: int, authors: set[bytes]) -> list[bytes] | None:
-        """The changes of these authors from `number` on, in order; None if some of them are no longer kept,
-        or if there are more than TAKEN_MAX."""
+        """Return the changes of these authors from `number` on, in order; None if some of them are no longer
+        kept, or if there are more than TAKEN_MAX."""
         latest, steps = self._latest, self._steps
         start = number - self.next + len(self._changes)
         if start < 0:
@@ -59,17 +59,17 @@ class RecentChanges:
             changed = authors.intersection(self._authors[start:])
         else:
             changed = latest.keys() & authors
-        found: list[int] = []
+        positions: list[int] = []
         for author in changed:
             at = latest[author]
             while at >= start:
-                found.append(at)
+                positions.append(at)
                 at -= steps[at]
-                if len(found) > TAKEN_MAX:
+                if len(positions) > TAKEN_MAX:
                     return None
-        found.sort()
+        positions.sort()
         changes = self._changes
-        return [changes[at] for at in found]
+        return [changes[at] for at in positions]
 
     def clear(self) -> None:
         self._drop(len(self._changes))

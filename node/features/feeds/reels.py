@@ -33,40 +33,40 @@ class Reels:
         self._left = POSTS_SEARCHED_MAX
         self._found: list[bytes] = []
 
-    def take(self, most: int) -> list[bytes]:
-        while len(self._found) < most and self._left:
-            wanted = min(BATCH, self._left)
-            batch = self._places.take(wanted)
-            self._left -= wanted
+    def take(self, limit: int) -> list[bytes]:
+        while len(self._found) < limit and self._left:
+            batch_size = min(BATCH, self._left)
+            batch = self._places.take(batch_size)
+            self._left -= batch_size
             self._found += self._with_reels(batch)
-            if len(batch) < wanted:
+            if len(batch) < batch_size:
                 self._left = 0
             elif not self._left:
                 self.next = published_of(batch[-1])
-        taken, self._found = self._found[:most], self._found[most:]
+        taken, self._found = self._found[:limit], self._found[limit:]
         return taken
 
     def _with_reels(self, batch: list[bytes]) -> list[bytes]:
         keys = [PostKey(int.from_bytes(place[8:16], "big")).encode() for place in batch]
-        found = self._rows.get_many(keys)
+        values = self._rows.get_many(keys)
         return [
             place
             for place, key in zip(batch, keys, strict=True)
-            if _VIDEO in found.get(key, b"") and shows_reel(POSTS.codec.decode(key, found[key]))
+            if _VIDEO in values.get(key, b"") and shows_reel(POSTS.codec.decode(key, values[key]))
         ]
 
 
 def shows_reel(post: Post) -> bool:
-    """Whether `reel_of` finds a medium in the rendered post."""
-    more = post.more.media if post.more else ()
+    """Return whether `reel_of` finds a medium in the rendered post."""
+    shown_media = post.more.media if post.more else ()
     return any(
         entry.height > entry.width and shown.video is not None and shown.video.renditions
-        for entry, shown in zip(post.media, more, strict=False)
+        for entry, shown in zip(post.media, shown_media, strict=False)
     )
 
 
 def reel_of(post: PostView) -> MediaView | None:
-    """The first upright video of a post that can be played."""
+    """Return the first upright video of a post that can be played."""
     for medium in post.media:
         if medium.height > medium.width and medium.video is not None and medium.video.hls:
             return medium

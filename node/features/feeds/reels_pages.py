@@ -32,7 +32,7 @@ def reels_page(node: ReadNode, web: Web, request: Request, rows: Reader, viewer:
 
 
 def only_reel(raw: bytes) -> bytes:
-    """A post (its JSON) without the other media of its album."""
+    """Return a post (its JSON) without the other media of its album."""
     post = decode_post(raw)
     medium = reel_of(post)
     if medium is None or len(post.media) == 1:

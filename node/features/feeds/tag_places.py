@@ -45,13 +45,13 @@ class WithTags:
         self._others: list[TagPlace] = []
         self._has_more = True  # places with hashtags
 
-    def take(self, most: int) -> list[bytes]:
-        own = self._own + self._places.take(most - len(self._own)) if len(self._own) < most else self._own
+    def take(self, limit: int) -> list[bytes]:
+        own = self._own + self._places.take(limit - len(self._own)) if len(self._own) < limit else self._own
         taken: list[bytes] = []
         at = 0
-        while len(taken) < most:
+        while len(taken) < limit:
             if not self._others and self._has_more:
-                self._read(most)
+                self._read(limit)
             other = self._others[0] if self._others else None
             if at < len(own) and (other is None or own[at] <= other.place):
                 if other is not None and own[at] == other.place:
@@ -67,10 +67,10 @@ class WithTags:
         self._own = own[at:]
         return taken
 
-    def _read(self, most: int) -> None:
-        wanted = most + READ_AHEAD
-        self._others = self._tagged(self._rows, self._viewer.id, self._start, wanted)
-        self._has_more = len(self._others) == wanted
+    def _read(self, limit: int) -> None:
+        batch_size = limit + READ_AHEAD
+        self._others = self._tagged(self._rows, self._viewer.id, self._start, batch_size)
+        self._has_more = len(self._others) == batch_size
         if self._others:
             self._start = (int.from_bytes(self._others[-1].place[:8], "big") + 1).to_bytes(8, "big")
 

@@ -72,17 +72,18 @@ def check_tag(tag: str) -> None:
 
 
 def tag_named(text: str) -> str:
-    """The hashtag that somebody means, in the form in which it is stored; empty if it cannot be one."""
+    """Return the hashtag that somebody means, in the form in which it is stored; empty if it cannot be
+    one."""
     text = "#" + text.strip().lstrip("#＃")
-    found = next(find_hashtags(text), None)
-    if found is None or found.end != len(text) or len(found.name.encode()) > TAG_BYTES_MAX:
+    hashtag = next(find_hashtags(text), None)
+    if hashtag is None or hashtag.end != len(text) or len(hashtag.name.encode()) > TAG_BYTES_MAX:
         return ""
-    return found.name
+    return hashtag.name
 
 
 def all_rules(rows: Reader) -> dict[str, str]:
-    """The rule of each hashtag that has one."""
-    return {key.tag: found.rule for key, found in TAG_RULES.scan(rows, SITE_PARTITION)}
+    """Return the rule of each hashtag that has one."""
+    return {key.tag: row.rule for key, row in TAG_RULES.scan(rows, SITE_PARTITION)}
 
 
 def not_banned(rows: Reader, tags: Iterable[str]) -> list[str]:
@@ -90,9 +91,9 @@ def not_banned(rows: Reader, tags: Iterable[str]) -> list[str]:
 
 
 def rule_of(rows: Reader, tag: str) -> str:
-    """The rule of a hashtag; empty if there is none."""
-    found = TAG_RULES.get(rows, TagRuleKey(SITE_PARTITION, tag))
-    return found.rule if found else ""
+    """Return the rule of a hashtag; empty if there is none."""
+    row = TAG_RULES.get(rows, TagRuleKey(SITE_PARTITION, tag))
+    return row.rule if row else ""
 
 
 _Functions = dict[type, Callable[..., Any]]

@@ -4,8 +4,7 @@ from functools import partial
 
 import msgspec
 
-from node.features.follows import actions
-from node.features.follows import reads as listings
+from node.features.follows import actions, reads
 from node.http.callers import caller_of
 from node.http.idempotency import IdempotencyKeys
 from node.http.pagination import PageQuery, Users, render_people
@@ -84,7 +83,7 @@ async def unfollow_user(caller: Caller, user_id: int) -> Response:
     answers={200: Users}, sign_in="optional", problems=("not_found", "forbidden", "invalid_cursor"),
 )  # fmt: skip
 def followers(node: ReadNode, rows: Reader, viewer: int, query: PageQuery, user_id: int) -> Response:
-    page_of = partial(listings.followers, rows, user_id, viewer)
+    page_of = partial(reads.followers, rows, user_id, viewer)
     return render_people(node, viewer, query, f"followers/{user_id}", page_of)
 
 
@@ -94,7 +93,7 @@ def followers(node: ReadNode, rows: Reader, viewer: int, query: PageQuery, user_
     problems=("not_found", "forbidden", "invalid_cursor"),
 )  # fmt: skip
 def following(node: ReadNode, rows: Reader, viewer: int, query: PageQuery, user_id: int) -> Response:
-    page_of = partial(listings.following, rows, user_id, viewer)
+    page_of = partial(reads.following, rows, user_id, viewer)
     return render_people(node, viewer, query, f"following/{user_id}", page_of)
 
 
@@ -110,7 +109,7 @@ async def remove_follower(caller: Caller, user_id: int) -> Response:
     problems=("invalid_cursor",),
 )  # fmt: skip
 def requests(node: ReadNode, rows: Reader, viewer: int, query: PageQuery) -> Response:
-    page_of = partial(listings.follow_requests, rows, viewer)
+    page_of = partial(reads.follow_requests, rows, viewer)
     return render_people(node, viewer, query, "follow-requests", page_of)
 
 

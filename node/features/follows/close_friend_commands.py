@@ -55,9 +55,9 @@ def remove_close_friend(apply: Apply, command: RemoveCloseFriend) -> None:
 
 
 def close_friends(rows: Reader, user: int) -> list[tuple[int, int]]:
-    """Pairs (version, friend), newest first. Only for the user."""
-    found = [(edge.version, key.viewer) for key, edge in CLOSE_FRIENDS.scan(rows, user)]
-    return sorted(found, reverse=True)
+    """Return pairs (version, friend), newest first. Only for the user."""
+    friends = [(edge.version, key.viewer) for key, edge in CLOSE_FRIENDS.scan(rows, user)]
+    return sorted(friends, reverse=True)
 
 
 _Functions = dict[type, Callable[..., Any]]

@@ -2,8 +2,7 @@
 
 from functools import partial
 
-from node.features.follows import actions
-from node.features.follows import reads as listings
+from node.features.follows import actions, reads
 from node.http.pagination import PageQuery, Users, render_people
 from node.http.request import Response, empty
 from node.http.routes import Routes
@@ -19,7 +18,7 @@ routes = Routes("follows")
     problems=("invalid_cursor",),
 )  # fmt: skip
 def close_friends(node: ReadNode, rows: Reader, viewer: int, query: PageQuery) -> Response:
-    page_of = partial(listings.close_friends, rows, viewer)
+    page_of = partial(reads.close_friends, rows, viewer)
     return render_people(node, viewer, query, "close-friends", page_of)
 
 
@@ -47,7 +46,7 @@ async def remove_close_friend(caller: Caller, user_id: int) -> Response:
     problems=("invalid_cursor",),
 )  # fmt: skip
 def muted(node: ReadNode, rows: Reader, viewer: int, query: PageQuery) -> Response:
-    return render_people(node, viewer, query, "mutes", partial(listings.mutes, rows, viewer))
+    return render_people(node, viewer, query, "mutes", partial(reads.mutes, rows, viewer))
 
 
 @routes.add(

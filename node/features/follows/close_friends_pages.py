@@ -4,8 +4,7 @@ from collections.abc import Awaitable, Callable
 from typing import Final
 
 from cluster.partition.commands import Refused
-from node.features.follows import actions
-from node.features.follows import reads as listings
+from node.features.follows import actions, reads
 from node.http.pagination import PAGE_LIMIT
 from node.http.request import Request, Response
 from node.http.request_checks import WEB
@@ -42,7 +41,7 @@ def mutes_page(node: Node, web: Web, request: Request) -> Response:
 
 def people_page(node: Node, web: Web, request: Request, path: str, error: str = "") -> Response:
     cursors, after = list_of(node, request, path, int)
-    read = listings.close_friends if path == FRIENDS else listings.mutes
+    read = reads.close_friends if path == FRIENDS else reads.mutes
     with node.database.read() as rows:
         page = read(rows, request.viewer, after, PAGE_LIMIT, node.avatar_url)
         return web.page(
@@ -53,7 +52,7 @@ def people_page(node: Node, web: Web, request: Request, path: str, error: str = 
 
 @routes.add("POST", FRIENDS, "Add or remove a close friend, or mute or unmute somebody")
 async def change_people(node: Node, caller: Caller, web: Web, request: Request) -> Response:
-    """The fields: `do`, `user` or `username`, and `at`, the page to which the response leads."""
+    """The form has the fields `do`, `user` or `username`, and `at`, the page to which the response leads."""
     fields = await web.session_form(request, "/settings", "settings")
     at, t = fields.get("at", ""), web.words(request)
     action = ACTIONS.get(fields.get("do", ""))
@@ -75,7 +74,7 @@ async def change_people(node: Node, caller: Caller, web: Web, request: Request) 
 
 
 def _user_of(node: Node, fields: dict[str, str]) -> int:
-    """The user whom a form names; 0 if there is none."""
+    """Return the user whom a form names; 0 if there is none."""
     if name := fields.get("username", "").strip().removeprefix("@"):
         with node.database.read() as rows:
             return node.find_user(rows, name) or 0

@@ -127,8 +127,8 @@ def grant_requests(apply: Apply, work: GrantRequests) -> GrantRequests | None:
     account = USERS.get(apply, UserKey(work.author))
     if account is None or account.state == "deleted" or account.private:
         return None
-    found = list(islice(FOLLOW_REQUESTS.scan(apply, work.author), REQUESTS_PER_PIECE))
-    viewers = [key.viewer for key, _ in found]
+    requests = list(islice(FOLLOW_REQUESTS.scan(apply, work.author), REQUESTS_PER_PIECE))
+    viewers = [key.viewer for key, _ in requests]
     for viewer in viewers:
         follow_edges.drop_request(apply, work.author, viewer)
         follow_edges.grant(apply, work.author, viewer)

@@ -148,11 +148,11 @@ def revoke(apply: Apply, author: int, viewer: int) -> bool:
     return True
 
 
-def _count_followers(apply: Apply, author: int, more: int) -> None:
+def _count_followers(apply: Apply, author: int, change: int) -> None:
     key = CountsKey(author)
     counts = COUNTS.get(apply, key)
     if counts is not None:  # without counts the account is being deleted
-        COUNTS.put(apply, key, msgspec.structs.replace(counts, followers=counts.followers + more))
+        COUNTS.put(apply, key, msgspec.structs.replace(counts, followers=counts.followers + change))
 
 
 def left(apply: Apply, source: int, message: Left) -> None:

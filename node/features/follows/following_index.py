@@ -18,7 +18,7 @@ _ID_BYTES: Final = 8
 
 
 def unpack(pack: bytes) -> tuple[int, ...]:
-    """The authors' ids of one pack."""
+    """Return the authors' ids of one pack."""
     return struct.unpack(f">{len(pack) // _ID_BYTES}Q", pack)
 
 
@@ -54,7 +54,7 @@ def remove(rows: Writer, viewer: int, author: int, size: int) -> None:
 
 
 def read(rows: Reader, viewer: int) -> list[int]:
-    """All authors whom the viewer follows, in no particular order."""
+    """Return all authors whom the viewer follows, in no particular order."""
     return [author for _, pack in FOLLOWING_PACKS.scan(rows, viewer) for author in unpack(pack)]
 
 

@@ -104,35 +104,35 @@ def _forget(apply: Apply, user: int, other: int) -> bool:
     return True
 
 
-def _count(apply: Apply, user: int, more: int) -> int:
+def _count(apply: Apply, user: int, change: int) -> int:
     """Count the user's mutes. Returns their number."""
     counts = COUNTS.get(apply, CountsKey(user))
     if counts is None:  # without counts the account is being deleted
         return 0
     before = counts.more or NO_COUNTS_MORE
-    after = msgspec.structs.replace(before, mutes=before.mutes + more)
+    after = msgspec.structs.replace(before, mutes=before.mutes + change)
     changed = msgspec.structs.replace(counts, more=None if after == NO_COUNTS_MORE else after)
     COUNTS.put(apply, CountsKey(user), changed)
     return after.mutes
 
 
 def mutes(rows: Reader, user: int) -> list[tuple[int, int]]:
-    """Pairs (version, muted user), newest first. Only for the user."""
+    """Return pairs (version, muted user), newest first. Only for the user."""
     return sorted([(edge.version, key.other) for key, edge in MUTES.scan(rows, user)], reverse=True)
 
 
 # --- the end of an account -----------------------------------------------------------------------------
-def delete_mutes_piece(apply: Apply, user: int, most: int) -> bool:
-    """Delete up to `most` mutes by or of a deleted account; True when none is left."""
-    own = [key for key, _ in islice(MUTES.scan(apply, user), most)]
+def delete_mutes_piece(apply: Apply, user: int, limit: int) -> bool:
+    """Delete up to `limit` mutes by or of a deleted account; True when none is left."""
+    own = [key for key, _ in islice(MUTES.scan(apply, user), limit)]
     for key in own:
         MUTES.delete(apply, key)
         apply.send(partition_of(key.other), encode(Unmuted(key.other, user)))
-    mirrors = [key for key, _ in islice(MUTED_BY.scan(apply, user), most - len(own))]
+    mirrors = [key for key, _ in islice(MUTED_BY.scan(apply, user), limit - len(own))]
     for mirror in mirrors:
         MUTED_BY.delete(apply, mirror)
         apply.send(partition_of(mirror.viewer), encode(MuteGone(mirror.viewer, user)))
-    return len(own) + len(mirrors) < most
+    return len(own) + len(mirrors) < limit
 
 
 _Functions = dict[type, Callable[..., Any]]

@@ -71,7 +71,7 @@ class Search(msgspec.Struct, frozen=True):
 
 
 def _plain(name: str) -> str:
-    """The name without case and accents, as people type it in a search."""
+    """Return the name without case and accents, as people type it in a search."""
     return "".join(letter for letter in normalize("NFKD", name.casefold()) if not combining(letter))
 
 
@@ -102,12 +102,12 @@ def follow_requests(
 
 
 def count_follow_requests(rows: Reader, user: int, at_most: int) -> int:
-    """The number of open follow requests; counting stops at `at_most`. Up to REQUESTS_CHECKED_MAX, requests
-    that the list does not show are not counted."""
-    found = [end.user for _, end in islice(FOLLOW_REQUEST_LIST.scan(rows, user), at_most)]
-    if len(found) > REQUESTS_CHECKED_MAX:
-        return len(found)
-    accounts = USERS.get_many(rows, [UserKey(one) for one in found])
+    """Return the number of open follow requests; counting stops at `at_most`. Up to REQUESTS_CHECKED_MAX,
+    requests that the list does not show are not counted."""
+    requesters = [end.user for _, end in islice(FOLLOW_REQUEST_LIST.scan(rows, user), at_most)]
+    if len(requesters) > REQUESTS_CHECKED_MAX:
+        return len(requesters)
+    accounts = USERS.get_many(rows, [UserKey(requester) for requester in requesters])
     return len(listed(rows, {key.user: account for key, account in accounts.items()}, user))
 
 
@@ -120,7 +120,7 @@ def blocks(rows: Reader, user: int, after: int | None, limit: int, avatar_url: A
 def close_friends(
     rows: Reader, user: int, after: int | None, limit: int, avatar_url: AvatarUrl
 ) -> PeoplePage:
-    """The user's close friends, the latest first. Only for that user."""
+    """Return the user's close friends, the latest first. Only for that user."""
     return _chosen(rows, chosen_friends(rows, user), user, after, limit, avatar_url)
 
 
@@ -131,13 +131,13 @@ def mutes(rows: Reader, user: int, after: int | None, limit: int, avatar_url: Av
 
 def _chosen(
     rows: Reader,
-    found: list[tuple[int, int]],
+    chosen: list[tuple[int, int]],
     user: int,
     after: int | None,
     limit: int,
     avatar_url: AvatarUrl,
 ) -> PeoplePage:
-    entries = (_Entry(*one) for one in found if after is None or one[0] < after)
+    entries = (_Entry(*pair) for pair in chosen if after is None or pair[0] < after)
     return _page(rows, entries, user, limit, avatar_url, lists=False)
 
 
@@ -163,7 +163,7 @@ def directory(
 
 
 def latest_authors(rows: Reader, partitions: int, count: int) -> list[int]:
-    """The owners of the newest public accounts, ordered by their latest post."""
+    """Return the owners of the newest public accounts, ordered by their latest post."""
     newcomers = [entry.user for entry in islice(_directory(rows, partitions, None), ENTRIES_READ_MAX)]
     heads = TIMELINE_HEADS.get_many(rows, [TimelineHeadKey(user) for user in newcomers])
     latest = heapq.nlargest(count, ((head.published, key.author) for key, head in heads.items()))
@@ -181,8 +181,8 @@ def _directory(rows: Reader, partitions: int, after: int | None) -> Iterator[_En
 
     def next_of(partition: int, beyond: int | None) -> int | None:
         key = None if beyond is None else DirectoryKey(partition, beyond)
-        found = next(DIRECTORY.scan(rows, partition, beyond=key), None)
-        return None if found is None else found[0].user
+        entry = next(DIRECTORY.scan(rows, partition, beyond=key), None)
+        return None if entry is None else entry[0].user
 
     heads = [(-user, p) for p in range(partitions) if (user := next_of(p, after)) is not None]
     heapq.heapify(heads)
@@ -209,16 +209,16 @@ def _page(
 ) -> PeoplePage:
     """Look users up a page at a time, until the page is full or the list ends."""
     limit = max(1, min(limit, LIMIT_MAX))
-    size, most = (limit, ENTRIES_READ_MAX) if finds is None else (LIMIT_MAX, SEARCHED_MAX)
+    size, read_max = (limit, ENTRIES_READ_MAX) if finds is None else (LIMIT_MAX, SEARCHED_MAX)
     users: list[UserView] = []
     entries_read, last = 0, 0
-    while entries_read < most:
+    while entries_read < read_max:
         batch = list(islice(entries, size))
-        wanted = [entry.user for entry in batch]
+        user_ids = [entry.user for entry in batch]
         if finds is not None:
-            wanted = list(finds(rows, wanted))
-        found = user_views(rows, wanted, viewer, avatar_url, lists=lists)
-        views = {view.id: view for view in found if with_muted or not view.muted_by_me}
+            user_ids = list(finds(rows, user_ids))
+        batch_views = user_views(rows, user_ids, viewer, avatar_url, lists=lists)
+        views = {view.id: view for view in batch_views if with_muted or not view.muted_by_me}
         for entry in batch:
             if len(users) == limit:
                 return PeoplePage(tuple(users), last)

@@ -38,7 +38,7 @@ def post(node: ReadNode, rows: Reader, viewer: int, post_id: int) -> Response:
 
 
 def why_removed(rows: Reader, viewer: int, post_id: int) -> str:
-    """When and why moderators removed the viewer's own post; empty if they did not."""
+    """Return when and why moderators removed the viewer's own post; empty if they did not."""
     removal = removals.removal_of(rows, viewer, post_id) or decisions.removal_of(rows, viewer, post_id)
     if removal is None:
         return ""

@@ -32,7 +32,8 @@ class HomeFeed(NamedTuple):
 
 
 def read_home(node: ReadNode, rows: Reader, request: Request, limit: int) -> HomeFeed:
-    """A link with a cursor of the other order leads to the first page."""
+    """Return a page of the feed in the reader's order. A link with a cursor of the other order leads to the
+    first page."""
     viewer, cursor = request.viewer, request.query.get("cursor")
     is_ranked = reading.read(rows, viewer).is_ranked
     read: Callable[..., tuple[Page, str | None]] = ranked_page if is_ranked else newest_page
@@ -45,13 +46,13 @@ def read_home(node: ReadNode, rows: Reader, request: Request, limit: int) -> Hom
 def explained(web: Web, posts: Sequence[bytes], words: Words) -> list[Piece]:
     """Posts of a ranked feed (their JSON) as HTML, each with a link to the reasons for its place; why_here.js
     adds it to later ones."""
-    found = []
+    pieces = []
     for raw, piece in zip(posts, web.node.get(PostHtml).posts(posts, words), strict=True):
         address = escape(web.pages.href(f"/p/{decode_post(raw).id}/why"))
         link = f'<p class="why caption"><a class="link" href="{address}">{escape(words("why_here"))}</a></p>'
         before, end, after = piece.plain.rpartition(b"</photo-post>")
-        found.append(Piece(before + link.encode() + end + after))
-    return found
+        pieces.append(Piece(before + link.encode() + end + after))
+    return pieces
 
 
 def people_to_follow(node: ReadNode, rows: Reader, viewer: int, newest: Sequence[int]) -> list[FoundPerson]:

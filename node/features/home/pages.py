@@ -89,14 +89,14 @@ def post_page(
         raise Problem("not_found")
     post = decode_post(raw[0])
     cursors, after = list_of(node, request, f"threads/{post_id}", int)
-    found = threads_page(rows, post_id, viewer, after, PAGE_LIMIT, node.avatar_url)
+    comments = threads_page(rows, post_id, viewer, after, PAGE_LIMIT, node.avatar_url)
     text = OF_AUTHOR[album_text(post.media)]
     title = t(text, name=post.user.display_name or post.user.username, count=len(post.media))
     is_public = post.published_at is not None and visibility.find_post(rows, post_id, NOBODY) is not None
     return web.page(
         request, "post.html", rows=rows,
         pieces={"post": [node.get(PostHtml).post(raw[0], t, first=True, whole=True)]},
-        title=title, view=post, threads=found.threads, comments_cursor=cursors.next(found.after),
+        title=title, view=post, threads=comments.threads, comments_cursor=cursors.next(comments.after),
         og=graph_of_post(web.base(request), post, title) if is_public else None,
         photos=view_guest_photos(node, rows, post_id, int(post.user.id), viewer),
         story=find_author(rows, int(post.user.id), viewer, now_ms()) if viewer else None,
@@ -211,8 +211,10 @@ def directory_page(node: ReadNode, web: Web, request: Request, rows: Reader, vie
 def notifications_page(node: ReadNode, web: Web, request: Request, rows: Reader, viewer: int) -> Response:
     cursors, after = list_of(node, request, LIST, int)
     renderer = node.get(Renderer)
-    found, last = find_entries(rows, renderer, viewer, after, PAGE_LIMIT)
-    return web.page(request, "notifications.html", rows=rows, notifications=found, cursor=cursors.next(last))
+    entries, last = find_entries(rows, renderer, viewer, after, PAGE_LIMIT)
+    return web.page(
+        request, "notifications.html", rows=rows, notifications=entries, cursor=cursors.next(last)
+    )
 
 
 @routes.add("GET", "/requests", "Follow requests")
@@ -247,7 +249,7 @@ def people_page(
     kind: str = "people",
     search: str = "",
 ) -> Response:
-    """A list of users. Its script loads more from the API path `source`."""
+    """Return a list of users. Its script loads more from the API path `source`."""
     return web.page(
         request, "people.html", rows=rows, users=page.users, cursor=cursors.next(page.after), list=source,
         heading=heading, lead=lead, kind=kind, words=search,
@@ -258,10 +260,10 @@ def people_page(
 @routes.add("GET", "/settings", "Profile, password and preferences")
 def settings_page(node: ReadNode, web: Web, request: Request, rows: Reader, viewer: int) -> Response:
     me = people.user_view(rows, viewer, viewer, node.avatar_url)
-    most = node.settings.media.photo_bytes_max
+    bytes_max = node.settings.media.photo_bytes_max
     decides = is_moderator(request.signed)
     return web.page(
-        request, "settings.html", rows=rows, me=me, languages=LANGUAGES, photo_bytes_max=most,
+        request, "settings.html", rows=rows, me=me, languages=LANGUAGES, photo_bytes_max=bytes_max,
         chosen=usual_choices(rows, viewer),
         applicants=waiting_accounts.count_undecided(rows, node.partitions) if decides else 0,
         receipts=not messaging_of(rows, viewer).hides_receipts,

@@ -33,7 +33,7 @@ class AcceptedTypes:
 
     @property
     def bytes_max(self) -> int:
-        """The size of the largest file that may be accepted."""
+        """Return the size of the largest file that may be accepted."""
         return max(self._photo_bytes_max, self._video_bytes_max)
 
     def check_declared(self, content_type: str, size: int) -> None:
@@ -48,7 +48,7 @@ class AcceptedTypes:
             raise TooLarge(f"the file has {size} bytes, at most {self.bytes_max} are allowed")
 
     def check(self, head: bytes, size: int) -> MediaType:
-        """The type of the file with these first bytes (SNIFF_BYTES, or all of a shorter one). Raises
+        """Return the type of the file with these first bytes (SNIFF_BYTES, or all of a shorter one). Raises
         TypeNotAccepted, TooLarge."""
         photo = sniff(head)
         if photo is not None:

@@ -31,12 +31,12 @@ class Promise(NamedTuple):
 
 
 def upload_lifetime_ms(node: Node) -> int:
-    """How long an upload URL is valid."""
+    """Return how long an upload URL is valid."""
     return int(node.settings.media.upload_expiry_s * 1000)
 
 
 def declared_upload(node: Node, content_type: str, size: int) -> tuple[str, int]:
-    """The declared type and size, checked. Raises Problem invalid_field, unsupported_media, too_large,
+    """Return the declared type and size, checked. Raises Problem invalid_field, unsupported_media, too_large,
     and the errors of `AcceptedTypes`."""
     if size < 1:
         raise Problem("invalid_field", "size: a file has at least one byte")
@@ -51,9 +51,9 @@ def declared_upload(node: Node, content_type: str, size: int) -> tuple[str, int]
     kind = declared(content_type)
     if kind is None:
         raise Problem("unsupported_media", f"content_type: want one of {', '.join(BY_MIME)}, or video/*")
-    most = node.settings.media.photo_bytes_max
-    if size > most:
-        raise Problem("too_large", f"size: a photo has at most {most} bytes")
+    bytes_max = node.settings.media.photo_bytes_max
+    if size > bytes_max:
+        raise Problem("too_large", f"size: a photo has at most {bytes_max} bytes")
     return kind.mime, size
 
 
@@ -71,11 +71,11 @@ async def wait_for_variants(node: Node, media: int, timeout_s: float | None = No
 async def wait_for_media(node: Node, owner: int, media: Sequence[int]) -> None:
     """Wait briefly for new photos, because a published post only shows processed ones."""
     with node.database.read() as rows:
-        found = [(one, media_rows.get(rows, owner, one)) for one in media]
+        stored = [(media_id, media_rows.get(rows, owner, media_id)) for media_id in media]
     async with trio.open_nursery() as nursery:
-        for one, row in found:
+        for media_id, row in stored:
             if row is not None and row.state == media_rows.STORED:
-                nursery.start_soon(wait_for_variants, node, one)
+                nursery.start_soon(wait_for_variants, node, media_id)
 
 
 async def promise_upload(caller: Caller, content_type: str, size: int, alt: str = "") -> Promise:

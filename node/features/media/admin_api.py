@@ -63,7 +63,7 @@ async def stop_remake(node: Node, caller: Caller) -> Response:
 
 
 def _day_ms(text: str) -> int:
-    """The beginning of a day (UTC), in milliseconds since 1970. Raises Problem invalid_field."""
+    """Return the beginning of a day (UTC), in milliseconds since 1970. Raises Problem invalid_field."""
     try:
         day = datetime.strptime(text, "%Y-%m-%d").replace(tzinfo=UTC)
     except ValueError:

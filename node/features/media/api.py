@@ -49,14 +49,14 @@ class OwnMedium(msgspec.Struct, frozen=True):
     answers={200: OwnMedium}, problems=("not_found",),
 )  # fmt: skip
 def medium(rows: Reader, viewer: int, media_id: int) -> Response:
-    found = media.get(rows, viewer, media_id)
-    if found is None:
+    row = media.get(rows, viewer, media_id)
+    if row is None:
         raise Problem("not_found")
-    more = found.more or MediaMore()
+    more = row.more or MediaMore()
     return render(
         OwnMedium(
-            str(media_id), found.type, found.state, found.failure or None, found.width, found.height,
-            found.alt, facts_view(more.facts), focus_view(more.focus),
+            str(media_id), row.type, row.state, row.failure or None, row.width, row.height,
+            row.alt, facts_view(more.facts), focus_view(more.focus),
         )
     )  # fmt: skip
 

@@ -49,8 +49,8 @@ class ReplaceVariants(msgspec.Struct, array_like=True, frozen=True, tag=191):
 def add_derived(apply: Apply, command: AddDerived) -> None:
     medium = _ready(apply, command.owner, command.media, command.original)
     held = (medium.more or NO_MORE).derived
-    names = {one.name for one in held}
-    new = tuple(one for one in command.files if one.name not in names)
+    names = {file.name for file in held}
+    new = tuple(file for file in command.files if file.name not in names)
     if len(held) + len(new) > DERIVED_MAX:
         raise Refused("invalid_field", f"files: a medium has at most {DERIVED_MAX}")
     if new:
@@ -63,7 +63,7 @@ def replace_variants(apply: Apply, command: ReplaceVariants) -> None:
     medium = _ready(apply, owner, media_id, command.original)
     if len(command.variants) != len(VARIANTS):
         raise Refused("invalid_field", f"variants: {len(command.variants)}, want {', '.join(VARIANTS)}")
-    derived = tuple(one for one in (medium.more or NO_MORE).derived if one.name == ORIGINAL)
+    derived = tuple(file for file in (medium.more or NO_MORE).derived if file.name == ORIGINAL)
     after = replace(medium, variants=command.variants, placeholder=command.placeholder)
     after = media_rows.with_more(after, **{**found_out(command.more), "derived": derived})
     update_ready(apply, owner, media_id, medium, after)

@@ -59,7 +59,7 @@ class DerivedStatistics(msgspec.Struct, frozen=True):
 
 
 def is_idle() -> bool:
-    """Whether the machine has had little to do for a minute."""
+    """Return whether the machine has had little to do for a minute."""
     return os.getloadavg()[0] < IDLE_LOAD * len(os.sched_getaffinity(0))
 
 
@@ -153,13 +153,13 @@ class DerivedFiles:
             post = POSTS.get(rows, PostKey(post_id))
         if post is None or post.deleting:
             return []
-        found = []
+        files = []
         for entry in post.media:
             for name in PREPARED:
                 size, _, form = name.partition(".")
                 exact = exact_size(size, entry.width, entry.height)
-                found.append((Photo(post.author, entry.media), f"{exact}.{form}"))
-        return found
+                files.append((Photo(post.author, entry.media), f"{exact}.{form}"))
+        return files
 
     async def _carry_out(self, task: Task) -> None:
         failed_at = None
@@ -204,7 +204,7 @@ class DerivedFiles:
         return len(files)
 
     def _medium(self, photo: Photo) -> Media | None:
-        """The medium, if it is a photo and ready."""
+        """Return the medium, if it is a photo and ready."""
         with self._database.read() as rows:
             medium = media_rows.get(rows, photo.owner, photo.media)
         if medium is None or medium.state != media_rows.READY or not media_rows.is_photo(medium):

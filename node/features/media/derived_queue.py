@@ -35,7 +35,7 @@ class DerivedQueue:
         self._failed: OrderedDict[tuple[Photo, str], float] = OrderedDict()
 
     def __len__(self) -> int:
-        """The number of photos for which somebody waits."""
+        """Return the number of photos for which somebody waits."""
         return len(self._requested)
 
     def request(self, photo: Photo, name: str, now: float) -> bool:
@@ -50,7 +50,7 @@ class DerivedQueue:
         return True
 
     def take(self) -> Task | None:
-        """The next requested task. Call `finish` after it."""
+        """Return the next requested task. Call `finish` after it."""
         for photo, names in self._requested.items():
             # Somebody waits for the download of an original, and it is only copied.
             if ORIGINAL in names and photo not in self._running:
@@ -61,9 +61,9 @@ class DerivedQueue:
                 return Task(photo, (ORIGINAL,))
         for photo in reversed(self._requested):
             if photo not in self._running:  # its next files are made from one decoding, too
-                wanted = tuple(self._requested.pop(photo))
-                self._running[photo] = set(wanted)
-                return Task(photo, wanted)
+                requested = tuple(self._requested.pop(photo))
+                self._running[photo] = set(requested)
+                return Task(photo, requested)
         return None
 
     def finish(self, task: Task, failed_at: float | None = None) -> None:
@@ -82,7 +82,7 @@ class DerivedQueue:
             self._posts.popleft()
 
     def take_post(self, now: float) -> int | None:
-        """The next new post that is due; call this while the node is idle."""
+        """Return the next new post that is due; call this while the node is idle."""
         if self._posts and self._posts[0][0] <= now:
             return self._posts.popleft()[1]
         return None

@@ -30,23 +30,23 @@ from storage.rows import Reader
 
 @section("uploads", uploads.RESUMABLE, uploads.UPLOAD_PARTS, UNFINISHED_UPLOADS)
 def unfinished_uploads(rows: Reader, user: int) -> Iterator[Any]:
-    for _, one in uploads.RESUMABLE.scan(rows, user):
-        yield {"size": one.size, "stored": one.offset, "begun_at": rfc3339(one.created_ms)}
+    for _, upload in uploads.RESUMABLE.scan(rows, user):
+        yield {"size": upload.size, "stored": upload.offset, "begun_at": rfc3339(upload.created_ms)}
 
 
 @section("media", records.MEDIA)
 def media(rows: Reader, user: int) -> Iterator[Any]:
     """All photos and videos, also those that no post shows, with what their cameras wrote."""
-    for key, one in records.MEDIA.scan(rows, user):
-        facts = one.more.facts if one.more else None
+    for key, medium in records.MEDIA.scan(rows, user):
+        facts = medium.more.facts if medium.more else None
         yield {
             "id": str(key.media),
-            "type": one.type,
-            "size": one.size,
-            "state": one.state,
-            "alt": one.alt,
-            "uploaded_at": rfc3339(one.created_ms),
-            "posts": [link(post) for post in one.posts],
+            "type": medium.type,
+            "size": medium.size,
+            "state": medium.state,
+            "alt": medium.alt,
+            "uploaded_at": rfc3339(medium.created_ms),
+            "posts": [link(post) for post in medium.posts],
             "facts": msgspec.to_builtins(facts) if facts else {},
         }
 

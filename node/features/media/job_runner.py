@@ -217,8 +217,8 @@ class JobRunner:
 
     @contextmanager
     def expected(self, media: int) -> Iterator[trio.Event]:
-        """An event that is set when an attempt at this medium's job has ended. Register before `wake`, then
-        check whether there is a job: it may have ended earlier."""
+        """Yield an event that is set when an attempt at this medium's job has ended. Register before `wake`,
+        then check whether there is a job: it may have ended earlier."""
         event = trio.Event()
         waiters = self._finished.setdefault(media, [])
         waiters.append(event)
@@ -297,8 +297,8 @@ class JobRunner:
             self._schedule_check(partition_of(media), due_ms)
 
     async def _looked_at(self) -> list[int]:
-        """The partitions that are due for a check, once the rows show the change that woke the runner: under
-        load a command is answered before its commit. A partition woken from now on is checked again."""
+        """Return the partitions that are due for a check, once the rows show the change that woke the runner:
+        under load a command is answered before its commit. A partition woken from now on is checked again."""
         now = now_ms()
         turn = [partition for partition, at in self._due.items() if at <= now]
         for partition in turn:
@@ -316,14 +316,14 @@ class JobRunner:
                 room = JOBS_RUNNING_MAX - len(self._running) - len(begin)
                 again = self._over(rows, partition, now, min(again_room, room))
                 again_room -= len(again)
-                most = min(JOBS_LOOKED_AT_MAX, room - len(again))
+                limit = min(JOBS_LOOKED_AT_MAX, room - len(again))
                 beyond = self._beyond.pop(partition, None)
-                due = jobs.jobs_due(rows, partition, now, most, passing=self._is_taken, beyond=beyond)
-                if due and len(due) == most:
+                due = jobs.jobs_due(rows, partition, now, limit, passing=self._is_taken, beyond=beyond)
+                if due and len(due) == limit:
                     self._beyond[partition] = JobDueKey(partition, due[-1].job.due_ms, due[-1].media)
                 begin += due + again
                 times = [wait.until_ms for media, wait in self._waits_of(partition)]
-                if len(due) == most or beyond is not None:
+                if len(due) == limit or beyond is not None:
                     times.append(now + POLL_INTERVAL_MS)
                 elif (next_ms := jobs.next_due_ms(rows, partition, now)) is not None:
                     times.append(next_ms)
@@ -331,20 +331,20 @@ class JobRunner:
                     self._schedule_check(partition, max(min(times), now + POLL_INTERVAL_MS))
         return begin
 
-    def _over(self, rows: Reader, partition: int, now: int, most: int) -> list[DueJob]:
+    def _over(self, rows: Reader, partition: int, now: int, limit: int) -> list[DueJob]:
         """Delayed jobs that are due for a retry, longest due first."""
         waits = [(wait.until_ms, media) for media, wait in self._waits_of(partition) if wait.until_ms <= now]
-        found = []
-        for _, media in sorted(waits)[:most]:
+        due = []
+        for _, media in sorted(waits)[:limit]:
             job = JOBS.get(rows, JobKey(media))
             if job is None or job.due_ms > now:  # deleted, or its claim is not released yet
                 del self._waits[partition][media]
             else:
-                found.append(DueJob(media, job))
-        return found
+                due.append(DueJob(media, job))
+        return due
 
     def _waits_of(self, partition: int) -> list[tuple[int, Wait]]:
-        """The retry times of delayed jobs that are not running."""
+        """Return the retry times of delayed jobs that are not running."""
         waits = self._waits.get(partition, {})
         return [(media, wait) for media, wait in waits.items() if media not in self._running]
 
@@ -401,8 +401,8 @@ class JobRunner:
 
     def _next_wait(self, media: int, error: Exception) -> Wait:
         times = self._waits.get(partition_of(media), {}).get(media, Wait(0, 0)).times
-        most = CLUSTER_RETRY_DELAY_MS_MAX if isinstance(error, CLUSTER_ERRORS) else RETRY_DELAY_MS_MAX
-        return Wait(times + 1, now_ms() + min(most, RETRY_DELAY_MS << min(times, 20)))
+        delay_ms_max = CLUSTER_RETRY_DELAY_MS_MAX if isinstance(error, CLUSTER_ERRORS) else RETRY_DELAY_MS_MAX
+        return Wait(times + 1, now_ms() + min(delay_ms_max, RETRY_DELAY_MS << min(times, 20)))
 
     def _remember(self, media: int, wait: Wait | None) -> None:
         partition = partition_of(media)
@@ -457,7 +457,7 @@ class JobRunner:
     async def _outcome(
         self, media: int, job: Job, claimed: jobs.Claimed, folder: Path
     ) -> jobs.CompleteJob | CompleteVideo | jobs.FailJob:
-        """The result of an attempt. Raises the errors in HINDERED."""
+        """Return the result of an attempt. Raises the errors in HINDERED."""
         owner = claimed.owner
         try:
             if claimed.mime.startswith(VIDEO):
@@ -489,7 +489,7 @@ class JobRunner:
     async def _inspect_video(
         self, media: int, job: Job, claimed: jobs.Claimed, folder: Path
     ) -> CompleteVideo:
-        """The first result for a video, with which its post is published."""
+        """Return the first result for a video, with which its post is published."""
         lists = await self._lists.current()
         inspected = await self._videos.inspect(
             claimed.original, claimed.mime, folder, lists=self._lists.files(lists)
@@ -537,14 +537,14 @@ class JobRunner:
             return False
 
     def attempt_of(self, media: int) -> int | None:
-        """The newest attempt at a medium's job, for operators; None without a job."""
+        """Return the newest attempt at a medium's job, for operators; None without a job."""
         with self._database.read() as rows:
             job = JOBS.get(rows, JobKey(media))
         return job.attempt if job else None
 
 
 def _node_of(worker: str) -> bytes:
-    """The node id in a worker's name; empty if no node uses such a name."""
+    """Return the node id in a worker's name; empty if no node uses such a name."""
     try:
         return bytes.fromhex(worker.rpartition("/")[0])
     except ValueError:

@@ -29,7 +29,7 @@ RETRY_AFTER_S: Final = "5"
 
 
 async def original_file(node: Node, request: Request, post_id: int, post: Post, entry: PostMedia) -> Response:
-    """The original of a photo without private data, as a file to save. Raises Problem."""
+    """Return the original of a photo without private data, as a file to save. Raises Problem."""
     if not offers_originals(post) or entry.type not in BY_MIME:
         raise Problem("not_found")
     photo = Photo(post.author, entry.media)
@@ -59,7 +59,7 @@ async def original_file(node: Node, request: Request, post_id: int, post: Post, 
 
 
 def _made(node: Node, photo: Photo) -> bytes | None:
-    """The name of the file, if it exists."""
+    """Return the name of the file, if it exists."""
     with node.database.read() as rows:
         medium = media_rows.get(rows, photo.owner, photo.media)
     return media_rows.derived_blobs(medium).get(media_rows.ORIGINAL) if medium else None

@@ -335,11 +335,13 @@ class PartReceiver:
             lists = [list(rows_of.stored_parts(rows, owner, number)) for number in numbers]
         media, name, mime = provisional_number(), b"", ""
         if not is_joined:
-            parts = [part for one in lists for part in one]
+            parts = [part for part_list in lists for part in part_list]
             size = sum(part.size for part in parts)
             mime = self.types.check(await self._read_head(*parts), size).mime
             if size > PART_BYTES:
-                held = tuple((one.number, len(of)) for one, of in zip(uploads, lists, strict=True))
+                held = tuple(
+                    (joined_upload.number, len(of)) for joined_upload, of in zip(uploads, lists, strict=True)
+                )
                 name = await self._store_list(parts, held, owner, media, mime)
             else:
                 name = await self._store_small(parts, size, owner, media, mime)
@@ -371,7 +373,7 @@ class PartReceiver:
                 file.close()
 
     async def _read_head(self, *parts: Part) -> bytes:
-        """The first SNIFF_BYTES of these parts."""
+        """Return the first SNIFF_BYTES of these parts."""
         head = b""
         for part in parts:
             if len(head) < SNIFF_BYTES:
@@ -381,7 +383,8 @@ class PartReceiver:
         return head
 
     async def _open(self, digest: bytes) -> FileIO | SharedFile:
-        """The file of a part, which another node may have received. Raises BlobMissing, BlobUnavailable."""
+        """Return the file of a part, which another node may have received. Raises BlobMissing,
+        BlobUnavailable."""
         try:
             return await trio.to_thread.run_sync(self._blobs.open, digest)
         except (BlobMissing, BlobDamaged):

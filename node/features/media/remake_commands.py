@@ -118,8 +118,8 @@ class Found(NamedTuple):
 def next_old(
     rows: Reader, partition: int, remake: Remake, owner: int, media: int, video_settings: int
 ) -> Found:
-    """The first medium after this place that was not made with the settings of the remake, or, if it is a
-    video, with `video_settings`."""
+    """Return the first medium after this place that was not made with the settings of the remake, or, if it
+    is a video, with `video_settings`."""
     room = ROWS_READ_MAX
     if not owner:
         owner = remake.user or _owner_from(rows, partition, 0)
@@ -148,7 +148,7 @@ def _is_old(medium: Media, remake: Remake, video_settings: int) -> bool:
 
 
 def _owner_from(rows: Reader, partition: int, least: int) -> int:
-    """The first user with rows in this partition whose id is at least `least`; ID_MAX without one."""
+    """Return the first user with rows in this partition whose id is at least `least`; ID_MAX without one."""
     start, stop = UserKey(least).encode(), UserKey(ID_MAX).encode()
     head = partition.to_bytes(2, "big")
     for key, _ in rows.scan(head + start[2:], head + stop[2:]):

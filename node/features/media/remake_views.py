@@ -25,15 +25,17 @@ class RemakeStatus(msgspec.Struct, frozen=True):
 
 
 def view_remake(rows: Reader, partitions: int) -> RemakeStatus:
-    """The newest remake, summed up over its partitions."""
-    found = [one for number in range(partitions) if (one := remakes.remake_of(rows, number)) is not None]
-    if not found:
+    """Return the newest remake, summed up over its partitions."""
+    all_remakes = [
+        remake for number in range(partitions) if (remake := remakes.remake_of(rows, number)) is not None
+    ]
+    if not all_remakes:
         return RemakeStatus("none", None, None, None, 0, 0, 0, 0)
-    newest = max(one.begun_ms for one in found)
-    mine = [one for one in found if one.begun_ms == newest]
+    newest = max(remake.begun_ms for remake in all_remakes)
+    mine = [remake for remake in all_remakes if remake.begun_ms == newest]
     user = USERS.get(rows, UserKey(mine[0].user)) if mine[0].user else None
-    done = sum(one.ended_ms > 0 for one in mine)
-    state: State = "stopped" if any(one.stopped for one in mine) else "complete"
+    done = sum(remake.ended_ms > 0 for remake in mine)
+    state: State = "stopped" if any(remake.stopped for remake in mine) else "complete"
     return RemakeStatus(
         state=state if done == len(mine) else "running",
         begun_at=rfc3339(newest),
@@ -41,6 +43,6 @@ def view_remake(rows: Reader, partitions: int) -> RemakeStatus:
         username=user.username if user else None,
         partitions=len(mine),
         partitions_done=done,
-        made=sum(one.made for one in mine),
-        failed=sum(one.failed for one in mine),
+        made=sum(remake.made for remake in mine),
+        failed=sum(remake.failed for remake in mine),
     )

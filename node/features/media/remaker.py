@@ -111,8 +111,10 @@ class Remaker(LeaderTask):
         while True:
             self._woken = trio.Event()
             with self._database.read() as rows:
-                found = [(partition, remakes.remake_of(rows, partition)) for partition in partitions]
-            for partition, remake in found:
+                partition_remakes = [
+                    (partition, remakes.remake_of(rows, partition)) for partition in partitions
+                ]
+            for partition, remake in partition_remakes:
                 if remake is not None and not remake.ended_ms and self._leads(partition):
                     await self._continue(partition, remake)
             await self._woken.wait()
@@ -120,7 +122,7 @@ class Remaker(LeaderTask):
     async def _continue(self, partition: int, remake: Remake) -> None:
         """Work through a partition, until its remake ends or another node leads it."""
         place = Found(remake.owner, remake.media, None)
-        made = failed = 0
+        remade = failed = 0
         while self._leads(partition):
             with self._database.read() as rows:
                 now = remakes.remake_of(rows, partition)
@@ -131,15 +133,15 @@ class Remaker(LeaderTask):
             if place.medium is not None:
                 began = trio.current_time()
                 is_made = await self._remake(place.owner, place.media, place.medium, self._folder)
-                made, failed = made + is_made, failed + (not is_made)
+                remade, failed = remade + is_made, failed + (not is_made)
                 await trio.sleep(min(REST_S_MAX, REST * (trio.current_time() - began)))
-            if is_complete or made + failed >= RECORDED_PHOTOS:
+            if is_complete or remade + failed >= RECORDED_PHOTOS:
                 command = RecordRemake(
-                    remake.begun_ms, place.owner, place.media, made, failed, is_complete=is_complete
+                    remake.begun_ms, place.owner, place.media, remade, failed, is_complete=is_complete
                 )
                 if not await self._record(partition, command) or is_complete:
                     return
-                made = failed = 0
+                remade = failed = 0
             await trio.lowlevel.checkpoint()
 
     async def _record(self, partition: int, command: RecordRemake) -> bool:

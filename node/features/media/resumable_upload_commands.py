@@ -189,38 +189,38 @@ def begin_upload(apply: Apply, command: BeginUpload) -> Begun:
 
 def append_part(apply: Apply, command: AppendPart) -> None:
     owner, upload = command.owner, command.upload
-    found = _unfinished(apply, owner, upload, command.offset)
-    number = found.parts - command.replaces_last
-    offset = found.offset + command.size
+    resumable = _unfinished(apply, owner, upload, command.offset)
+    number = resumable.parts - command.replaces_last
+    offset = resumable.offset + command.size
     key = UploadPartsKey(owner, upload, number // PARTS_PER_ROW)
     row = UPLOAD_PARTS.get(apply, key) or b""
     if command.replaces_last:
         offset -= PartList.decode(row[-_PART_BYTES:]).size
         row = row[:-_PART_BYTES]
-    is_whole = offset == found.size and found.form == WHOLE  # that takes `FinishUpload`
-    if not found.offset < offset <= found.size or is_whole or number >= PARTS_MAX:
-        detail = f"part {number} up to byte {offset} of {found.size} in upload {upload}"
+    is_whole = offset == resumable.size and resumable.form == WHOLE  # that takes `FinishUpload`
+    if not resumable.offset < offset <= resumable.size or is_whole or number >= PARTS_MAX:
+        detail = f"part {number} up to byte {offset} of {resumable.size} in upload {upload}"
         raise Refused("size_mismatch", detail)
     UPLOAD_PARTS.put(apply, key, row + PartList([Part(command.hash, command.size)]).encode())
-    _put(apply, owner, upload, replace(found, offset=offset, parts=number + 1))
+    _put(apply, owner, upload, replace(resumable, offset=offset, parts=number + 1))
 
 
 def finish_upload(apply: Apply, command: FinishUpload) -> None:
     owner, upload = command.owner, command.upload
-    found = RESUMABLE.get(apply, ResumableKey(owner, upload))
-    if found is not None and found.media:
+    resumable = RESUMABLE.get(apply, ResumableKey(owner, upload))
+    if resumable is not None and resumable.media:
         return
-    found = _unfinished(apply, owner, upload, command.offset)
-    if found.form != WHOLE:
-        raise Refused("conflict", f"upload {upload} is {found.form}")
-    _delete_parts(apply, owner, upload, found)
-    _count_unfinished(apply, owner, -1, -found.size)
+    resumable = _unfinished(apply, owner, upload, command.offset)
+    if resumable.form != WHOLE:
+        raise Refused("conflict", f"upload {upload} is {resumable.form}")
+    _delete_parts(apply, owner, upload, resumable)
+    _count_unfinished(apply, owner, -1, -resumable.size)
     expires = apply.now + LIFETIME_MS
-    RESUMABLE_EXPIRIES.delete(apply, ResumableExpiryKey(apply.partition, found.expires_ms, upload))
+    RESUMABLE_EXPIRIES.delete(apply, ResumableExpiryKey(apply.partition, resumable.expires_ms, upload))
     RESUMABLE_EXPIRIES.put(apply, ResumableExpiryKey(apply.partition, expires, upload), ResumableOwner(owner))
-    finished = replace(found, offset=found.size, parts=0, media=upload, expires_ms=expires)
+    finished = replace(resumable, offset=resumable.size, parts=0, media=upload, expires_ms=expires)
     _put(apply, owner, upload, finished)
-    _make_medium(apply, owner, upload, found.size, found.metadata, command.blob, command.mime, 0)
+    _make_medium(apply, owner, upload, resumable.size, resumable.metadata, command.blob, command.mime, 0)
 
 
 def join_uploads(apply: Apply, command: JoinUploads) -> Begun:
@@ -248,12 +248,12 @@ def join_uploads(apply: Apply, command: JoinUploads) -> Begun:
 
 def end_upload(apply: Apply, command: EndUpload) -> None:
     owner, upload = command.owner, command.upload
-    found = RESUMABLE.get(apply, ResumableKey(owner, upload))
-    if found is None:
+    resumable = RESUMABLE.get(apply, ResumableKey(owner, upload))
+    if resumable is None:
         raise Refused("not_found", f"there is no upload {upload}")
-    if not _delete_unused_medium(apply, owner, upload, found):
+    if not _delete_unused_medium(apply, owner, upload, resumable):
         raise Refused("conflict", f"upload {upload} is in use; delete its post instead")
-    _delete(apply, owner, upload, found)
+    _delete(apply, owner, upload, resumable)
 
 
 def expire_resumable(apply: Apply, _: ExpireResumable) -> None:
@@ -265,21 +265,21 @@ def expire_resumable(apply: Apply, _: ExpireResumable) -> None:
     for owner, upload in over:
         if not media_rows.has_room(apply):
             return
-        found = RESUMABLE.get(apply, ResumableKey(owner, upload))
-        if found is None:
+        resumable = RESUMABLE.get(apply, ResumableKey(owner, upload))
+        if resumable is None:
             raise AssertionError(f"upload {upload} expires and has no row")
-        _delete_unused_medium(apply, owner, upload, found)
-        _delete(apply, owner, upload, found)
+        _delete_unused_medium(apply, owner, upload, resumable)
+        _delete(apply, owner, upload, resumable)
 
 
 def delete_uploads_piece(apply: Apply, owner: int) -> bool:
     """Delete up to EXPIRED_AT_ONCE_MAX uploads of a deleted account; True when none is left."""
-    found = [row for _, row in zip(range(EXPIRED_AT_ONCE_MAX), RESUMABLE.scan(apply, owner), strict=False)]
-    for key, row in found:
+    batch = [row for _, row in zip(range(EXPIRED_AT_ONCE_MAX), RESUMABLE.scan(apply, owner), strict=False)]
+    for key, row in batch:
         if not media_rows.has_room(apply):
             return False
         _delete(apply, owner, key.upload, row)
-    return len(found) < EXPIRED_AT_ONCE_MAX
+    return len(batch) < EXPIRED_AT_ONCE_MAX
 
 
 # --- rows ----------------------------------------------------------------------------------------------
@@ -288,19 +288,19 @@ def _put(apply: Apply, owner: int, upload: int, row: Resumable) -> None:
 
 
 def _unfinished(apply: Apply, owner: int, upload: int, offset: int) -> Resumable:
-    """The upload, if it can be continued at this offset. Raises Refused."""
+    """Return the upload, if it can be continued at this offset. Raises Refused."""
     require_active_user(apply, owner)
-    found = RESUMABLE.get(apply, ResumableKey(owner, upload))
-    if found is None or found.expires_ms <= apply.now:
+    resumable = RESUMABLE.get(apply, ResumableKey(owner, upload))
+    if resumable is None or resumable.expires_ms <= apply.now:
         raise Refused("not_found", f"there is no upload {upload}, or it has expired")
-    if found.media or offset != found.offset:
-        raise Refused("conflict", f"upload {upload} has {found.offset} bytes, not {offset}")
-    return found
+    if resumable.media or offset != resumable.offset:
+        raise Refused("conflict", f"upload {upload} has {resumable.offset} bytes, not {offset}")
+    return resumable
 
 
-def _delete_unused_medium(apply: Apply, owner: int, upload: int, found: Resumable) -> bool:
+def _delete_unused_medium(apply: Apply, owner: int, upload: int, resumable: Resumable) -> bool:
     """Delete the medium of an upload. Returns False if it is in use, and stays."""
-    medium = media_rows.get(apply, owner, upload) if found.media == upload else None
+    medium = media_rows.get(apply, owner, upload) if resumable.media == upload else None
     if medium is not None and (medium.posts or medium.avatar or media_rows.message_of(medium)):
         return False
     if medium is not None:
@@ -308,19 +308,19 @@ def _delete_unused_medium(apply: Apply, owner: int, upload: int, found: Resumabl
     return True
 
 
-def _delete(apply: Apply, owner: int, upload: int, found: Resumable) -> None:
-    if not found.media:
+def _delete(apply: Apply, owner: int, upload: int, resumable: Resumable) -> None:
+    if not resumable.media:
         parts = PartList(stored_parts(apply, owner, upload)).hashes()
         if parts:  # they were never part of anything, so they need not be kept for another day
-            apply.add_work(encode(TellParts(found.number, 0, found.created_ms, parts)))
-        _delete_parts(apply, owner, upload, found)
-        _count_unfinished(apply, owner, -1, -found.size)
+            apply.add_work(encode(TellParts(resumable.number, 0, resumable.created_ms, parts)))
+        _delete_parts(apply, owner, upload, resumable)
+        _count_unfinished(apply, owner, -1, -resumable.size)
     RESUMABLE.delete(apply, ResumableKey(owner, upload))
-    RESUMABLE_EXPIRIES.delete(apply, ResumableExpiryKey(apply.partition, found.expires_ms, upload))
+    RESUMABLE_EXPIRIES.delete(apply, ResumableExpiryKey(apply.partition, resumable.expires_ms, upload))
 
 
-def _delete_parts(apply: Apply, owner: int, upload: int, found: Resumable) -> None:
-    for row in range(-(-found.parts // PARTS_PER_ROW)):
+def _delete_parts(apply: Apply, owner: int, upload: int, resumable: Resumable) -> None:
+    for row in range(-(-resumable.parts // PARTS_PER_ROW)):
         UPLOAD_PARTS.delete(apply, UploadPartsKey(owner, upload, row))
 
 
@@ -352,37 +352,37 @@ def _check_metadata(metadata: str) -> None:
 
 # --- reads ---------------------------------------------------------------------------------------------
 def described(metadata: str) -> dict[str, str]:
-    """The values of `Upload-Metadata`: pairs of a name and base64, separated by commas. Raises Refused
+    """Return the values of `Upload-Metadata`: pairs of a name and base64, separated by commas. Raises Refused
     `invalid_field`."""
-    found = {}
-    for pair in filter(None, (one.strip() for one in metadata.split(","))):
+    values = {}
+    for pair in filter(None, (item.strip() for item in metadata.split(","))):
         name, _, value = pair.partition(" ")
         try:
-            found[name] = b64decode(value.strip(), validate=True).decode()
+            values[name] = b64decode(value.strip(), validate=True).decode()
         except ValueError:  # also what UnicodeDecodeError is
             raise Refused("invalid_field", f"Upload-Metadata: {name[:40]} is not base64 of UTF-8") from None
-    return found
+    return values
 
 
 def find(rows: Reader, owner: int, upload: int, now: int) -> Resumable | None:
-    """The upload; None if it has expired, or if its medium was deleted."""
-    found = RESUMABLE.get(rows, ResumableKey(owner, upload))
-    if found is None or found.expires_ms <= now:
+    """Return the upload; None if it has expired, or if its medium was deleted."""
+    resumable = RESUMABLE.get(rows, ResumableKey(owner, upload))
+    if resumable is None or resumable.expires_ms <= now:
         return None
-    return None if found.media and media_rows.get(rows, owner, found.media) is None else found
+    return None if resumable.media and media_rows.get(rows, owner, resumable.media) is None else resumable
 
 
 def stored_parts(rows: Reader, owner: int, upload: int) -> Iterator[Part]:
-    """The parts of an unfinished upload, in order."""
+    """Yield the parts of an unfinished upload, in order."""
     for _, row in UPLOAD_PARTS.scan(rows, owner, upload):
         yield from PartList.decode(row).parts
 
 
 def joinable(rows: Reader, owner: int, uploads: tuple[int, ...]) -> list[Resumable]:
-    """The partial uploads, which are complete. Raises Refused."""
+    """Return the partial uploads, which are complete. Raises Refused."""
     if not 1 <= len(set(uploads)) == len(uploads) <= JOINED_MAX:
         raise Refused("invalid_field", f"Upload-Concat: want 1 to {JOINED_MAX} different uploads")
-    found = []
+    partials = []
     for upload in uploads:
         row = RESUMABLE.get(rows, ResumableKey(owner, upload))
         if row is None:
@@ -391,14 +391,14 @@ def joinable(rows: Reader, owner: int, uploads: tuple[int, ...]) -> list[Resumab
             raise Refused(
                 "conflict", f"upload {upload} is {row.form} and has {row.offset} of {row.size} bytes"
             )
-        found.append(row)
-    if sum(row.parts for row in found) > PARTS_MAX:
+        partials.append(row)
+    if sum(row.parts for row in partials) > PARTS_MAX:
         raise Refused("too_large", f"Upload-Concat: these uploads have more than {PARTS_MAX} parts")
-    return found
+    return partials
 
 
 def joined_before(rows: Reader, owner: int, parts: list[Resumable], uploads: tuple[int, ...]) -> Begun | None:
-    """The upload to which exactly these were joined; None if they were not joined. Raises Refused."""
+    """Return the upload to which exactly these were joined; None if they were not joined. Raises Refused."""
     joined = {part.media for part in parts}
     if joined == {0}:
         return None
@@ -411,7 +411,7 @@ def joined_before(rows: Reader, owner: int, parts: list[Resumable], uploads: tup
 
 
 def parts_max(size: int) -> int:
-    """How many parts an upload of this size may have. Uploads that are joined have at most PARTS_MAX
+    """Return how many parts an upload of this size may have. Uploads that are joined have at most PARTS_MAX
     together, up to 4 GiB."""
     return max(1, 2 * (size // PART_BYTES)) if size > PART_BYTES else 1
 
@@ -425,7 +425,7 @@ def must_extend_last(size: int, parts: list[Part]) -> bool:
 
 
 def next_expiry_ms(rows: Reader, partition: int) -> int | None:
-    """The time at which the partition's oldest upload expires; None without one."""
+    """Return the time at which the partition's oldest upload expires; None without one."""
     for key, _ in RESUMABLE_EXPIRIES.scan(rows, partition):
         return key.expires_ms
     return None

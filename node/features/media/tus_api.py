@@ -120,21 +120,21 @@ async def look(node: Node, request: Request, viewer: int, media_id: int) -> Resp
     if request.method == "HEAD":  # the client is about to continue, so the offset must not change any more
         check_version(request)
         await node.get(PartReceiver).interrupt(viewer, media_id)
-    found = await find(node, request, viewer, media_id)
-    media = str(found.media) if found.media else None
-    state = UploadState(str(media_id), found.size, found.offset, rfc3339(found.expires_ms), media)
+    upload = await find(node, request, viewer, media_id)
+    media = str(upload.media) if upload.media else None
+    state = UploadState(str(media_id), upload.size, upload.offset, rfc3339(upload.expires_ms), media)
     response = render(state)
     response.headers += [
-        ("Upload-Offset", str(found.offset)),
-        ("Upload-Length", str(found.size)),
-        ("Upload-Expires", http_date(found.expires_ms)),
+        ("Upload-Offset", str(upload.offset)),
+        ("Upload-Length", str(upload.size)),
+        ("Upload-Expires", http_date(upload.expires_ms)),
     ]
-    if found.metadata:
-        response.add("Upload-Metadata", found.metadata)
-    if found.form == uploads.PARTIAL:
+    if upload.metadata:
+        response.add("Upload-Metadata", upload.metadata)
+    if upload.form == uploads.PARTIAL:
         response.add("Upload-Concat", "partial")
-    elif found.form == uploads.JOINED:
-        response.add("Upload-Concat", FINAL + " ".join(address(node, one) for one in found.joined))
+    elif upload.form == uploads.JOINED:
+        response.add("Upload-Concat", FINAL + " ".join(address(node, part) for part in upload.joined))
     return response.add("Tus-Resumable", VERSION)
 
 
@@ -151,16 +151,16 @@ async def append(node: Node, caller: Caller, request: Request, viewer: int, medi
     if request.mimetype != BODY_TYPE:
         raise Problem("unsupported_media", f"send the next bytes as {BODY_TYPE}")
     offset = length_in(request, "upload-offset")
-    found = await find(node, request, viewer, media_id)
-    if found.form == uploads.JOINED:
+    upload = await find(node, request, viewer, media_id)
+    if upload.form == uploads.JOINED:
         raise Problem("forbidden", "this upload was joined from others, so it cannot be continued")
     announced = request.content_length
-    if announced is not None and announced < min(SMALL_BYTES, found.size - offset):
+    if announced is not None and announced < min(SMALL_BYTES, upload.size - offset):
         request.answer_headers.update(node.limits.take("writes", [f"user:{viewer}"], now_s()).headers())
-    chunks = stream(request, max(0, found.size - offset))
+    chunks = stream(request, max(0, upload.size - offset))
     await actions.continue_upload(caller, media_id, offset, chunks, checksum_in(request))
     response = empty().add("Upload-Offset", str(await stored_bytes(node, viewer, media_id)))
-    return response.add("Upload-Expires", http_date(found.expires_ms))
+    return response.add("Upload-Expires", http_date(upload.expires_ms))
 
 
 @routes.add(
@@ -183,7 +183,7 @@ def check_version(request: Request) -> None:
 
 
 def length_in(request: Request, header: str) -> int:
-    """The number in a header. Raises Problem length_required, invalid_field."""
+    """Return the number in a header. Raises Problem length_required, invalid_field."""
     text = request.header(header)
     name = header.title()
     if text is None:
@@ -194,7 +194,7 @@ def length_in(request: Request, header: str) -> int:
 
 
 def checksum_in(request: Request) -> Checksum | None:
-    """The checksum of the body, if there is one. Raises Problem malformed_request."""
+    """Return the checksum of the body, if there is one. Raises Problem malformed_request."""
     text = request.header("upload-checksum")
     if text is None:
         return None
@@ -214,7 +214,7 @@ def count_upload(node: Node, request: Request) -> None:
 
 
 def id_in(address: str) -> int:
-    """The upload's id at the end of its address."""
+    """Return the upload's id at the end of its address."""
     try:
         return parse_id(address.rstrip("/").rpartition("/")[2])
     except IdError as error:
@@ -228,26 +228,26 @@ def state_of(node: Node, viewer: int, upload: int) -> Resumable | None:
 
 
 async def find(node: Node, request: Request, viewer: int, upload: int) -> Resumable:
-    """The upload. A node that may not know it yet must not deny it, because the client would begin again.
-    Raises Problem not_found, and Behind."""
-    found = state_of(node, viewer, upload)
-    if found is None:
+    """Return the upload. A node that may not know it yet must not deny it, because the client would begin
+    again. Raises Problem not_found, and Behind."""
+    state = state_of(node, viewer, upload)
+    if state is None:
         if request.is_behind:
             raise Behind(partition_of(viewer))
         await node.database.require_current(partition_of(viewer))
-        found = state_of(node, viewer, upload)
-    if found is None:
+        state = state_of(node, viewer, upload)
+    if state is None:
         raise Problem("not_found", "this upload does not exist, has expired, or its medium was deleted")
-    return found
+    return state
 
 
 async def stored_bytes(node: Node, viewer: int, upload: int) -> int:
-    """The offset after a request."""
+    """Return the offset after a request."""
     await node.database.require_visible(partition_of(viewer))
-    found = state_of(node, viewer, upload)
-    if found is None:
+    state = state_of(node, viewer, upload)
+    if state is None:
         raise Problem("not_found", "this upload was deleted")
-    return found.offset
+    return state.offset
 
 
 def created(node: Node, begun: Begun) -> Response:

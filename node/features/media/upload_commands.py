@@ -98,7 +98,7 @@ def store(apply: Apply, owner: int, blob: bytes, mime: str, size: int, alt: str)
 
 
 def media_types(level: int) -> frozenset[str]:
-    """The types of photos and videos that all nodes know at this feature level."""
+    """Return the types of photos and videos that all nodes know at this feature level."""
     return TYPES | VIDEO_TYPES | (MORE_VIDEO_TYPES if level >= Level.STRICT else frozenset())
 
 
@@ -174,25 +174,26 @@ def store_upload(apply: Apply, command: StoreUpload) -> Stored:
 
 def expire_uploads(apply: Apply, _: ExpireUploads) -> Expired:
     over: list[tuple[UploadExpiryKey, UploadPromise]] = []
-    for key, made in UPLOAD_EXPIRIES.scan(apply, apply.partition):
+    for key, expiry in UPLOAD_EXPIRIES.scan(apply, apply.partition):
         if key.expires_ms > apply.now or len(over) == EXPIRED_AT_ONCE_MAX:
             break
-        over.append((key, made))
-    for key, made in over:
-        medium = media_rows.get(apply, made.owner, key.media)
+        over.append((key, expiry))
+    for key, expiry in over:
+        medium = media_rows.get(apply, expiry.owner, key.media)
         if medium is None:
             raise AssertionError(f"medium {key.media} of an upload has no row")
         if not medium.posts:
-            delete_medium(apply, made.owner, key.media, medium)
+            delete_medium(apply, expiry.owner, key.media, medium)
             continue
         UPLOAD_EXPIRIES.delete(apply, key)
         failed = replace(medium, state=FAILED, failure="its bytes did not come in time")
-        advance(apply, made.owner, key.media, medium, failed)
+        advance(apply, expiry.owner, key.media, medium, failed)
     return Expired(len(over))
 
 
 def next_expiry_ms(rows: Reader, partition: int) -> int | None:
-    """The expiry time of the partition's oldest promise; None without one. Sweepers check this first."""
+    """Return the expiry time of the partition's oldest promise; None without one. Sweepers check this
+    first."""
     for key, _ in UPLOAD_EXPIRIES.scan(rows, partition):
         return key.expires_ms
     return None

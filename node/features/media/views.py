@@ -55,7 +55,7 @@ def focus_view(focus: tuple[int, int] | None) -> Focus | None:
 
 
 def promise_url(node: Node, owner: int, promised: Promised, content_type: str, size: int) -> PromisedUpload:
-    """The signed URL to which the client uploads the file."""
+    """Return the signed URL to which the client uploads the file."""
     expires_s = promised.expires_ms // 1000
     fields = (str(promised.media), str(owner), str(size), content_type)
     signature = node.signer.sign(UPLOAD, fields, expires_s)

@@ -7,9 +7,8 @@ import msgspec
 from node.features.checks.publishing import CHECKED
 from node.features.media.actions import wait_for_variants
 from node.features.media.views import promise_url
-from node.features.posts import actions
+from node.features.posts import actions, reads
 from node.features.posts import commands as posts
-from node.features.posts import reads as post_pages
 from node.features.posts.fields import Alt, Caption, Location, PostOptions, choices_of
 from node.features.posts.photo_form import PHOTO_FORM, options_of, receive_photo
 from node.features.posts.reads import GridCursor
@@ -158,7 +157,7 @@ async def delete_post(caller: Caller, post_id: int) -> Response:
     answers={200: PostList}, problems=("invalid_cursor",),
 )  # fmt: skip
 def drafts(node: ReadNode, rows: Reader, viewer: int, page: Page) -> Response:
-    listed = post_pages.drafts_page(rows, viewer, page.open("drafts", int), page.limit)
+    listed = reads.drafts_page(rows, viewer, page.open("drafts", int), page.limit)
     return render(PostList(tuple(view_posts(node, rows, viewer, listed.posts)), page.seal(listed.after)))
 
 
@@ -169,13 +168,13 @@ def drafts(node: ReadNode, rows: Reader, viewer: int, page: Page) -> Response:
 )  # fmt: skip
 def grid(node: ReadNode, rows: Reader, viewer: int, page: Page, user_id: int) -> Response:
     after = page.open(f"photos/{user_id}", GridCursor)
-    listed = post_pages.grid_page(rows, user_id, viewer, after, page.limit)
+    listed = reads.grid_page(rows, user_id, viewer, after, page.limit)
     return render(Photos(tuple(view_posts(node, rows, viewer, listed.posts)), page.seal(listed.after)))
 
 
 # --- rendering -----------------------------------------------------------------------------------------
 async def own_post(node: Node, author: int, post_id: int) -> PostView:
-    """The author's post as it is after a write."""
+    """Return the author's post as it is after a write."""
     await node.database.require_visible(partition_of(post_id))
     with node.database.read() as rows:
-        return view_post(node, rows, author, post_pages.post_page(rows, post_id, author))
+        return view_post(node, rows, author, reads.post_page(rows, post_id, author))

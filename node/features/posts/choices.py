@@ -51,21 +51,21 @@ NONE: Final = Choices()
 
 
 def checked_license(name: str) -> str:
-    """The licence as stored. Raises Refused `invalid_field`."""
+    """Return the licence as stored. Raises Refused `invalid_field`."""
     if name not in LICENSES:
         raise Refused("invalid_field", f"license: {name[:40]!r}, want one of {', '.join(LICENSES)}")
     return "" if name == ALL_RIGHTS_RESERVED else name
 
 
 def checked_facts(names: tuple[str, ...]) -> tuple[str, ...]:
-    """The names in a fixed order. Raises Refused `invalid_field`."""
+    """Return the names in a fixed order. Raises Refused `invalid_field`."""
     if unknown := [name for name in names if name not in FACTS]:
         raise Refused("invalid_field", f"show_facts: {unknown[0][:40]!r}, want some of {', '.join(FACTS)}")
     return tuple(name for name in FACTS if name in names)
 
 
 def new_more(apply: Apply, author: int, choices: Choices | None) -> PostMore:
-    """The decisions about a new post: preferences, and what the author chose instead."""
+    """Return the decisions about a new post: preferences, and what the author chose instead."""
     if apply.level < Level.VIDEOS:
         return PostMore()
     usual = preferences.read(apply, author)
@@ -94,7 +94,7 @@ def changed_more(more: PostMore, choices: Choices) -> PostMore:
 
 
 def usual_choices(rows: Reader, viewer: int) -> dict[str, Any]:
-    """The author's preferences, as the template of the options takes them."""
+    """Return the author's preferences, as the template of the options takes them."""
     usual = preferences.read(rows, viewer)
     return {
         "license": usual.license or ALL_RIGHTS_RESERVED,

@@ -222,7 +222,8 @@ def make_post(
 
 
 def _album(apply: Apply, author: int, media_ids: tuple[int, ...], post: Post | None) -> Album:
-    """The media of a new post, or the new media of a post. Raises Refused `invalid_field`, `conflict`."""
+    """Return the media of a new post, or the new media of a post. Raises Refused `invalid_field`,
+    `conflict`."""
     if not 1 <= len(media_ids) <= ALBUM_MAX:
         raise Refused("invalid_field", f"media_ids: {len(media_ids)}, want 1 to {ALBUM_MAX}")
     present = [entry.media for entry in post.media] if post else []
@@ -239,9 +240,9 @@ def _album(apply: Apply, author: int, media_ids: tuple[int, ...], post: Post | N
             raise Refused("conflict", f"medium {media_id} failed: {medium.failure}")
         if post is not None and post.published and medium.state != READY:
             raise Refused("conflict", f"medium {media_id} is {medium.state}; wait until it is ready")
-        most = POSTS_PER_MEDIUM_MAX if medium.state == READY else UNFINISHED_POSTS_PER_MEDIUM_MAX
-        if len(medium.posts) >= most:
-            raise Refused("conflict", f"medium {media_id} is {medium.state} and in {most} posts already")
+        posts_max = POSTS_PER_MEDIUM_MAX if medium.state == READY else UNFINISHED_POSTS_PER_MEDIUM_MAX
+        if len(medium.posts) >= posts_max:
+            raise Refused("conflict", f"medium {media_id} is {medium.state} and in {posts_max} posts already")
     return album
 
 
@@ -268,8 +269,8 @@ def edit_post(apply: Apply, command: EditPost) -> None:
         more = changed_more(post.more or NO_POST_MORE, command.choices)
         edited = replace(edited, more=None if more == NO_POST_MORE else more)
     media_ids = tuple(entry.media for entry in post.media)
-    wanted = media_ids if command.media is None else command.media
-    if edited != post or wanted != media_ids:
+    new_media = media_ids if command.media is None else command.media
+    if edited != post or new_media != media_ids:
         legal_copies.keep_post(apply, command.post, post, CHANGED)
         edited = replace(edited, edited_ms=0 if is_draft(post) else apply.now)
         if not is_draft(post):
@@ -277,14 +278,14 @@ def edit_post(apply: Apply, command: EditPost) -> None:
         POSTS.put(apply, PostKey(command.post), edited)
     if post.published and audience_of(edited) != audience_of(post):
         change_audience(apply, command.post, post, edited)
-    if wanted != media_ids or _shows(edited) != _shows(post):
+    if new_media != media_ids or _shows(edited) != _shows(post):
         user = require_active_user(apply, post.author)
-        album = _album(apply, post.author, wanted, post)
+        album = _album(apply, post.author, new_media, post)
         for media_id, alt in command.alts:  # of new media; the others have theirs already
             if media_id not in media_ids:
                 album[media_id] = (album[media_id][0], replace(album[media_id][1], alt=alt))
         edited = change_media(apply, user, command.post, edited, album)
-    added = [media_id for media_id in wanted if media_id not in media_ids]
+    added = [media_id for media_id in new_media if media_id not in media_ids]
     if why := checks.reasons(apply, command.review, added):
         checks.hold_post(apply, command.post, why)
         edited = POSTS.get(apply, PostKey(command.post)) or edited
@@ -329,26 +330,26 @@ def end_post(apply: Apply, work: EndPost) -> EndPost | None:
 
 
 # --- the end of an account -----------------------------------------------------------------------------
-def delete_posts_piece(apply: Apply, owner: int, most: int) -> bool:
-    """Delete posts of a deleted account, oldest first, up to `most` and MEDIA_PER_PIECE media in all; True
+def delete_posts_piece(apply: Apply, owner: int, limit: int) -> bool:
+    """Delete posts of a deleted account, oldest first, up to `limit` and MEDIA_PER_PIECE media in all; True
     when none is left."""
     room = MEDIA_PER_PIECE
-    found: list[int] = []
+    post_ids: list[int] = []
     for _, entry in TIMELINES.scan(apply, owner, reverse=True):
-        found.append(entry.post)
-        if len(found) == most:
+        post_ids.append(entry.post)
+        if len(post_ids) == limit:
             break
-    if len(found) < most:
+    if len(post_ids) < limit:
         for key, _present in UNFINISHED.scan(apply, owner, reverse=True):
-            found.append(key.post)
-            if len(found) == most:
+            post_ids.append(key.post)
+            if len(post_ids) == limit:
                 break
-    if len(found) < most:
-        found += [key.post for key, _ in islice(DRAFTS.scan(apply, owner), most - len(found))]
-    if not found:  # what is left was imported, or is a story, and is in none of these lists
-        found = [of.post for _, of in islice(IMPORTS.scan(apply, owner), most)]
-        found = found or list(islice(story_rows.all_stories(apply, owner), most))
-    for number, post_id in enumerate(found):
+    if len(post_ids) < limit:
+        post_ids += [key.post for key, _ in islice(DRAFTS.scan(apply, owner), limit - len(post_ids))]
+    if not post_ids:  # what is left was imported, or is a story, and is in none of these lists
+        post_ids = [of.post for _, of in islice(IMPORTS.scan(apply, owner), limit)]
+        post_ids = post_ids or list(islice(story_rows.all_stories(apply, owner), limit))
+    for number, post_id in enumerate(post_ids):
         post = POSTS.get(apply, PostKey(post_id))
         if post is None:
             raise AssertionError(f"post {post_id} of author {owner} has a place and no row")
@@ -356,7 +357,7 @@ def delete_posts_piece(apply: Apply, owner: int, most: int) -> bool:
             return False
         room -= len(post.media)
         begin_deletion(apply, post_id, post)
-    if len(found) == most or next(IMPORTS.scan(apply, owner), None) is not None:
+    if len(post_ids) == limit or next(IMPORTS.scan(apply, owner), None) is not None:
         return False
     return next(story_rows.all_stories(apply, owner), None) is None
 

@@ -112,8 +112,8 @@ def add_comment(apply: Apply, command: AddComment) -> Added | tuple[int, int]:
         HELD_COMMENTS.put(apply, HeldCommentKey(post_id, comment_id), HeldComment(comment, REVIEW))
         report(apply, COMMENT, comment_id, author, command.review)
     apply.send(partition_of(author), encode(CommentMade(author, comment_id, post_id)))
-    made = Added(comment_id, apply.now, first)
-    return made if apply.level >= Level.CONVERSATIONS else (made.comment, made.created_ms)
+    added = Added(comment_id, apply.now, first)
+    return added if apply.level >= Level.CONVERSATIONS else (added.comment, added.created_ms)
 
 
 def delete_comment(apply: Apply, command: DeleteComment) -> None:
@@ -202,28 +202,28 @@ def take_back_comment(apply: Apply, _: int, message: TakeBackComment) -> None:
 
 
 # --- the end of a post, and of an account --------------------------------------------------------------
-def end_comments(apply: Apply, post_id: int, most: int) -> bool:
-    """Delete up to `most` comments of a post that is being deleted; True when none is left."""
+def end_comments(apply: Apply, post_id: int, limit: int) -> bool:
+    """Delete up to `limit` comments of a post that is being deleted; True when none is left."""
     post = POSTS.get(apply, PostKey(post_id))
     author = post.author if post else 0
     if legal_copies.has_held(apply):
-        most = min(most, HELD_PER_PIECE)
-    found = [row for _, row in zip(range(most), COMMENTS.scan(apply, post_id), strict=False)]
-    for key, comment in found:
+        limit = min(limit, HELD_PER_PIECE)
+    batch = [row for _, row in zip(range(limit), COMMENTS.scan(apply, post_id), strict=False)]
+    for key, comment in batch:
         if not _has_room(apply):
             return False
         legal_copies.keep_comment(apply, post_id, author, key.comment, comment)
         _remove(apply, post_id, author, key.comment, comment.author)
         apply.send(partition_of(comment.author), encode(CommentGone(comment.author, key.comment)))
-    held = list(islice(HELD_COMMENTS.scan(apply, post_id), most - len(found)))
-    for held_key, one in held:
+    held = list(islice(HELD_COMMENTS.scan(apply, post_id), limit - len(batch)))
+    for held_key, held_comment in held:
         if not _has_room(apply):
             return False
-        legal_copies.keep_comment(apply, post_id, author, held_key.comment, one.comment)
-        _remove_held(apply, post_id, author, held_key.comment, one.comment.author)
-        gone = CommentGone(one.comment.author, held_key.comment)
-        apply.send(partition_of(one.comment.author), encode(gone))
-    return len(found) + len(held) < most
+        legal_copies.keep_comment(apply, post_id, author, held_key.comment, held_comment.comment)
+        _remove_held(apply, post_id, author, held_key.comment, held_comment.comment.author)
+        gone = CommentGone(held_comment.comment.author, held_key.comment)
+        apply.send(partition_of(held_comment.comment.author), encode(gone))
+    return len(batch) + len(held) < limit
 
 
 def _has_room(apply: Apply) -> bool:
@@ -231,13 +231,13 @@ def _has_room(apply: Apply) -> bool:
     return apply.level < Level.CONVERSATIONS or apply.has_room(ROWS_PER_COMMENT)
 
 
-def delete_comments_piece(apply: Apply, author: int, most: int) -> bool:
-    """Withdraw up to `most` comments of a deleted account; True when none is left."""
-    found = [row for _, row in zip(range(most), COMMENTS_MADE.scan(apply, author), strict=False)]
-    for key, of in found:
+def delete_comments_piece(apply: Apply, author: int, limit: int) -> bool:
+    """Withdraw up to `limit` comments of a deleted account; True when none is left."""
+    batch = [row for _, row in zip(range(limit), COMMENTS_MADE.scan(apply, author), strict=False)]
+    for key, of in batch:
         COMMENTS_MADE.delete(apply, key)
         apply.send(partition_of(of.post), encode(TakeBackComment(of.post, key.comment)))
-    return len(found) < most
+    return len(batch) < limit
 
 
 _Functions = dict[type, Callable[..., Any]]

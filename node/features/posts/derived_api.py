@@ -58,33 +58,33 @@ async def photo_file(
             raise Problem("not_found")
         return await original_file(node, request, post_id, post, entry)
     size = photo_sizes.exact_size(size, entry.width, entry.height)
-    wanted = f"{size}.{form}"
+    file_name = f"{size}.{form}"
     files = _files(post, entry)
     caching = REDIRECT if is_public else PRIVATE
-    if wanted not in files:
+    if file_name not in files:
         photo = Photo(post.author, media_id)
-        is_coming = node.get(DerivedFiles).request(photo, wanted)
+        is_coming = node.get(DerivedFiles).request(photo, file_name)
         if is_coming and size in photo_sizes.LARGER:
-            await node.get(DerivedFiles).wait(photo, wanted, MADE_WITHIN_S)
+            await node.get(DerivedFiles).wait(photo, file_name, MADE_WITHIN_S)
             post, entry, is_public = await _find(node, post_id, media_id, viewer)
             files = _files(post, entry)
-        if wanted not in files:
-            wanted, caching = photo_sizes.next_best(size, form, files), UNCACHED
-    form = wanted.partition(".")[2]
-    url = node.get(Renderer).file_url(files[wanted], form, viewer, not is_public, now_ms())
+        if file_name not in files:
+            file_name, caching = photo_sizes.next_best(size, form, files), UNCACHED
+    form = file_name.partition(".")[2]
+    url = node.get(Renderer).file_url(files[file_name], form, viewer, not is_public, now_ms())
     return Response(302, b"", [("Location", url), ("Cache-Control", caching)])
 
 
 async def _find(node: Node, post_id: int, media_id: int, viewer: int) -> tuple[Post, PostMedia, bool]:
-    """The post, its photo, and whether everybody may see it. Raises Problem not_found if the reader may not.
-    Another node may have published the post a moment ago."""
-    found = find_photo(node, post_id, media_id, viewer)
-    if found is None and not node.database.is_single_node:
+    """Return the post, its photo, and whether everybody may see it. Raises Problem not_found if the reader
+    may not. Another node may have published the post a moment ago."""
+    photo = find_photo(node, post_id, media_id, viewer)
+    if photo is None and not node.database.is_single_node:
         await node.database.require_current(partition_of(post_id))
-        found = find_photo(node, post_id, media_id, viewer)
-    if found is None:
+        photo = find_photo(node, post_id, media_id, viewer)
+    if photo is None:
         raise Problem("not_found")
-    return found
+    return photo
 
 
 def _files(post: Post, entry: PostMedia) -> dict[str, bytes]:

@@ -21,7 +21,7 @@ def license_view(name: str) -> LicenseView | None:
 
 
 def details_of(more: PostMore) -> dict[str, Any]:
-    """The fields of a `PostView` that differ from their defaults only if the post has `more`."""
+    """Return the fields of a `PostView` that differ from their defaults only if the post has `more`."""
     return {
         "date": more.date or None,
         "license": license_view(more.license),

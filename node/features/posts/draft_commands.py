@@ -30,7 +30,7 @@ class PublishScheduled(msgspec.Struct, array_like=True, frozen=True, tag=106):
 
 
 def planned(apply: Apply, more: PostMore, choices: Choices, *, is_new: bool) -> PostMore:
-    """The draft's state and time after these choices. Raises Refused `invalid_field`, `conflict`."""
+    """Return the draft's state and time after these choices. Raises Refused `invalid_field`, `conflict`."""
     draft, at_ms = choices.draft, choices.publish_at_ms
     if at_ms and draft is False:
         raise Refused("invalid_field", "publish_at: only a draft has one")
@@ -82,17 +82,17 @@ def publish_scheduled(apply: Apply, _: PublishScheduled) -> int:
 
 
 def next_scheduled_ms(rows: Reader, partition: int) -> int | None:
-    """The time of the partition's next scheduled post; None without one."""
+    """Return the time of the partition's next scheduled post; None without one."""
     for key, _ in SCHEDULED.scan(rows, partition):
         return key.at_ms
     return None
 
 
-def drafts(rows: Reader, author: int, after: int | None, most: int) -> list[int]:
+def drafts(rows: Reader, author: int, after: int | None, limit: int) -> list[int]:
     """Ids of the author's drafts, newest first, after the draft `after`."""
     beyond = None if after is None else DraftKey(author, after)
     scan = DRAFTS.scan(rows, author, beyond=beyond)
-    return [key.post for _, (key, _present) in zip(range(most), scan, strict=False)]
+    return [key.post for _, (key, _present) in zip(range(limit), scan, strict=False)]
 
 
 _Functions = dict[type, Callable[..., Any]]

@@ -63,11 +63,11 @@ def hold_comment(apply: Apply, _: int, message: HoldComment) -> None:
         return
     key, held_key = CommentKey(of.post, message.comment), HeldCommentKey(of.post, message.comment)
     comment, held = COMMENTS.get(apply, key), HELD_COMMENTS.get(apply, held_key)
-    found = comment or (held.comment if held else None)
-    if found is None or found.author != message.author:
+    stored = comment or (held.comment if held else None)
+    if stored is None or stored.author != message.author:
         return
     if message.why != DELETED:
-        HELD_COMMENTS.put(apply, held_key, HeldComment(found, message.why))
+        HELD_COMMENTS.put(apply, held_key, HeldComment(stored, message.why))
         if comment is not None:
             COMMENTS.delete(apply, key)
             POSTS.put(apply, PostKey(of.post), msgspec.structs.replace(post, comments=post.comments - 1))
@@ -76,10 +76,10 @@ def hold_comment(apply: Apply, _: int, message: HoldComment) -> None:
     elif comment is not None:
         delete_and_notify(apply, of.post, post, message.comment, comment)
     else:
-        drop_held(apply, of.post, post.author, message.comment, found)
-    text, before = found.text[:TEXT_KEPT], held.why if held else ""
-    kept = CommentHeld(found.author, message.decision, message.comment, text, before)
-    apply.send(partition_of(found.author), encode(kept))
+        drop_held(apply, of.post, post.author, message.comment, stored)
+    text, before = stored.text[:TEXT_KEPT], held.why if held else ""
+    kept = CommentHeld(stored.author, message.decision, message.comment, text, before)
+    apply.send(partition_of(stored.author), encode(kept))
 
 
 def show_comment(apply: Apply, _: int, message: ShowComment) -> None:

@@ -39,8 +39,8 @@ class PostHtml:
         return self._environment.get_template("macros.html").module.post  # type: ignore[attr-defined]
 
     def post(self, raw: bytes, words: Words, *, first: bool = False, whole: bool = False) -> Piece:
-        """A post (its JSON) as HTML. The photo of the `first` post is loaded with priority; a `whole` post is
-        on its own page."""
+        """Return a post (its JSON) as HTML. The photo of the `first` post is loaded with priority; a `whole`
+        post is on its own page."""
         place = b"%d%d" % (first, whole) + words.language.encode() + b"\0" + raw
         kept = self._kept.find(place)
         if kept is None:

@@ -93,8 +93,8 @@ def _remove(apply: Apply, post_id: int, viewer: int, version: int) -> None:
     LIKE_LIST.delete(apply, LikeListKey(post_id, version))
 
 
-def _count(apply: Apply, post_id: int, post: Post, more: int) -> int:
-    count = post.likes + more
+def _count(apply: Apply, post_id: int, post: Post, change: int) -> int:
+    count = post.likes + change
     POSTS.put(apply, PostKey(post_id), msgspec.structs.replace(post, likes=count))
     return count
 
@@ -126,23 +126,23 @@ def take_back_like(apply: Apply, _: int, message: TakeBackLike) -> None:
 
 
 # --- the end of a post, and of an account --------------------------------------------------------------
-def end_likes(apply: Apply, post_id: int, most: int) -> int:
-    """Delete up to `most` likes of a post that is being deleted; return how many more would have fitted."""
+def end_likes(apply: Apply, post_id: int, limit: int) -> int:
+    """Delete up to `limit` likes of a post that is being deleted; return how many more would have fitted."""
     scan = LIKE_LIST.scan(apply, post_id)
-    found = [row for _, row in zip(range(most), scan, strict=False)]
-    for key, end in found:
+    batch = [row for _, row in zip(range(limit), scan, strict=False)]
+    for key, end in batch:
         _remove(apply, post_id, end.user, key.version)
         apply.send(partition_of(end.user), encode(Unliked(end.user, post_id, key.version)))
-    return most - len(found)
+    return limit - len(batch)
 
 
-def delete_likes_piece(apply: Apply, viewer: int, most: int) -> bool:
-    """Withdraw up to `most` likes of a deleted account; True when none is left."""
-    found = [row for _, row in zip(range(most), LIKES_GIVEN.scan(apply, viewer), strict=False)]
-    for key, row in found:
+def delete_likes_piece(apply: Apply, viewer: int, limit: int) -> bool:
+    """Withdraw up to `limit` likes of a deleted account; True when none is left."""
+    batch = [row for _, row in zip(range(limit), LIKES_GIVEN.scan(apply, viewer), strict=False)]
+    for key, row in batch:
         LIKES_GIVEN.delete(apply, key)
         apply.send(partition_of(key.post), encode(TakeBackLike(key.post, viewer, row.version)))
-    return len(found) < most
+    return len(batch) < limit
 
 
 _Functions = dict[type, Callable[..., Any]]

@@ -3,7 +3,7 @@ comment."""
 
 from typing import Any
 
-from node.features.posts import reads as post_pages
+from node.features.posts import reads
 from node.features.posts.choices import ALL_RIGHTS_RESERVED, usual_choices
 from node.features.posts.threads import first_comment, replies_page
 from node.features.posts.viewing import bytes_max, view_post, view_posts
@@ -43,7 +43,7 @@ def new_page(node: ReadNode, web: Web, request: Request, rows: Reader, viewer: i
 def edit_page(
     node: ReadNode, web: Web, request: Request, rows: Reader, viewer: int, post_id: int
 ) -> Response:
-    seen = post_pages.post_page(rows, post_id, viewer)
+    seen = reads.post_page(rows, post_id, viewer)
     if seen.post.author != viewer:
         raise Problem("not_found")
     view = view_post(node, rows, viewer, seen)
@@ -54,7 +54,7 @@ def edit_page(
 @routes.add("GET", "/drafts", "The user's drafts and scheduled posts")
 def drafts_page(node: ReadNode, web: Web, request: Request, rows: Reader, viewer: int) -> Response:
     cursors, after = list_of(node, request, "drafts", int)
-    page = post_pages.drafts_page(rows, viewer, after, PAGE_LIMIT)
+    page = reads.drafts_page(rows, viewer, after, PAGE_LIMIT)
     views = list(view_posts(node, rows, viewer, page.posts))
     return web.page(request, "drafts.html", rows=rows, drafts=views, cursor=cursors.next(page.after))
 

@@ -9,14 +9,18 @@ from node.features.posts.views import MediaView
 def fact_lines(media: Sequence[MediaView]) -> list[tuple[int, str]]:
     """Lines such as "Canon EOS R5 · 50 mm · f/1.8 · 1/250 s · ISO 400 · 2024-05-17 18:30", each with the
     number of its photo. What all photos of an album have in common comes first, once, with the number 0."""
-    found = {number: _parts(medium.facts) for number, medium in enumerate(media, 1) if medium.facts}
+    parts_by_photo = {number: _parts(medium.facts) for number, medium in enumerate(media, 1) if medium.facts}
     shared: list[str] = []
-    if len(found) > 1:
+    if len(parts_by_photo) > 1:
         shared = [
-            part for part in next(iter(found.values())) if all(part in parts for parts in found.values())
+            part
+            for part in next(iter(parts_by_photo.values()))
+            if all(part in parts for parts in parts_by_photo.values())
         ]
     lines = [(0, shared)]
-    lines += [(number, [part for part in parts if part not in shared]) for number, parts in found.items()]
+    lines += [
+        (number, [part for part in parts if part not in shared]) for number, parts in parts_by_photo.items()
+    ]
     return [(number, " · ".join(parts)) for number, parts in lines if parts]
 
 

@@ -26,7 +26,7 @@ TEXTS_MAX: Final = {
 }
 PHOTO_FORM: Final[dict[str, dict[str, Any]]] = {
     "photo": {"type": "string", "format": "binary", "minLength": 1},
-    **{name: {"type": "string", "maxLength": most} for name, most in TEXTS_MAX.items()},
+    **{name: {"type": "string", "maxLength": length_max} for name, length_max in TEXTS_MAX.items()},
     "show_facts": {
         "type": "string", "maxLength": TEXTS_MAX["show_facts"], "description": "names separated by commas",
     },
@@ -34,8 +34,8 @@ PHOTO_FORM: Final[dict[str, dict[str, Any]]] = {
 
 
 async def receive_photo(node: Node, request: Request) -> tuple[Received, dict[str, str]]:
-    """The staged photo and the texts of the form. Raises Problem, TooLarge, StorageFull, and then deletes the
-    photo."""
+    """Return the staged photo and the texts of the form. Raises Problem, TooLarge, StorageFull, and then
+    deletes the photo."""
     photo_bytes_max = node.settings.media.photo_bytes_max
     events = form(request, photo_bytes_max + OVERHEAD_BYTES, files=("photo",), texts=TEXTS_MAX)
     fields: dict[str, str] = {}
@@ -69,7 +69,7 @@ async def receive_photo(node: Node, request: Request) -> tuple[Received, dict[st
 
 
 def options_of(fields: dict[str, str]) -> PostOptions:
-    """The options in the texts of the form; empty ones count as left out. Raises Problem."""
+    """Return the options in the texts of the form; empty ones count as left out. Raises Problem."""
     given: dict[str, Any] = {name: fields[name] for name in PostOptions.__struct_fields__ if fields.get(name)}
     if "show_facts" in given:
         given["show_facts"] = [name.strip() for name in given["show_facts"].split(",")]
@@ -82,7 +82,7 @@ def options_of(fields: dict[str, str]) -> PostOptions:
 async def file_chunks(
     events: AsyncIterator[Field | FileStart | FileChunk | FileEnd],
 ) -> AsyncIterator[bytes]:
-    """The bytes of the file that has just started."""
+    """Yield the bytes of the file that has just started."""
     async for event in events:
         match event:
             case FileChunk():

@@ -30,7 +30,7 @@ _EXISTING: Final = re.compile(r"/media/[0-9a-f]{64}\.")  # a file, not a URL tha
 
 
 def widths(medium: MediaView) -> dict[str, int]:
-    """The width in pixels of each scaled size, as `images/variants.py` makes them."""
+    """Return the width in pixels of each scaled size, as `images/variants.py` makes them."""
     longest = max(medium.width, medium.height, 1)
     return {
         name: medium.width if edge >= longest else max(1, round(medium.width * edge / longest))
@@ -39,19 +39,20 @@ def widths(medium: MediaView) -> dict[str, int]:
 
 
 def heights(medium: MediaView) -> dict[str, int]:
-    """The height in pixels of each scaled size."""
+    """Return the height in pixels of each scaled size."""
     return widths(structs.replace(medium, width=medium.height, height=medium.width))
 
 
 def tile_sizes(medium: MediaView) -> str:
-    """The `sizes` of a photo in a grid. A wide photo is cropped by its tile, so it is wider than the tile."""
+    """Return the `sizes` of a photo in a grid. A wide photo is cropped by its tile, so it is wider than the
+    tile."""
     wider = min(WIDEST, max(1.0, medium.width / max(medium.height, 1)))
     rem, vw = (round(10 * length * wider) / 10 for length in (TILE_REM, TILE_VW))
     return f"(min-width: 60rem) {rem:g}rem, {vw:g}vw"
 
 
 def srcset(medium: MediaView, form: str) -> str:
-    """The `srcset` of a medium in one format. Of equally wide sizes, only the first is listed."""
+    """Return the `srcset` of a medium in one format. Of equally wide sizes, only the first is listed."""
     if medium.urls is None:
         return ""
     places: dict[int, str] = {}
@@ -62,7 +63,7 @@ def srcset(medium: MediaView, form: str) -> str:
 
 
 def sources(medium: MediaView, asks: bool) -> list[tuple[str, str]]:
-    """The formats that browsers should prefer to JPEG, best first, each with its `srcset`.
+    """Return the formats that browsers should prefer to JPEG, best first, each with its `srcset`.
 
     AVIF files are made on request. Lists of posts name them only when they exist, because a redirect takes
     longer than it saves; the page of a post `asks` for them.
@@ -73,7 +74,7 @@ def sources(medium: MediaView, asks: bool) -> list[tuple[str, str]]:
 
 
 def _has_avif(medium: MediaView) -> bool:
-    """Whether the sizes that lists show exist as AVIF."""
+    """Return whether the sizes that lists show exist as AVIF."""
     urls = medium.urls
     return urls is not None and all(
         _EXISTING.search(getattr(urls, size).avif or "") for size in EDGES if size not in LARGER

@@ -38,12 +38,12 @@ class PreferencesChange(Body, frozen=True):
     "GET", "/v1/users/me/preferences", "Your preferences for new posts", answers={200: PreferencesView}
 )
 def show_preferences(rows: Reader, viewer: int) -> Response:
-    found = preferences.read(rows, viewer)
+    usual = preferences.read(rows, viewer)
     view = PreferencesView(
-        license=found.license or ALL_RIGHTS_RESERVED,
-        show_facts=list(found.shows),
-        original_download=found.offers_original,
-        audience=audiences.NAMES[found.audience],
+        license=usual.license or ALL_RIGHTS_RESERVED,
+        show_facts=list(usual.shows),
+        original_download=usual.offers_original,
+        audience=audiences.NAMES[usual.audience],
     )
     return render(view)
 

@@ -5,9 +5,8 @@ from typing import Annotated
 
 import msgspec
 
-from node.features.posts import actions
+from node.features.posts import actions, reads
 from node.features.posts import comment_commands as comments
-from node.features.posts import reads as post_pages
 from node.features.posts.reads import CommentView
 from node.features.posts.threads import REPLIES_SHOWN, Thread, replies_page, threads_page
 from node.http.callers import caller_of
@@ -68,7 +67,7 @@ async def unlike(caller: Caller, post_id: int) -> Response:
     answers={200: Users}, sign_in="optional", problems=("not_found", "invalid_cursor"),
 )  # fmt: skip
 def likers(node: ReadNode, rows: Reader, viewer: int, query: PageQuery, post_id: int) -> Response:
-    page_of = partial(post_pages.likes_page, rows, post_id, viewer)
+    page_of = partial(reads.likes_page, rows, post_id, viewer)
     return render_people(node, viewer, query, f"likes/{post_id}", page_of)
 
 
@@ -97,7 +96,7 @@ async def add_comment(
 )  # fmt: skip
 def comments_of(node: ReadNode, rows: Reader, viewer: int, page: Page, post_id: int) -> Response:
     after = page.open(f"comments/{post_id}", int)
-    listed = post_pages.comments_page(rows, post_id, viewer, after, page.limit, node.avatar_url)
+    listed = reads.comments_page(rows, post_id, viewer, after, page.limit, node.avatar_url)
     return render(Comments(listed.comments, page.seal(listed.after)))
 
 

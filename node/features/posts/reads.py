@@ -101,26 +101,26 @@ def post_page(rows: Reader, post_id: int, viewer: int) -> SeenPost:
 
 
 def grid_page(rows: Reader, author: int, viewer: int, after: GridCursor | None, limit: int) -> GridPage:
-    """The author's published posts, the latest first by their own dates; for the author also the unfinished
-    ones. Raises Refused `not_found` or `forbidden` like `visibility.require_access`."""
+    """Return the author's published posts, the latest first by their own dates; for the author also the
+    unfinished ones. Raises Refused `not_found` or `forbidden` like `visibility.require_access`."""
     require_access(rows, author, viewer)
     limit = max(1, min(limit, LIMIT_MAX))
     places = grids.places(rows, author, _place(after), own=viewer == author)
     shown = audiences(rows, author, viewer)
-    found: list[SeenPost] = []
+    seen_posts: list[SeenPost] = []
     last = grids.TOP
     for _ in range(0, ENTRIES_READ_MAX, limit):
         batch = list(islice(places, limit + 1))  # one extra place shows whether there are more
         posts = {seen.id: seen for seen in load_posts(rows, [post for _, post in batch], viewer)}
         for place, post in batch:
-            if len(found) == limit:
-                return GridPage(tuple(found), GridCursor(_TOP, last.id, last.at_ms))
+            if len(seen_posts) == limit:
+                return GridPage(tuple(seen_posts), GridCursor(_TOP, last.id, last.at_ms))
             last = place
             if post in posts and audience_of(posts[post].post) in shown:
-                found.append(posts[post])
+                seen_posts.append(posts[post])
         if len(batch) <= limit:
-            return GridPage(tuple(found), None)
-    return GridPage(tuple(found), GridCursor(_TOP, last.id, last.at_ms))
+            return GridPage(tuple(seen_posts), None)
+    return GridPage(tuple(seen_posts), GridCursor(_TOP, last.id, last.at_ms))
 
 
 def _place(cursor: GridCursor | None) -> grids.Place:
@@ -130,24 +130,24 @@ def _place(cursor: GridCursor | None) -> grids.Place:
 
 
 def drafts_page(rows: Reader, author: int, after: int | None, limit: int) -> DraftsPage:
-    """The author's drafts and scheduled posts, newest first."""
+    """Return the author's drafts and scheduled posts, newest first."""
     limit = max(1, min(limit, LIMIT_MAX))
-    found = drafts.drafts(rows, author, after, limit + 1)
-    following = found[limit - 1] if len(found) > limit else None
-    return DraftsPage(load_posts(rows, found[:limit], author), following)
+    post_ids = drafts.drafts(rows, author, after, limit + 1)
+    following = post_ids[limit - 1] if len(post_ids) > limit else None
+    return DraftsPage(load_posts(rows, post_ids[:limit], author), following)
 
 
 def load_posts(rows: Reader, posts: Iterable[int], viewer: int) -> tuple[SeenPost, ...]:
-    """The posts in the given order with the viewer's relation to them; deleted ones are left out. The caller
-    has checked that the viewer may see them."""
-    wanted = [PostKey(post) for post in posts]
-    found = POSTS.get_many(rows, wanted)
-    likes = [LikeKey(key.post, viewer) for key in wanted] if viewer != NOBODY else []
+    """Return the posts in the given order with the viewer's relation to them; deleted ones are left out. The
+    caller has checked that the viewer may see them."""
+    keys = [PostKey(post) for post in posts]
+    stored = POSTS.get_many(rows, keys)
+    likes = [LikeKey(key.post, viewer) for key in keys] if viewer != NOBODY else []
     liked = {key.post for key in LIKES.get_many(rows, likes)}
     return tuple(
-        SeenPost(key.post, found[key], key.post in liked)
-        for key in wanted
-        if key in found and not is_gone(found[key])
+        SeenPost(key.post, stored[key], key.post in liked)
+        for key in keys
+        if key in stored and not is_gone(stored[key])
     )
 
 
@@ -168,7 +168,7 @@ def likes_page(
 def comments_page(
     rows: Reader, post_id: int, viewer: int, after: int | None, limit: int, avatar_url: AvatarUrl
 ) -> CommentPage:
-    """The post's comments, newest first, without those of users who are hidden from the viewer. Raises
+    """Return the post's comments, newest first, without those of users who are hidden from the viewer. Raises
     Refused `not_found`."""
     author = require_visible_post(rows, post_id, viewer).author
     beyond = None if after is None else CommentKey(post_id, after)
@@ -199,34 +199,34 @@ def visible_entries(
     but: int = NOBODY,
     author: int = NOBODY,
 ) -> tuple[list[tuple[int, int, T]], int | None]:
-    """Up to `limit` entries (place, user, content) of users who are visible to the viewer and not muted, and
-    the last place passed, or None if the list ended. Entries of the user `but` are skipped, too; entries of
-    NOBODY are for everybody.
+    """Return up to `limit` entries (place, user, content) of users who are visible to the viewer and not
+    muted, and the last place passed, or None if the list ended. Entries of the user `but` are skipped, too;
+    entries of NOBODY are for everybody.
 
     `author`: of the post to which the entries belong. What the author wrote is there even if the author is
     muted, and authors see what everybody wrote, because they may have to delete it."""
     limit = max(1, min(limit, LIMIT_MAX))
-    found: list[tuple[int, int, T]] = []
+    page: list[tuple[int, int, T]] = []
     entries_read, last = 0, 0
     while entries_read < ENTRIES_READ_MAX:
         batch = list(islice(entries, limit))
         others = {user for _, user, _ in batch} - {but, NOBODY}
         known = {*visible_users(rows, viewer, others, author), NOBODY}
         for entry in batch:
-            if len(found) == limit:
-                return found, last
+            if len(page) == limit:
+                return page, last
             last = entry[0]
             if entry[1] in known:
-                found.append(entry)
+                page.append(entry)
         if len(batch) < limit:
-            return found, None
+            return page, None
         entries_read += len(batch)
-    return found, last
+    return page, last
 
 
 def visible_users(rows: Reader, viewer: int, users: set[int], author: int = NOBODY) -> set[int]:
-    """The active users without those that the viewer blocks or is blocked by, and without limited and muted
-    ones. `author` as in `visible_entries`."""
+    """Return the active users without those that the viewer blocks or is blocked by, and without limited and
+    muted ones. `author` as in `visible_entries`."""
     accounts = USERS.get_many(rows, [UserKey(user) for user in users])
     known = listed(rows, {key.user: account for key, account in accounts.items()}, viewer)
     if viewer == NOBODY:

@@ -44,20 +44,20 @@ class ThreadPage(NamedTuple):
 def threads_page(
     rows: Reader, post_id: int, viewer: int, after: int | None, limit: int, avatar_url: AvatarUrl
 ) -> ThreadPage:
-    """The post's comments, newest first, each with its first replies. Raises Refused `not_found`."""
+    """Return the post's comments, newest first, each with its first replies. Raises Refused `not_found`."""
     author = require_visible_post(rows, post_id, viewer).author
     entries = _first_entries(rows, post_id, viewer, author, after)
     page, last = visible_entries(rows, viewer, entries, limit, _BELOW, author)
     replies = {place: _replies(rows, post_id, place, 0, REPLIES_SHOWN + 1) for place, _, _ in page}
-    writers = {user for _, user, _ in page} | {user for found in replies.values() for _, user, _ in found}
+    writers = {user for _, user, _ in page} | {user for thread in replies.values() for _, user, _ in thread}
     known = visible_users(rows, viewer, writers, author)
     users = short_users(rows, known, avatar_url)
     threads = []
     for place, user, comment in page:
         below = replies[place]
         shown = [
-            comment_view(reply, post_id, one, users[by], place)
-            for reply, by, one in below[:REPLIES_SHOWN]
+            comment_view(reply, post_id, answer, users[by], place)
+            for reply, by, answer in below[:REPLIES_SHOWN]
             if by in users
         ]
         view = comment_view(place, post_id, comment, users[user])
@@ -68,20 +68,20 @@ def threads_page(
 def replies_page(
     rows: Reader, post_id: int, first: int, viewer: int, after: int | None, limit: int, avatar_url: AvatarUrl
 ) -> CommentPage:
-    """The replies below a comment, the oldest first. Raises Refused `not_found`."""
+    """Return the replies below a comment, the oldest first. Raises Refused `not_found`."""
     author = require_visible_post(rows, post_id, viewer).author
     page, last = visible_entries(
         rows, viewer, _all_replies(rows, post_id, first, after or 0), limit, author=author
     )
     users = short_users(rows, [user for _, user, _ in page], avatar_url)
-    found = [comment_view(place, post_id, comment, users[user], first) for place, user, comment in page]
-    return CommentPage(tuple(found), last)
+    views = [comment_view(place, post_id, comment, users[user], first) for place, user, comment in page]
+    return CommentPage(tuple(views), last)
 
 
 def first_comment(
     rows: Reader, post_id: int, comment_id: int, viewer: int, avatar_url: AvatarUrl
 ) -> CommentView | None:
-    """The comment above the replies, if it still exists and the viewer may see it."""
+    """Return the comment above the replies, if it still exists and the viewer may see it."""
     comment = COMMENTS.get(rows, CommentKey(post_id, comment_id))
     author = require_visible_post(rows, post_id, viewer).author
     if comment is None or not visible_users(rows, viewer, {comment.author}, author):
@@ -94,29 +94,31 @@ def first_comment(
 def _first_entries(
     rows: Reader, post_id: int, viewer: int, author: int, after: int | None
 ) -> Iterator[Entry]:
-    """All comments. Those that are shown below another one have the author `_BELOW`."""
+    """Yield all comments. Those that are shown below another one have the author `_BELOW`."""
     beyond = None if after is None else CommentKey(post_id, after)
     scan = COMMENTS.scan(rows, post_id, beyond=beyond)
     while batch := [(key.comment, comment.author, comment) for key, comment in islice(scan, LIMIT_MAX)]:
         firsts = first_comments(rows, post_id, [place for place, _, _ in batch])
         above = COMMENTS.get_many(rows, [CommentKey(post_id, first) for first in set(firsts.values())])
         known = (
-            visible_users(rows, viewer, {one.author for one in above.values()}, author) if above else set()
+            visible_users(rows, viewer, {parent.author for parent in above.values()}, author)
+            if above
+            else set()
         )
-        shown = {key.comment for key, one in above.items() if one.author in known}
+        shown = {key.comment for key, parent in above.items() if parent.author in known}
         for place, user, comment in batch:
             yield place, _BELOW if firsts.get(place) in shown else user, comment
 
 
-def _replies(rows: Reader, post_id: int, first: int, after: int, most: int) -> list[Entry]:
+def _replies(rows: Reader, post_id: int, first: int, after: int, limit: int) -> list[Entry]:
     scan = REPLIES.scan(rows, post_id, first, beyond=ReplyKey(post_id, first, after))
-    keys = [CommentKey(post_id, key.comment) for key, _ in islice(scan, most)]
-    found = COMMENTS.get_many(rows, keys)  # without those that moderators hide
-    return [(key.comment, found[key].author, found[key]) for key in keys if key in found]
+    keys = [CommentKey(post_id, key.comment) for key, _ in islice(scan, limit)]
+    stored = COMMENTS.get_many(rows, keys)  # without those that moderators hide
+    return [(key.comment, stored[key].author, stored[key]) for key in keys if key in stored]
 
 
 def _all_replies(rows: Reader, post_id: int, first: int, after: int) -> Iterator[Entry]:
     scan = REPLIES.scan(rows, post_id, first, beyond=ReplyKey(post_id, first, after))
     while keys := [CommentKey(post_id, key.comment) for key, _ in islice(scan, LIMIT_MAX)]:
-        found = COMMENTS.get_many(rows, keys)
-        yield from ((key.comment, found[key].author, found[key]) for key in keys if key in found)
+        stored = COMMENTS.get_many(rows, keys)
+        yield from ((key.comment, stored[key].author, stored[key]) for key in keys if key in stored)

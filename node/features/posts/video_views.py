@@ -42,6 +42,7 @@ def view_video(
         progress=video.progress,
         failure=video.failure or None,
         captions=tuple(
-            CaptionsView(one.language, one.label, file_url(one.blob, "vtt")) for one in video.captions
+            CaptionsView(caption.language, caption.label, file_url(caption.blob, "vtt"))
+            for caption in video.captions
         ),
     )

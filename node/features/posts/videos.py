@@ -16,7 +16,7 @@ OF_AUTHOR: Final = {"photos": "photo_of", "films": "film_of", "mixed": "mixed_of
 
 
 def video_json(video: VideoView) -> str:
-    """A video as its player reads it. Scripts write whole numbers without a fraction."""
+    """Return a video as its player reads it. Scripts write whole numbers without a fraction."""
     fields = msgspec.to_builtins(video)
     if video.duration_s.is_integer():
         fields["duration_s"] = int(video.duration_s)
@@ -24,13 +24,13 @@ def video_json(video: VideoView) -> str:
 
 
 def length_text(seconds: float) -> str:
-    """A length, such as 1:05 or 1:00:00."""
+    """Return a length, such as 1:05 or 1:00:00."""
     minutes, rest = divmod(int(seconds), 60)
     hours, minutes = divmod(minutes, 60)
     return f"{hours}:{minutes:02}:{rest:02}" if hours else f"{minutes}:{rest:02}"
 
 
 def album_text(media: Sequence[MediaView]) -> str:
-    """The name of the text that counts the photos and videos of a post."""
-    videos = sum(one.video is not None for one in media)
+    """Return the name of the text that counts the photos and videos of a post."""
+    videos = sum(medium.video is not None for medium in media)
     return "photos" if not videos else "films" if videos == len(media) else "mixed"

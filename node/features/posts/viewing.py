@@ -20,10 +20,10 @@ def view_post(node: ReadNode, rows: Reader, viewer: int, seen: SeenPost) -> Post
 
 
 def view_posts(node: ReadNode, rows: Reader, viewer: int, seen: Sequence[SeenPost]) -> Iterator[PostView]:
-    authors = USERS.get_many(rows, {UserKey(one.post.author) for one in seen})
-    for one in seen:
-        author = authors[UserKey(one.post.author)]
-        yield node.get(Renderer).view(one.id, one.post, author, viewer, one.liked, now_ms())
+    authors = USERS.get_many(rows, {UserKey(entry.post.author) for entry in seen})
+    for entry in seen:
+        author = authors[UserKey(entry.post.author)]
+        yield node.get(Renderer).view(entry.id, entry.post, author, viewer, entry.liked, now_ms())
 
 
 def find_photo(node: Node, post_id: int, media_id: int, viewer: int) -> tuple[Post, PostMedia, bool] | None:
@@ -41,7 +41,8 @@ def find_photo(node: Node, post_id: int, media_id: int, viewer: int) -> tuple[Po
 
 
 def bytes_max(node: ReadNode) -> dict[str, Any]:
-    """The sizes of the largest photo and video that can be selected; 0 if the node accepts no videos."""
+    """Return the sizes of the largest photo and video that can be selected; 0 if the node accepts no
+    videos."""
     media = node.settings.media
     video = 0 if video_support.missing() else media.video_bytes_max
     return {"photo_bytes_max": media.photo_bytes_max, "video_bytes_max": video}

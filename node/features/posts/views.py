@@ -236,7 +236,7 @@ class Renderer:
     def pieces(
         self, post: bytes, key: bytes, value: bytes, viewer: int, author: Author, now_ms: int
     ) -> Rendered:
-        """The pieces of a post; `post` is its id in 8 bytes, and `author` is up to date. Raises
+        """Return the pieces of a post; `post` is its id in 8 bytes, and `author` is up to date. Raises
         RecordDamaged."""
         is_personal = author.private or author.id == viewer
         if not is_personal:
@@ -275,7 +275,7 @@ class Renderer:
         return Rendered(value, shown, before, after, until_s, audience)
 
     def view(self, post_id: int, post: Post, user: User, viewer: int, liked: bool, now_ms: int) -> PostView:
-        """The post as a struct; the bytes of the other methods are its encoding."""
+        """Return the post as a struct; the bytes of the other methods are its encoding."""
         short = self.short_user(post.author, user)
         return self._view(post_id, post, short, liked, viewer, is_closed(user), signed_until(now_ms))
 
@@ -314,7 +314,8 @@ class Renderer:
         )
 
     def thumbnail_url(self, post: Post, viewer: int, private: bool, now_ms: int) -> str | None:
-        """The URL of the first photo of a published post, in the one square size; None before it exists."""
+        """Return the URL of the first photo of a published post, in the one square size; None before it
+        exists."""
         if not post.media or len(post.media[0].variants) != len(VARIANTS):
             return None
         signed = private or bool(audience_of(post))
@@ -388,7 +389,7 @@ class Renderer:
         return view_video(video, poster, file_url, self._media_url + name, query)
 
     def file_url(self, blob: bytes, extension: str, viewer: int, signed: bool, now_ms: int) -> str:
-        """The URL of a file; `signed` if not everybody may see it."""
+        """Return the URL of a file; `signed` if not everybody may see it."""
         return self._url(blob, extension, viewer, signed, signed_until(now_ms))
 
     def _url(self, blob: bytes, extension: str, viewer: int, signed: bool, until_s: int) -> str:
@@ -399,18 +400,18 @@ class Renderer:
 
 
 def _published_ms(post: Post) -> int:
-    """When the post was published; of an imported post, where it was first."""
+    """Return when the post was published; of an imported post, where it was first."""
     return post.created_ms if is_imported(post) else time_of(post.published)
 
 
 def covered(post: bytes) -> bytes:
-    """The post, whose pictures clients cover until the reader uncovers them. No text in it can contain the
-    key, because JSON escapes quotation marks."""
+    """Return the post, whose pictures clients cover until the reader uncovers them. No text in it can contain
+    the key, because JSON escapes quotation marks."""
     return post.replace(b'"sensitive":false', b'"sensitive":true')
 
 
 def joined(rendered: Rendered, user_json: bytes, liked: bool) -> bytes:
-    """One post as JSON."""
+    """Return one post as JSON."""
     return b"".join((rendered.before, user_json, LIKED[liked], rendered.after))
 
 

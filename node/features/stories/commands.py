@@ -99,8 +99,8 @@ def create_story(apply: Apply, command: CreateStory) -> Created:
         raise Refused("conflict", f"you have {RUNNING_MAX} stories; delete one, or wait until one has ended")
     more = PostMore(audience=command.audience, story=StoryMore())
     new = Post(author, command.caption, "", (), (), PENDING, "", 0, 0, apply.now, 0, 0, False, more)
-    story_id, made = make_post(apply, new, (command.media,), command.review)
-    post = POSTS.get(apply, PostKey(story_id)) or made  # a check may have hidden it
+    story_id, created = make_post(apply, new, (command.media,), command.review)
+    post = POSTS.get(apply, PostKey(story_id)) or created  # a check may have hidden it
     if not post.published:  # otherwise its 24 hours have begun
         ends_ms = apply.now + STORY_MS
         schedule(apply, story_id, 0, ends_ms)
@@ -135,7 +135,8 @@ def see_stories(apply: Apply, command: SeeStories) -> None:
 
 
 def as_reaction(text: str) -> str:
-    """The text as REACTIONS has it: some devices write a heart without the mark that gives it its color."""
+    """Return the text as REACTIONS has it: some devices write a heart without the mark that gives it its
+    color."""
     return next((known for known in REACTIONS if known.rstrip("\ufe0f") == text), text)
 
 
@@ -165,8 +166,8 @@ def _add_view(apply: Apply, story_id: int, viewer: int, reaction: str) -> None:
     STORY_VIEWERS.put(apply, StoryViewerKey(story_id, version), EdgeEnd(viewer))
 
 
-def _count(apply: Apply, story_id: int, more: int) -> None:
-    STORY_COUNTS.put(apply, StoryCountKey(story_id), StoryCount(view_count(apply, story_id) + more))
+def _count(apply: Apply, story_id: int, change: int) -> None:
+    STORY_COUNTS.put(apply, StoryCountKey(story_id), StoryCount(view_count(apply, story_id) + change))
 
 
 # --- the end -------------------------------------------------------------------------------------------
@@ -224,12 +225,12 @@ def view_count(rows: Reader, story_id: int) -> int:
 
 
 def view_of(rows: Reader, story_id: int, viewer: int) -> StoryView | None:
-    """When and how the viewer has seen a story."""
+    """Return when and how the viewer has seen a story."""
     return STORY_VIEWS.get(rows, StoryViewKey(story_id, viewer))
 
 
 def next_end_ms(rows: Reader, partition: int) -> int | None:
-    """The time at which the partition's next story ends; None without one."""
+    """Return the time at which the partition's next story ends; None without one."""
     for key, _ in STORY_ENDS.scan(rows, partition):
         return key.at_ms
     return None

@@ -11,8 +11,8 @@ from storage.rows import Reader
 
 @section("highlights", story_rows.HIGHLIGHTS, own=True)
 def highlights(rows: Reader, user: int) -> Iterator[Any]:
-    for _, one in story_rows.highlights_of(rows, user):
-        yield {"title": one.title, "stories": [str(story) for story in one.stories]}
+    for _, highlight in story_rows.highlights_of(rows, user):
+        yield {"title": highlight.title, "stories": [str(story) for story in highlight.stories]}
 
 
 exclude("an index of posts, which are in the archive", STORIES, STORY_HEADS, STORY_ENDS)

@@ -85,7 +85,7 @@ def set_highlight(apply: Apply, command: SetHighlight) -> int:
             POSTS.put(apply, PostKey(story_id), with_story(post, highlights=story.highlights + 1))
     highlight = Highlight(command.title, command.cover or stories[0], stories, place)
     HIGHLIGHTS.put(apply, HighlightKey(author, highlight_id), highlight)
-    _leave_out(apply, tuple(one for one in shown if one not in stories))
+    _leave_out(apply, tuple(story_id for story_id in shown if story_id not in stories))
     return highlight_id
 
 
@@ -100,7 +100,7 @@ def delete_highlight(apply: Apply, command: DeleteHighlight) -> None:
 
 def order_highlights(apply: Apply, command: OrderHighlights) -> None:
     known = dict(highlights_of(apply, command.author))
-    if missing := [one for one in command.highlights if one not in known]:
+    if missing := [highlight_id for highlight_id in command.highlights if highlight_id not in known]:
         raise Refused("not_found", f"there is no highlight {missing[0]}")
     for place, highlight_id in enumerate(dict.fromkeys((*command.highlights, *known))):
         if known[highlight_id].place != place:

@@ -68,8 +68,8 @@ async def highlights_of_user(node: ReadNode, viewer: int, user_id: int) -> Respo
 )  # fmt: skip
 def highlight(node: ReadNode, rows: Reader, viewer: int, user_id: int, highlight_id: int) -> Response:
     require_access(rows, user_id, viewer)
-    found = find_highlight(rows, user_id, highlight_id)
-    views = view_stories(node, rows, found.stories, viewer, now_ms()) if found else ()
+    row = find_highlight(rows, user_id, highlight_id)
+    views = view_stories(node, rows, row.stories, viewer, now_ms()) if row else ()
     if not views:
         raise Problem("not_found")
     return render(Stories(views))

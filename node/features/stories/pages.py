@@ -36,15 +36,17 @@ def stories_page(
 ) -> Response:
     now, user = now_ms(), user_named(node, rows, viewer, username)
     author = int(user.id)
-    found = view_stories(node, rows, stories_of(rows, author), viewer, now)
+    stories = view_stories(node, rows, stories_of(rows, author), viewer, now)
     others = [
-        one for one in find_authors(rows, viewer, now) if one.user not in (author, viewer) and not one.is_seen
+        other
+        for other in find_authors(rows, viewer, now)
+        if other.user not in (author, viewer) and not other.is_seen
     ]
     following = next(iter(view_authors(node, rows, others[:1])), None)
     own: dict[str, Any] = {"highlights": ()}
     if author == viewer:
         own["highlights"] = view_highlights(node, rows, author, viewer, now)
-    return _page(web, request, rows, user, found, following=following, highlight=None, **own)
+    return _page(web, request, rows, user, stories, following=following, highlight=None, **own)
 
 
 @routes.add("GET", "/@<username>/highlights/<id:highlight_id>", "Stories that a user keeps on the profile")
@@ -59,18 +61,18 @@ def highlight_page(
 ) -> Response:
     user = user_named(node, rows, viewer, username)
     highlight = find_highlight(rows, int(user.id), highlight_id)
-    found = view_stories(node, rows, highlight.stories, viewer, now_ms()) if highlight else ()
-    if highlight is None or not found:
+    stories = view_stories(node, rows, highlight.stories, viewer, now_ms()) if highlight else ()
+    if highlight is None or not stories:
         raise Problem("not_found")
     shown = {"id": str(highlight_id), "title": highlight.title}
-    return _page(web, request, rows, user, found, following=None, highlight=shown, highlights=())
+    return _page(web, request, rows, user, stories, following=None, highlight=shown, highlights=())
 
 
 def _page(
-    web: Web, request: Request, rows: Reader, user: UserView, found: tuple[StoryView, ...], **values: Any
+    web: Web, request: Request, rows: Reader, user: UserView, stories: tuple[StoryView, ...], **values: Any
 ) -> Response:
     return web.page(
-        request, "stories.html", rows=rows, user=user, stories=found, reactions=REACTIONS, **values
+        request, "stories.html", rows=rows, user=user, stories=stories, reactions=REACTIONS, **values
     )
 
 
@@ -87,8 +89,8 @@ def viewers_page(
     node: ReadNode, web: Web, request: Request, rows: Reader, viewer: int, story_id: int
 ) -> Response:
     cursors, after = list_of(node, request, f"stories/{story_id}", int)
-    found, last = find_viewers(node, rows, viewer, story_id, after, PAGE_LIMIT)
-    return web.page(request, "story_viewers.html", rows=rows, viewers=found, cursor=cursors.next(last))
+    viewers, last = find_viewers(node, rows, viewer, story_id, after, PAGE_LIMIT)
+    return web.page(request, "story_viewers.html", rows=rows, viewers=viewers, cursor=cursors.next(last))
 
 
 @routes.add("GET", "/stories/new", "The form for a new story")

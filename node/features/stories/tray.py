@@ -28,7 +28,7 @@ class StoryAuthor(NamedTuple):
 
 
 def find_authors(rows: Reader, viewer: int, now_ms: int) -> list[StoryAuthor]:
-    """The reader first, then those with something new, each group by their newest stories."""
+    """Return the reader first, then those with something new, each group by their newest stories."""
     counts = COUNTS.get(rows, CountsKey(viewer))
     if counts is None:
         return []
@@ -40,12 +40,14 @@ def find_authors(rows: Reader, viewer: int, now_ms: int) -> list[StoryAuthor]:
     newest = sorted(((STORY_HEADS.codec.decode(key, row).published, key) for key, row in heads.items()))
     authors = [int.from_bytes(key[_AUTHOR], "big") for _, key in newest[: -CONSIDERED_MAX - 1 : -1]]
     hidden = muted(rows, viewer, authors)
-    found = [
-        one
+    story_authors = [
+        story_author
         for author in authors
-        if author not in hidden and (one := find_author(rows, author, viewer, now_ms))
+        if author not in hidden and (story_author := find_author(rows, author, viewer, now_ms))
     ]
-    return sorted(found, key=lambda one: (one.user != viewer, one.is_seen, -one.newest))[:AUTHORS_MAX]
+    return sorted(story_authors, key=lambda entry: (entry.user != viewer, entry.is_seen, -entry.newest))[
+        :AUTHORS_MAX
+    ]
 
 
 def find_author(rows: Reader, author: int, viewer: int, now_ms: int) -> StoryAuthor | None:

@@ -78,7 +78,7 @@ class StoryViewer(msgspec.Struct, frozen=True):
 def view_story(
     node: ReadNode, rows: Reader, story_id: int, post: Post, viewer: int, now_ms: int
 ) -> StoryView:
-    """A story that the viewer may see."""
+    """Return a story that the viewer may see."""
     story, author = story_of(post), USERS.get(rows, UserKey(post.author))
     assert story is not None and author is not None
     is_over = bool(post.published) and not is_running(post, now_ms)
@@ -103,7 +103,7 @@ def view_story(
 
 
 def story_renderer(node: ReadNode, post: Post) -> Renderer:
-    """A renderer whose signatures end with the story."""
+    """Return a renderer whose signatures end with the story."""
     story = story_of(post)
     assert story is not None
     ends_s = 0 if story.highlights else story.ends_ms // 1000
@@ -117,34 +117,34 @@ def story_renderer(node: ReadNode, post: Post) -> Renderer:
 def view_stories(
     node: ReadNode, rows: Reader, stories: Iterable[int], viewer: int, now_ms: int
 ) -> tuple[StoryView, ...]:
-    """Those of the stories that the viewer may see, in the given order, without unfinished ones."""
-    found = ((story_id, find_story(rows, story_id, viewer, now_ms)) for story_id in stories)
+    """Return those of the stories that the viewer may see, in the given order, without unfinished ones."""
+    posts = ((story_id, find_story(rows, story_id, viewer, now_ms)) for story_id in stories)
     return tuple(
         view_story(node, rows, story_id, post, viewer, now_ms)
-        for story_id, post in found
+        for story_id, post in posts
         if post is not None and post.published
     )
 
 
 def find_author_views(node: ReadNode, rows: Reader, viewer: int) -> tuple[StoryAuthorView, ...]:
-    """The people whose stories the viewer can see: the viewer, then those with something new."""
+    """Return the people whose stories the viewer can see: the viewer, then those with something new."""
     return view_authors(node, rows, find_authors(rows, viewer, now_ms()))
 
 
-def view_authors(node: ReadNode, rows: Reader, found: list[StoryAuthor]) -> tuple[StoryAuthorView, ...]:
-    users = short_users(rows, [one.user for one in found], node.avatar_url)
+def view_authors(node: ReadNode, rows: Reader, authors: list[StoryAuthor]) -> tuple[StoryAuthorView, ...]:
+    users = short_users(rows, [author.user for author in authors], node.avatar_url)
     return tuple(
-        StoryAuthorView(users[one.user], one.is_seen, rfc3339(time_of(one.newest)))
-        for one in found
-        if one.user in users
+        StoryAuthorView(users[author.user], author.is_seen, rfc3339(time_of(author.newest)))
+        for author in authors
+        if author.user in users
     )
 
 
 def view_highlights(
     node: ReadNode, rows: Reader, author: int, viewer: int, now_ms: int
 ) -> tuple[HighlightView, ...]:
-    """The highlights with at least one story that the viewer may see, without `story_ids`: a profile page
-    would have to read up to 5,000 stories for them."""
+    """Return the highlights with at least one story that the viewer may see, without `story_ids`: a profile
+    page would have to read up to 5,000 stories for them."""
     views = []
     for highlight_id, highlight in highlights_of(rows, author):
         shown = published_stories(rows, author, (highlight.cover, *highlight.stories), viewer, now_ms)
@@ -157,8 +157,8 @@ def view_highlights(
 def find_viewers(
     node: ReadNode, rows: Reader, viewer: int, story_id: int, after: int | None, limit: int
 ) -> tuple[tuple[StoryViewer, ...], int | None]:
-    """A page of the people who have seen a story, and where the next one begins. Raises Problem not_found for
-    everybody but the author."""
+    """Return a page of the people who have seen a story, and where the next one begins. Raises Problem
+    not_found for everybody but the author."""
     post = find_story(rows, story_id, viewer, now_ms())
     if post is None or post.author != viewer:
         raise Problem("not_found")

@@ -52,8 +52,8 @@ async def hls(node: Node, request: Request, query: ViewQuery, post_id: int, medi
         size, sound = await early_sources(node, video, post_id, media_id, same_query, sound)
         sizes = [size]
     captions = [
-        Captions(one.language, one.label, f"captions/{one.language}.{PLAYLIST}{same_query}")
-        for one in video.captions
+        Captions(caption.language, caption.label, f"captions/{caption.language}.{PLAYLIST}{same_query}")
+        for caption in video.captions
     ]
     return _answer(master_playlist(sizes, sound, captions), HLS_TYPE, CHANGING)
 
@@ -79,9 +79,9 @@ async def captions(
     node: Node, request: Request, query: ViewQuery, post_id: int, media_id: int, name: str
 ) -> Response:
     video, signed_for = find_video(node, request, query, post_id, media_id)
-    for one in video.captions:
-        if name == f"{one.language}.{PLAYLIST}":
-            url = "../" + _Links(node, signed_for, video).file(one.blob, "vtt")
+    for caption in video.captions:
+        if name == f"{caption.language}.{PLAYLIST}":
+            url = "../" + _Links(node, signed_for, video).file(caption.blob, "vtt")
             return _answer(captions_playlist(video.duration_ms / 1000, url), HLS_TYPE, CHANGING)
     raise Problem("not_found")
 
@@ -93,10 +93,10 @@ async def captions(
 async def playlist(node: Node, request: Request, query: ViewQuery, name: str) -> Response:
     """`name` is that of the file, then the target duration of its video unless that is the usual one, and
     another extension. The signature is that of the file."""
-    found = FILE_PLAYLIST.fullmatch(name)
-    if found is None:
+    parsed = FILE_PLAYLIST.fullmatch(name)
+    if parsed is None:
         raise Problem("not_found")
-    file, target = found[1], int(found[2] or 0)
+    file, target = parsed[1], int(parsed[2] or 0)
     digest, _, headers, _ = await resolve_current(node, request, file)
     url = f"../{file}"
     if request.query_string:
@@ -135,8 +135,10 @@ class _Links:
 
 
 async def _sources(node: Node, video: Video, links: _Links) -> tuple[list[Source], Source | None]:
-    """The files of a video, the smallest size first: with that, playback starts soonest."""
-    files = [(one.blob, "mp4") for one in sorted(video.renditions, key=lambda one: one.width * one.height)]
+    """Return the files of a video, the smallest size first: with that, playback starts soonest."""
+    files = [
+        (size.blob, "mp4") for size in sorted(video.renditions, key=lambda size: size.width * size.height)
+    ]
     files += [(video.sound, "m4a")] if video.sound else []
     indexes = [await read_file_index(node, blob) for blob, _ in files]
     target = target_s(indexes)

@@ -57,7 +57,8 @@ class _Cue(NamedTuple):
 
 
 def as_webvtt(data: bytes, language: str) -> bytes:
-    """The captions of a WebVTT or SRT file in this language (BCP 47) as WebVTT. Raises InvalidCaptions."""
+    """Return the captions of a WebVTT or SRT file in this language (BCP 47) as WebVTT. Raises
+    InvalidCaptions."""
     try:
         text = read_text(data, language).text
     except NotText as error:
@@ -83,11 +84,11 @@ def as_webvtt(data: bytes, language: str) -> bytes:
         )
     if cues and not blocks:
         raise InvalidCaptions("no caption in it has a text and ends after its beginning")
-    made = "\n\n".join([HEADER, *definitions, *blocks]) + "\n"
-    if made.rstrip("\n") == text.replace("\r\n", "\n").rstrip("\n"):
-        made = text
-    webvtt.check(made.encode())
-    return made.encode()
+    converted = "\n\n".join([HEADER, *definitions, *blocks]) + "\n"
+    if converted.rstrip("\n") == text.replace("\r\n", "\n").rstrip("\n"):
+        converted = text
+    webvtt.check(converted.encode())
+    return converted.encode()
 
 
 def _without_comments(text: str) -> str:
@@ -95,8 +96,8 @@ def _without_comments(text: str) -> str:
 
 
 def _read(lines: list[str], *, is_webvtt: bool) -> tuple[list[str], list[_Cue]]:
-    """The styles and regions, and the captions. Times begin a caption wherever they are (WebVTT §6.1), and
-    text after an empty line still belongs to it. Raises InvalidCaptions."""
+    """Return the styles and regions, and the captions. Times begin a caption wherever they are (WebVTT §6.1),
+    and text after an empty line still belongs to it. Raises InvalidCaptions."""
     # Some conversions of line ends leave an empty line after each one.
     step = 1 if any(lines[1::2]) else 2
     lines = lines[::step]
@@ -138,7 +139,7 @@ def _read(lines: list[str], *, is_webvtt: bool) -> tuple[list[str], list[_Cue]]:
         else:
             block.append(line)
         is_first = not line.strip()
-    return ["\n".join(one) for one in definitions], cues
+    return ["\n".join(lines) for lines in definitions], cues
 
 
 def _no_times(number: int, line: str) -> InvalidCaptions:
@@ -149,7 +150,7 @@ def _no_times(number: int, line: str) -> InvalidCaptions:
 
 
 def _block(cue: _Cue, *, is_webvtt: bool) -> str:
-    """A caption in WebVTT; empty if it would never be seen. Raises InvalidCaptions."""
+    """Return a caption in WebVTT; empty if it would never be seen. Raises InvalidCaptions."""
     parts = cue.times.groups()
     begins, ends = _ms(parts[:4]), _ms(parts[4:8])
     if ends < begins and cue.text:

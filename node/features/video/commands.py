@@ -199,8 +199,8 @@ def finish_step(apply: Apply, command: FinishStep) -> None:
     if command.step + 1 == len(encoding.steps):
         end_encoding(apply, command.media)
         if video.remake is not None:
-            made = replace(video.remake, preview=video.remake.preview or video.preview)
-            video = replace(video, **msgspec.structs.asdict(made), remake=None, failure="")
+            remade = replace(video.remake, preview=video.remake.preview or video.preview)
+            video = replace(video, **msgspec.structs.asdict(remade), remake=None, failure="")
         _write(apply, encoding.owner, command.media, medium, replace(video, progress=None))
         return
     release_pieces(apply, command.media, command.step)
@@ -210,7 +210,7 @@ def finish_step(apply: Apply, command: FinishStep) -> None:
 
 
 def _with_results(files: _V, encoding: Encoding, command: FinishStep) -> _V:
-    found = replace(
+    updated = replace(
         files,
         renditions=(*files.renditions, *command.renditions),
         sound=command.sound or files.sound,
@@ -219,8 +219,8 @@ def _with_results(files: _V, encoding: Encoding, command: FinishStep) -> _V:
         duration_ms=command.duration_ms or files.duration_ms,
     )
     if encoding.steps[command.step].kind == STREAMS:
-        found = replace(found, has_sound=bool(command.sound))
-    return found
+        updated = replace(updated, has_sound=bool(command.sound))
+    return updated
 
 
 def fail_step(apply: Apply, command: FailStep) -> None:
@@ -273,7 +273,7 @@ def set_caption(apply: Apply, command: SetCaption) -> None:
     check_text("label", caption.label, LABEL_MAX)
     check_text("language", caption.language, LANGUAGE_MAX)
     captions = tuple(
-        sorted((*_other_captions(video, caption.language), caption), key=lambda one: one.language)
+        sorted((*_other_captions(video, caption.language), caption), key=lambda track: track.language)
     )
     after = _with(medium, replace(video, captions=captions))
     after = media_rows.with_caption_size(apply, after, caption.language, command.size)
@@ -286,7 +286,7 @@ def check_caption(rows: Reader, owner: int, media_id: int, language: str) -> Non
 
 
 def _other_captions(video: Video, language: str) -> tuple[Caption, ...]:
-    others = tuple(one for one in video.captions if one.language != language)
+    others = tuple(track for track in video.captions if track.language != language)
     if len(others) >= CAPTIONS_MAX:
         raise Refused("conflict", f"a video has captions in at most {CAPTIONS_MAX} languages")
     return others
@@ -294,7 +294,7 @@ def _other_captions(video: Video, language: str) -> tuple[Caption, ...]:
 
 def remove_caption(apply: Apply, command: RemoveCaption) -> None:
     medium, video = _own(apply, command.owner, command.media)
-    captions = tuple(one for one in video.captions if one.language != command.language)
+    captions = tuple(track for track in video.captions if track.language != command.language)
     if captions == video.captions:
         raise Refused("not_found", f"medium {command.media} has no captions in {command.language[:40]!r}")
     after = media_rows.with_caption_size(apply, medium, command.language, 0)
@@ -311,7 +311,7 @@ def _own(rows: Reader, owner: int, media_id: int) -> tuple[Media, Video]:
 
 
 def _current(apply: Apply, media_id: int, step: int) -> tuple[Encoding, Media]:
-    """The encoding, if this is its current step, and the medium. Raises Refused `not_found`,
+    """Return the encoding, if this is its current step, and the medium. Raises Refused `not_found`,
     `stale_attempt`."""
     encoding = ENCODINGS.get(apply, EncodingKey(apply.partition, media_id))
     if encoding is None:

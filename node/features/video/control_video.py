@@ -18,7 +18,7 @@ _BITS: Final = 24  # per pixel
 
 @cache
 def good_video() -> bytes:
-    """A short AVI file with uncompressed pictures (Microsoft's AVI RIFF File Reference)."""
+    """Return a short AVI file with uncompressed pictures (Microsoft's AVI RIFF File Reference)."""
     width, height = CONTROL_SIZE
     size = width * height * _BITS // 8
     frames = [bytes((at + 40 * number) % 256 for at in range(size)) for number in range(FRAMES)]

@@ -81,8 +81,8 @@ async def early(
 
 
 async def _finished(node: Node, video: Video, part: str, headers: list[tuple[str, str]]) -> Response:
-    """The same part from the finished file of the smallest size."""
-    blob = min(video.renditions, key=lambda one: one.width * one.height).blob
+    """Return the same part from the finished file of the smallest size."""
+    blob = min(video.renditions, key=lambda size: size.width * size.height).blob
     index = await read_file_index(node, blob)
     if part == HEAD:
         return Response(200, await span_body(node, blob, 0, index.head_size), headers)
@@ -90,8 +90,12 @@ async def _finished(node: Node, video: Video, part: str, headers: list[tuple[str
     start = segment_ms(number) * index.timescale // 1000
     end = segment_ms(number + 1) * index.timescale // 1000
     is_last = number + 1 >= len(segment_lengths(video))
-    found = tuple(one for one in index.fragments if start <= one.start and (is_last or one.start < end))
-    body = await span_body(node, blob, *_span(found)) if found else b""
+    fragments = tuple(
+        fragment
+        for fragment in index.fragments
+        if start <= fragment.start and (is_last or fragment.start < end)
+    )
+    body = await span_body(node, blob, *_span(fragments)) if fragments else b""
     return Response(200, body, headers)
 
 

@@ -112,11 +112,11 @@ class EarlyCopies:
         """Raises NotReady, NotPossible."""
         if medium.original not in self._plans:
             await self._make((medium.original, PLAN), lambda: self._plan(medium, duration_ms))
-        found = self._plans.get(medium.original)
-        if found is None:  # others were made meanwhile
+        cached = self._plans.get(medium.original)
+        if cached is None:  # others were made meanwhile
             raise NotReady
         self._plans.move_to_end(medium.original)
-        return found
+        return cached
 
     async def segment(self, medium: Medium, duration_ms: int, number: int) -> Segment:
         """Raises NotReady, NotPossible."""
@@ -127,41 +127,41 @@ class EarlyCopies:
         key = medium.original, number
         if key not in self._segments:
             await self._make(key, lambda: self._copy(key, medium, fragments[number].start, end))
-        found = self._segments.get(key)
-        if found is None:
+        cached = self._segments.get(key)
+        if cached is None:
             raise NotReady
         self._segments.move_to_end(key)
         self._used_at = trio.current_time()
-        return found
+        return cached
 
     # --- making ----------------------------------------------------------------------------------------
     async def _make(self, key: Key, make: Callable[[], Awaitable[None]]) -> None:
         """Wait until `make` has ended, for this request or an earlier one."""
-        made = self._under_way.get(key)
-        if made is None:
+        making = self._under_way.get(key)
+        if making is None:
             if self._nursery is None or len(self._under_way) >= REQUESTED_MAX:
                 raise NotReady
-            made = self._under_way[key] = _Made(trio.Event(), [])
-            self._nursery.start_soon(self._carry_out, key, made, make)
+            making = self._under_way[key] = _Made(trio.Event(), [])
+            self._nursery.start_soon(self._carry_out, key, making, make)
         with trio.move_on_after(TIMEOUT_S):
-            await made.ready.wait()
-        if not made.ready.is_set():
+            await making.ready.wait()
+        if not making.ready.is_set():
             raise NotReady
-        for error in made.errors:
+        for error in making.errors:
             if isinstance(error, HINDERED):
                 raise NotReady from error
             raise NotPossible(str(error)) from error
 
-    async def _carry_out(self, key: Key, made: _Made, make: Callable[[], Awaitable[None]]) -> None:
+    async def _carry_out(self, key: Key, making: _Made, make: Callable[[], Awaitable[None]]) -> None:
         try:
             async with self._slots:
                 await make()
         except (ImageRefused, InvalidFragments, *FAILED_TRIES, *HINDERED) as error:
             log.warning("segment_not_copied", number=key[1], reason=f"{type(error).__name__}: {error}")
-            made.errors.append(error)
+            making.errors.append(error)
         finally:
             del self._under_way[key]
-            made.ready.set()
+            making.ready.set()
 
     async def _plan(self, medium: Medium, duration_ms: int) -> None:
         async with self._tasks.planned_segments(medium, duration_ms) as files:
@@ -182,7 +182,9 @@ class EarlyCopies:
             self._segments.popitem(last=False)
 
     def _is_full(self) -> bool:
-        sizes = [one.length for segment in self._segments.values() for one in segment if one is not None]
+        sizes = [
+            track.length for segment in self._segments.values() for track in segment if track is not None
+        ]
         return len(self._segments) > SEGMENTS_MAX or sum(sizes) > SEGMENTS_BYTES_MAX
 
 
@@ -202,10 +204,10 @@ def _fragments(file: OutputFile) -> Fragments | None:
     if not file.size:
         return None
     shared = SharedFile(FileIO(file.path))
-    found = scan(_reader(file.path), file.size).fragments
-    if not found:
+    fragments = scan(_reader(file.path), file.size).fragments
+    if not fragments:
         return None
-    return Fragments(shared, found[0].offset, file.size - found[0].offset)
+    return Fragments(shared, fragments[0].offset, file.size - fragments[0].offset)
 
 
 def _reader(path: Path) -> Callable[[int, int], bytes]:

@@ -43,22 +43,22 @@ COPIES_MS_MAX: Final = 24 * 3600 * 1000  # since the upload; finished files cost
 
 
 def is_copy(name: str) -> bool:
-    """Whether `copied_file` serves this name."""
+    """Return whether `copied_file` serves this name."""
     return name.startswith((f"{VIDEO}.", f"{VIDEO}-", f"{SOUND}.", f"{SOUND}-"))
 
 
 async def copied_sources(
     node: Node, medium: Medium, duration_ms: int, folder: str, query: str
 ) -> tuple[Source, Source | None]:
-    """The pictures and the sound, for playlists whose URLs of segments begin with `folder`. Raises Problem
-    unavailable, not_found."""
+    """Return the pictures and the sound, for playlists whose URLs of segments begin with `folder`. Raises
+    Problem unavailable, not_found."""
     plan = await _plan(node, medium, duration_ms)
     sound = _source(plan.sound, SOUND, "m4a", folder, query) if plan.sound else None
     return _source(plan.video, VIDEO, "mp4", folder, query), sound
 
 
 def _source(track: Track, name: str, extension: str, folder: str, query: str) -> Source:
-    seconds = [one.duration / track.head.timescale for one in track.head.fragments]
+    seconds = [fragment.duration / track.head.timescale for fragment in track.head.fragments]
     start = f"{folder}{name}-"
     end = f".{extension}{query}"
     segments = Segments(seconds, f"{start}{HEAD}{end}", start, end)
@@ -73,7 +73,7 @@ async def copied_file(
     query: str,
     headers: list[tuple[str, str]],
 ) -> Response:
-    """A playlist, the head of a track or a segment. Raises Problem unavailable, not_found."""
+    """Return a playlist, the head of a track or a segment. Raises Problem unavailable, not_found."""
     stem, _, extension = name.partition(".")
     track, _, part = (stem, "", "") if stem in (VIDEO, SOUND) else stem.rpartition("-")
     if extension == PLAYLIST and not part:
@@ -87,21 +87,21 @@ async def copied_file(
     headers = [("Content-Type", TYPES[extension]), *headers]
     if part == HEAD:
         plan = await _plan(node, medium, duration_ms)
-        found = plan.sound if track == SOUND else plan.video
-        if found is None:
+        planned = plan.sound if track == SOUND else plan.video
+        if planned is None:
             raise Problem("not_found")
-        return Response(200, found.start, headers)
+        return Response(200, planned.start, headers)
     if not (part.isascii() and part.isdecimal() and len(part) < 6):
         raise Problem("not_found")
     segment = await _segment(node, medium, duration_ms, int(part))
     return _answer(segment.sound if track == SOUND else segment.video, headers)
 
 
-def _answer(found: Fragments | None, headers: list[tuple[str, str]]) -> Response:
-    if found is None:  # the sound is shorter than the pictures
+def _answer(fragments: Fragments | None, headers: list[tuple[str, str]]) -> Response:
+    if fragments is None:  # the sound is shorter than the pictures
         return Response(200, b"", headers)
-    headers.append(("Content-Length", str(found.length)))
-    return Response(200, FilePart(found.file, found.start, found.length), headers)
+    headers.append(("Content-Length", str(fragments.length)))
+    return Response(200, FilePart(fragments.file, fragments.start, fragments.length), headers)
 
 
 async def _plan(node: Node, medium: Medium, duration_ms: int) -> Plan:
@@ -132,8 +132,8 @@ NAME: Final = f"{FOLDER}video.m3u8"
 async def early_sources(
     node: Node, video: Video, post_id: int, media_id: int, query: str, sound: Source | None
 ) -> tuple[Source, Source | None]:
-    """What the playlists of a video say about the size that is being made, and about its sound, of which the
-    finished file is `sound`. Raises Problem unavailable, not_found."""
+    """Return what the playlists of a video say about the size that is being made, and about its sound, of
+    which the finished file is `sound`. Raises Problem unavailable, not_found."""
     with node.database.read() as rows:
         encoding = encodings.encoding(rows, media_id)
     if encoding is not None and encoding.steps[encoding.step].kind == STREAMS:
@@ -147,30 +147,31 @@ async def early_sources(
 
 
 def copied_medium(node: Node, video: Video, post_id: int, media_id: int) -> Medium:
-    """The original of a video that is being copied, or was until lately: players go on with the same URLs.
-    Raises Problem not_found."""
+    """Return the original of a video that is being copied, or was until lately: players go on with the same
+    URLs. Raises Problem not_found."""
     with node.database.read() as rows:
         post = POSTS.get(rows, PostKey(post_id))
-        found = media_rows.get(rows, post.author, media_id) if post else None
-    if post is None or found is None:
+        medium = media_rows.get(rows, post.author, media_id) if post else None
+    if post is None or medium is None:
         raise Problem("not_found")
     if video.early is None and now_ms() - time_of(media_id) > COPIES_MS_MAX:
         raise Problem("not_found")
-    return Medium(media_id, post.author, found.original, found.type)
+    return Medium(media_id, post.author, medium.original, medium.type)
 
 
 def finished_piece(node: Node, media_id: int, number: int) -> bytes | None:
-    """The blob of a finished piece, empty if the video ends before it; None if there is none (any more)."""
+    """Return the blob of a finished piece, empty if the video ends before it; None if there is none (any
+    more)."""
     with node.database.read() as rows:
         encoding = encodings.encoding(rows, media_id)
         if encoding is None or encoding.steps[encoding.step].kind != FIRST:
             return None
-        found = VIDEO_PIECES.get(rows, encodings.piece_key(media_id, encoding.step, number))
-    return found.blobs[0] if found else None
+        piece = VIDEO_PIECES.get(rows, encodings.piece_key(media_id, encoding.step, number))
+    return piece.blobs[0] if piece else None
 
 
 def segment_lengths(video: Video) -> list[float]:
-    """How long each segment is shown, in seconds."""
+    """Return how long each segment is shown, in seconds."""
     count = first_pieces(video.duration_ms)
     ends = [*(segment_ms(number) for number in range(1, count)), video.duration_ms]
     return [(end - segment_ms(number)) / 1000 for number, end in enumerate(ends)]

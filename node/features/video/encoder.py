@@ -78,8 +78,8 @@ def encode_piece(job: EncodePiece) -> EncodedPiece:
 
 
 def _steady(original: Original, file: PartsFile, start: Fraction, end: Fraction) -> Iterator[VideoFrame]:
-    """The frames of a piece and of its margins, with repeated ones. Their times count from the beginning of
-    the video, and each lasts until the next one."""
+    """Yield the frames of a piece and of its margins, with repeated ones. Their times count from the
+    beginning of the video, and each lasts until the next one."""
     time_base = original.video.time_base or TIME_BASE
     for frame, at, until in _shown(original, file, start):
         repeats = range(max(floor(at) + 1, floor(start) - 1), floor(min(until, end + 2)) + 1, STILL_S)
@@ -97,7 +97,7 @@ def _steady(original: Original, file: PartsFile, start: Fraction, end: Fraction)
 def _shown(
     original: Original, file: PartsFile, start: Fraction
 ) -> Iterator[tuple[VideoFrame, Fraction, Fraction]]:
-    """The frames from before `start` on, with the seconds from and until which each is shown."""
+    """Yield the frames from before `start` on, with the seconds from and until which each is shown."""
     time_base = original.video.time_base or TIME_BASE
     shift = round(original.begin / time_base)
     last, since, step = None, Fraction(0), Fraction(1, FRAMES_PER_S_MAX)
@@ -119,7 +119,8 @@ def _shown(
 
 
 def _is_cut_off(original: Original, file: PartsFile) -> bool:
-    """Whether the file is shorter than its head says. Then its duration says nothing about the last frame."""
+    """Return whether the file is shorter than its head says. Then its duration says nothing about the last
+    frame."""
     entries = original.video.index_entries
     if len(entries) and entries[len(entries) - 1].pos >= file.size:
         return True
@@ -129,7 +130,7 @@ def _is_cut_off(original: Original, file: PartsFile) -> bool:
 
 
 def described(path: Path) -> OutputFile:
-    """The finished file at `path`, which is created empty if it is missing."""
+    """Return the finished file at `path`, which is created empty if it is missing."""
     digest = blake3()
     path.touch()
     with path.open("rb", buffering=0) as file:

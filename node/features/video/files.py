@@ -38,8 +38,8 @@ CHANGING: Final = "private, no-cache"  # sizes are added while a video is encode
 def find_video(
     node: Node, request: Request, query: ViewQuery, post_id: int, media_id: int
 ) -> tuple[Video, int | None]:
-    """The video, and for whom the URLs of its files must be signed. The viewer is named by the signature, or
-    signed in, and must see the post now. Raises Problem not_found."""
+    """Return the video, and for whom the URLs of its files must be signed. The viewer is named by the
+    signature, or signed in, and must see the post now. Raises Problem not_found."""
     viewer = viewer_of(node, request, query, PLAYLISTS.format(post=post_id, media=media_id))
     with node.database.read() as rows:
         post = _find_post(rows, post_id, viewer)
@@ -73,7 +73,7 @@ def _parts_of(node: Node, digest: bytes) -> PartList:
 
 
 async def read_file_index(node: Node, digest: bytes) -> Index:
-    """The index of a finished file. Raises Problem unavailable, not_found."""
+    """Return the index of a finished file. Raises Problem unavailable, not_found."""
     if (known := node.get(IndexCache).get(digest)) is not None:
         return known
     file = await open_blob(node, _parts_of(node, digest).parts[0].hash)
@@ -89,7 +89,7 @@ async def read_file_index(node: Node, digest: bytes) -> Index:
 
 
 async def scan_piece(node: Node, digest: bytes) -> FragmentedFile:
-    """The structure of a piece, as a worker wrote it. Raises Problem unavailable, not_found."""
+    """Return the structure of a piece, as a worker wrote it. Raises Problem unavailable, not_found."""
     size = _parts_of(node, digest).size
     file = await open_blob(node, digest)
     try:

@@ -100,9 +100,9 @@ class Pictures:
             f"range={int(frame.color_range)}",
         )
 
-        def add(name: str, arguments: str = "", **more: str) -> None:
+        def add(name: str, arguments: str = "", **options: str) -> None:
             nonlocal last
-            following = graph.add(name, arguments or None, **more)
+            following = graph.add(name, arguments or None, **options)
             last.link_to(following)
             last = following
 
@@ -142,7 +142,7 @@ class Pictures:
         self._source = source
 
     def _first_size(self, frame: VideoFrame, size: tuple[int, int]) -> Iterator[tuple[str, str]]:
-        """The filters, with their arguments, that give a frame this size and the primaries of sRGB."""
+        """Yield the filters, with their arguments, that give a frame this size and the primaries of sRGB."""
         own = square_size(self._original, frame)
         factor = min(size[0] / own[0], size[1] / own[1])
         has_bars = max(size[0] - own[0] * factor, size[1] - own[1] * factor) > SHAPE_TOLERANCE * max(

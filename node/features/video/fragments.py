@@ -64,7 +64,7 @@ class Index(NamedTuple):
 
     @property
     def seconds(self) -> float:
-        return sum(one.duration for one in self.fragments) / self.timescale
+        return sum(fragment.duration for fragment in self.fragments) / self.timescale
 
 
 @contextmanager
@@ -89,10 +89,10 @@ def _boxes(data: bytes, start: int = 0, end: int | None = None) -> Iterator[tupl
 
 
 def _find(data: bytes, *path: bytes, start: int = 0, end: int | None = None) -> tuple[int, int]:
-    """The start of the content and the end of the first box at this path. Raises InvalidFragments."""
+    """Return the start of the content and the end of the first box at this path. Raises InvalidFragments."""
     for kind in path:
-        for found, inner, after in _boxes(data, start, end):
-            if found == kind:
+        for box_kind, inner, after in _boxes(data, start, end):
+            if box_kind == kind:
                 start, end = inner, after
                 break
         else:
@@ -117,7 +117,7 @@ def scan(read: ReadAt, size: int) -> FragmentedFile:
     """Find the fragments of a file with `size` bytes. Reads only the boxes before the samples. Raises
     InvalidFragments."""
     head = b""
-    found: list[Fragment] = []
+    fragments: list[Fragment] = []
     moof: tuple[int, bytes] | None = None
     at = timescale = 0
     while at < size:
@@ -131,15 +131,15 @@ def scan(read: ReadAt, size: int) -> FragmentedFile:
                 raise InvalidFragments(f"a moof box of {length} bytes")
             moof = at, read(at, length)
         elif kind == b"mdat" and moof is not None:
-            if len(found) == FRAGMENTS_MAX:
+            if len(fragments) == FRAGMENTS_MAX:
                 raise InvalidFragments(f"more than {FRAGMENTS_MAX} fragments")
             start, duration = _times(moof[1], head)
-            found.append(Fragment(moof[0], at + length - moof[0], start, duration))
+            fragments.append(Fragment(moof[0], at + length - moof[0], start, duration))
             moof = None
         at += length
-    if found:
+    if fragments:
         timescale = _timescale(head)
-    return FragmentedFile(head, timescale, tuple(found))
+    return FragmentedFile(head, timescale, tuple(fragments))
 
 
 def _top_box(read: ReadAt, at: int, size: int) -> tuple[bytes, int]:
@@ -225,9 +225,9 @@ def join(files: Sequence[FragmentedFile]) -> Joined:
     for number, file in full:
         if file.timescale != first.timescale or _sample_entry(file.head) != setup:
             raise InvalidFragments(f"piece {number} was encoded with other settings than the first one")
-        for one in file.fragments:
-            pieces.append(Piece(number, one.offset, one.size))
-            spans.append((one.size, one.start, one.duration))
+        for fragment in file.fragments:
+            pieces.append(Piece(number, fragment.offset, fragment.size))
+            spans.append((fragment.size, fragment.start, fragment.duration))
     # A piece does not know how long its last frame is shown: until the next piece begins.
     durations = [after - start for (_, start, _), (_, after, _) in pairwise(spans)]
     durations.append(spans[-1][2])
@@ -241,12 +241,13 @@ def join(files: Sequence[FragmentedFile]) -> Joined:
 def with_index(
     head: bytes, timescale: int, start: int, sizes: Sequence[int], durations: Sequence[int]
 ) -> bytes:
-    """The beginning of a finished file whose fragments have these sizes and durations."""
+    """Return the beginning of a finished file whose fragments have these sizes and durations."""
     return without_user_data(head) + _index_box(timescale, start, sizes, durations)
 
 
 def without_user_data(head: bytes) -> bytes:
-    """The head of a file, with empty space in place of the box in which FFmpeg names a vendor of devices."""
+    """Return the head of a file, with empty space in place of the box in which FFmpeg names a vendor of
+    devices."""
     try:
         start, end = _find(head, b"moov", b"udta")
     except InvalidFragments:
@@ -255,13 +256,13 @@ def without_user_data(head: bytes) -> bytes:
 
 
 def _sample_entry(head: bytes) -> bytes:
-    """The box that describes the codec with its settings."""
+    """Return the box that describes the codec with its settings."""
     start, end = _find(head, b"moov", b"trak", b"mdia", b"minf", b"stbl", b"stsd")
     return head[start:end]
 
 
 def _index_box(timescale: int, start: int, sizes: Sequence[int], durations: Sequence[int]) -> bytes:
-    """A `sidx` box (§8.16.3) for fragments that follow it directly."""
+    """Return a `sidx` box (§8.16.3) for fragments that follow it directly."""
     if len(sizes) > FRAGMENTS_MAX:
         raise InvalidFragments(f"{len(sizes)} fragments, at most {FRAGMENTS_MAX}")
     body = struct.pack(">B3xIIQQHH", 1, 1, timescale, start, 0, 0, len(sizes))
@@ -271,7 +272,7 @@ def _index_box(timescale: int, start: int, sizes: Sequence[int], durations: Sequ
 
 
 def numbered(start: bytes, number: int) -> bytes:
-    """The beginning of a fragment (at least SEQUENCE_AT + 4 bytes) with this sequence number. Raises
+    """Return the beginning of a fragment (at least SEQUENCE_AT + 4 bytes) with this sequence number. Raises
     InvalidFragments."""
     if start[12:16] != b"mfhd" or len(start) < SEQUENCE_AT + 4:
         raise InvalidFragments("a fragment does not begin with its number")
@@ -281,7 +282,7 @@ def numbered(start: bytes, number: int) -> bytes:
 # --- finished files ------------------------------------------------------------------------------------
 @_complete()
 def read_index(head: bytes) -> Index:
-    """The index at the head of a finished file, of which `head` are the first bytes. Raises
+    """Return the index at the head of a finished file, of which `head` are the first bytes. Raises
     InvalidFragments."""
     at = 0
     for kind, inner, end in _boxes(head):
@@ -292,7 +293,7 @@ def read_index(head: bytes) -> Index:
 
 
 def index_of(file: FragmentedFile) -> Index:
-    """The index of a file that has none."""
+    """Return the index of a file that has none."""
     return Index(_track(file.head), len(file.head), 0, file.timescale, file.fragments)
 
 
@@ -304,13 +305,13 @@ def _entries(head: bytes, at: int, end: int) -> tuple[int, tuple[Fragment, ...]]
     count = _u32(head, at) & 0xFFFF
     if not timescale or not count or at + 4 + 12 * count > end:
         raise InvalidFragments("an index without entries")
-    found = []
+    fragments = []
     for entry in range(at + 4, at + 4 + 12 * count, 12):
         size, duration = _u32(head, entry) & 0x7FFF_FFFF, _u32(head, entry + 4)
-        found.append(Fragment(offset, size, start, duration))
+        fragments.append(Fragment(offset, size, start, duration))
         offset += size
         start += duration
-    return timescale, tuple(found)
+    return timescale, tuple(fragments)
 
 
 def _track(head: bytes) -> Track:

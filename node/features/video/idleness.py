@@ -17,7 +17,8 @@ BUSY_MAX: Final = 0.25  # of the time of all processors, on an idle machine
 
 
 def machine() -> str:
-    """A text that all nodes on this machine share, also those in containers; empty if there is none."""
+    """Return a text that all nodes on this machine share, also those in containers; empty if there is
+    none."""
     try:
         return BOOT_ID.read_text().strip()
     except OSError:
@@ -32,7 +33,8 @@ class ProcessorTime(NamedTuple):
 
 
 def read_times(text: str) -> ProcessorTime:
-    """The first line of /proc/stat (proc(5)): user, nice, system, idle, iowait, irq, softirq, steal, …"""
+    """Return the first line of /proc/stat (proc(5)): user, nice, system, idle, iowait, irq, softirq, steal,
+    …"""
     user, nice, system, idle, iowait, irq, softirq, steal = map(int, text.split()[1:9])
     urgent = user + system + irq + softirq + steal
     return ProcessorTime(urgent, urgent + nice + idle + iowait)
@@ -45,7 +47,7 @@ class Idleness:
         self._is_idle = False
 
     def check(self) -> bool:
-        """Whether the machine was idle in the last minute or so. False until that is known."""
+        """Return whether the machine was idle in the last minute or so. False until that is known."""
         try:
             return self.observe(read_times(STAT.read_text()), trio.current_time())
         except OSError:  # no such file in this sandbox

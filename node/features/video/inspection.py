@@ -123,18 +123,21 @@ def _facts(original: Original, frame: VideoFrame) -> VideoFacts:
 
 
 def _starts_again(original: Original) -> bool:
-    """Whether the times go back, as in files that were joined byte by byte. Most of those would be lost."""
+    """Return whether the times go back, as in files that were joined byte by byte. Most of those would be
+    lost."""
     times, size = [], original.container.size or 0
     for place in range(PLACES_COMPARED):
         original.container.seek(size * place // PLACES_COMPARED, unsupported_byte_offset=True)
-        packet = next((one for one in original.packets(original.video) if one.dts is not None), None)
+        packet = next(
+            (candidate for candidate in original.packets(original.video) if candidate.dts is not None), None
+        )
         if packet is not None and packet.dts is not None:
             times.append(packet.dts * packet.time_base)
     return any(after < at - STILL_S for at, after in pairwise(times))
 
 
 def is_repackaged(original: Original) -> bool:
-    """Whether the container has H.264 as MP4 files need it, with an index, and hides nothing of it."""
+    """Return whether the container has H.264 as MP4 files need it, with an index, and hides nothing of it."""
     codec = original.video.codec_context
     return (
         original.container.format.name.startswith(("mov", "matroska"))
@@ -145,7 +148,7 @@ def is_repackaged(original: Original) -> bool:
 
 
 def _can_copy(original: Original, frame: VideoFrame, duration: Fraction) -> bool:
-    """Whether browsers can play and seek the pictures as they are. Some ignore the display matrix
+    """Return whether browsers can play and seek the pictures as they are. Some ignore the display matrix
     of streams, so turned pictures are encoded."""
     stream = original.video
     codec = stream.codec_context
@@ -187,7 +190,7 @@ def _key_frame(original: Original, at: Fraction) -> "Packet[Any]":
 
 
 def _units(original: Original, packet: "Packet[Any]") -> dict[int, bytes]:
-    """The units of H.264 in a packet, by their type."""
+    """Return the units of H.264 in a packet, by their type."""
     data, size = bytes(packet), ((original.video.codec_context.extradata or bytes(5))[4] & 3) + 1
     units, start = {}, 0
     while start + size < len(data):
@@ -198,7 +201,7 @@ def _units(original: Original, packet: "Packet[Any]") -> dict[int, bytes]:
 
 
 def _changes_size(original: Original, keys: list[Fraction]) -> bool:
-    """Whether some key frames bring other parameters than the head of the file has."""
+    """Return whether some key frames bring other parameters than the head of the file has."""
     head = original.video.codec_context.extradata or b""
     for at in keys[:: -(1 + len(keys) // KEY_FRAMES_COMPARED)]:
         packet = _key_frame(original, at)
@@ -208,8 +211,8 @@ def _changes_size(original: Original, keys: list[Fraction]) -> bool:
 
 
 def _has_stills(original: Original, duration: Fraction) -> bool:
-    """Whether a picture is shown for longer than STILL_S. The index of Matroska has only key frames, so the
-    end of such a file is read."""
+    """Return whether a picture is shown for longer than STILL_S. The index of Matroska has only key frames,
+    so the end of such a file is read."""
     stream = original.video
     assert stream.time_base is not None
     if original.container.format.name.startswith("mov"):
@@ -217,7 +220,7 @@ def _has_stills(original: Original, duration: Fraction) -> bool:
         late = (stream.start_time or 0) - stamps[0]  # frames are decoded earlier than they are shown
     else:
         original.seek(duration * max(Fraction(0), 1 - Fraction(TIMED_BYTES_MAX, original.container.size)))
-        stamps, late = sorted(one.pts for one in original.packets(stream) if one.pts is not None), 0
+        stamps, late = sorted(packet.pts for packet in original.packets(stream) if packet.pts is not None), 0
     stamps.append(int((duration + original.begin) / stream.time_base) - late)
     longest = int(STILL_S / stream.time_base)
     return any(after - at > longest for at, after in pairwise(stamps))
@@ -273,7 +276,8 @@ def frames(original: Original, start: Fraction) -> Iterator[VideoFrame]:
 
 
 def _from_key_frame(original: Original, start: Fraction) -> "Iterator[Packet[Any]]":
-    """The packets from a key frame at or before `start`. A seek may end after it, so earlier ones follow."""
+    """Return the packets from a key frame at or before `start`. A seek may end after it, so earlier ones
+    follow."""
     earlier = 0
     while earlier < start:
         with suppress(av.error.FFmpegError):
@@ -302,10 +306,10 @@ def _variants(original: Original, poster: VideoFrame, facts: VideoFacts, into: P
     path = into / "poster.png"
     try:
         picture.save(path, compress_level=1)
-        made = make_variants(path, into)
+        processed = make_variants(path, into)
     finally:
         path.unlink(missing_ok=True)
-    return made
+    return processed
 
 
 def _pictures(
@@ -326,7 +330,7 @@ def _picture(frame: VideoFrame) -> Image.Image:
 
 # --- forbidden pictures --------------------------------------------------------------------------------
 def _bytes(file: PartsFile) -> Iterator[bytes]:
-    """The content of an original; nothing if it is too large."""
+    """Yield the content of an original; nothing if it is too large."""
     if file.size > DIGEST_BYTES_MAX:
         return
     at = file.tell()
@@ -337,7 +341,7 @@ def _bytes(file: PartsFile) -> Iterator[bytes]:
 
 
 def _checked_frames(original: Original, poster: VideoFrame, facts: VideoFacts) -> Iterator[Image.Image]:
-    """The poster, and key frames from the whole video."""
+    """Yield the poster, and key frames from the whole video."""
     yield _picture(poster.reformat(*CHECKED_SIZE, format="gray"))
     original.video.codec_context.skip_frame = "NONKEY"
     for number in range(FRAMES_CHECKED):
@@ -350,7 +354,7 @@ def _checked_frames(original: Original, poster: VideoFrame, facts: VideoFacts) -
 
 # --- the preview ---------------------------------------------------------------------------------------
 def _previewed(original: Original, duration_ms: int) -> Iterator[VideoFrame]:
-    """The frames of the preview, which begins after a third of the video."""
+    """Yield the frames of the preview, which begins after a third of the video."""
     chosen = 0
     first: Fraction | None = None
     for frame in frames(original, Fraction(duration_ms, 3000)):

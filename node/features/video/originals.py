@@ -36,13 +36,13 @@ class Originals:
         self._fetching = fetching
 
     async def parts_of(self, blob: bytes) -> tuple[Part, ...]:
-        """The parts of a blob; a file is its only part. Raises BlobMissing, BlobUnavailable."""
+        """Return the parts of a blob; a file is its only part. Raises BlobMissing, BlobUnavailable."""
         for _ in range(2):
             with self._database.read() as rows:
-                found = blob_rows.served(rows, blob)
-                if found is not None:
-                    listed = blob_rows.part_list(rows, blob, found)
-                    return listed.parts if listed else (Part(blob, found.size),)
+                served = blob_rows.served(rows, blob)
+                if served is not None:
+                    listed = blob_rows.part_list(rows, blob, served)
+                    return listed.parts if listed else (Part(blob, served.size),)
             # This node may have applied the medium's row earlier than the blob's, in another partition.
             if not await self._database.catch_up(None, (blob_rows.blob_partition(blob),)):
                 raise BlobUnavailable(f"blob {blob.hex()}: this node may not know it yet")
@@ -70,10 +70,10 @@ class Originals:
             for pipe in pipes:
                 os.close(pipe)
 
-    async def _bring(self, parts: tuple[Part, ...], folder: Path, wanted: int, given: int) -> None:
+    async def _bring(self, parts: tuple[Part, ...], folder: Path, request_pipe: int, given: int) -> None:
         while True:
-            await trio.lowlevel.wait_readable(wanted)
-            number = int.from_bytes(os.read(wanted, NUMBER_BYTES), "big")
+            await trio.lowlevel.wait_readable(request_pipe)
+            number = int.from_bytes(os.read(request_pipe, NUMBER_BYTES), "big")
             if number >= len(parts):
                 raise OSError(errno.EINVAL, f"a worker wants part {number} of {len(parts)}")
             await self.lend(parts[number].hash, part_path(folder, number))

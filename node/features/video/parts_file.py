@@ -34,7 +34,7 @@ class PartsFile:
         self._pipes: tuple[int, int] | None = None
 
     def read(self, size: int) -> bytes:
-        """Up to `size` bytes: those in the same part."""
+        """Return up to `size` bytes: those in the same part."""
         if self._at >= self.size or size <= 0:
             return b""
         number = bisect_right(self._starts, self._at) - 1
@@ -44,7 +44,7 @@ class PartsFile:
         return data
 
     def head(self, size: int) -> bytes:
-        """Up to `size` bytes from the beginning. The position stays."""
+        """Return up to `size` bytes from the beginning. The position stays."""
         return os.pread(self._part(0).fileno(), size, 0)
 
     def seek(self, offset: int, whence: int = os.SEEK_SET) -> int:
@@ -77,8 +77,8 @@ class PartsFile:
 
     def _request(self, number: int) -> None:
         if self._pipes is None:
-            wanted = os.open(self._folder / WANTED, os.O_WRONLY)
-            self._pipes = wanted, os.open(self._folder / GIVEN, os.O_RDONLY)
-        wanted, given = self._pipes
-        os.write(wanted, number.to_bytes(NUMBER_BYTES, "big"))
+            request_pipe = os.open(self._folder / WANTED, os.O_WRONLY)
+            self._pipes = request_pipe, os.open(self._folder / GIVEN, os.O_RDONLY)
+        request_pipe, given = self._pipes
+        os.write(request_pipe, number.to_bytes(NUMBER_BYTES, "big"))
         os.read(given, 1)

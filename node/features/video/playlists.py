@@ -55,13 +55,13 @@ class Captions(NamedTuple):
 
 
 def target_s(indexes: Iterable[Index]) -> int:
-    """The target duration for the playlists of these files."""
-    longest = (max(one.duration for one in index.fragments) / index.timescale for index in indexes)
+    """Return the target duration for the playlists of these files."""
+    longest = (max(fragment.duration for fragment in index.fragments) / index.timescale for index in indexes)
     return max([TARGET_S_MIN, *map(ceil, longest)])
 
 
 def media_playlist(index: Index, url: str, target: int = 0) -> str:
-    """The HLS playlist of one file. `target`: the target duration of its video."""
+    """Return the HLS playlist of one file. `target`: the target duration of its video."""
     lines = [
         "#EXTM3U",
         "#EXT-X-VERSION:7",
@@ -70,17 +70,17 @@ def media_playlist(index: Index, url: str, target: int = 0) -> str:
         "#EXT-X-INDEPENDENT-SEGMENTS",
         f'#EXT-X-MAP:URI="{url}",BYTERANGE="{index.head_size}@0"',
     ]
-    for one in index.fragments:
+    for fragment in index.fragments:
         lines += [
-            f"#EXTINF:{one.duration / index.timescale:.6f},",
-            f"#EXT-X-BYTERANGE:{one.size}@{one.offset}",
+            f"#EXTINF:{fragment.duration / index.timescale:.6f},",
+            f"#EXT-X-BYTERANGE:{fragment.size}@{fragment.offset}",
             url,
         ]
     return "\n".join([*lines, "#EXT-X-ENDLIST", ""])
 
 
 def early_playlist(segments: Segments, target: int = TARGET_S_MIN) -> str:
-    """The HLS playlist of segments that are made now, or on request."""
+    """Return the HLS playlist of segments that are made now, or on request."""
     lines = [
         "#EXTM3U",
         "#EXT-X-VERSION:7",
@@ -95,18 +95,18 @@ def early_playlist(segments: Segments, target: int = TARGET_S_MIN) -> str:
 
 
 def captions_playlist(seconds: float, url: str) -> str:
-    """The HLS playlist of a WebVTT file, which is one segment."""
+    """Return the HLS playlist of a WebVTT file, which is one segment."""
     lines = ["#EXTM3U", f"#EXT-X-TARGETDURATION:{max(1, ceil(seconds))}", "#EXT-X-PLAYLIST-TYPE:VOD"]
     return "\n".join([*lines, f"#EXTINF:{seconds:.3f},", url, "#EXT-X-ENDLIST", ""])
 
 
 def master_playlist(sizes: Sequence[Source], sound: Source | None, captions: Sequence[Captions] = ()) -> str:
-    """The HLS playlist that names the others. Players start with the first size."""
+    """Return the HLS playlist that names the others. Players start with the first size."""
     lines = ["#EXTM3U", "#EXT-X-VERSION:7", "#EXT-X-INDEPENDENT-SEGMENTS"]
-    peak, mean, codecs, more = 0, 0, "", ""
+    peak, mean, codecs, attributes = 0, 0, "", ""
     if sound is not None:
         peak, mean = bit_rates(sound.head)
-        codecs, more = f",{sound.head.track.codec}", ',AUDIO="sound"'
+        codecs, attributes = f",{sound.head.track.codec}", ',AUDIO="sound"'
         lines.append(
             '#EXT-X-MEDIA:TYPE=AUDIO,GROUP-ID="sound",NAME="sound",DEFAULT=YES,AUTOSELECT=YES,'
             f'URI="{sound.playlist}"'
@@ -117,7 +117,7 @@ def master_playlist(sizes: Sequence[Source], sound: Source | None, captions: Seq
         while name in names:  # §4.3.4.1.1
             name += f" ({_plain(text.language)})"
         names.add(name)
-        more = (',AUDIO="sound"' if sound else "") + ',SUBTITLES="captions"'
+        attributes = (',AUDIO="sound"' if sound else "") + ',SUBTITLES="captions"'
         lines.append(
             f'#EXT-X-MEDIA:TYPE=SUBTITLES,GROUP-ID="captions",NAME="{name}",DEFAULT=NO,'
             f'AUTOSELECT=YES,LANGUAGE="{_plain(text.language)}",URI="{text.playlist}"'
@@ -127,15 +127,15 @@ def master_playlist(sizes: Sequence[Source], sound: Source | None, captions: Seq
         track = size.head.track
         lines += [
             f"#EXT-X-STREAM-INF:BANDWIDTH={own_peak + peak},AVERAGE-BANDWIDTH={own_mean + mean},"
-            f'RESOLUTION={track.width}x{track.height},CODECS="{track.codec}{codecs}"{more}',
+            f'RESOLUTION={track.width}x{track.height},CODECS="{track.codec}{codecs}"{attributes}',
             size.playlist,
         ]
     return "\n".join([*lines, ""])
 
 
 def manifest(sizes: Sequence[Source], sound: Source | None) -> str:
-    """The DASH manifest."""
-    seconds = max(one.seconds for one in (*sizes, *([sound] if sound else [])))
+    """Return the DASH manifest."""
+    seconds = max(track.seconds for track in (*sizes, *([sound] if sound else [])))
     profile = "live" if any(size.segments for size in sizes) else "on-demand"  # how segments are found
     sets = _adaptation_set("video", sizes)
     if sound is not None:
@@ -149,7 +149,7 @@ def manifest(sizes: Sequence[Source], sound: Source | None) -> str:
 
 
 def _adaptation_set(kind: str, sources: Sequence[Source]) -> str:
-    found = ""
+    representations = ""
     for number, source in enumerate(sources):
         index = source.head
         size = f' width="{index.track.width}" height="{index.track.height}"' if kind == "video" else ""
@@ -158,19 +158,19 @@ def _adaptation_set(kind: str, sources: Sequence[Source]) -> str:
             f'<BaseURL>{_text(source.file)}</BaseURL><SegmentBase indexRange="{index.head_size}-{end}">'
             f'<Initialization range="0-{index.head_size - 1}"/></SegmentBase>'
         )
-        found += (
+        representations += (
             f'<Representation id="{kind}{number}" bandwidth="{bit_rates(index)[0]}" '
             f'codecs="{index.track.codec}"{size}>'
             f"{_template(source.segments) if source.segments else places}</Representation>"
         )
     return (
         f'<AdaptationSet contentType="{kind}" mimeType="{kind}/mp4" subsegmentAlignment="true" '
-        f'subsegmentStartsWithSAP="1">{found}</AdaptationSet>'
+        f'subsegmentStartsWithSAP="1">{representations}</AdaptationSet>'
     )
 
 
 def _template(segments: Segments) -> str:
-    """Where a DASH client finds segments that are files of their own."""
+    """Return where a DASH client finds segments that are files of their own."""
     ends = [round(MS_PER_S * end) for end in accumulate(segments.seconds, initial=0.0)]
     times = "".join(f'<S d="{end - start}"/>' for start, end in pairwise(ends))
     return (
@@ -181,20 +181,21 @@ def _template(segments: Segments) -> str:
 
 
 def bit_rates(index: Index) -> tuple[int, int]:
-    """The highest and the average bit rate, measured from the fragments: encoders exceed their limit."""
+    """Return the highest and the average bit rate, measured from the fragments: encoders exceed their
+    limit."""
     scale = index.timescale
-    rates = [8 * one.size * scale // max(1, one.duration) for one in index.fragments]
+    rates = [8 * fragment.size * scale // max(1, fragment.duration) for fragment in index.fragments]
     lasting = [
         rate
-        for rate, one in zip(rates, index.fragments, strict=True)
-        if one.duration >= SHORT_S * scale or len(rates) == 1
+        for rate, fragment in zip(rates, index.fragments, strict=True)
+        if fragment.duration >= SHORT_S * scale or len(rates) == 1
     ]
-    total = 8 * sum(one.size for one in index.fragments) * scale
-    return max(lasting or rates), total // max(1, sum(one.duration for one in index.fragments))
+    total = 8 * sum(fragment.size for fragment in index.fragments) * scale
+    return max(lasting or rates), total // max(1, sum(fragment.duration for fragment in index.fragments))
 
 
 def _plain(text: str) -> str:
-    """A text for a quoted string, which cannot have quotes and line breaks (RFC 8216 §4.2)."""
+    """Return a text for a quoted string, which cannot have quotes and line breaks (RFC 8216 §4.2)."""
     return "".join("'" if char == '"' else " " if char in "\r\n" else char for char in text)
 
 

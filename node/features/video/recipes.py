@@ -75,23 +75,23 @@ class VideoFacts(msgspec.Struct, frozen=True):
 
 
 def scaled(width: int, height: int, edge: int) -> tuple[int, int]:
-    """The size with this shorter edge, in even numbers. Nothing is enlarged."""
+    """Return the size with this shorter edge, in even numbers. Nothing is enlarged."""
     factor = min(1.0, edge / min(width, height))
     return max(2, round(width * factor / 2) * 2), max(2, round(height * factor / 2) * 2)
 
 
 def segment_of(seconds: Fraction) -> int:
-    """The number of the segment with this time; each begins with a key frame."""
+    """Return the number of the segment with this time; each begins with a key frame."""
     return int(seconds // SEGMENT_S) + (seconds >= FIRST_SEGMENT_S)
 
 
 def segment_ms(number: int) -> int:
-    """When a segment begins."""
+    """Return when a segment begins."""
     return 1000 * ((number - 1) * SEGMENT_S if number > 1 else number * FIRST_SEGMENT_S)
 
 
 def first_pieces(duration_ms: int) -> int:
-    """The number of short pieces: one for each segment."""
+    """Return the number of short pieces: one for each segment."""
     pieces = 1
     while segment_ms(pieces) + REST_MS_MIN <= duration_ms:
         pieces += 1
@@ -99,7 +99,7 @@ def first_pieces(duration_ms: int) -> int:
 
 
 def span_ms(step: VideoStep, piece: int) -> tuple[int, int]:
-    """When a piece of a step begins and ends. The last one may end later than the video."""
+    """Return when a piece of a step begins and ends. The last one may end later than the video."""
     if step.kind != FIRST:
         return piece * PIECE_S * 1000, (piece + 1) * PIECE_S * 1000
     start, end = segment_ms(piece), segment_ms(piece + 1)
@@ -107,12 +107,12 @@ def span_ms(step: VideoStep, piece: int) -> tuple[int, int]:
 
 
 def steps_again(facts: VideoFacts) -> tuple[VideoStep, ...]:
-    """All steps for a video that is made again: it can be played already, so others go before it."""
+    """Return all steps for a video that is made again: it can be played already, so others go before it."""
     return tuple(_as_sizes(facts, step, IDLE) for step in steps(facts))
 
 
 def _as_sizes(facts: VideoFacts, step: VideoStep, kind: str) -> VideoStep:
-    """The step in pieces of PIECE_S, if it encodes sizes."""
+    """Return the step in pieces of PIECE_S, if it encodes sizes."""
     if step.kind not in ENCODED:
         return step
     return VideoStep(kind, step.sizes, _pieces(facts), step.work)
@@ -145,7 +145,7 @@ def steps(facts: VideoFacts) -> tuple[VideoStep, ...]:
 
 
 def _when_idle(edges: list[int], facts: VideoFacts) -> tuple[list[int], list[VideoStep]]:
-    """The sizes without the largest one, and the step that makes it."""
+    """Return the sizes without the largest one, and the step that makes it."""
     largest = max(SIZES)
     larger = [_encoding(IDLE, [size], facts) for size in edges if size == largest]
     return [size for size in edges if size < largest], larger
@@ -163,11 +163,11 @@ def _encoding(kind: str, edges: list[int], facts: VideoFacts) -> VideoStep:
 
 
 def kbit_s_max(pieces: int) -> int:
-    """The highest bit rate with which a size of so many pieces fits into one blob."""
+    """Return the highest bit rate with which a size of so many pieces fits into one blob."""
     return SIZE_BYTES_MAX * 8 // (1000 * PIECE_S * pieces)
 
 
 def quality_of(width: int, height: int) -> Quality:
-    """The settings for a size: those of the next standard size."""
+    """Return the settings for a size: those of the next standard size."""
     edge = min(width, height)
     return next((quality for size, quality in SIZES.items() if edge <= size), SIZES[max(SIZES)])

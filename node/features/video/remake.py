@@ -46,27 +46,27 @@ class VideoRemaker:
         while self._leads(partition_of(media)):
             with self._database.read() as rows:
                 is_encoded = encodings.encoding(rows, media) is not None
-                found = media_rows.get(rows, owner, media)
-            if found is None:
+                current = media_rows.get(rows, owner, media)
+            if current is None:
                 return True
             if not is_encoded:
-                return _video_of(found).settings >= VIDEO_SETTINGS
+                return _video_of(current).settings >= VIDEO_SETTINGS
             await trio.sleep(POLL_INTERVAL_S)
         return True  # the next leader goes on
 
     async def _begin(self, owner: int, media: int, medium: Media, folder: Path) -> None:
         await trio.to_thread.run_sync(lambda: folder.mkdir(mode=0o700, parents=True, exist_ok=True))
-        found = await self._tasks.inspect(medium.original, medium.type, folder)
-        variants = await store_variants(self._receiver, media, owner, found.poster)
+        inspected = await self._tasks.inspect(medium.original, medium.type, folder)
+        variants = await store_variants(self._receiver, media, owner, inspected.poster)
         command = RemakeVideo(
             owner,
             media,
             medium.original,
-            found.poster.placeholder,
+            inspected.poster.placeholder,
             variants,
             VIDEO_SETTINGS,
-            steps_again(found.facts),
-            (found.facts.width, found.facts.height) if self._database.level >= Level.STRICT else None,
+            steps_again(inspected.facts),
+            (inspected.facts.width, inspected.facts.height) if self._database.level >= Level.STRICT else None,
         )
         partition = partition_of(media)
         await self._database.do(partition, command, grows=False, delivered_to=ALL_DESTINATIONS)

@@ -57,7 +57,7 @@ def copy_streams(job: CopyStreams) -> StreamFiles:
                 writers[original.sounds[0].index] = StreamCopy(original, original.sounds[0], sound)
             elif original.sounds:
                 writers |= dict.fromkeys(
-                    (one.index for one in original.sounds), SoundEncoder(original, sound)
+                    (track.index for track in original.sounds), SoundEncoder(original, sound)
                 )
             _copy(original, writers)
     finally:
@@ -79,7 +79,8 @@ def _copy(original: Original, writers: "dict[int, StreamCopy | SoundEncoder]") -
 
 
 def can_copy_sound(original: Original) -> bool:
-    """Whether browsers can play the sound as it is. If it begins late, silence must be added before it."""
+    """Return whether browsers can play the sound as it is. If it begins late, silence must be added before
+    it."""
     if len(original.sounds) != 1:
         return False
     sound = original.sounds[0]
@@ -177,7 +178,7 @@ class SoundEncoder:
         encoder.bit_rate = SOUND_BIT_S
         self._encoder = encoder
         self._begin = original.begin
-        self._mixer = Mixer([one.index for one in original.sounds], first)
+        self._mixer = Mixer([track.index for track in original.sounds], first)
         self._has_frames = False
 
     def add(self, packet: "Packet[Any]") -> None:
@@ -219,15 +220,15 @@ def make_plain(job: MakePlain) -> MadePlain:
         inputs = [av.open(source, "r", format="mov") for source in sources]
         options = PLAIN | {"movflags": "+faststart"}
         with av.open(str(path), "w", format="mp4", options=options) as container:
-            copies = [container.add_stream_from_template(one.streams[0]) for one in inputs]
+            copies = [container.add_stream_from_template(opened_input.streams[0]) for opened_input in inputs]
             for copy in copies:
                 copy.metadata.clear()
-            timed = [_timed(one, number) for number, one in enumerate(inputs)]
+            timed = [_timed(opened_input, number) for number, opened_input in enumerate(inputs)]
             for _, number, packet in merge(*timed, key=lambda entry: entry[0]):
                 packet.stream = copies[number]
                 container.mux(packet)
-        for one in inputs:
-            one.close()
+        for opened_input in inputs:
+            opened_input.close()
         with path.open("r+b") as file:
             head = without_user_data(file.read(PLAIN_HEAD_BYTES))
             file.seek(0)
@@ -239,8 +240,8 @@ def make_plain(job: MakePlain) -> MadePlain:
 
 
 def _timed(container: InputContainer, number: int) -> "Iterator[tuple[Fraction, int, Packet[Stream]]]":
-    """The packets of a file with their times. FFmpeg shows files whose frames are reordered too late, by the
-    distance between decoding and showing the first frame."""
+    """Yield the packets of a file with their times. FFmpeg shows files whose frames are reordered too late,
+    by the distance between decoding and showing the first frame."""
     for _ in container.demux(container.streams[0]):  # that distance grows until all fragments are read
         pass
     container.seek(0)

@@ -104,7 +104,7 @@ FAULTS: Final = (InvalidFragments, TooLarge, ImageRefused, PieceFailed, *FAILED_
 
 
 def failure(task: Task, step: VideoStep, error: Exception) -> videos.FailStep:
-    """The command that reports one of FAULTS."""
+    """Return the command that reports one of FAULTS."""
     if isinstance(error, TooLarge):  # the same again each time
         return videos.FailStep(task.media, task.step, str(error), tries_max=1, piece=task.piece)
     again = isinstance(error, InvalidFragments) and step.kind in ENCODED
@@ -244,18 +244,18 @@ class VideoRunner:
             )
 
     def _waiting(self, rows: Reader) -> list[tuple[int, Encoding]]:
-        now, found = now_ms(), list[tuple[int, Encoding]]()
-        most = max(LOOKED_AT_MIN, LOOKED_AT_MAX // len(self._open))
+        now, waiting = now_ms(), list[tuple[int, Encoding]]()
+        limit = max(LOOKED_AT_MIN, LOOKED_AT_MAX // len(self._open))
         for partition in list(self._open):
             if not encodings.has_any(rows, partition):
                 self._open.discard(partition)
             oldest = encodings.encodings(rows, partition)
             newest = encodings.encodings(rows, partition, reverse=True)
-            found += candidates(oldest, newest, lambda media: self._delayed.has(media, now), most)
-        return found
+            waiting += candidates(oldest, newest, lambda media: self._delayed.has(media, now), limit)
+        return waiting
 
     def _free_slots(self) -> dict[Slot, list[bytes]]:
-        """The nodes with free slots: this one first, because it needs not to be asked."""
+        """Return the nodes with free slots: this one first, because it needs not to be asked."""
         now = now_ms()
         used = Counter(
             (_worker_of(run.slot), run.node)
@@ -265,8 +265,8 @@ class VideoRunner:
         can_encode = not video_support.missing() and not self._resting.has(HERE, now)
         others = self._other_nodes(now)
         free = {Slot.STEPS: [HERE] * (STEPS_PARALLEL_MAX - used[Slot.STEPS, HERE]), Slot.IDLE: []}
-        for slot, most in PARALLEL_MAX.items():
-            here = most - used[slot, HERE] - self._serving[slot] if can_encode else 0
+        for slot, parallel_max in PARALLEL_MAX.items():
+            here = parallel_max - used[slot, HERE] - self._serving[slot] if can_encode else 0
             taken = {node for node in others if used[slot, node] or self._busy.get((slot, node), 0) > now}
             free[slot] = [HERE] * here + [node for node in others if node not in taken]
         return free
@@ -331,14 +331,14 @@ class VideoRunner:
         log.warning("video_task_hindered", media=str(task.media), node=run.node.hex(), reason=reason)
 
     async def _outcome(self, task: Task, run: Run) -> msgspec.Struct | None:
-        """The command that reports the task; None if it is no longer needed."""
+        """Return the command that reports the task; None if it is no longer needed."""
         with self._database.read() as rows:
-            found = _current(rows, task)
+            current = _current(rows, task)
             is_step = run.slot is Slot.STEPS
             recorded = encodings.recorded_pieces(rows, task.media, task.step) if is_step else {}
-        if found is None:
+        if current is None:
             return None
-        encoding, row = found
+        encoding, row = current
         medium = Medium(task.media, encoding.owner, row.original, row.type)
         step = encoding.steps[task.step]
         try:
@@ -416,17 +416,20 @@ class VideoRunner:
         assert shown is not None
         video = shown.remake or shown
         if step.kind in ENCODED:
-            made, duration_ms = await self._tasks.join_pieces(medium, step.sizes, pieces)
-            return videos.FinishStep(task.media, task.step, made, b"", b"", duration_ms)
+            joined_sizes, duration_ms = await self._tasks.join_pieces(medium, step.sizes, pieces)
+            return videos.FinishStep(task.media, task.step, joined_sizes, b"", b"", duration_ms)
         if step.kind == PLAIN:
-            best = max(video.renditions, key=lambda one: one.height)
+            best = max(video.renditions, key=lambda rendition: rendition.height)
             files = [best.blob, *([video.sound] if video.sound else [])]
             plain = await self._tasks.make_plain(medium, files)
             return videos.FinishStep(task.media, task.step, (), b"", plain, 0)
         if step.kind == PREVIEW:
             source, mime = medium.original, medium.mime
             if video.renditions:  # the smallest one is decoded fastest
-                source, mime = min(video.renditions, key=lambda one: one.height).blob, VIDEO_FILE.mime
+                source, mime = (
+                    min(video.renditions, key=lambda rendition: rendition.height).blob,
+                    VIDEO_FILE.mime,
+                )
             preview, size = b"", (row.width, row.height)
             # A video that was cut off, or that stops a worker: its poster is shown instead.
             with suppress(ImageRefused, *FAILED_TRIES):
@@ -443,12 +446,12 @@ class VideoRunner:
 
 
 def _worker_of(slot: Slot) -> Slot:
-    """The slot whose workers do this work, too."""
+    """Return the slot whose workers do this work, too."""
     return Slot.PIECES if slot is Slot.IDLE else slot
 
 
 def _current(rows: Reader, task: Task) -> tuple[Encoding, Media] | None:
-    """The encoding and its medium, if the task belongs to the current step."""
+    """Return the encoding and its medium, if the task belongs to the current step."""
     encoding = encodings.encoding(rows, task.media)
     if encoding is None or encoding.step != task.step:
         return None

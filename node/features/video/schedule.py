@@ -58,7 +58,9 @@ class Delays(Generic[K]):
         self._delays: dict[K, _Delay] = {}
 
     def add(self, key: K, now_ms: int) -> None:
-        recent = {one: delay for one, delay in self._delays.items() if delay.until_ms + FORGET_MS > now_ms}
+        recent = {
+            delayed: delay for delayed, delay in self._delays.items() if delay.until_ms + FORGET_MS > now_ms
+        }
         times = recent[key].times if key in recent else 0
         delay_ms = min(self._longest_ms, self._first_ms << min(times, 20))
         self._delays = recent | {key: _Delay(times + 1, now_ms + delay_ms)}
@@ -76,19 +78,19 @@ class Delays(Generic[K]):
 
 
 def slot_of(media: int, encoding: Encoding, now_ms: int) -> Slot:
-    """The slot for the next task of an encoding."""
+    """Return the slot for the next task of an encoding."""
     step = encoding.steps[encoding.step]
     if step.kind not in ENCODED or encoding.recorded >= step.pieces:
         return Slot.STEPS
     if step.kind == IDLE:
         return Slot.IDLE if now_ms - time_of(media) < IDLE_MS_MAX else Slot.PIECES
-    can_play = any(one.sizes and one.work for one in encoding.steps[: encoding.step])
+    can_play = any(earlier.sizes and earlier.work for earlier in encoding.steps[: encoding.step])
     is_short = step.kind == FIRST or step.pieces <= AWAITED_PIECES_MAX
     return Slot.AWAITED if is_short and not can_play else Slot.PIECES
 
 
 def is_late(encoding: Encoding) -> bool:
-    """Whether only the largest size is missing, or the video is made again."""
+    """Return whether only the largest size is missing, or the video is made again."""
     step = encoding.steps[encoding.step]
     return step.kind in ENCODED and (step.kind == IDLE or any(min(size) >= max(SIZES) for size in step.sizes))
 
@@ -97,11 +99,11 @@ def candidates(
     oldest_first: Iterable[tuple[int, Encoding]],
     newest_first: Iterable[tuple[int, Encoding]],
     is_delayed: Callable[[int], bool],
-    most: int,
+    limit: int,
 ) -> Iterator[tuple[int, Encoding]]:
-    """The encodings, by medium, that can continue: the oldest ones, up to `most`, and as many that only lack
-    the largest size. Those may wait for a day, so if there are more of them, the newest `most` encodings of
-    any kind follow: otherwise new videos would wait, too."""
+    """Yield the encodings, by medium, that can continue: the oldest ones, up to `limit`, and as many that
+    only lack the largest size. Those may wait for a day, so if there are more of them, the newest `limit`
+    encodings of any kind follow: otherwise new videos would wait, too."""
     seen: set[int] = set()
     late = 0
     for media, encoding in oldest_first:
@@ -110,13 +112,13 @@ def candidates(
         yield media, encoding
         seen.add(media)
         late += is_late(encoding)
-        if late == most:
+        if late == limit:
             break
-        if len(seen) - late == most:
+        if len(seen) - late == limit:
             return
     else:
         return
-    for media, encoding in islice(newest_first, most):
+    for media, encoding in islice(newest_first, limit):
         if media in seen:
             return
         if not is_delayed(media):
@@ -130,8 +132,8 @@ def next_tasks(
     free: Mapping[Slot, Sequence[bytes]],
     now_ms: int,
 ) -> list[tuple[Task, Slot, bytes]]:
-    """The tasks to start now, with their slots and nodes. `recorded` returns the finished pieces of a medium
-    and step. `free` has the nodes with free slots, the preferred ones first."""
+    """Return the tasks to start now, with their slots and nodes. `recorded` returns the finished pieces of a
+    medium and step. `free` has the nodes with free slots, the preferred ones first."""
     left = {slot: list(nodes) for slot, nodes in free.items()}
     chosen: list[tuple[Task, Slot, bytes]] = []
     for media, encoding in sorted(waiting, key=_order):

@@ -51,7 +51,7 @@ def plan_segments(job: PlanSegments) -> StreamFiles:
             bit_s = SOUND_BIT_S
             if can_copy_sound(original):
                 bit_s = original.sounds[0].bit_rate or SOUND_BIT_S
-            heard = [max(1, bit_s * one // (8 * MICROSECONDS)) for one in durations]
+            heard = [max(1, bit_s * duration // (8 * MICROSECONDS)) for duration in durations]
             _keep_head(sound, starts[0], heard, durations)
     finally:
         file.close()
@@ -71,7 +71,8 @@ def copy_segment(job: CopySegment) -> StreamFiles:
 
 
 def _segments(original: Original, duration_ms: int) -> tuple[list[int], list[int]]:
-    """The microseconds at which each segment begins, and at which the last one ends; and their sizes."""
+    """Return the microseconds at which each segment begins, and at which the last one ends; and their
+    sizes."""
     stream = original.video
     assert stream.time_base is not None
     if not is_repackaged(original) or any(entry.is_discard for entry in stream.index_entries):
@@ -117,7 +118,7 @@ def _copy(original: Original, start_us: int, end_us: int | None, video: Path, so
         writers[original.sounds[0].index] = _Copied(original, original.sounds[0], start_us, end_us, sound)
     elif original.sounds:
         encoded = _Encoded(original, start_us, end_us, sound)
-        writers |= dict.fromkeys((one.index for one in original.sounds), encoded)
+        writers |= dict.fromkeys((track.index for track in original.sounds), encoded)
         margin = MARGIN_S
     original.seek(max(Fraction(0), Fraction(start_us, MICROSECONDS) - margin))
     for packet in original.packets(*(original.container.streams[index] for index in writers)):
@@ -201,6 +202,6 @@ class _Encoded:
 
 
 def _packet_at(us: int) -> int:
-    """The sample with which the next packet begins."""
+    """Return the sample with which the next packet begins."""
     packet_us = PACKET_SAMPLES * MICROSECONDS
     return -(-us * SAMPLES_PER_S // packet_us) * PACKET_SAMPLES

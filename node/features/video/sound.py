@@ -33,19 +33,23 @@ SURROUND: Final = "6 channels"  # without labels; they are nearly always 5.1
 
 
 def heard_tracks(container: InputContainer) -> list[AudioStream]:
-    """The tracks that players play: the default one, and those that belong to it. Others have another
+    """Return the tracks that players play: the default one, and those that belong to it. Others have another
     language, a commentary, or a codec for the players of a phone."""
-    usable = [one for one in container.streams.audio if one.codec_context is not None and one.channels]
+    usable = [
+        stream for stream in container.streams.audio if stream.codec_context is not None and stream.channels
+    ]
     if not usable:
         return []
-    main = min(usable, key=lambda one: (not _is_default(one), bool(one.disposition & SECONDARY)))
+    main = min(usable, key=lambda stream: (not _is_default(stream), bool(stream.disposition & SECONDARY)))
     others = [
-        one
-        for one in usable
-        if one is not main and one.language == main.language and not one.disposition & SECONDARY
+        stream
+        for stream in usable
+        if stream is not main and stream.language == main.language and not stream.disposition & SECONDARY
     ]
     if main.channels == 1:  # editors and cameras write one track for each channel
-        channels = {one.layout.name: one for one in reversed([main, *others]) if one.channels == 1}
+        channels = {
+            stream.layout.name: stream for stream in reversed([main, *others]) if stream.channels == 1
+        }
         if len(channels) > 1:
             return list(channels.values())[:TRACKS_MAX]
     if container.format.name.startswith("mov"):  # all tracks that are switched on are heard
@@ -151,8 +155,8 @@ class _Track:
 
 
 def _gains(layout: AudioLayout) -> str:
-    """The argument of `pan` that makes stereo of an unusual layout; empty for those that FFmpeg has a name
-    for, and mixes itself. Channels without a label take turns."""
+    """Return the argument of `pan` that makes stereo of an unusual layout; empty for those that FFmpeg has a
+    name for, and mixes itself. Channels without a label take turns."""
     if layout.name.startswith("ambisonic"):  # the first channel has the sound from all directions
         return "stereo|c0=c0|c1=c0"
     if ("channels" not in layout.name and layout.name != "binaural") or layout.name == SURROUND:

@@ -107,7 +107,7 @@ class Original:
             self.container.seek(stamp, stream=self.video, backward=False)
 
     def packets(self, *streams: Any) -> "Iterator[Packet[Any]]":
-        """The packets of these streams, up to the end or to where the file was cut off."""
+        """Yield the packets of these streams, up to the end or to where the file was cut off."""
         with suppress(av.error.FFmpegError):
             yield from self.container.demux(streams)
 
@@ -136,22 +136,22 @@ def opened(file: Any, mime: str) -> Iterator[Original]:
 
 
 def _main_video(container: InputContainer) -> VideoStream:
-    """The stream with most frames: others are covers, or the still picture of a motion photo."""
-    found = [
+    """Return the stream with most frames: others are covers, or the still picture of a motion photo."""
+    videos = [
         stream
         for stream in container.streams.video
         if stream.codec_context is not None and not stream.disposition & stream.disposition.attached_pic
     ]
-    if not found:
+    if not videos:
         if container.streams.video:
             raise ImageRefused("This video uses a codec that is not supported; convert it to H.264 or HEVC.")
         raise ImageRefused("This file has no pictures, only sound.")
-    return max(found, key=lambda stream: (stream.frames, stream.width * stream.height))
+    return max(videos, key=lambda stream: (stream.frames, stream.width * stream.height))
 
 
 def _crop(container: InputContainer, stream: VideoStream) -> Crop:
-    """The clean aperture of MP4 and QuickTime, or the pixel crop of Matroska. Decoders ignore both, and PyAV
-    shows them only in its description of the file, which it takes from FFmpeg's log."""
+    """Return the clean aperture of MP4 and QuickTime, or the pixel crop of Matroska. Decoders ignore both,
+    and PyAV shows them only in its description of the file, which it takes from FFmpeg's log."""
     level = av.logging.get_level()
     av.logging.set_level(av.logging.INFO)
     try:
@@ -159,8 +159,8 @@ def _crop(container: InputContainer, stream: VideoStream) -> Crop:
     finally:
         av.logging.set_level(level)
     own = re.search(rf"^  Stream #0:{stream.index}\b.*(?:\n    .*)*", description, re.MULTILINE)
-    found = re.search(r"\n +Frame cropping: (\d+)/(\d+)/(\d+)/(\d+)", own[0] if own else "", re.IGNORECASE)
-    return Crop(*map(int, found.groups())) if found else Crop()
+    cropping = re.search(r"\n +Frame cropping: (\d+)/(\d+)/(\d+)/(\d+)", own[0] if own else "", re.IGNORECASE)
+    return Crop(*map(int, cropping.groups())) if cropping else Crop()
 
 
 def declare_colours(frame: VideoFrame) -> None:
@@ -176,7 +176,8 @@ def square_size(original: Original, frame: VideoFrame) -> tuple[int, int]:
 
 
 def turning(frame: VideoFrame) -> tuple[str, ...]:
-    """The FFmpeg filters, with their argument, that turn and mirror a frame as its display matrix says.
+    """Return the FFmpeg filters, with their argument, that turn and mirror a frame as its display matrix
+    says.
 
     The matrix (ISO/IEC 14496-12 §6.2.2) maps a point (x, y) to (a·x + c·y, b·x + d·y), with y downwards."""
     data = frame.side_data.get(Type.DISPLAYMATRIX)
@@ -199,5 +200,5 @@ TRANSPOSED: Final = {  # (b > 0, c > 0) → the direction for `transpose`
 
 
 def is_sideways(turns: tuple[str, ...]) -> bool:
-    """Whether these filters exchange width and height."""
+    """Return whether these filters exchange width and height."""
     return any(turn.startswith("transpose") for turn in turns)

@@ -6,7 +6,8 @@ from importlib.util import find_spec
 
 @cache
 def missing() -> str:
-    """What is missing, as the end of a sentence for the person who uploads a video; empty if nothing is."""
+    """Return what is missing, as the end of a sentence for the person who uploads a video; empty if nothing
+    is."""
     if find_spec("av") is not None:
         return ""
     return (

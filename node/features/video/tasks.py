@@ -123,8 +123,8 @@ class VideoTasks:
         *,
         lists: tuple[Path, ...] = (),
     ) -> Inspected:
-        """The first look at a video. The files are in `folder`, which is the caller's. `lists`: of forbidden
-        pictures."""
+        """Return the first look at a video. The files are in `folder`, which is the caller's. `lists`: of
+        forbidden pictures."""
         async with self._originals.lent(original, folder / "original") as sizes:
             job = InspectVideo(folder / "original", folder / "into", sizes, mime, lists)
 
@@ -167,34 +167,34 @@ class VideoTasks:
         async with self._work_folder() as folder:
             async with self._originals.lent(medium.original, folder / "original") as parts:
                 job = CopyStreams(folder / "original", folder / "into", parts, medium.mime, copies_video)
-                made = await self._checked(lambda: self._short.run(job))
-            video = await self._finish([made.video.path], medium, VIDEO_FILE) if made.video.size else None
-            sound = await self._finish([made.sound.path], medium, SOUND_FILE) if made.sound.size else None
+                copied = await self._checked(lambda: self._short.run(job))
+            video = await self._finish([copied.video.path], medium, VIDEO_FILE) if copied.video.size else None
+            sound = await self._finish([copied.sound.path], medium, SOUND_FILE) if copied.sound.size else None
             plain = b""
             if is_short and video is not None:
-                plain = await self._make_plain(medium, [one.blob for one in (video, sound) if one], folder)
+                plain = await self._make_plain(medium, [file.blob for file in (video, sound) if file], folder)
         return video, sound, plain
 
     @asynccontextmanager
     async def planned_segments(self, medium: Medium, duration_ms: int) -> AsyncIterator[StreamFiles]:
-        """The segments of a video that is copied (`segments.py`). The files exist during the block."""
+        """Yield the segments of a video that is copied (`segments.py`). The files exist during the block."""
         async with self._work_folder() as folder:
             async with self._originals.lent(medium.original, folder / "original") as parts:
                 job = PlanSegments(folder / "original", folder / "into", parts, medium.mime, duration_ms)
-                made = await self._short.run(job)
-            yield made
+                plan = await self._short.run(job)
+            yield plan
 
     @asynccontextmanager
     async def copied_segment(
         self, medium: Medium, start_us: int, end_us: int | None
     ) -> AsyncIterator[StreamFiles]:
-        """One of these segments. The files exist during the block."""
+        """Yield one of these segments. The files exist during the block."""
         async with self._work_folder() as folder:
             async with self._originals.lent(medium.original, folder / "original") as parts:
                 source, into = folder / "original", folder / "into"
                 job = CopySegment(source, into, parts, medium.mime, start_us, end_us)
-                made = await self._short.run(job)
-            yield made
+                segment = await self._short.run(job)
+            yield segment
 
     async def join_pieces(
         self, medium: Medium, sizes: Sequence[tuple[int, int]], pieces: Sequence[tuple[bytes, ...]]
@@ -203,7 +203,7 @@ class VideoTasks:
         fragments.InvalidFragments if the pieces do not fit together."""
         if not any(map(any, pieces)):
             raise ImageRefused("This video cannot be decoded.")
-        found, duration_ms = [], 0
+        renditions, duration_ms = [], 0
         for number, (width, height) in enumerate(sizes):
             async with self._work_folder() as folder:
                 paths = []
@@ -212,9 +212,9 @@ class VideoTasks:
                         paths.append(part_path(folder, piece))
                         await self._originals.lend(blobs[number], paths[-1])
                 finished = await self._finish(paths, medium, VIDEO_FILE)
-            found.append(Rendition(finished.blob, width, height))
+            renditions.append(Rendition(finished.blob, width, height))
             duration_ms = finished.duration_ms
-        return tuple(found), duration_ms
+        return tuple(renditions), duration_ms
 
     async def make_preview(
         self, medium: Medium, source: bytes, mime: str, size: tuple[int, int], duration_ms: int
@@ -223,11 +223,11 @@ class VideoTasks:
         async with self._work_folder() as folder:
             async with self._originals.lent(source, folder / "original") as parts:
                 job = MakePreview(folder / "original", folder / "into", parts, mime, *size, duration_ms)
-                made = (await self._checked(lambda: self._short.run(job))).file
+                preview = (await self._checked(lambda: self._short.run(job))).file
             await self._receiver.place(
-                made.path, made.digest, made.size, MIME["avif"], medium.owner, medium.media
+                preview.path, preview.digest, preview.size, MIME["avif"], medium.owner, medium.media
             )
-        return made.digest
+        return preview.digest
 
     async def make_plain(self, medium: Medium, files: Sequence[bytes]) -> bytes:
         """Store an ordinary MP4 file made of these finished files: of one size, and of the sound."""
@@ -242,8 +242,8 @@ class VideoTasks:
                 await self._originals.lend(digest, part_path(folder / str(number), part))
             sources.append((str(number), tuple(part.size for part in parts)))
         job = MakePlain(folder, folder / "plain", tuple(sources))
-        made = await self._checked(lambda: self._short.run(job))
-        return await self._store(_whole(made.file.path), medium, VIDEO_FILE)
+        plain = await self._checked(lambda: self._short.run(job))
+        return await self._store(_whole(plain.file.path), medium, VIDEO_FILE)
 
     async def _checked(self, run: Callable[[], Awaitable[R]]) -> R:
         """Run a worker. If it fails, test the workers with a good video. Raises WorkerHindered if they fail
@@ -282,7 +282,7 @@ class VideoTasks:
 
     @asynccontextmanager
     async def _work_folder(self) -> AsyncIterator[Path]:
-        """A folder that exists during the block."""
+        """Yield a folder that exists during the block."""
         self._number += 1
         folder = self._folder / f"video-{self._number}"
         try:

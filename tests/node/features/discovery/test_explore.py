@@ -10,7 +10,7 @@ from node.features.blocks import commands as blocks
 from node.features.discovery import reader_commands as reading
 from node.features.discovery.explore import choose_posts, circle_of, reason_of, suggest_people
 from node.features.discovery.followed_tag_commands import FollowTag
-from node.features.discovery.popular_posts import Standings
+from node.features.discovery.popular_posts import Reputations
 from node.features.discovery.reader_commands import MARKS_MAX, ChooseFeedOrder, NoteShown, marks, times_shown
 from node.features.discovery.trending import NOTHING, find_trends
 from node.features.feeds.tag_rule_commands import SetTagRule
@@ -39,8 +39,8 @@ class Explorer:
     @property
     def trending(self):
         posts = [post for posts in self.posts.values() for post in posts]
-        standings = partial(Standings().read, at_ms=self.network.now)
-        trends = find_trends(self.network.rows, {"week": posts}, self.network.now, standings)
+        reputations = partial(Reputations().read, at_ms=self.network.now)
+        trends = find_trends(self.network.rows, {"week": posts}, self.network.now, reputations)
         newest = [(post, self.network.row(post).author) for post in sorted(posts, reverse=True)]
         return msgspec.structs.replace(NOTHING, posts=trends, newest=newest)
 

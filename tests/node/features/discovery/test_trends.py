@@ -6,7 +6,7 @@ from functools import partial
 import pytest
 
 from node.features.discovery.index_part import Batch
-from node.features.discovery.popular_posts import PopularPosts, Standings, clean
+from node.features.discovery.popular_posts import PopularPosts, Reputations, clean
 from node.features.discovery.popularity import measure
 from node.features.discovery.reputation import ACTIVE_POSTS
 from node.features.discovery.trend_watch import find_candidates
@@ -55,11 +55,11 @@ class Site(MediaNetwork):
         self.feature.update(self.tables, self.rows, Batch(0, posts=posts, **more))
 
     def measured(self, post):
-        return measure(self.rows, post, self.row(post), self.now, partial(Standings().read, at_ms=self.now))
+        return measure(self.rows, post, self.row(post), self.now, partial(Reputations().read, at_ms=self.now))
 
     def trends(self):
         candidates, _, _ = find_candidates(self.tables, self.now)
-        return find_trends(self.rows, candidates, self.now, partial(Standings().read, at_ms=self.now))
+        return find_trends(self.rows, candidates, self.now, partial(Reputations().read, at_ms=self.now))
 
     def ids(self, period="day"):
         return [trend.post for trend in self.trends()[period]]
