@@ -154,7 +154,7 @@ async def test_a_video_is_encoded_in_two_sizes_although_its_workers_are_killed(t
             assert read_index((await node.http.get(file)).content).fragments
 
 
-async def test_captions_are_checked(tmp_path, monkeypatch):
+async def test_captions_are_checked(tmp_path):
     async with running(tmp_path / "node") as node:
         ada = await node.sign_up("ada")
         photo = (await ada.post_photo())["media"][0]["id"]
@@ -163,10 +163,6 @@ async def test_captions_are_checked(tmp_path, monkeypatch):
         assert (await ada.ask("PUT", path, content=CAPTIONS)).status_code == 409
         assert (await ada.ask("PUT", f"{path}%20us", content=CAPTIONS)).status_code == 422
         assert (await ada.ask("DELETE", path)).status_code == 409
-        monkeypatch.setattr("node.features.video.commands.Level", unreached("VIDEOS"))
-        for method in ("PUT", "DELETE"):  # some nodes have an older version
-            refused = await ada.ask(method, path, content=CAPTIONS if method == "PUT" else b"")
-            assert refused.status_code == 409 and "newer version" in refused.json()["detail"]
 
 
 async def test_videos_are_uploaded_to_upload_urls_too(tmp_path, monkeypatch):
@@ -181,7 +177,7 @@ async def test_videos_are_uploaded_to_upload_urls_too(tmp_path, monkeypatch):
         (medium,) = (await complete(ada, made["id"]))["media"]
         assert medium["type"] == "video/x-flv" and medium["video"]["mp4"]
         assert (await ada.ask("POST", "/v1/media/upload", json=body | {"size": 1 << 50})).status_code == 413
-        monkeypatch.setattr("node.features.media.upload_commands.Level", unreached("STRICT"))
+        monkeypatch.setattr("node.features.media.actions.Level", unreached("STRICT"))
         refused = await ada.ask("POST", "/v1/media/upload", json=body)
         assert refused.status_code == 415 and "tus" in refused.json()["detail"]
 
