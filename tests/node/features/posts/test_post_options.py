@@ -114,7 +114,7 @@ async def test_scheduled_posts_wait_while_a_partition_has_too_many_messages(node
     with trio.fail_after(60), capture_logs() as logs:
         with monkeypatch.context() as full:
             full.setattr("cluster.partition.apply.OUTBOX_ROWS_MAX", -1)
-            while not any(entry["event"] == "scheduled_posts_postponed" for entry in logs):
+            while not any(entry["event"] == "command_postponed" for entry in logs):
                 await trio.sleep(0.05)
         while not any(entry["event"] == "scheduled_posts_published" for entry in logs):
             await trio.sleep(0.05)
