@@ -63,8 +63,8 @@ async def log_action(node: Node, request: Request, event: str, note: AuditNote) 
 
 
 def _subject(node: Node, parameters: Mapping[str, Any]) -> str:
-    """The object that the path names. Accounts are logged by username, because an id would mean nothing after
-    the account was deleted."""
+    """Return the object that the path names. Accounts are logged by username, because an id would mean
+    nothing after the account was deleted."""
     user = parameters.get("user_id")
     if user is None:
         return " ".join(map(str, parameters.values()))

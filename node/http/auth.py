@@ -26,7 +26,7 @@ SIGNED_OUT: Final = ("unauthenticated", "suspended")  # codes of a session that 
 async def read_claims(
     node: ReadNode, cookies: Cookies, request: Request, *, required: bool, checks_csrf: bool
 ) -> Claims | None:
-    """The verified claims of a request; None for a visitor, unless a session is `required`. Raises
+    """Return the verified claims of a request; None for a visitor, unless a session is `required`. Raises
     Problem."""
     scheme, _, credentials = (request.header("authorization") or "").partition(" ")
     # Browsers also send the password of a proxy in front of this site, with another scheme.
@@ -55,8 +55,8 @@ def _verify(node: ReadNode, token: str) -> Claims:
 
 
 def find_session(node: ReadNode, known: KnownSessions, claims: Claims, *, is_current: bool) -> Signed:
-    """The session of verified claims. `is_current`: this node has all changes of the user's partition. Raises
-    Problem unauthenticated, suspended, unavailable."""
+    """Return the session of verified claims. `is_current`: this node has all changes of the user's partition.
+    Raises Problem unauthenticated, suspended, unavailable."""
     with node.database.read() as rows:
         signed = known.find(node.hot.over(rows), claims)
         if signed is None and is_suspended(rows, claims.user_id):

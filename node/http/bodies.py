@@ -111,10 +111,10 @@ async def read_json(
     """
     if request.content_type and request.mimetype != "application/json":
         raise Problem("unsupported_media", f"send application/json, not {request.mimetype[:80]}")
-    most = request.http.json_bytes_max
-    most = most if bytes_max is None else min(bytes_max, most)
-    if large is None or large.bytes_max <= most:
-        raw = await read_whole(request, most)
+    limit = request.http.json_bytes_max
+    limit = limit if bytes_max is None else min(bytes_max, limit)
+    if large is None or large.bytes_max <= limit:
+        raw = await read_whole(request, limit)
     else:
         try:
             raw = await read_whole(request, large.bytes_max)
@@ -254,7 +254,7 @@ async def form(
 
 
 def _next_event(decoder: multipart.MultipartDecoder) -> multipart.Event:
-    """The decoder's next event. Accepts file names that are not UTF-8.
+    """Return the decoder's next event. Accepts file names that are not UTF-8.
 
     curl on Windows and older programs send file names in the code page of their system. The names are not
     used, so the invalid bytes are simply replaced.
@@ -290,7 +290,7 @@ async def _whole_boundaries(chunks: AsyncIterator[bytes], marker: bytes) -> Asyn
 
 
 def _complete_length(data: bytes, line: bytes) -> int:
-    """The length of `data` without an incomplete boundary line at its end."""
+    """Return the length of `data` without an incomplete boundary line at its end."""
     at = data.rfind(line, max(0, len(data) - len(line) - PADDING_BYTES_MAX))
     if at >= 0 and data[at + len(line) :].strip(b" \t") in (b"", b"-", b"\r"):
         return at
@@ -330,7 +330,8 @@ def _check_head(part: multipart.Field | multipart.File) -> None:
 
 
 def _text(part: multipart.Field | multipart.File, data: bytes, charset: str | None) -> str:
-    """The value of a text field. `charset` is the form's character set, for parts that declare none."""
+    """Return the value of a text field. `charset` is the form's character set, for parts that declare
+    none."""
     _, options = parse_options_header(part.headers.get("content-type", ""))
     try:
         from_file = isinstance(part, multipart.File)

@@ -17,7 +17,7 @@ SAFE: Final = ("GET", "HEAD")
 def precondition_status(
     method: str, etag: str | None, if_match: str | None, if_none_match: str | None
 ) -> int | None:
-    """The status to send instead of the resource, 304 or 412; None if all conditions are met.
+    """Return the status to send instead of the resource, 304 or 412; None if all conditions are met.
 
     `etag` is the entity tag of the current representation, or None. Headers with several lines must be joined
     with commas.

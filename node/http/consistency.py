@@ -134,7 +134,8 @@ def mark_if_behind(node: ReadNode, request: Request) -> None:
 
 
 def _partitions(node: ReadNode, request: Request) -> list[int] | None:
-    """The partitions of the users and posts in the path; None (all) if it names none, as for a feed."""
+    """Return the partitions of the users and posts in the path; None (all) if it names none, as for a
+    feed."""
     named = request.parameters
     partitions = [partition_of(value) for value in named.values() if isinstance(value, int)]
     if "username" in named:

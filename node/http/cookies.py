@@ -76,7 +76,7 @@ class Cookies:
         return self._name(request, SESSION) in request.cookies
 
     async def claims(self, request: Request, *, checks_csrf: bool) -> Claims:
-        """The claims of the session cookie, which is renewed if necessary. Raises Problem."""
+        """Return the claims of the session cookie, which is renewed if necessary. Raises Problem."""
         access, _, refresh = request.cookies[self._name(request, SESSION)].partition(SEPARATOR)
         try:
             claims = self._node.keyring.verify(access, now_s())
@@ -88,8 +88,8 @@ class Cookies:
         return claims
 
     async def _renew(self, request: Request, refresh: str, expired: Claims | None) -> Claims:
-        """The claims of a new pair of tokens, which is sent with the response. `expired` are those of the old
-        access token. Raises Problem."""
+        """Return the claims of a new pair of tokens, which is sent with the response. `expired` are those of
+        the old access token. Raises Problem."""
         token = RefreshToken.parse(refresh, self._node.signer)
         is_read = request.method in SAFE and _expired_recently(expired, token)
         # Counted per user, because a whole school may share one address. The token's signature proves the
@@ -119,7 +119,7 @@ class Cookies:
         return Claims(token.user, token.session, now, now, "")
 
     def refresh_token(self, request: Request) -> RefreshToken | None:
-        """The refresh token in the session cookie, even if the session has ended; None without one."""
+        """Return the refresh token in the session cookie, even if the session has ended; None without one."""
         _, _, refresh = request.cookies.get(self._name(request, SESSION), "").partition(SEPARATOR)
         try:
             return RefreshToken.parse(refresh, self._node.signer)
@@ -128,7 +128,7 @@ class Cookies:
 
     # --- writing ---------------------------------------------------------------------------------------
     def sign_in(self, request: Request, token: RefreshToken) -> str:
-        """The `Set-Cookie` of a new session."""
+        """Return the `Set-Cookie` of a new session."""
         return self._cookie(request, SESSION, self._value(token), self._lifetime_s())
 
     def replace(self, request: Request, token: RefreshToken) -> None:
@@ -137,14 +137,15 @@ class Cookies:
         request.answer_headers[CSRF_HEADER] = self.token(f"session:{token.session}")
 
     def device(self, request: Request, marks: str, lifetime_s: int) -> str:
-        """The `Set-Cookie` that lets the next sign-in recognize this browser. It stays after signing out."""
+        """Return the `Set-Cookie` that lets the next sign-in recognize this browser. It stays after signing
+        out."""
         return self._cookie(request, DEVICE_COOKIE, marks, lifetime_s)
 
     def sign_out(self, request: Request) -> str:
         return self._cookie(request, SESSION, "", 0)
 
     def visit(self, request: Request) -> tuple[str, str | None]:
-        """The subject of a visitor's CSRF tokens, and the `Set-Cookie` if the visit is new."""
+        """Return the subject of a visitor's CSRF tokens, and the `Set-Cookie` if the visit is new."""
         known = request.cookies.get(self._name(request, VISIT), "")
         if known:
             return f"visit:{known}", None
@@ -174,12 +175,12 @@ class Cookies:
         return ("__Secure-" if self._path else "__Host-") + name
 
     def is_secure(self, request: Request) -> bool:
-        """Whether the browser uses TLS, to this node or to a trusted proxy."""
+        """Return whether the browser uses TLS, to this node or to a trusted proxy."""
         return self._always_secure or is_over_tls(self._node, request)
 
     # --- CSRF ------------------------------------------------------------------------------------------
     def token(self, subject: str) -> str:
-        """A CSRF token for the pages of `subject`: a session or a visit."""
+        """Return a CSRF token for the pages of `subject`: a session or a visit."""
         return masked(self._node.signer, subject, urandom)
 
     def check(self, request: Request, subject: str, token: str) -> None:
@@ -192,8 +193,8 @@ class Cookies:
             raise Problem("forbidden", detail)
 
     def is_same_origin(self, request: Request) -> bool:
-        """Whether the browser says that a page of this site sent the request. If it says nothing, only the
-        token counts."""
+        """Return whether the browser says that a page of this site sent the request. If it says nothing, only
+        the token counts."""
         site = request.header("sec-fetch-site") or "none"
         if site != "none":
             return site == "same-origin"  # independent of the host name that a proxy passes on
@@ -208,7 +209,7 @@ class Cookies:
 
 
 def _expired_recently(expired: Claims | None, token: RefreshToken) -> bool:
-    """Whether the access token next to this refresh token was valid until recently."""
+    """Return whether the access token next to this refresh token was valid until recently."""
     if expired is None or (expired.user_id, expired.session_id) != (token.user, token.session):
         return False
     return now_s() < expired.expires_at + STALE_S_MAX
@@ -220,7 +221,7 @@ def masked(signer: Signer, subject: str, random: Callable[[int], bytes]) -> str:
 
 
 def unmasked(signer: Signer, subject: str, token: str) -> bool:
-    """Whether `masked` made this token for this subject."""
+    """Return whether `masked` made this token for this subject."""
     try:
         data = urlsafe_b64decode(token.encode("ascii") + b"=" * (-len(token) % 4))
         if len(data) != 2 * MASK_BYTES:
@@ -232,7 +233,7 @@ def unmasked(signer: Signer, subject: str, token: str) -> bool:
 
 
 def _xor(mask: bytes, data: bytes) -> bytes:
-    return bytes(one ^ other for one, other in zip(mask, data, strict=True))
+    return bytes(mask_byte ^ other for mask_byte, other in zip(mask, data, strict=True))
 
 
 def _text(data: bytes) -> str:

@@ -60,7 +60,8 @@ def plan(size: int, etag: str, header: Callable[[str], str | None], method: str 
 def answer_file(
     request: Request, file: FileIO | SharedFile, *, etag: str, headers: Mapping[str, str]
 ) -> Response:
-    """The response with the open `file` and `headers` (Content-Type, Cache-Control, …). `etag` has no quotes.
+    """Return the response with the open `file` and `headers` (Content-Type, Cache-Control, …). `etag` has no
+    quotes.
 
     The file is always closed: when the body has been sent, the client disconnects, the response is discarded,
     or this function raises an error.
@@ -79,8 +80,8 @@ def answer_file(
 
 
 def decide(request: Request, size: int, etag: str) -> tuple[Plan, list[tuple[str, str]]]:
-    """The plan for a file with `size` bytes, and the headers that follow from it. `etag` has no quotes.
-    Raises Problem precondition_failed, range_not_satisfiable."""
+    """Return the plan for a file with `size` bytes, and the headers that follow from it. `etag` has no
+    quotes. Raises Problem precondition_failed, range_not_satisfiable."""
     quoted = f'"{etag}"'
     decided = plan(size, quoted, request.header, request.method)
     if decided.status == 412:
@@ -93,7 +94,7 @@ def decide(request: Request, size: int, etag: str) -> tuple[Plan, list[tuple[str
 
 
 def _headers(decided: Plan, quoted: str) -> list[tuple[str, str]]:
-    """The response headers that follow from the plan."""
+    """Return the response headers that follow from the plan."""
     lines = [("ETag", quoted), ("Accept-Ranges", "bytes")]
     if decided.status != 304:
         lines.append(("Content-Length", str(decided.length)))

@@ -18,18 +18,18 @@ IGNORED: Final = (
 
 
 def client_key(node: ReadNode, request: Request) -> str:
-    """The client's address as a rate limit key."""
+    """Return the client's address as a rate limit key."""
     forwarded_for = request.header("x-forwarded-for") or ""
     return address_key(node.proxies.client(request.peer, forwarded_for))
 
 
 def readable_address(request: Request) -> str:
-    """The client's address for people; of an IPv6 address its network."""
+    """Return the client's address for people; of an IPv6 address its network."""
     return request.address.removeprefix("address:")
 
 
 def is_over_tls(node: ReadNode, request: Request) -> bool:
-    """Whether a trusted proxy says that the client used TLS."""
+    """Return whether a trusted proxy says that the client used TLS."""
     proto = request.header("x-forwarded-proto")
     return proto is not None and node.proxies.over_tls(request.peer, proto)
 
@@ -42,7 +42,7 @@ def hint(node: ReadNode, request: Request) -> str:
 
 
 def answer_problem(node: ReadNode, request: Request, problem: Problem) -> Response:
-    """The response of the API to a problem, with the hint if a rate limit was exceeded."""
+    """Return the response of the API to a problem, with the hint if a rate limit was exceeded."""
     if problem.code == "rate_limited":
         problem.detail += hint(node, request)
     return answer(problem)

@@ -27,7 +27,7 @@ class KnownSessions:
         self._known: dict[tuple[int, int], _Known] = {}
 
     def find(self, rows: Reader, claims: Claims) -> Signed | None:
-        """The session of verified claims; None if it has ended or its account is not active."""
+        """Return the session of verified claims; None if it has ended or its account is not active."""
         session, now = (claims.user_id, claims.session_id), now_ms()
         known = self._known.get(session)
         if known is not None:

@@ -35,7 +35,7 @@ PUBLISHED_INTERVAL_S: Final = 0.01
 VIEW: Final = "media"  # the purpose of the signatures
 MODERATORS: Final = (1 << 63) - 1  # in place of a viewer in their signatures: they may see every post
 EXTENSIONS: Final = {
-    **{one.extension: one.mime for one in (*MEDIA_TYPES, *VIDEO_TYPES)},
+    **{media_type.extension: media_type.mime for media_type in (*MEDIA_TYPES, *VIDEO_TYPES)},
     "jpeg": "image/jpeg",
     "jpg": "image/jpeg",
     "m4a": "audio/mp4",
@@ -54,7 +54,7 @@ class ViewQuery(Body, frozen=True):
 
 
 def sign_view(signer: Signer, viewer: int, name: str, until_s: int) -> str:
-    """The query that lets `viewer` see the file `name` until then."""
+    """Return the query that lets `viewer` see the file `name` until then."""
     return f"viewer={viewer}&expires={until_s}&signature={signer.sign(VIEW, (name, str(viewer)), until_s)}"
 
 
@@ -91,8 +91,8 @@ def _is_known(node: Node, digest: bytes) -> bool:
 def resolve(
     node: ReadNode, name: str, arguments: Mapping[str, str]
 ) -> tuple[bytes, str, dict[str, str], PartList | None]:
-    """The blob behind a file name, its ETag, its headers, and its parts if it is stored as parts. Raises
-    Problem not_found if it does not exist, or if the sender may not see it.
+    """Return the blob behind a file name, its ETag, its headers, and its parts if it is stored as parts.
+    Raises Problem not_found if it does not exist, or if the sender may not see it.
 
     A node without a connection to the leader does not know whether the file was deleted or made private. Its
     response must not be cached, and has another ETag, so that a cache cannot revalidate its copy with a 304.
@@ -140,8 +140,8 @@ def check_signature(signer: Signer, name: str, query: ViewQuery) -> None:
 
 
 def viewer_of(node: Node, request: Request, query: ViewQuery, name: str) -> int:
-    """The reader for whom the URL was signed, as `name`, or who is signed in. Raises Problem not_found for an
-    invalid signature."""
+    """Return the reader for whom the URL was signed, as `name`, or who is signed in. Raises Problem not_found
+    for an invalid signature."""
     if query.signature is None:
         return request.viewer
     viewer, expires = query.viewer or 0, query.expires or 0

@@ -45,7 +45,7 @@ PUBLISHED_NAMES: Final = {
 def document(
     routes: Iterable[Route], *, version: str, title: str = "Heliograph", root: str = ""
 ) -> dict[str, Any]:
-    """The OpenAPI 3.1 document of the routes; `root` is the path under which they are served."""
+    """Return the OpenAPI 3.1 document of the routes; `root` is the path under which they are served."""
     routes = list(routes)
     types = [
         kind
@@ -93,7 +93,7 @@ def _replace_references(node: Any, old: str, new: str) -> None:
 def docs(described: Callable[[], Iterable[Route]], *, version: str, root: str = "") -> Routes:
     """`/openapi.json` and `/docs`. The page loads only files of this node."""
     routes = Routes("docs")
-    made: list[bytes] = []
+    cached: list[bytes] = []
     files = {name: (STATIC / name).read_bytes() for name in PAGES}
     files["docs.html"] = files["docs.html"].replace(b'="/', f'="{root}/'.encode())
 
@@ -104,9 +104,9 @@ def docs(described: Callable[[], Iterable[Route]], *, version: str, root: str = 
 
     @routes.add("GET", "/openapi.json", "The OpenAPI document")
     def openapi() -> Response:
-        if not made:
-            made.append(msgspec.json.encode(document(described(), version=version, root=root)))
-        return Response(200, made[0], [("Content-Type", JSON)])
+        if not cached:
+            cached.append(msgspec.json.encode(document(described(), version=version, root=root)))
+        return Response(200, cached[0], [("Content-Type", JSON)])
 
     @routes.add("GET", "/docs", "The documentation of the API")
     def docs_page() -> Response:
@@ -122,7 +122,7 @@ def docs(described: Callable[[], Iterable[Route]], *, version: str, root: str = 
 
 
 def _types_of(answer: Any) -> tuple[Any, ...]:
-    """The types of a JSON response; none for an empty response and for bytes of a media type."""
+    """Return the types of a JSON response; none for an empty response and for bytes of a media type."""
     if answer is None or isinstance(answer, str):
         return ()
     return get_args(answer) if isinstance(answer, UnionType) else (answer,)
@@ -184,7 +184,7 @@ def _responses(route: Route, by_type: Mapping[int, Any]) -> dict[str, Any]:
         if isinstance(kind, str):
             responses[str(status)]["content"] = {kind: {"schema": {"type": "string", "format": "binary"}}}
         elif kind is not None:
-            either = [by_type[id(one)] for one in _types_of(kind)]
+            either = [by_type[id(member)] for member in _types_of(kind)]
             schema = either[0] if len(either) == 1 else {"anyOf": either}
             responses[str(status)]["content"] = {"application/json": {"schema": schema}}
         if route.sign_in != "ignored":
@@ -210,7 +210,7 @@ def _headers(route: Route) -> dict[str, Any]:
 
 
 def _codes(route: Route) -> set[str]:
-    """The codes that the route lists, and those that follow from its description."""
+    """Return the codes that the route lists, and those that follow from its description."""
     codes = {*route.problems, *PROBLEMS_OF_ALL}
     if route.sign_in != "ignored":
         codes |= {"unauthenticated", "suspended", "invalid_token"}

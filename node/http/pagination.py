@@ -38,13 +38,13 @@ class ListCursors:
         self._viewer = viewer
 
     def position(self, cursor: str | None, kind: type[T]) -> T | None:
-        """Where the page begins; None for the first page. Raises Problem invalid_cursor."""
+        """Return where the page begins; None for the first page. Raises Problem invalid_cursor."""
         if cursor is None:
             return None
         return self._cursors.open(cursor, kind, reader=self._viewer, name=self._name, now=now_s())
 
     def next(self, position: Any) -> str | None:
-        """The `next_cursor` for the position after which the next page begins; None at the end."""
+        """Return the `next_cursor` for the position after which the next page begins; None at the end."""
         if position is None:
             return None
         return self._cursors.seal(position, reader=self._viewer, name=self._name, now=now_s())
@@ -57,7 +57,7 @@ def render_people(
     name: str,
     page_of: Callable[[int | None, int, AvatarUrl], PeoplePage],
 ) -> Response:
-    """A page of a list of users. `page_of` reads it, from a position and a limit."""
+    """Return a page of a list of users. `page_of` reads it, from a position and a limit."""
     cursors = ListCursors(node.cursors, name, viewer)
     after = cursors.position(query.cursor, int)
     page = page_of(after, query.limit or PAGE_LIMIT, node.avatar_url)

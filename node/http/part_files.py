@@ -53,8 +53,8 @@ class SpansBody:
                     raise
 
     async def files(self) -> AsyncGenerator[FilePart, None]:
-        """The spans one after the other, for connections on which the kernel can send files. Each is closed
-        before the next one."""
+        """Return the spans one after the other, for connections on which the kernel can send files. Each is
+        closed before the next one."""
         yield self._current
         while await self._open_next():
             yield self._current

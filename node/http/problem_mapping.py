@@ -29,7 +29,7 @@ REWORDED: Final = {
 
 
 def problem_of(error: BaseException) -> Problem | None:
-    """The problem for an error, or None for an unexpected one: a bug."""
+    """Return the problem for an error, or None for an unexpected one: a bug."""
     match error:
         case Problem():
             return error

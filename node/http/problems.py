@@ -42,7 +42,7 @@ T = TypeVar("T")
 
 
 def document(problem: Problem) -> bytes:
-    """The problem as RFC 9457 JSON."""
+    """Return the problem as RFC 9457 JSON."""
     return msgspec.json.encode(
         {
             "type": TYPE_PREFIX + problem.code,
@@ -56,7 +56,7 @@ def document(problem: Problem) -> bytes:
 
 
 def answer(problem: Problem) -> Response:
-    """The problem as a response."""
+    """Return the problem as a response."""
     response = Response(problem.status, document(problem), [("Content-Type", MEDIA_TYPE)])
     response.headers += problem.headers.items()
     if problem.status == 503 and "Retry-After" not in problem.headers:
@@ -67,7 +67,8 @@ def answer(problem: Problem) -> Response:
 
 
 def refusal(code: str, detail: str = "") -> Problem:
-    """The problem for a command that the state machine rejected. A code that is not in the table is a bug."""
+    """Return the problem for a command that the state machine rejected. A code that is not in the table is a
+    bug."""
     if code not in CODES:
         log.error("rejection_without_problem_code", code=code)
         return Problem("internal")
@@ -75,7 +76,8 @@ def refusal(code: str, detail: str = "") -> Problem:
 
 
 def of_validation(error: msgspec.ValidationError) -> Problem:
-    """The problem for a value of the wrong type. The detail begins with the field: `text: expected …`."""
+    """Return the problem for a value of the wrong type. The detail begins with the field: `text: expected
+    …`."""
     words, _, path = str(error).partition(" - at `$")
     code = "unknown_field" if "unknown field" in words else "invalid_field"
     field = path.removesuffix("`").removeprefix(".")
@@ -106,20 +108,22 @@ def parse(kind: type[T], raw: bytes) -> T:
     return value
 
 
-def text(value: str, name: str, most: int, least: int = 0) -> str:
+def text(value: str, name: str, length_max: int, least: int = 0) -> str:
     """Check a text that did not come in JSON (a form field or a query argument) by the same rules.
 
     Lengths are in code points. Raises Problem 422 invalid_field.
     """
     if "\0" in value:
         raise Problem("invalid_field", f"{name} contains a NUL character; leave it out")
-    if not least <= len(value) <= most:
-        raise Problem("invalid_field", f"{name} has {len(value)} characters; {least} to {most} are allowed")
+    if not least <= len(value) <= length_max:
+        raise Problem(
+            "invalid_field", f"{name} has {len(value)} characters; {least} to {length_max} are allowed"
+        )
     return value
 
 
 def table() -> str:
-    """The table of codes as Markdown, for docs/api.md."""
+    """Return the table of codes as Markdown, for docs/api.md."""
     rows = [f"| {kind.status} | `{code}` | {kind.title} |" for code, kind in CODES.items()]
     return "\n".join(["| status | code | meaning |", "|---|---|---|", *rows])
 
@@ -145,7 +149,7 @@ def _check_nul(value: object) -> None:
 
 
 def checked_id(field: str, text: str) -> int:
-    """The id in a field of the body. Raises Problem invalid_field."""
+    """Return the id in a field of the body. Raises Problem invalid_field."""
     try:
         return parse_id(text)
     except IdError as error:

@@ -96,7 +96,8 @@ class Request:
         return self.signed
 
     def header(self, name: str) -> str | None:
-        """The header with this name (in lower case), its lines joined (RFC 9110 §5.3); None if absent."""
+        """Return the header with this name (in lower case), its lines joined (RFC 9110 §5.3); None if
+        absent."""
         if self._by_name is None:
             self._by_name = _joined(self.headers)
         value = self._by_name.get(name.encode())
@@ -110,12 +111,12 @@ class Request:
     @cached_property
     def cookies(self) -> dict[str, str]:
         """All cookies. If a name is repeated, the first one counts: it has the more specific path."""
-        found: dict[str, str] = {}
+        cookies: dict[str, str] = {}
         for text in (self.header("cookie") or "").split(";"):
             name, equals, value = text.partition("=")
             if equals:
-                found.setdefault(name.strip(), value.strip())
-        return found
+                cookies.setdefault(name.strip(), value.strip())
+        return cookies
 
     # --- what bodies.py needs --------------------------------------------------------------------------
     @property
@@ -160,38 +161,38 @@ class Response(msgspec.Struct):
 
 
 def render(value: Any, status: int = 200) -> Response:
-    """A JSON response from a msgspec type."""
+    """Return a JSON response from a msgspec type."""
     return Response(status, msgspec.json.encode(value), [("Content-Type", JSON)])
 
 
 def empty(status: int = 204) -> Response:
-    """A response without a body."""
+    """Return a response without a body."""
     return Response(status)
 
 
 def parse_arguments(query: str) -> dict[str, str]:
-    """The arguments of a query string. If a name is repeated, its first value counts."""
-    found: dict[str, str] = {}
+    """Return the arguments of a query string. If a name is repeated, its first value counts."""
+    arguments: dict[str, str] = {}
     for name, value in parse_qsl(query, keep_blank_values=True):
-        found.setdefault(name, value)
-    return found
+        arguments.setdefault(name, value)
+    return arguments
 
 
 def _joined(headers: Sequence[tuple[bytes, bytes]]) -> dict[bytes, bytes]:
-    """The headers by name. Lines with the same name are joined (RFC 9110 §5.3; RFC 9113 §8.2.3)."""
-    found = dict(headers)
-    if len(found) == len(headers):
-        return found
-    found = {}
+    """Return the headers by name. Lines with the same name are joined (RFC 9110 §5.3; RFC 9113 §8.2.3)."""
+    by_name = dict(headers)
+    if len(by_name) == len(headers):
+        return by_name
+    by_name = {}
     for name, value in headers:
-        if name in found:
-            value = found[name] + (b"; " if name == b"cookie" else b", ") + value
-        found[name] = value
-    return found
+        if name in by_name:
+            value = by_name[name] + (b"; " if name == b"cookie" else b", ") + value
+        by_name[name] = value
+    return by_name
 
 
 def size_of(headers: Iterable[tuple[bytes, bytes]]) -> int:
-    """The size of the headers in an HTTP/1.1 request."""
+    """Return the size of the headers in an HTTP/1.1 request."""
     return sum([len(name) + len(value) + 4 for name, value in headers])
 
 

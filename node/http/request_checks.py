@@ -64,8 +64,8 @@ class RequestChecks:
         consistency.mark_if_behind(self._node, request)
 
     def _is_for_members(self, route: Route, request: Request) -> bool:
-        """Whether the route needs a session because only members may read the site. A signed URL of a file is
-        proof enough: handlers that take a signature check it."""
+        """Return whether the route needs a session because only members may read the site. A signed URL of a
+        file is proof enough: handlers that take a signature check it."""
         takes_signature = "signature" in getattr(route.query, "__struct_fields__", ())
         is_open = route.for_visitors or (takes_signature and "signature" in request.query)
         return not is_open and self._node.site.view().readers == MEMBERS
@@ -115,13 +115,13 @@ class RequestChecks:
 
 
 def _limit_of(route: Route, request: Request) -> str | None:
-    """The limit that is counted here; None if there is none, or if the handler counts it."""
+    """Return the limit that is counted here; None if there is none, or if the handler counts it."""
     limit = route.limit or ("reads" if request.method in SAFE else "writes")
     return None if limit in ("none", *COUNTED_BY_HANDLERS) else limit
 
 
 def joining() -> Problem:
-    """The response of a node that has just joined a cluster."""
+    """Return the response of a node that has just joined a cluster."""
     return Problem(
         "unavailable",
         "this node has just joined and is still receiving its data; ask another node",

@@ -120,7 +120,8 @@ class Routes:
         return register
 
     def answer(self, route: Route, handler: Callable[..., Any], given: Mapping[type, Any]) -> Answer:
-        """The handler as a function of the request alone. `given` are the values that all requests share."""
+        """Return the handler as a function of the request alone. `given` are the values that all requests
+        share."""
         return bind(route, handler, given)
 
 
@@ -199,7 +200,8 @@ class Queries:
 
 
 def parse_query(kind: type[T], arguments: Mapping[str, str]) -> T:
-    """The query's arguments as `kind` (a problems.Body). Raises Problem 422 unknown_field, invalid_field."""
+    """Return the query's arguments as `kind` (a problems.Body). Raises Problem 422 unknown_field,
+    invalid_field."""
     try:
         value = msgspec.convert(arguments, kind, strict=False)
     except msgspec.ValidationError as error:

@@ -99,7 +99,7 @@ async def _wait_writable(sock: trio.socket.SocketType, due: float) -> None:
 
 
 def in_page_cache(descriptor: int, start: int, end: int) -> bool:
-    """Whether these bytes (at least one) can be read without waiting for the disk, judged by samples.
+    """Return whether these bytes (at least one) can be read without waiting for the disk, judged by samples.
 
     If this is wrong, the event loop waits for the disk once. False if the kernel or Python lacks RWF_NOWAIT.
     """

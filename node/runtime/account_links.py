@@ -20,20 +20,20 @@ _UP_TO_TOKEN: Final = re.compile(".*[A-Za-z0-9_-]", re.DOTALL)
 
 
 def make_token(signer: Signer, purpose: str, user: int, link: int) -> str:
-    """The last part of a link."""
+    """Return the last part of a link."""
     head = f"{user:0{_ID_CHARACTERS}x}{link:0{_ID_CHARACTERS}x}"
     return head + signer.sign(_PURPOSE, (purpose, head), 0, time_of(link))
 
 
 def last_part(link: str) -> str:
-    """The token in a link, or in what was copied of it: messengers add parameters, and people take the full
-    stop after a link with them."""
-    found = _UP_TO_TOKEN.match(_PARAMETERS.sub("", link.strip()))
-    return found[0].rpartition("/")[2] if found else ""
+    """Return the token in a link, or in what was copied of it: messengers add parameters, and people take the
+    full stop after a link with them."""
+    match = _UP_TO_TOKEN.match(_PARAMETERS.sub("", link.strip()))
+    return match[0].rpartition("/")[2] if match else ""
 
 
 def read_token(signer: Signer, purpose: str, token: str) -> tuple[int, int]:
-    """The user and the number of the link. `token` may be the whole link. Raises TokenError."""
+    """Return the user and the number of the link. `token` may be the whole link. Raises TokenError."""
     token = last_part(token)
     head, signature = token[:_HEAD], token[_HEAD:]
     try:

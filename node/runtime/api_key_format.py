@@ -31,7 +31,7 @@ def key_text(signer: Signer, user: int, key: int) -> str:
 
 
 def parse(signer: Signer, text: str) -> KeyIds:
-    """The ids in a key of this cluster, whose row may be gone. Raises TokenError."""
+    """Return the ids in a key of this cluster, whose row may be gone. Raises TokenError."""
     encoded = text.removeprefix(PREFIX)
     if len(encoded) == _CHARACTERS and encoded.isascii():
         try:

@@ -55,13 +55,13 @@ class Attempts:
         caller.on_limit(verdict)
 
     def _counter(self, key: str) -> bytes | None:
-        """The other node that counts this key; None if it is this one."""
+        """Return the other node that counts this key; None if it is this one."""
         partition = int.from_bytes(blake3(key.encode()).digest(4), "big") % self._partitions
         leader = self._engine.leader_status(partition).leader
         return None if leader == self._engine.me else leader
 
-    async def _serve(self, _sender: bytes, asked: CountAttempt) -> AttemptCounted:
-        if asked.limit not in COUNTED:
-            raise PeerRefused("unknown", f"no limit {asked.limit}")
-        verdict = self._limits.count(asked.limit, asked.key, now_s())
+    async def _serve(self, _sender: bytes, attempt: CountAttempt) -> AttemptCounted:
+        if attempt.limit not in COUNTED:
+            raise PeerRefused("unknown", f"no limit {attempt.limit}")
+        verdict = self._limits.count(attempt.limit, attempt.key, now_s())
         return AttemptCounted(*msgspec.structs.astuple(verdict))

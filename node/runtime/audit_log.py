@@ -125,8 +125,8 @@ class AuditLog:
 def _to_records(batch: dict[Event, tuple[int, int]]) -> list[Recorded]:
     return [
         Recorded(
-            STREAMS[one.stream],
-            AuditEntry(one.event, at_ms, one.actor, one.subject, one.detail, one.address, count),
+            STREAMS[note.stream],
+            AuditEntry(note.event, at_ms, note.actor, note.subject, note.detail, note.address, count),
         )
-        for one, (at_ms, count) in batch.items()
+        for note, (at_ms, count) in batch.items()
     ]

@@ -42,9 +42,10 @@ def load(directory: DataDirectory, rows: Reader) -> bytes:
     SecretLost, OSError."""
     path = directory.keys / SECRET
     secret = _read(path)
-    if found := _find_problem(directory, rows, secret):
+    if problem := _find_problem(directory, rows, secret):
         raise SecretLost(
-            f"{path}: {found}. With a wrong one, users could not sign in and others could take their names. "
+            f"{path}: {problem}. With a wrong one, users could not sign in and "
+            "others could take their names. "
             f"Restore it with `{COMMAND} --data {directory.path} --from SOURCE`, where SOURCE is a backup "
             "or the file keys/cluster.secret of another member of the cluster"
         )
@@ -59,13 +60,13 @@ def load(directory: DataDirectory, rows: Reader) -> bytes:
 
 def find_problem(directory: DataDirectory, rows: Reader) -> str:
     """Describe what is wrong with the secret of a stopped node; empty if it is right. Changes nothing."""
-    found = _find_problem(directory, rows, _read(directory.keys / SECRET))
-    return f"{directory.keys / SECRET}: {found}: restore it with `{COMMAND}`" if found else ""
+    problem = _find_problem(directory, rows, _read(directory.keys / SECRET))
+    return f"{directory.keys / SECRET}: {problem}: restore it with `{COMMAND}`" if problem else ""
 
 
 # --- export and restore --------------------------------------------------------------------------------
 def export_text(data: Path) -> str:
-    """The secret in the data directory `data`, as text. The node may be running. Raises SecretLost,
+    """Return the secret in the data directory `data`, as text. The node may be running. Raises SecretLost,
     OSError."""
     path = data / "keys" / SECRET
     secret = path.read_bytes()
@@ -103,9 +104,9 @@ def restore_secret(data: Path, secret: bytes) -> None:
         check_shards_exist(paths, directory.journal)
         shards = [opened.enter_context(closing(Shard(path))) for path in paths]
         with Snapshot(shards) as rows:
-            found = _find_problem(directory, rows, secret)
-        if found:
-            raise SecretLost(f"this is not the secret of {data}: {found}. No file was changed")
+            problem = _find_problem(directory, rows, secret)
+        if problem:
+            raise SecretLost(f"this is not the secret of {data}: {problem}. No file was changed")
         write_durably(directory.keys / SECRET, secret)
 
 
@@ -136,14 +137,14 @@ def _find_problem(directory: DataDirectory, rows: Reader, secret: bytes | None) 
 
 
 def partition_of_name(name: str, key: bytes, partitions: int) -> int:
-    """The partition that stores this username. Case does not matter."""
+    """Return the partition that stores this username. Case does not matter."""
     return int.from_bytes(blake3(name.lower().encode(), key=key).digest(8), "big") % partitions
 
 
 def _names(rows: Reader, partitions: int) -> list[tuple[int, str]]:
     """At most NAMES_CHECKED_MAX usernames, each with the partition that stores it."""
-    found = ((key.partition, key.name) for home in range(partitions) for key, _ in NAMES.scan(rows, home))
-    return list(islice(found, NAMES_CHECKED_MAX))
+    names = ((key.partition, key.name) for home in range(partitions) for key, _ in NAMES.scan(rows, home))
+    return list(islice(names, NAMES_CHECKED_MAX))
 
 
 def _read(path: Path) -> bytes | None:
@@ -162,9 +163,9 @@ def _stored_fingerprint(directory: DataDirectory) -> bytes:
 
 
 def _read_fingerprint(path: Path) -> bytes:
-    """The fingerprint in a file; empty if it is missing or damaged. The other checks then decide."""
+    """Return the fingerprint in a file; empty if it is missing or damaged. The other checks then decide."""
     try:
-        found = bytes.fromhex(path.read_text("ascii"))
+        fingerprint = bytes.fromhex(path.read_text("ascii"))
     except (FileNotFoundError, ValueError):
         return b""
-    return found if len(found) == SECRET_BYTES else b""
+    return fingerprint if len(fingerprint) == SECRET_BYTES else b""

@@ -35,8 +35,8 @@ class Cursors:
         self._seal = lru_cache(SEALED_KEPT_MAX)(self._encrypt)
 
     def seal(self, position: Any, *, reader: int, name: str, now: int) -> str:
-        """The cursor for `position` (a value that msgpack can encode) in the list `name`, as `reader` (0: a
-        visitor) sees it.
+        """Return the cursor for `position` (a value that msgpack can encode) in the list `name`, as `reader`
+        (0: a visitor) sees it.
 
         `name` identifies the list with its owner: `followers/123`. `now` is in seconds since 1970.
         """
@@ -49,8 +49,8 @@ class Cursors:
         return urlsafe_b64encode(self._cipher.encrypt(NONCE, plain, bound)).rstrip(b"=").decode()
 
     def open(self, cursor: str, kind: type[T], *, reader: int, name: str, now: int) -> T:
-        """The position in a cursor, as `kind`. Raises Problem invalid_cursor if it is malformed, expired or
-        of another reader or list; the problem does not say which."""
+        """Return the position in a cursor, as `kind`. Raises Problem invalid_cursor if it is malformed,
+        expired or of another reader or list; the problem does not say which."""
         if len(cursor) > CURSOR_CHARACTERS_MAX:
             raise _invalid()
         try:

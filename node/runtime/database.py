@@ -58,7 +58,7 @@ class Retry(msgspec.Struct, frozen=True):
     fingerprint: bytes
 
     def command_id(self, name: str) -> bytes:
-        """The id of one of the request's commands. It is the same for every retry of the request."""
+        """Return the id of one of the request's commands. It is the same for every retry of the request."""
         return blake3(name.encode(), key=self.base).digest(length=_COMMAND_ID_BYTES)
 
 
@@ -99,7 +99,7 @@ class Reads(Protocol):
     def read(self) -> Snapshot: ...
 
     def version(self, partition: int) -> int:
-        """A number that changes when snapshots show a change of the partition."""
+        """Return a number that changes when snapshots show a change of the partition."""
         ...
 
     async def catch_up(self, token: str | None, own: Sequence[int] = ()) -> bool: ...
@@ -208,11 +208,11 @@ class Database:
             raise Refused("conflict", "all nodes must be upgraded first")
 
     def version(self, partition: int) -> int:
-        """A number that changes when snapshots show a change of the partition."""
+        """Return a number that changes when snapshots show a change of the partition."""
         return self.router.engine.committed_index(partition)
 
     def read(self) -> Snapshot:
-        """A snapshot of the last commit, for one synchronous `with` block."""
+        """Return a snapshot of the last commit, for one synchronous `with` block."""
         return self.router.read()
 
     def require_space(self) -> None:
@@ -302,8 +302,8 @@ class Database:
         raise Behind(destination)
 
     def is_current(self, partitions: Sequence[int] | None = None) -> bool:
-        """Whether this node receives changes of these partitions (None: of all) without delay. Sends no
-        requests to other nodes."""
+        """Return whether this node receives changes of these partitions (None: of all) without delay. Sends
+        no requests to other nodes."""
         return self.router.is_current(partitions)
 
     @property
@@ -313,7 +313,7 @@ class Database:
 
 
 def dedup_scope(user: int, partition: int) -> int:
-    """The id under which `partition` stores results for retries of this user's requests.
+    """Return the id under which `partition` stores results for retries of this user's requests.
 
     Each user has their own id, so that one user's requests cannot evict the results of another. It is the
     user's id, with the partition in it replaced by `partition`.
@@ -336,7 +336,7 @@ def join_tokens(newest: str, before: str) -> str:
 
 
 def parse_token(token: str) -> list[tuple[int, int] | MessageId]:
-    """The marks of a `Heliograph-Token`: (partition, index) for a command, a MessageId for a message.
+    """Return the marks of a `Heliograph-Token`: (partition, index) for a command, a MessageId for a message.
 
     Raises ValueError, with a text that describes the expected format.
     """

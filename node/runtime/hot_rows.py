@@ -58,20 +58,20 @@ class HotRows:
         if not self._half:
             return rows.get_many(keys)
         young = self._young
-        found: dict[bytes, bytes] = {}
+        values: dict[bytes, bytes] = {}
         absent: list[bytes] = []
         for key in keys:
             value = young.get(key)
             if value is None:
                 absent.append(key)
             else:
-                found[key] = value
-        self._hits += len(found)
+                values[key] = value
+        self._hits += len(values)
         if absent:
-            self._fetch(rows, absent, found)
-        return found
+            self._fetch(rows, absent, values)
+        return values
 
-    def _fetch(self, rows: Reader, absent: list[bytes], found: dict[bytes, bytes]) -> None:
+    def _fetch(self, rows: Reader, absent: list[bytes], values: dict[bytes, bytes]) -> None:
         old = self._old
         elsewhere: list[bytes] = []
         for key in absent:
@@ -80,12 +80,12 @@ class HotRows:
                 elsewhere.append(key)
             else:
                 self._keep(key, value)
-                found[key] = value
+                values[key] = value
         self._hits += len(absent) - len(elsewhere)
         self._misses += len(elsewhere)
         if elsewhere:
             read = rows.get_many(elsewhere)
-            found.update(read)
+            values.update(read)
             for key, value in read.items():
                 self._keep(key, value)
 

@@ -32,16 +32,16 @@ def protect(keys: Path) -> None:
 
 
 def admin_token(keys: Path) -> str:
-    """The token that the admin listener requires. It is replaced if the file is missing, empty or truncated:
-    with an empty token, everybody would have access."""
+    """Return the token that the admin listener requires. It is replaced if the file is missing, empty or
+    truncated: with an empty token, everybody would have access."""
     path = keys / ADMIN_TOKEN
     try:
-        found = path.read_text("ascii", errors="replace").strip()
-        if _TOKEN.fullmatch(found):
-            return found
-        log.warning("admin_token_replaced", path=str(path), reason=f"it had {len(found)} characters")
+        stored = path.read_text("ascii", errors="replace").strip()
+        if _TOKEN.fullmatch(stored):
+            return stored
+        log.warning("admin_token_replaced", path=str(path), reason=f"it had {len(stored)} characters")
     except FileNotFoundError:
         pass
-    made = secrets.token_urlsafe(TOKEN_BYTES)
-    write_durably(path, made.encode())
-    return made
+    token = secrets.token_urlsafe(TOKEN_BYTES)
+    write_durably(path, token.encode())
+    return token

@@ -139,7 +139,7 @@ class KeyService:
         return Keys(tuple((purpose, salt, signer.key(purpose, salt)) for purpose, salt in signer.needed()))
 
     def is_incomplete(self) -> bool:
-        """Whether this is an edge node that should call `receive` before it answers a request."""
+        """Return whether this is an edge node that should call `receive` before it answers a request."""
         return self.signer.lacks_keys() and trio.current_time() >= self._retry_at
 
     async def receive(self) -> None:

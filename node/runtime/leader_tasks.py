@@ -36,11 +36,15 @@ class DueTimes:
         self._known: dict[int, tuple[int, int | None]] = {}  # by partition: its version, and the time
 
     def due(self) -> list[int]:
-        """The partitions whose time has come."""
+        """Return the partitions whose time has come."""
         database, known, now = self._database, self._known, now_ms()
         leads, version = database.router.engine.leads, database.version
         led = [partition for partition in self._partitions if leads(partition)]
-        changed = [one for one in led if one not in known or known[one][0] != version(one)]
+        changed = [
+            partition
+            for partition in led
+            if partition not in known or known[partition][0] != version(partition)
+        ]
         if changed:
             with database.read() as rows:
                 for partition in changed:

@@ -88,12 +88,13 @@ def set_up(*, form: Format = "json", level: str = "info", stream: TextIO | None 
 
 
 def get_logger(part: str) -> structlog.stdlib.BoundLogger:
-    """The logger of one part of the node, such as `http`, `journal` or `media`."""
+    """Return the logger of one part of the node, such as `http`, `journal` or `media`."""
     return structlog.stdlib.get_logger("heliograph." + part)
 
 
 def redact(_logger: object, _method: str, event: MutableMapping[str, Any]) -> MutableMapping[str, Any]:
-    """The processor that hides secrets. It finds them by the names of fields and by patterns in texts."""
+    """Return the processor that hides secrets. It finds them by the names of fields and by patterns in
+    texts."""
     for name in event:
         event[name] = hide(name, event[name])
     return event
@@ -102,8 +103,8 @@ def redact(_logger: object, _method: str, event: MutableMapping[str, Any]) -> Mu
 def escape_controls(
     _logger: object, _method: str, event: MutableMapping[str, Any]
 ) -> MutableMapping[str, Any]:
-    """The processor for terminals, which would execute control characters in names and paths. Only tracebacks
-    keep their line ends, so that no value can look like another line of the log."""
+    """Return the processor for terminals, which would execute control characters in names and paths. Only
+    tracebacks keep their line ends, so that no value can look like another line of the log."""
     for name, value in event.items():
         if not isinstance(value, str | int | float | None):
             value = str(value)
@@ -114,7 +115,10 @@ def escape_controls(
 
 
 def _escaped(line: str) -> str:
-    return "".join(one if one.isprintable() else one.encode("unicode_escape").decode() for one in line)
+    return "".join(
+        character if character.isprintable() else character.encode("unicode_escape").decode()
+        for character in line
+    )
 
 
 def hide(name: str, value: Any) -> Any:

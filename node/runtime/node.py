@@ -57,11 +57,11 @@ class ReadNode:
         return service
 
     def partition_of_name(self, name: str) -> int:
-        """The partition that stores the username. Names that differ only in case are the same name."""
+        """Return the partition that stores the username. Names that differ only in case are the same name."""
         return partition_of_name(name, self.name_key, self.partitions)
 
     def find_user(self, rows: Reader, username: str) -> int | None:
-        """The id of the user with this name; None if there is none, or if the name is not valid."""
+        """Return the id of the user with this name; None if there is none, or if the name is not valid."""
         try:
             validation.check_username(username)
         except Refused:

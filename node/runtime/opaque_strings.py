@@ -9,7 +9,7 @@ import unicodedata
 
 
 def normalised(secret: str) -> str:
-    """The form of a secret that is hashed."""
+    """Return the form of a secret that is hashed."""
     if secret.isascii():
         return secret
     spaced = "".join(" " if unicodedata.category(letter) == "Zs" else letter for letter in secret)
@@ -17,7 +17,7 @@ def normalised(secret: str) -> str:
 
 
 def spellings(secret: str) -> tuple[str, ...]:
-    """The one to three forms from which an old hash may have been made, the most likely first. They depend
-    only on the secret."""
+    """Return the one to three forms from which an old hash may have been made, the most likely first. They
+    depend only on the secret."""
     usual = normalised(secret)
     return tuple(dict.fromkeys((usual, secret, unicodedata.normalize("NFD", usual))))

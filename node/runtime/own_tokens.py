@@ -37,8 +37,8 @@ _decode: Final = msgspec.json.Decoder(Payload).decode
 
 
 def read_payload(token: str, key: Ed25519PublicKey) -> Payload | None:
-    """The verified payload of a token whose header is known to be ours; None if it has another form than our
-    tokens. Raises WrongSignature."""
+    """Return the verified payload of a token whose header is known to be ours; None if it has another form
+    than our tokens. Raises WrongSignature."""
     try:
         signed, _, signature = token.encode("ascii").rpartition(b".")
         payload = _decode(_from_base64url(signed.partition(b".")[2]))

@@ -9,15 +9,15 @@ from urllib.parse import urlsplit
 
 
 def alternatives(own: str, others: Iterable[str]) -> tuple[str, ...]:
-    """The URLs of `others` that are as safe as `own`, and for the same clients: not without TLS if `own` has
-    it, and on this machine only if `own` is."""
+    """Return the URLs of `others` that are as safe as `own`, and for the same clients: not without TLS if
+    `own` has it, and on this machine only if `own` is."""
     here = _place(own)
-    found = dict.fromkeys(url.rstrip("/") for url in others)
-    return tuple(url for url in found if here and url != own.rstrip("/") and _is_alike(here, _place(url)))
+    urls = dict.fromkeys(url.rstrip("/") for url in others)
+    return tuple(url for url in urls if here and url != own.rstrip("/") and _is_alike(here, _place(url)))
 
 
 def is_on_this_machine(url: str) -> bool:
-    """Whether only clients on the node's own machine can use this URL."""
+    """Return whether only clients on the node's own machine can use this URL."""
     place = _place(url)
     return place is not None and place[1]
 
@@ -27,7 +27,7 @@ def _is_alike(own: tuple[bool, bool], other: tuple[bool, bool] | None) -> bool:
 
 
 def _place(url: str) -> tuple[bool, bool] | None:
-    """Whether it has TLS, and whether it is on this machine; None if it is not the URL of a site."""
+    """Return whether it has TLS, and whether it is on this machine; None if it is not the URL of a site."""
     try:
         parts = urlsplit(url)
         host = parts.hostname or ""

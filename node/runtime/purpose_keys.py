@@ -84,7 +84,7 @@ class PurposeSigner(Signer):
         return [from_ms for from_ms, _ in salts if after_ms < from_ms <= until_ms]
 
     def salts(self) -> dict[str, list[tuple[int, bytes]]]:
-        """The generations of each purpose that this node knows, the newest first."""
+        """Return the generations of each purpose that this node knows, the newest first."""
         version = self._database.version(SITE_PARTITION)
         if version != self._version:
             salts: dict[str, list[tuple[int, bytes]]] = {}

@@ -33,7 +33,8 @@ class Verdict(msgspec.Struct, frozen=True):
     window_s: float
 
     def headers(self) -> dict[str, str]:
-        """The headers of draft-ietf-httpapi-ratelimit-headers, and Retry-After for a rejected request."""
+        """Return the headers of draft-ietf-httpapi-ratelimit-headers, and Retry-After for a rejected
+        request."""
         headers = {
             "RateLimit-Limit": str(self.limit),
             "RateLimit-Remaining": str(self.remaining),
@@ -62,15 +63,15 @@ class Limit:
         return len(self._due)
 
     def peek(self, key: str, now: float) -> Verdict:
-        """The verdict on the next request of `key`, without counting one."""
+        """Return the verdict on the next request of `key`, without counting one."""
         return self._verdict(self._due_time(self._stored(key, now), now), now)
 
     def _stored(self, key: str, now: float) -> float:
-        """When the next request of `key` is on schedule."""
+        """Return when the next request of `key` is on schedule."""
         return self._due.get(key, now)
 
     def allows(self, key: str, now: float) -> bool:
-        """Whether `peek` would allow it."""
+        """Return whether `peek` would allow it."""
         due = self._due_time(self._stored(key, now), now)
         return (self.window_s - (due - now)) / self._spacing + 1e-9 >= 1
 
@@ -92,8 +93,8 @@ class Limit:
             self._due[key] = due - self._spacing
 
     def _due_time(self, due: float, now: float) -> float:
-        """The time from which the next request is counted. If `due` is more than a window ahead, the clock
-        was set back, and the stored time is ignored."""
+        """Return the time from which the next request is counted. If `due` is more than a window ahead, the
+        clock was set back, and the stored time is ignored."""
         return now if due > now + self.window_s + self._spacing else max(due, now)
 
     def _verdict(self, due: float, now: float, allowed: bool | None = None) -> Verdict:
@@ -168,7 +169,7 @@ class Limits:
 
 
 def refused(name: str, verdict: Verdict) -> Problem:
-    """The problem of a request that exceeds the limit `name`."""
+    """Return the problem of a request that exceeds the limit `name`."""
     return Problem(
         "rate_limited",
         f"at most {verdict.limit} {name.replace('_', '-')} requests in {verdict.window_s:g} s; "
@@ -193,7 +194,8 @@ def address_key(address: str) -> str:
 
 
 def site_key(key: str) -> str | None:
-    """The key of the IPv6 /48 network that contains the /64 network of `address_key`; None for IPv4."""
+    """Return the key of the IPv6 /48 network that contains the /64 network of `address_key`; None for
+    IPv4."""
     try:
         network = ip_network(key.removeprefix("address:"))
     except ValueError:
@@ -240,8 +242,8 @@ class Proxies:
         self.unlisted = ""  # the last address that is not trusted and sent X-Forwarded-For
 
     def client(self, peer: str, forwarded_for: str) -> str:
-        """The client's address. X-Forwarded-For is read from the right, as long as the address before it is a
-        trusted proxy.
+        """Return the client's address. X-Forwarded-For is read from the right, as long as the address before
+        it is a trusted proxy.
 
         Entries further left may be forged. An entry that is not an address also ends the search.
         """
@@ -263,12 +265,12 @@ class Proxies:
         return client
 
     def over_tls(self, peer: str, forwarded_proto: str) -> bool:
-        """Whether the client uses TLS, according to the first entry of X-Forwarded-Proto of a trusted
+        """Return whether the client uses TLS, according to the first entry of X-Forwarded-Proto of a trusted
         proxy."""
         return forwarded_proto.partition(",")[0].strip().lower() == "https" and self.trusts(peer)
 
     def trusts(self, address: str) -> bool:
-        """Whether this is the address of a trusted proxy."""
+        """Return whether this is the address of a trusted proxy."""
         try:
             parsed = ip_address(address)
         except ValueError:

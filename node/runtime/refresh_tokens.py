@@ -28,11 +28,11 @@ class RefreshToken(msgspec.Struct, frozen=True):
         return blake3(self.secret).digest()
 
     def successor(self, signer: Signer) -> bytes:
-        """The secret of the next token of a browser's session. Every node derives the same one."""
+        """Return the secret of the next token of a browser's session. Every node derives the same one."""
         return signer.secret(SUCCESSOR, str(self.user), str(self.session), self.secret.hex())
 
     def text(self, signer: Signer) -> str:
-        """The token as text. It is signed, so that nobody can end a session with an invented token."""
+        """Return the token as text. It is signed, so that nobody can end a session with an invented token."""
         data = self.user.to_bytes(8, "big") + self.session.to_bytes(8, "big") + self.secret
         encoded = urlsafe_b64encode(data).decode()
         return f"{encoded}.{signer.sign(REFRESH, (encoded,), 0)}"
@@ -52,7 +52,7 @@ class RefreshToken(msgspec.Struct, frozen=True):
 
 
 def new_secret(retry: Retry | None) -> bytes:
-    """A random secret. A retry derives it from its key, because it must return the same tokens."""
+    """Return a random secret. A retry derives it from its key, because it must return the same tokens."""
     return retry.command_id("secret") + retry.command_id("secret 2") if retry else urandom(SECRET_BYTES)
 
 

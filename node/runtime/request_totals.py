@@ -42,15 +42,15 @@ class RequestTotals(Collector):
         registry.register(self)
 
     def __len__(self) -> int:
-        """The number of series."""
+        """Return the number of series."""
         return len(self._counts)
 
     def observe(self, route: str, method: str, status_class: int, seconds: float) -> None:
         """`status_class`: the first digit of the status."""
-        found = self._counts.get((route, method, status_class))
-        if found is None:
-            found = self._add(route, method, status_class)
-        count, durations = found
+        counters = self._counts.get((route, method, status_class))
+        if counters is None:
+            counters = self._add(route, method, status_class)
+        count, durations = counters
         count.requests += 1
         durations.buckets[bisect_left(self._limits_s, seconds)] += 1
         durations.seconds += seconds
@@ -59,8 +59,8 @@ class RequestTotals(Collector):
         now, key = time.time(), (route, status_class)
         if key not in self._durations:
             self._durations[key] = _Durations(now, [0] * (len(self._limits_s) + 1))
-        found = self._counts[route, method, status_class] = _Count(now), self._durations[key]
-        return found
+        counters = self._counts[route, method, status_class] = _Count(now), self._durations[key]
+        return counters
 
     def collect(self) -> Iterator[Metric]:
         text = "Completed requests, by route, method and status class"

@@ -456,19 +456,19 @@ def load(
 
     Raises SettingsError for the first invalid value.
     """
-    found: dict[str, tuple[Any, str]] = {}
+    given: dict[str, tuple[Any, str]] = {}
     if config is not None:
-        found.update(_from_file(config))
-    found.update(_from_environment(os.environ if environment is None else environment))
-    found.update(_from_flags(flags))
+        given.update(_from_file(config))
+    given.update(_from_environment(os.environ if environment is None else environment))
+    given.update(_from_flags(flags))
     values: dict[str, dict[str, Any]] = {section: {} for section in SECTIONS}
-    for key, (value, source) in found.items():
+    for key, (value, source) in given.items():
         section, _, name = key.partition(".")
         values[section][name] = _checked(key, value, source)
     if public_url := values["http"].get("public_url"):
         values["http"]["public_url"] = _as_browsers_write(public_url)
     sections: dict[str, Any] = {section: kind(**values[section]) for section, kind in SECTIONS.items()}
-    settings = Settings(**sections, sources={key: source for key, (_, source) in found.items()})
+    settings = Settings(**sections, sources={key: source for key, (_, source) in given.items()})
     _check_together(settings)
     return settings
 
@@ -495,38 +495,38 @@ def _from_file(path: Path) -> dict[str, tuple[Any, str]]:
         raise SettingsError(f"--config {path}: cannot be read: {error.strerror}") from error
     except (tomllib.TOMLDecodeError, NotText) as error:
         raise SettingsError(f"--config {path}: not TOML: {error}") from error
-    found = {}
+    given = {}
     for section, table in tables.items():
         if section not in SECTIONS or not isinstance(table, dict):
             raise SettingsError(f"{path}: [{section}] is not a section; there are {', '.join(SECTIONS)}")
         for name, value in table.items():
             key = f"{section}.{name}"
             _known(key, str(path))
-            found[key] = (value, str(path))
-    return found
+            given[key] = (value, str(path))
+    return given
 
 
 def _from_environment(environment: Mapping[str, str]) -> dict[str, tuple[Any, str]]:
     keys = {variable(key): key for key in HINTS}
-    found: dict[str, tuple[Any, str]] = {}
+    given: dict[str, tuple[Any, str]] = {}
     for name, value in environment.items():
         if not name.startswith(ENVIRONMENT_PREFIX) or name in NOT_SETTINGS:
             continue
         if name not in keys:
             raise SettingsError(f"{name}: no such setting{_nearest(name, keys)}")
-        found[keys[name]] = (value, name)
-    return found
+        given[keys[name]] = (value, name)
+    return given
 
 
 def _from_flags(flags: Iterable[str]) -> dict[str, tuple[Any, str]]:
-    found: dict[str, tuple[Any, str]] = {}
+    given: dict[str, tuple[Any, str]] = {}
     for flag in flags:
         key, equals, value = flag.partition("=")
         if not equals:
             raise SettingsError(f"--set {flag}: write it as SECTION.KEY=VALUE, for example http.port=8000")
         _known(key.strip(), f"--set {flag}")
-        found[key.strip()] = (value, "--set")
-    return found
+        given[key.strip()] = (value, "--set")
+    return given
 
 
 def _known(key: str, source: str) -> None:
@@ -621,8 +621,8 @@ def _check_mail(settings: Settings) -> None:
 
 
 def _as_browsers_write(url: str) -> str:
-    """The URL with its scheme and host in lower case and ASCII, and without the usual port. Cookies, forms
-    and the content security policy depend on this form."""
+    """Return the URL with its scheme and host in lower case and ASCII, and without the usual port. Cookies,
+    forms and the content security policy depend on this form."""
     scheme, separator, rest = url.strip().partition("://")
     authority, slash, path = rest.partition("/")
     scheme = scheme.lower()

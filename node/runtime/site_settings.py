@@ -115,11 +115,11 @@ class SiteChanges(msgspec.Struct, frozen=True):
 
 
 def view_of(rows: Reader) -> tuple[SiteView, bool]:
-    """The settings, and whether this node has all texts that they name."""
+    """Return the settings, and whether this node has all texts that they name."""
     setting = partial(_setting, rows)
     sign_up, newest = setting(_SIGN_UP), int(setting(_TEXTS) or 0)
-    found = site_texts.in_force(rows, SITE_PARTITION)
-    texts = {name: row.text for name, (_, row) in found.texts.items()}
+    in_force = site_texts.in_force(rows, SITE_PARTITION)
+    texts = {name: row.text for name, (_, row) in in_force.texts.items()}
     # A value that a later version has set is unknown here. Sign-up is then closed, which is safe.
     mode: SignUpMode = next((known for known in MODES if known == (sign_up or OPEN)), CLOSED)
     view = SiteView(
@@ -129,10 +129,10 @@ def view_of(rows: Reader) -> tuple[SiteView, bool]:
         question=setting(_QUESTION),
         texts=tuple(name for name in site_texts.PAGES if texts.get(name)),
         minimum_age=int(texts.get(site_texts.MINIMUM_AGE) or 0),
-        texts_version=found.newest,
-        accepted_version_min=found.important,
+        texts_version=in_force.newest,
+        accepted_version_min=in_force.important,
         invitations_each=int(setting(_INVITATIONS_EACH) or 0),
-        colours=next((one for one in COLOURS if one == setting(_COLOURS)), COLOURS[0]),
+        colours=next((colours for colours in COLOURS if colours == setting(_COLOURS)), COLOURS[0]),
         logo=setting(_LOGO),
         welcome=setting(_WELCOME),
         front_page=CHOSEN if setting(_FRONT_PAGE) == CHOSEN else NEWEST,
@@ -143,18 +143,18 @@ def view_of(rows: Reader) -> tuple[SiteView, bool]:
         log_days=int(setting(_LOG_DAYS) or 0),
         decisions_days=int(setting(_DECISIONS_DAYS) or 0),
     )
-    return view, found.newest >= newest
+    return view, in_force.newest >= newest
 
 
 def retention(rows: Reader) -> Periods:
-    """How long addresses, log entries and decisions are kept."""
+    """Return how long addresses, log entries and decisions are kept."""
     addresses = int(_setting(rows, _ADDRESSES_DAYS) or ADDRESSES_DAYS)
     log, decisions = (int(_setting(rows, name) or 0) for name in (_LOG_DAYS, _DECISIONS_DAYS))
     return Periods(addresses * DAY_MS, log * DAY_MS, decisions * DAY_MS)
 
 
 def _setting(rows: Reader, name: str) -> str:
-    """The value of a cluster setting; empty if it is not set."""
+    """Return the value of a cluster setting; empty if it is not set."""
     row = SETTINGS.get(rows, SettingKey(META_PARTITION, name))
     return row.value if row else ""
 
@@ -168,7 +168,7 @@ class SiteReader:
         self._view: tuple[int, SiteView] | None = None  # with the version to which it belongs
 
     def view(self) -> SiteView:
-        """The settings, cached because every page needs them."""
+        """Return the settings, cached because every page needs them."""
         version = self._reads.version(META_PARTITION)
         if self._view is not None and self._view[0] == version:
             return self._view[1]
@@ -180,7 +180,9 @@ class SiteReader:
 
     def has_accounts(self) -> bool:
         with self._reads.read() as rows:
-            return any(next(NAMES.scan(rows, one), None) is not None for one in range(self._partitions))
+            return any(
+                next(NAMES.scan(rows, partition), None) is not None for partition in range(self._partitions)
+            )
 
 
 class Site(SiteReader):
@@ -191,7 +193,8 @@ class Site(SiteReader):
         self._database = database
 
     async def current_view(self) -> SiteView:
-        """The settings after waiting for changes made on other nodes, for decisions that depend on them."""
+        """Return the settings after waiting for changes made on other nodes, for decisions that depend on
+        them."""
         await self._database.require_current(META_PARTITION, SITE_PARTITION)
         return self.view()
 
@@ -205,7 +208,7 @@ class Site(SiteReader):
         await self._store(settings)
 
     def _changed(self, settings: dict[str, str]) -> dict[str, str]:
-        """The settings without those that already have their value: forms send all of them."""
+        """Return the settings without those that already have their value: forms send all of them."""
         with self._database.read() as rows:
             return {name: value for name, value in settings.items() if value != _setting(rows, name)}
 
@@ -229,7 +232,7 @@ class Site(SiteReader):
 
 # --- checks --------------------------------------------------------------------------------------------
 def checked_settings(changes: SiteChanges) -> dict[str, str]:
-    """The cluster settings of all changes except the rules. Raises Refused `invalid_field`."""
+    """Return the cluster settings of all changes except the rules. Raises Refused `invalid_field`."""
     settings: dict[str, str] = {}
     if changes.name is not None:
         settings[_NAME] = check_site_name(changes.name)
@@ -278,8 +281,8 @@ def _check_post(id: str) -> str:
 
 
 def check_site_name(name: str) -> str:
-    """The name without surrounding white space. Raises Refused `invalid_field` if it has several lines,
-    control characters or too many characters."""
+    """Return the name without surrounding white space. Raises Refused `invalid_field` if it has several
+    lines, control characters or too many characters."""
     name = name.strip()
     if len(name) > NAME_MAX or validation.has_control(name):
         raise Refused("invalid_field", f"name: want one line of at most {NAME_MAX} characters")
@@ -287,13 +290,13 @@ def check_site_name(name: str) -> str:
 
 
 def check_site_rules(rules: str) -> str:
-    """The rules with normalized line ends and tabs. Raises Refused `invalid_field` for control characters and
-    too long a text."""
+    """Return the rules with normalized line ends and tabs. Raises Refused `invalid_field` for control
+    characters and too long a text."""
     return _check_lines("rules", rules, RULES_MAX)
 
 
-def _check_lines(name: str, text: str, most: int) -> str:
+def _check_lines(name: str, text: str, length_max: int) -> str:
     text = validation.plain_lines(text).strip()
-    if len(text) > most or validation.has_control(text, lines=True):
-        raise Refused("invalid_field", f"{name}: want at most {most} characters, no control characters")
+    if len(text) > length_max or validation.has_control(text, lines=True):
+        raise Refused("invalid_field", f"{name}: want at most {length_max} characters, no control characters")
     return text

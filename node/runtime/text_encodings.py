@@ -165,19 +165,22 @@ def _guess(raw: bytes, language: str) -> Reading:
     words = dict.fromkeys(word for word in WORD.findall(raw) if not word.isascii())
     sample = b" ".join((_sample(filterfalse(_is_utf8, words)), _sample(filter(_is_utf8, words))))
     code = next((code for code, others in SAME_LETTERS.items() if language in others.split()), language)
-    alphabets = [one for one in ALPHABETS if code in one.languages.split()] or list(ALPHABETS)
+    alphabets = [alphabet for alphabet in ALPHABETS if code in alphabet.languages.split()] or list(ALPHABETS)
     if language:  # foreign names are no reason against Windows-1252
-        alphabets = [one._replace(rare=one.rare + CAPITALS * (one.encodings == WESTERN)) for one in alphabets]
+        alphabets = [
+            alphabet._replace(rare=alphabet.rare + CAPITALS * (alphabet.encodings == WESTERN))
+            for alphabet in alphabets
+        ]
     candidates = sorted(_candidates(raw, sample, alphabets))
     if not candidates or candidates[0].is_garbled:
         fitting = f"that fits the language {language!r}" if language else "that is known here"
         raise UnknownEncoding(f"the text is neither in UTF-8 nor in an encoding {fitting}; save it as UTF-8")
     best = candidates[0]
-    rival = next((one for one in candidates if one.sample != best.sample), None)
+    rival = next((candidate for candidate in candidates if candidate.sample != best.sample), None)
     doubt = None
     if rival is not None and rival.faults < best.faults + CLEAR_LEAD:
         pairs = zip(best.sample.split(" "), rival.sample.split(" "), strict=False)
-        doubt = next(((one[:40], other[:40]) for one, other in pairs if one != other), None)
+        doubt = next(((word[:40], other[:40]) for word, other in pairs if word != other), None)
         if doubt and rival.faults < best.faults + SAFE_LEAD:
             unclear = f"{doubt[0]!r} may also be {doubt[1]!r}"
             raise UnknownEncoding(f"the text is in an older encoding, in which {unclear}; save it as UTF-8")
@@ -194,11 +197,11 @@ def _sample(words: Iterable[bytes]) -> bytes:
 
 
 def _candidates(raw: bytes, sample: bytes, alphabets: list[Alphabet]) -> Iterator[_Candidate]:
-    """The readings in all encodings that have each byte of the file."""
+    """Return the readings in all encodings that have each byte of the file."""
     files = {False: raw}
     if any(map(_is_utf8, HIGH_BYTES.findall(sample))):
         files[True] = HIGH_BYTES.sub(lambda run: b"" if _is_utf8(run[0]) else run[0], raw)
-    for codec in dict.fromkeys(codec for one in alphabets for codec in one.encodings):
+    for codec in dict.fromkeys(codec for alphabet in alphabets for codec in alphabet.encodings):
         for is_mixed, old in files.items():
             try:
                 old.decode(codec)
@@ -207,9 +210,9 @@ def _candidates(raw: bytes, sample: bytes, alphabets: list[Alphabet]) -> Iterato
             text = _decoded(sample, codec, is_mixed)
             letters = Counter(char for char in text if not char.isascii())
             faults = min(
-                _letter_faults(letters, one) + _unusual(codec, one)
-                for one in alphabets
-                if codec in one.encodings
+                _letter_faults(letters, alphabet) + _unusual(codec, alphabet)
+                for alphabet in alphabets
+                if codec in alphabet.encodings
             )
             faults += _place_faults(text) + _mess(text) * letters.total() + is_mixed * UNUSUAL_ENCODING
             yield _Candidate(faults, codec, is_mixed, text)
@@ -233,7 +236,7 @@ def _shown(codec: str) -> str:
 
 # --- faults --------------------------------------------------------------------------------------------
 def _mess(text: str) -> float:
-    """The faults for each character beyond ASCII, by how garbled the text looks."""
+    """Return the faults for each character beyond ASCII, by how garbled the text looks."""
     from charset_normalizer import from_bytes  # slow to import, and rarely needed
 
     match = from_bytes(text.encode(), cp_isolation=["utf_8"], threshold=MESS_ANY).best()
@@ -276,14 +279,16 @@ def _is_vowel(char: str) -> bool:
 
 
 def _place_faults(text: str) -> float:
-    """The faults of characters beyond ASCII that do not fit their neighbours."""
+    """Return the faults of characters beyond ASCII that do not fit their neighbours."""
     faults = 0.0
     for before, char, after in zip(f" {text}", text, f"{text[1:]} ", strict=False):
         if char.isascii():
             continue
         script, scripts = _script(char), (_script(before), _script(after))
         if script in EAST_ASIAN or ord(char) >= 0x3000:  # with their punctuation
-            faults += FOREIGN * sum(one.isascii() and one.islower() for one in (before, after))
+            faults += FOREIGN * sum(
+                neighbour.isascii() and neighbour.islower() for neighbour in (before, after)
+            )
         elif not script:
             faults += 0 if set(scripts) & set(EAST_ASIAN) else _sign_faults(before, char, after)
         elif any(other and other != script for other in scripts) or _is_misplaced(before, char, after):
@@ -296,7 +301,7 @@ def _place_faults(text: str) -> float:
 
 
 def _is_misplaced(before: str, letter: str, after: str) -> bool:
-    """Whether a capital stands among small letters, or a word goes on after a final form."""
+    """Return whether a capital stands among small letters, or a word goes on after a final form."""
     if letter.isupper():
         return before.islower() or (before.isupper() and after.islower())
     if letter in FINAL_LETTERS:
@@ -305,7 +310,7 @@ def _is_misplaced(before: str, letter: str, after: str) -> bool:
 
 
 def _sign_faults(before: str, sign: str, after: str) -> float:
-    """The faults of a sign that stands where a letter must be."""
+    """Return the faults of a sign that stands where a letter must be."""
     if before.isalpha() and after.isalpha():
         return 0 if sign in IN_WORDS else FOREIGN if sign in SELDOM_IN_WORDS else WRONG
     if sign in SIGNS and before + sign != "m³" and sign != "µ":
@@ -314,8 +319,8 @@ def _sign_faults(before: str, sign: str, after: str) -> float:
 
 
 def _sound_faults(before: str, letter: str, after: str) -> float:
-    """The faults of a Latin letter: encodings differ in whether a byte is a vowel or a consonant."""
-    neighbours = [one for one in (before, after) if one.isalpha()]
+    """Return the faults of a Latin letter: encodings differ in whether a byte is a vowel or a consonant."""
+    neighbours = [neighbour for neighbour in (before, after) if neighbour.isalpha()]
     vowels = sum(map(_is_vowel, neighbours))
     if len(neighbours) == 2 and not (before.isascii() or after.isascii()):
         return RARE

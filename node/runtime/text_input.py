@@ -29,7 +29,7 @@ class NotText(ValueError):
 
 
 def marked_encoding(raw: bytes) -> str | None:
-    """The encoding that a byte-order mark at the start names; None without a mark."""
+    """Return the encoding that a byte-order mark at the start names; None without a mark."""
     return next((name for mark, name in BYTE_ORDER_MARKS if raw.startswith(mark)), None)
 
 
@@ -54,7 +54,7 @@ def decode(raw: bytes, declared: str | None = None, *, whole_file: bool = True) 
 
 
 def first_line(file: BinaryIO) -> str:
-    """The first line of a file or pipe without its end. Raises NotText."""
+    """Return the first line of a file or pipe without its end. Raises NotText."""
     raw = file.readline(LINE_BYTES_MAX)
     if raw.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
         raw += file.read(LINE_BYTES_MAX)  # readline may cut a UTF-16 character in half
@@ -69,7 +69,7 @@ def _decoded(raw: bytes, name: str) -> str:
 
 
 def _codec(declared: str) -> str:
-    """The codec of a declared character set. As in browsers, Latin-1 and ASCII mean Windows-1252."""
+    """Return the codec of a declared character set. As in browsers, Latin-1 and ASCII mean Windows-1252."""
     try:
         name = codecs.lookup(declared).name
     except (LookupError, ValueError):

@@ -89,11 +89,11 @@ class MemberKeys:
         self._refreshed_at = 0
         self._refreshes = 0
 
-    def refresh(self, now: int, most: int = 1) -> bool:
-        """Read the rows again, but at most `most` times per second. Returns whether a key was removed or
+    def refresh(self, now: int, limit: int = 1) -> bool:
+        """Read the rows again, but at most `limit` times per second. Returns whether a key was removed or
         changed."""
         if now == self._refreshed_at:
-            if self._refreshes >= most:
+            if self._refreshes >= limit:
                 return False
         else:
             self._refreshed_at, self._refreshes = now, 0
@@ -109,7 +109,8 @@ class MemberKeys:
         return is_removed
 
     def find(self, kid: str, now: int) -> tuple[Ed25519PublicKey, str] | None:
-        """The key and the id of its node. An unknown key is looked up in the rows, because it may be new."""
+        """Return the key and the id of its node. An unknown key is looked up in the rows, because it may be
+        new."""
         if kid not in self._keys:
             self.refresh(now, REFRESHES_PER_S_MAX)
         return self._keys.get(kid)
@@ -129,7 +130,7 @@ class TokenVerifier:
         self._kids: dict[str, str] = {}  # by the header of a token that was valid, as it is written
 
     def verify(self, token: str, now: int) -> Claims:
-        """The claims of a token of this cluster. Raises Expired, NotYetValid, TokenError.
+        """Return the claims of a token of this cluster. Raises Expired, NotYetValid, TokenError.
 
         Verifying a signature takes 80 µs, so verified tokens are cached. The whole token is the cache's key,
         so a changed token is never found there.
@@ -159,16 +160,17 @@ class TokenVerifier:
         self._verified = {token: claims for token, claims in self._verified.items() if claims.node_id == own}
 
     def _find(self, kid: object, now: int) -> tuple[Ed25519PublicKey, str]:
-        """The key and the id of its node. Raises TokenError."""
+        """Return the key and the id of its node. Raises TokenError."""
         if isinstance(kid, str):
             own = self.own_keys.get(kid)
-            found = (own, self._own) if own is not None else self._member_keys.find(kid, now)
-            if found is not None:
-                return found
+            entry = (own, self._own) if own is not None else self._member_keys.find(kid, now)
+            if entry is not None:
+                return entry
         raise TokenError("the access token was signed with a key that this node does not know")
 
     def _read_own(self, token: str, kid: str, now: int) -> Claims | None:
-        """The claims of a token with a known header; None if PyJWT must check it. Raises TokenError."""
+        """Return the claims of a token with a known header; None if PyJWT must check it. Raises
+        TokenError."""
         key, issuer = self._find(kid, now)
         try:
             payload = read_payload(token, key)
@@ -184,8 +186,8 @@ class TokenVerifier:
         if len(token) > TOKEN_BYTES_MAX:
             raise TokenError("the access token is too long")
         head = token.partition(".")[0]
-        if head in self._kids and (found := self._read_own(token, self._kids[head], now)) is not None:
-            return found
+        if head in self._kids and (own_claims := self._read_own(token, self._kids[head], now)) is not None:
+            return own_claims
         try:
             kid = jwt.get_unverified_header(token).get("kid")
             key, issuer = self._find(kid, now)
@@ -201,13 +203,13 @@ class TokenVerifier:
                     "verify_iat": False,
                 },
             )
-            found = Claims(
+            own_claims = Claims(
                 int(claims["sub"]), int(claims["sid"]), int(claims["iat"]), int(claims["exp"]), claims["iss"]
             )
             if len(self._kids) >= MEMBER_KEYS_MAX:
                 self._kids.clear()
             self._kids[head] = str(kid)
-            return found
+            return own_claims
         except (jwt.InvalidTokenError, ValueError, TypeError, RecursionError) as error:
             raise TokenError(f"the access token is not valid: {error}") from None
 
@@ -244,7 +246,7 @@ class Keyring(TokenVerifier):
         self._select_signing_key()
 
     def issue(self, user_id: int, session_id: int, now: int) -> str:
-        """A token for a user's session, valid for token_s from `now`."""
+        """Return a token for a user's session, valid for token_s from `now`."""
         claims = {
             "iss": self._own,
             "sub": str(user_id),
@@ -348,16 +350,17 @@ class Signer:
         self._secret = secret
 
     def keys_for(self, use: str, issued_ms: int | None = None) -> Iterator[bytes]:
-        """The keys that are accepted for a use; the first one signs. `issued_ms` is the time at which the
-        signed thing was made, if it has one. This class has one key; `PurposeSigner` has many."""
+        """Return the keys that are accepted for a use; the first one signs. `issued_ms` is the time at which
+        the signed thing was made, if it has one. This class has one key; `PurposeSigner` has many."""
         yield self._secret
 
     def starts_between(self, use: str, after_ms: int, until_ms: int) -> list[int]:
-        """The times in this period at which a key for the use was replaced, the latest first."""
+        """Return the times in this period at which a key for the use was replaced, the latest first."""
         return []
 
     def sign(self, purpose: str, fields: tuple[str, ...], expires: int, issued_ms: int | None = None) -> str:
-        """The signature: 22 characters that are allowed in URLs. `expires` is in seconds since 1970."""
+        """Return the signature: 22 characters that are allowed in URLs. `expires` is in seconds since
+        1970."""
         return _signature(next(self.keys_for(purpose, issued_ms)), purpose, *fields, str(expires))
 
     def secret(self, purpose: str, *fields: str, issued_ms: int | None = None) -> bytes:
@@ -402,8 +405,8 @@ def jwk_set(keys: Mapping[str, bytes]) -> dict[str, list[dict[str, str]]]:
 
 
 def load_secret(path: Path) -> bytes:
-    """The 32-byte secret in `path`, which the first call creates. Only the node's user can read it. Raises
-    OSError, ValueError."""
+    """Return the 32-byte secret in `path`, which the first call creates. Only the node's user can read it.
+    Raises OSError, ValueError."""
     try:
         secret = path.read_bytes()
     except FileNotFoundError:
@@ -416,13 +419,14 @@ def load_secret(path: Path) -> bytes:
 
 
 def edge_secret(secret: bytes) -> bytes:
-    """What an edge node gets instead of the cluster's secret. It cannot decrypt the key of the CA with it."""
+    """Return what an edge node gets instead of the cluster's secret. It cannot decrypt the key of the CA with
+    it."""
     return b"".join(derive(secret, purpose) for purpose in EDGE_PURPOSES)
 
 
 def derive(secret: bytes, purpose: str) -> bytes:
-    """A 32-byte secret for one purpose, derived from the cluster's secret with BLAKE3. An edge node has the
-    result for EDGE_PURPOSES, and its own secrets for other purposes."""
+    """Return a 32-byte secret for one purpose, derived from the cluster's secret with BLAKE3. An edge node
+    has the result for EDGE_PURPOSES, and its own secrets for other purposes."""
     if len(secret) == EDGE_SECRET_BYTES and purpose in EDGE_PURPOSES:
         start = EDGE_PURPOSES.index(purpose) * SECRET_BYTES
         return secret[start : start + SECRET_BYTES]
@@ -430,13 +434,13 @@ def derive(secret: bytes, purpose: str) -> bytes:
 
 
 def event_secret(secret: bytes) -> bytes:
-    """The secret for the ids of live events. It follows from one that edge nodes have, so that clients can
-    move between them and other nodes."""
+    """Return the secret for the ids of live events. It follows from one that edge nodes have, so that clients
+    can move between them and other nodes."""
     return derive(derive(secret, "cursors"), "events")
 
 
 def webhook_secret(secret: bytes) -> bytes:
-    """The key for the ids of webhooks' messages, and for the secrets that the first releases made."""
+    """Return the key for the ids of webhooks' messages, and for the secrets that the first releases made."""
     return derive(derive(secret, "cursors"), "webhooks")
 
 

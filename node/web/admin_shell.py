@@ -21,5 +21,5 @@ def admin_page(web: Web, request: Request, template: str, error: str = "", **val
 
 
 def error_text(web: Web, request: Request, refusal: Refused) -> str:
-    """A rejection in the reader's language."""
+    """Return a rejection in the reader's language."""
     return web.words(request)("admin_old_nodes" if refusal.code == "conflict" else "admin_invalid")

@@ -28,13 +28,13 @@ routes = Routes(WEB)
 @routes.add("GET", "/assets/<version>/<path:name>", "A file of the web app", **COMMON)
 def asset(web: Web, request: Request, version: str, name: str) -> Response:
     assets = web.pages.assets
-    found = assets.find(name)
-    if found is None:
+    file = assets.find(name)
+    if file is None:
         return answer(Problem("not_found"))
     if version != assets.version:
         # The page is from before an upgrade, or from a node with another version. It gets the current file.
         return web.redirect(assets.url(name))
-    return answer_asset(request, found, FOREVER)
+    return answer_asset(request, file, FOREVER)
 
 
 @routes.add("GET", "/sw.js", "The service worker", **COMMON)
@@ -120,6 +120,6 @@ def make_fallback(web: Web, check: Check) -> Callable[[Request, Problem], Awaita
 
 
 def _is_for_person(request: Request) -> bool:
-    """Whether a browser wants to show the response as a page."""
+    """Return whether a browser wants to show the response as a page."""
     wants_page = request.method in SAFE and accepts_page(request.header("accept") or "")
     return wants_page and not request.path.startswith(OF_PROGRAMS)

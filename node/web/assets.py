@@ -77,7 +77,7 @@ class Assets:
         return self._assets[name]
 
     def service_worker(self, href: Callable[[str], str]) -> Asset:
-        """The service worker, with the addresses of the files that it keeps for offline use."""
+        """Return the service worker, with the addresses of the files that it keeps for offline use."""
         worker = self["sw.js"]
         shell = [href(self.url(name)) for name in self.names() if name.endswith((".css", ".js"))]
         constants = {"VERSION": self.version, "SHELL": [*shell, href("/offline")]}
@@ -89,7 +89,7 @@ class Assets:
 
 
 def texts_of(scripts: str, texts: Mapping[str, Text]) -> dict[str, Text]:
-    """The texts that the scripts use: more than half are only for templates."""
+    """Return the texts that the scripts use: more than half are only for templates."""
     quoted, beginnings = set(QUOTED.findall(scripts)), tuple(PUT_TOGETHER.findall(scripts))
     return {key: text for key, text in texts.items() if key in quoted or key.startswith(beginnings)}
 

@@ -24,5 +24,5 @@ async def preferences(web: Web, request: Request) -> Response:
 
 
 def preference(web: Web, name: str, value: str) -> str:
-    """The `Set-Cookie` of a preference; an empty value deletes it."""
+    """Return the `Set-Cookie` of a preference; an empty value deletes it."""
     return f"{name}={value}; Path={web.pages.href('/')}; SameSite=Lax; Max-Age={YEAR_S if value else 0}"

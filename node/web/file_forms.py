@@ -11,8 +11,8 @@ from node.web.shell import StaleForm, Web
 async def session_upload(
     web: Web, request: Request, back: str, action: str, *, files: Collection[str], bytes_max: int
 ) -> tuple[dict[str, str], dict[str, bytes]]:
-    """The texts and the files of a form that a page of this session sent, up to `bytes_max`. A file that was
-    not chosen is empty. Raises StaleForm for any other form, and Problem."""
+    """Return the texts and the files of a form that a page of this session sent, up to `bytes_max`. A file
+    that was not chosen is empty. Raises StaleForm for any other form, and Problem."""
     fields: dict[str, str] = {}
     received: dict[str, bytes] = {}
     name, chunks = "", list[bytes]()

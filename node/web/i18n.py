@@ -28,7 +28,7 @@ class Words:
         self._named: Words = self
 
     def named(self, name: str) -> "Words":
-        """The same texts, with the name of the site."""
+        """Return the same texts, with the name of the site."""
         if not name:
             return self
         if self._named.texts["name"] != name:
@@ -52,7 +52,7 @@ class Catalogue:
         }
 
     def choose(self, chosen: str | None, accepted: str | None) -> Words:
-        """The chosen language, otherwise the best one that the browser accepts (RFC 9110 §12.5.4)."""
+        """Return the chosen language, otherwise the best one that the browser accepts (RFC 9110 §12.5.4)."""
         if chosen in self.languages:
             return self.languages[chosen]
         others = [language for language in self.languages if language != FALLBACK]

@@ -14,7 +14,7 @@ T = TypeVar("T")
 
 
 def list_of(node: ReadNode, request: Request, name: str, kind: type[T]) -> tuple[ListCursors, T | None]:
-    """The cursors of a list, and where this page begins: at the start, if the link is old or another
+    """Return the cursors of a list, and where this page begins: at the start, if the link is old or another
     user's."""
     cursors = ListCursors(node.cursors, name, request.viewer)
     try:
@@ -26,8 +26,8 @@ def list_of(node: ReadNode, request: Request, name: str, kind: type[T]) -> tuple
 def user_named(node: ReadNode, rows: Reader, viewer: int, username: str) -> UserView:
     """Raises Problem not_found."""
     # Links in texts end before a full stop, but some older names end in one.
-    found = node.find_user(rows, username) or node.find_user(rows, username + ".")
-    views = people.user_views(rows, [found], viewer, node.avatar_url, lists=False) if found else []
+    user = node.find_user(rows, username) or node.find_user(rows, username + ".")
+    views = people.user_views(rows, [user], viewer, node.avatar_url, lists=False) if user else []
     if not views:
         raise Problem("not_found")
     return views[0]

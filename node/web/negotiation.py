@@ -20,13 +20,13 @@ def weights(header: str) -> Mapping[str, float]:
 
 
 def _weights(header: str) -> Mapping[str, float]:
-    found: dict[str, float] = {}
+    by_name: dict[str, float] = {}
     for entry in header.lower().split(",")[:ENTRIES_MAX]:
         name, *parameters = [part.strip() for part in entry.split(";")]
         weight = _weight(parameters)
         if name and weight is not None:
-            found.setdefault(name, weight)
-    return found
+            by_name.setdefault(name, weight)
+    return by_name
 
 
 _known_weights = lru_cache(HEADERS_KEPT_MAX)(_weights)
@@ -45,18 +45,19 @@ def _weight(parameters: Iterable[str]) -> float | None:
 
 
 def accepts(header: str, name: str) -> bool:
-    """Whether the header names `name`, or anything, and does not exclude it with a weight of zero."""
-    found = weights(header)
-    return found.get(name, found.get(ANY, 0.0)) > 0
+    """Return whether the header names `name`, or anything, and does not exclude it with a weight of zero."""
+    by_name = weights(header)
+    return by_name.get(name, by_name.get(ANY, 0.0)) > 0
 
 
 def accepts_page(header: str) -> bool:
-    """Whether an `Accept` header names HTML, as browsers do for pages and programs do not."""
+    """Return whether an `Accept` header names HTML, as browsers do for pages and programs do not."""
     return weights(header).get("text/html", 0.0) > 0
 
 
 def best_language(header: str, languages: Iterable[str]) -> str | None:
-    """The preferred one of `languages` (primary subtags: "de"); None if the header accepts none of them.
+    """Return the preferred one of `languages` (primary subtags: "de"); None if the header accepts none of
+    them.
 
     A range counts for its language: `de-AT` for German. Among equal weights the first in the header wins; if
     the header accepts any language, the first of `languages`.
@@ -66,6 +67,9 @@ def best_language(header: str, languages: Iterable[str]) -> str | None:
         language = name.partition("-")[0]
         best[language] = max(weight, best.get(language, 0.0))
     places = {language: place for place, language in enumerate(best)}
-    wanted = [(best.get(one, best.get(ANY, 0.0)), -places.get(one, len(best)), one) for one in languages]
-    weight, _, found = max(wanted, key=lambda entry: entry[:2])
-    return found if weight > 0 else None
+    ranked = [
+        (best.get(candidate, best.get(ANY, 0.0)), -places.get(candidate, len(best)), candidate)
+        for candidate in languages
+    ]
+    weight, _, chosen = max(ranked, key=lambda entry: entry[:2])
+    return chosen if weight > 0 else None

@@ -34,7 +34,7 @@ class Piece:
 
 
 def accepts_gzip(accepted: str) -> bool:
-    """Whether an `Accept-Encoding` header accepts gzip."""
+    """Return whether an `Accept-Encoding` header accepts gzip."""
     return accepts(accepted, "gzip")
 
 
@@ -43,7 +43,7 @@ def plain(parts: Iterable[bytes | Piece]) -> bytes:
 
 
 def gzipped(parts: Iterable[bytes | Piece]) -> bytes:
-    """The joined parts, as one gzip member."""
+    """Return the joined parts, as one gzip member."""
     packed, checksum, size = [HEAD], 0, 0
     for part in parts:
         if isinstance(part, Piece):

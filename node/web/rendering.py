@@ -83,13 +83,13 @@ class Pages:
         self._sprite = Piece(environment.get_template("icons.svg").render().encode())
 
     def href(self, path: str) -> str:
-        """The address of a page or file of this site; other addresses stay as they are."""
+        """Return the address of a page or file of this site; other addresses stay as they are."""
         return self.root + path if path.startswith("/") else path
 
     def page(
         self, template: str, words: Words, values: dict[str, Any], pieces: Mapping[str, Sequence[Piece]]
     ) -> list[bytes | Piece]:
-        """The parts of a page. The template renders `values`; `pieces` are inserted unchanged."""
+        """Return the parts of a page. The template renders `values`; `pieces` are inserted unchanged."""
         named = {
             "links": (self._head_links(words, values["site"].logo),),
             "sprite": (self._sprite,),
@@ -114,7 +114,7 @@ class Pages:
         return kept
 
     def _places(self, words: Words, values: dict[str, Any]) -> Piece:
-        """The header with the navigation, cached because it rarely changes."""
+        """Return the header with the navigation, cached because it rarely changes."""
         me, path, site = values["me"], values["path"], values["site"]
         asking, cases, bare = values.get("asking", 0), values.get("cases", 0), values.get("bare", False)
         unread = values.get("unread", 0)
@@ -136,11 +136,11 @@ class Pages:
 
 
 def split_posts(array: bytes) -> list[bytes]:
-    """The posts of a JSON array, each with its original bytes."""
+    """Return the posts of a JSON array, each with its original bytes."""
     return [bytes(raw) for raw in msgspec.json.decode(array, type=list[msgspec.Raw])]
 
 
 def shortened(text: str) -> str:
-    """A text in one line, cut to the length that other sites show."""
+    """Return a text in one line, cut to the length that other sites show."""
     line = " ".join(text.split())
     return line if len(line) <= DESCRIPTION_MAX else line[: DESCRIPTION_MAX - 1].rstrip() + "…"

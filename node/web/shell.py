@@ -69,13 +69,14 @@ class Web:
 
     # --- the reader ------------------------------------------------------------------------------------
     def words(self, request: Request, name: str | None = None) -> Words:
-        """The texts in the reader's language, with the name of the site, or another one for a preview."""
+        """Return the texts in the reader's language, with the name of the site, or another one for a
+        preview."""
         accepted = request.header("accept-language")
         words = self.pages.catalogue.choose(request.cookies.get(LANGUAGE), accepted)
         return words.named(self.node.site.view().name if name is None else name)
 
     def base(self, request: Request) -> str:
-        """The address of this site, for links that other sites show."""
+        """Return the address of this site, for links that other sites show."""
         public = self.node.settings.http.public_url.rstrip("/")
         scheme = "https" if self.cookies.is_secure(request) else request.scheme
         return public or f"{scheme}://{request.host}"
@@ -128,8 +129,8 @@ class Web:
         return accepted < self.node.site.view().accepted_version_min
 
     def accept_page(self, request: Request) -> str:
-        """The page on which the user accepts changed texts, and which leads back to this one; empty if there
-        are none."""
+        """Return the page on which the user accepts changed texts, and which leads back to this one; empty if
+        there are none."""
         if not self.must_accept(request):
             return ""
         return f"{ACCEPT}?next={quote(return_path(request), safe='')}"
@@ -157,7 +158,7 @@ class Web:
         action: str | None = None,
         **values: Any,
     ) -> Response:
-        """A page with a short text and one link."""
+        """Return a page with a short text and one link."""
         return self.page(
             request, "problem.html", status, heading=heading, detail=detail, back=back,
             action=action or self.words(request)("go_home"), **values,
@@ -173,24 +174,24 @@ class Web:
             return self.redirect(f"/sign-in?next={quote(return_path(request), safe='')}")
         t = self.words(request)
         # If this node has a problem, reading the user's rows might only cause it again.
-        more: dict[str, Any] = {"me": None} if problem.status >= 500 else {}
+        values: dict[str, Any] = {"me": None} if problem.status >= 500 else {}
         match problem.code:
             case "forbidden" if isinstance(problem, StaleForm):
                 heading, detail = t("stale_page_old"), t("stale_form")
-                more.update(back=problem.back, action=t(problem.action))
+                values.update(back=problem.back, action=t(problem.action))
             case "session_too_old":
                 is_own = request.path.startswith("/settings")
                 heading, detail = t("security" if is_own else "admin"), t("admin_old_session")
-                more.update(back=f"/sign-in?next={quote(request.path, safe='/')}", action=t("sign_in"))
+                values.update(back=f"/sign-in?next={quote(request.path, safe='/')}", action=t("sign_in"))
             case "admin_second_factor":
                 heading, detail = t("admin"), t("admin_needs_factor")
-                more.update(back="/settings/security", action=t("security"))
+                values.update(back="/settings/security", action=t("security"))
             case "link_ended" if request.path.startswith("/p/shared/"):
                 heading, detail = t("guest_ended"), t("guest_ended_more")
-                more.update(bare=True)
+                values.update(bare=True)
             case "link_ended":
                 heading, detail = t("link_ended"), t("link_ended_more")
-                more.update(back="/sign-in/forgotten", action=t("forgot_password"))
+                values.update(back="/sign-in/forgotten", action=t("forgot_password"))
             case "not_found":
                 heading, detail = t("not_found"), t("not_found_more")
             case "forbidden":
@@ -199,7 +200,7 @@ class Web:
                 heading, detail = t("rate_limited"), ""
             case _:
                 heading, detail = t("problem"), t("problem_more")
-        response = self.message(request, heading, detail, problem.status, **more)
+        response = self.message(request, heading, detail, problem.status, **values)
         response.headers += problem.headers.items()
         return response
 
@@ -213,7 +214,7 @@ class Web:
         bytes_max: int = VISITOR_BYTES_MAX,
         fields_max: int = FIELDS_MAX,
     ) -> dict[str, str]:
-        """The fields of a form that a page of this session sent. Raises StaleForm for any other."""
+        """Return the fields of a form that a page of this session sent. Raises StaleForm for any other."""
         fields = await form_fields(request, bytes_max, fields_max)
         if request.signed is None:  # on routes that visitors may use, too
             raise Problem("unauthenticated", "sign in first")
@@ -227,7 +228,7 @@ class Web:
 async def form_fields(
     request: Request, bytes_max: int = VISITOR_BYTES_MAX, fields_max: int = FIELDS_MAX
 ) -> dict[str, str]:
-    """The fields of a form without files. Raises Problem."""
+    """Return the fields of a form without files. Raises Problem."""
     if request.mimetype != FORM:
         raise Problem("unsupported_media", f"send {FORM}")
     raw = await read_whole(request, bytes_max)
@@ -239,7 +240,7 @@ async def form_fields(
 
 
 def return_path(request: Request) -> str:
-    """The path and query of this page, to return to it."""
+    """Return the path and query of this page, to return to it."""
     if request.method not in SAFE:
         return "/"
     query = request.query_string.decode("latin-1")
@@ -255,13 +256,13 @@ def safe_path(text: str) -> str:
 
 
 def version_in(fields: dict[str, str]) -> int:
-    """The version of the texts that the form showed; 0 without one."""
+    """Return the version of the texts that the form showed; 0 without one."""
     version = fields.get("texts_version", "")
     return int(version) if version.isascii() and version.isdecimal() and len(version) < 10 else 0
 
 
 def private_page(web: Web, request: Request, template: str, status: int = 200, **values: Any) -> Response:
-    """A page with a secret, which browsers must not store."""
+    """Return a page with a secret, which browsers must not store."""
     response = web.page(request, template, status, **values)
     response.headers = [header for header in response.headers if header[0] != "Cache-Control"]
     return response.add("Cache-Control", "no-store")

@@ -21,7 +21,7 @@ REL: Final = "nofollow ugc noopener noreferrer"
 
 
 def linked(text: str, hashtags: Collection[str] = (), root: str = "") -> Markup:
-    """A text as HTML. Mentions and those of its `hashtags` lead to pages under the path `root`."""
+    """Return a text as HTML. Mentions and those of its `hashtags` lead to pages under the path `root`."""
     parts: list[Markup] = []
     end = 0
     links: list[Mention | Address | Hashtag] = list(find_links(text))

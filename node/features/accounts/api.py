@@ -57,9 +57,9 @@ async def change_profile(node: Node, caller: Caller, viewer: int, body: Profile)
     return render(ChangedUser(**msgspec.structs.asdict(view), texts_in_review=is_held or msgspec.UNSET))
 
 
-def avatar_of(wanted: Profile) -> int:
-    """The medium in the command. Raises Problem invalid_field."""
-    match wanted.avatar_media_id:
+def avatar_of(profile: Profile) -> int:
+    """Return the medium in the command. Raises Problem invalid_field."""
+    match profile.avatar_media_id:
         case msgspec.UNSET:
             return accounts.AVATAR_KEPT
         case None:

@@ -178,7 +178,7 @@ def set_role(apply: Apply, command: SetRole) -> None:
 
 def check_role(role: str, level: int) -> None:
     """Raises Refused `invalid_field`."""
-    known = [one for one in ROLES if one != "moderator" or level >= Level.MODERATION]
+    known = [role for role in ROLES if role != "moderator" or level >= Level.MODERATION]
     if role not in known:
         raise Refused("invalid_field", f"role: want one of {', '.join(known)}")
 

@@ -34,8 +34,8 @@ def user(node: ReadNode, rows: Reader, viewer: int, user_id: int) -> Response:
     problems=("not_found",),
 )  # fmt: skip
 def user_by_name(node: ReadNode, rows: Reader, viewer: int, username: str) -> Response:
-    found = node.find_user(rows, username)
-    views = people.user_views(rows, [found], viewer, node.avatar_url, lists=False) if found else []
+    user_id = node.find_user(rows, username)
+    views = people.user_views(rows, [user_id], viewer, node.avatar_url, lists=False) if user_id else []
     if not views:  # unknown and hidden users get the same response, without an id
         raise Problem("not_found")
     return render(views[0])

@@ -23,21 +23,21 @@ def held_profile(rows: Reader, user: int) -> Iterator[Any]:
 
 @section("account", records.USERS, records.COUNTS, records.CREDENTIALS)
 def account(rows: Reader, user: int) -> Iterator[Any]:
-    found = records.USERS.get(rows, UserKey(user))
+    row = records.USERS.get(rows, UserKey(user))
     counts = records.COUNTS.get(rows, CountsKey(user))
     credential = records.CREDENTIALS.get(rows, CredentialKey(user))
-    if found is None:
+    if row is None:
         return
-    more = found.more or records.UserMore()
+    more = row.more or records.UserMore()
     yield {
         "id": str(user),
-        "username": found.username,
-        "role": found.role,
-        "state": found.state,
+        "username": row.username,
+        "role": row.role,
+        "state": row.state,
         "limited": more.limited,
         "invited_by": username_of(rows, more.invited_by) if more.invited_by else "",
         "accepted_terms": more.accepted_terms,
-        "created_at": rfc3339(found.created_ms),
+        "created_at": rfc3339(row.created_ms),
         "password_changed_at": rfc3339(credential.changed_ms) if credential else None,
         "original_bytes": counts.uploads if counts else 0,
     }

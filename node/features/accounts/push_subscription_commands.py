@@ -130,10 +130,10 @@ def subscribe(apply: Apply, command: Subscribe) -> None:
     others = [key for key, _ in subscriptions_of(apply, user) if key.session != session]
     for key in others[: max(0, len(others) + 1 - DEVICES_MAX)]:  # the oldest sessions have the lowest ids
         PUSH_SUBSCRIPTIONS.delete(apply, key)
-    made = PushSubscription(
+    subscription = PushSubscription(
         command.endpoint, command.key, command.auth, command.language, apply.now, up_to=apply.mint()
     )
-    _put(apply, user, session, made)
+    _put(apply, user, session, subscription)
 
 
 def unsubscribe(apply: Apply, command: Unsubscribe) -> None:
@@ -141,29 +141,29 @@ def unsubscribe(apply: Apply, command: Unsubscribe) -> None:
 
 
 def claim_push(apply: Apply, command: ClaimPush) -> bool:
-    found = find(apply, command.user, command.session)
-    if found is None or found.claims != command.claims or found.due_ms > apply.now:
+    subscription = find(apply, command.user, command.session)
+    if subscription is None or subscription.claims != command.claims or subscription.due_ms > apply.now:
         return False
-    claimed = msgspec.structs.replace(found, claims=found.claims + 1, due_ms=command.until_ms)
+    claimed = msgspec.structs.replace(subscription, claims=subscription.claims + 1, due_ms=command.until_ms)
     _put(apply, command.user, command.session, claimed)
     return True
 
 
 def report_push(apply: Apply, command: ReportPush) -> None:
-    found = find(apply, command.user, command.session)
-    if found is None or found.claims != command.claims:
+    subscription = find(apply, command.user, command.session)
+    if subscription is None or subscription.claims != command.claims:
         return
     if command.outcome == "gone":
         clear(apply, command.user, command.session)
         return
     is_sent = command.outcome == "sent"
     after = msgspec.structs.replace(
-        found,
-        up_to=max(found.up_to, command.up_to),
+        subscription,
+        up_to=max(subscription.up_to, command.up_to),
         messages=command.messages[:MESSAGES_MAX],
         due_ms=command.due_ms,
-        failures=0 if is_sent else found.failures + (command.outcome == "retry"),
-        sent_ms=apply.now if is_sent else found.sent_ms,
+        failures=0 if is_sent else subscription.failures + (command.outcome == "retry"),
+        sent_ms=apply.now if is_sent else subscription.sent_ms,
     )
     _put(apply, command.user, command.session, after)
 
@@ -193,15 +193,15 @@ def subscriptions_of(rows: Reader, user: int) -> list[tuple[PushSubscriptionKey,
 
 
 def subscribers(rows: Reader, partition: int) -> Iterator[int]:
-    """The users of a partition with subscriptions; some several times."""
+    """Return the users of a partition with subscriptions; some several times."""
     for key, _ in PUSH_SUBSCRIPTIONS.scan(rows, partition):
         yield key.user
 
 
 def public_key(rows: Reader) -> bytes:
-    """The site's public key; empty until a node has stored it."""
-    found = PUSH_KEYS.get(rows, PushKeyKey(SITE_PARTITION))
-    return found.point if found else b""
+    """Return the site's public key; empty until a node has stored it."""
+    key = PUSH_KEYS.get(rows, PushKeyKey(SITE_PARTITION))
+    return key.point if key else b""
 
 
 _Functions = dict[type, Callable[..., Any]]

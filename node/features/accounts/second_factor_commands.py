@@ -127,7 +127,7 @@ def read(rows: Reader, user: int) -> Factors:
 
 
 def passkeys(rows: Reader, user: int) -> dict[int, Passkey]:
-    """The user's passkeys by id, oldest first."""
+    """Return the user's passkeys by id, oldest first."""
     return {key.passkey: passkey for key, passkey in PASSKEYS.scan(rows, user)}
 
 

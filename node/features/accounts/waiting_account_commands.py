@@ -98,14 +98,14 @@ def count_undecided(rows: Reader, partitions: int) -> int:
 
 
 def imported(rows: Reader, partition: int) -> Iterator[tuple[int, Waiting]]:
-    """The people of imported lists who have not chosen a password yet."""
+    """Return the people of imported lists who have not chosen a password yet."""
     return ((user, row) for user, row in _all(rows, partition) if row.kind == IMPORTED)
 
 
 def _all(rows: Reader, partition: int) -> Iterator[tuple[int, Waiting]]:
     users = [key.user for key, _ in WAITING_UNTIL.scan(rows, partition)]
-    found = WAITING.get_many(rows, [WaitingKey(user) for user in users])
-    return ((user, found[WaitingKey(user)]) for user in users)
+    waiting = WAITING.get_many(rows, [WaitingKey(user) for user in users])
+    return ((user, waiting[WaitingKey(user)]) for user in users)
 
 
 def is_due(rows: Reader, partition: int, now: int) -> bool:

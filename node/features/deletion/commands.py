@@ -181,77 +181,77 @@ def continue_deletion(apply: Apply, work: Deleting) -> Deleting | None:
 
 
 # --- the stages: each deletes up to `most` objects, and returns whether none is left -------------------
-def _followers(apply: Apply, user: int, most: int) -> bool:
+def _followers(apply: Apply, user: int, limit: int) -> bool:
     """Topics and webhooks have no stage of their own, because older nodes would not know it. They come first,
     because webhooks still send records."""
-    if not topics.delete_topics_piece(apply, user, most):
+    if not topics.delete_topics_piece(apply, user, limit):
         return False
-    if not webhooks.delete_webhooks_piece(apply, user, most):
+    if not webhooks.delete_webhooks_piece(apply, user, limit):
         return False
-    found = list(islice(FOLLOWERS.scan(apply, user), most))
-    for key, edge in found:
+    edges = list(islice(FOLLOWERS.scan(apply, user), limit))
+    for key, edge in edges:
         FOLLOWERS.delete(apply, FollowerKey(user, key.viewer))
         FOLLOWER_LIST.delete(apply, FollowerListKey(user, edge.version))
         if CLOSE_FRIENDS.has(apply, CloseFriendKey(user, key.viewer)):
             CLOSE_FRIENDS.delete(apply, CloseFriendKey(user, key.viewer))
         apply.send(partition_of(key.viewer), encode(Revoked(key.viewer, user, apply.mint())))
         changes.announce(apply, changes.Unfollowed(user, key.viewer))
-    return len(found) < most
+    return len(edges) < limit
 
 
-def _requests(apply: Apply, user: int, most: int) -> bool:
-    found = list(islice(FOLLOW_REQUESTS.scan(apply, user), most))
-    for key, edge in found:
+def _requests(apply: Apply, user: int, limit: int) -> bool:
+    requests = list(islice(FOLLOW_REQUESTS.scan(apply, user), limit))
+    for key, edge in requests:
         FOLLOW_REQUESTS.delete(apply, FollowRequestKey(user, key.viewer))
         FOLLOW_REQUEST_LIST.delete(apply, FollowRequestListKey(user, edge.version))
         apply.send(partition_of(key.viewer), encode(Revoked(key.viewer, user, apply.mint())))
         changes.announce(apply, changes.Unfollowed(user, key.viewer))
-    return len(found) < most
+    return len(requests) < limit
 
 
-def _following(apply: Apply, user: int, most: int) -> bool:
-    found = list(islice(FOLLOWING.scan(apply, user), most))
-    for key, edge in found:
+def _following(apply: Apply, user: int, limit: int) -> bool:
+    edges = list(islice(FOLLOWING.scan(apply, user), limit))
+    for key, edge in edges:
         FOLLOWING.delete(apply, FollowingKey(user, key.author))
         if edge.granted:
             FOLLOWING_LIST.delete(apply, FollowingListKey(user, edge.version))
         apply.send(partition_of(key.author), encode(Left(key.author, user, edge.version)))
-    return len(found) < most
+    return len(edges) < limit
 
 
-def _blocks(apply: Apply, user: int, most: int) -> bool:
+def _blocks(apply: Apply, user: int, limit: int) -> bool:
     """Mutes have no stage of their own, because older nodes would not know it."""
-    if not mutes.delete_mutes_piece(apply, user, most):
+    if not mutes.delete_mutes_piece(apply, user, limit):
         return False
-    found = list(islice(BLOCKS.scan(apply, user), most))
-    for key, block in found:
+    blocked = list(islice(BLOCKS.scan(apply, user), limit))
+    for key, block in blocked:
         BLOCKS.delete(apply, BlockKey(user, key.other))
         if block.by_user:
             BLOCK_LIST.delete(apply, BlockListKey(user, block.version))
         apply.send(partition_of(key.other), encode(BlockGone(key.other, user)))
-    return len(found) < most
+    return len(blocked) < limit
 
 
-def _media(apply: Apply, user: int, most: int) -> bool:
+def _media(apply: Apply, user: int, limit: int) -> bool:
     """Conversations, events, archives, posts to be imported and unfinished uploads have no stage of their
     own, because older nodes would not know it."""
     return (
         archives.delete_archives_piece(apply, user)  # first, because one may use up the room
-        and space_claims.delete_claims_piece(apply, user, most)
-        and leave_events_piece(apply, user, most)
-        and conversations.leave_conversations_piece(apply, user, most)
-        and saved_posts.delete_saved_piece(apply, user, most)
-        and linked_posts.delete_linked_piece(apply, user, most)
+        and space_claims.delete_claims_piece(apply, user, limit)
+        and leave_events_piece(apply, user, limit)
+        and conversations.leave_conversations_piece(apply, user, limit)
+        and saved_posts.delete_saved_piece(apply, user, limit)
+        and linked_posts.delete_linked_piece(apply, user, limit)
         and resumable_uploads.delete_uploads_piece(apply, user)
-        and media.delete_media_piece(apply, user, most)
+        and media.delete_media_piece(apply, user, limit)
     )
 
 
-def _retry_results(apply: Apply, user: int, most: int) -> bool:
-    return dedup.delete_scope(apply, user, most)
+def _retry_results(apply: Apply, user: int, limit: int) -> bool:
+    return dedup.delete_scope(apply, user, limit)
 
 
-def _account(apply: Apply, user: int, most: int) -> bool:
+def _account(apply: Apply, user: int, limit: int) -> bool:
     USERS.delete(apply, UserKey(user))
     return True
 

@@ -108,7 +108,7 @@ def read(rows: Reader, user: int) -> MailAddress:
 
 
 def owners(rows: Reader, partition: int, digest: bytes) -> list[int]:
-    """The users whose confirmed address has this digest."""
+    """Return the users whose confirmed address has this digest."""
     return [key.user for key, _ in islice(ADDRESS_OWNERS.scan(rows, partition, digest), ACCOUNTS_MAX)]
 
 
@@ -173,9 +173,9 @@ def _forget(apply: Apply, user: int, address: Address | None, notice: Letter | N
 
 def clear(apply: Apply, user: int) -> None:
     """Delete the address of a deleted account."""
-    found = MAIL_ADDRESSES.get(apply, MailAddressKey(user))
-    if found is not None:
-        _forget(apply, user, found.confirmed, None)
+    stored = MAIL_ADDRESSES.get(apply, MailAddressKey(user))
+    if stored is not None:
+        _forget(apply, user, stored.confirmed, None)
         MAIL_ADDRESSES.delete(apply, MailAddressKey(user))
 
 

@@ -18,7 +18,7 @@ _HOST: Final = re.compile(r"[a-z0-9](?:[a-z0-9-]*[a-z0-9])?(?:\.[a-z0-9](?:[a-z0
 
 
 def checked(text: str) -> str | None:
-    """The address as mail servers write it, or None if it is not one."""
+    """Return the address as mail servers write it, or None if it is not one."""
     local, _, host = text.strip().rpartition("@")
     try:
         host = idna.encode(host, uts46=True).decode() if host else ""
@@ -31,6 +31,6 @@ def checked(text: str) -> str | None:
 
 
 def with_digest(signer: Signer, address: str, partitions: int) -> Address:
-    """The address with the place where its accounts are found. Case does not matter."""
+    """Return the address with the place where its accounts are found. Case does not matter."""
     digest = signer.secret(_PURPOSE, address.lower())[:DIGEST_BYTES]
     return Address(address, digest, int.from_bytes(digest[:4], "big") % partitions)

@@ -12,8 +12,8 @@ from storage.rows import Reader
 
 @section("mail_address", mail_addresses.MAIL_ADDRESSES, own=True)
 def mail_address(rows: Reader, user: int) -> Iterator[Any]:
-    found = mail_addresses.read(rows, user)
-    for address, is_confirmed in ((found.confirmed, True), (found.wanted, False)):
+    stored = mail_addresses.read(rows, user)
+    for address, is_confirmed in ((stored.confirmed, True), (stored.wanted, False)):
         if address is not None:
             yield {"address": address.text, "confirmed": is_confirmed}
 

@@ -35,7 +35,7 @@ log = get_logger("mail")
 
 
 def link_path(signer: Signer, purpose: str, user: int, link: int) -> str:
-    """The path of a link on this site."""
+    """Return the path of a link on this site."""
     return PATHS[purpose] + make_token(signer, purpose, user, link)
 
 
@@ -68,14 +68,14 @@ class Mailer:
         return Catalogue()
 
     def language(self, chosen: str | None, accepted: str | None) -> str:
-        """The language for mails to somebody whose browser says this."""
+        """Return the language for mails to somebody whose browser says this."""
         return self._catalogue.choose(chosen, accepted).language
 
     def words(self, language: str) -> Words:
         return self._catalogue.choose(language, None).named(self._site.view().name)
 
     def letter(self, language: str, name: str, user: int, /, **values: object) -> Letter:
-        """The texts `mail_NAME` and `mail_NAME_subject`, with a greeting and the site's address."""
+        """Return the texts `mail_NAME` and `mail_NAME_subject`, with a greeting and the site's address."""
         t = self.words(language)
         with self._database.read() as rows:
             account = USERS.get(rows, UserKey(user))
@@ -113,12 +113,12 @@ class Mailer:
         return await self._send_to(user, email, self.letter(language, name, user, **values))
 
     def _language_of(self, user: int) -> str | None:
-        """The language of the user's mails; None without a confirmed address or a mail server."""
+        """Return the language of the user's mails; None without a confirmed address or a mail server."""
         if not self.is_configured:
             return None
         with self._database.read() as rows:
-            found = mail_addresses.read(rows, user)
-        return found.language if found.confirmed else None
+            stored = mail_addresses.read(rows, user)
+        return stored.language if stored.confirmed else None
 
     async def _queue(self, user: int, letter: Letter) -> bool:
         """What the mail is about has happened, so a failure is logged and not raised."""

@@ -176,9 +176,9 @@ def report_mail(apply: Apply, command: ReportMail) -> None:
 
 
 def _fail(apply: Apply, key: MailKey, mail: Mail, reason: str) -> None:
-    kept = [one for one, _ in FAILED_MAILS.scan(apply, apply.partition)]
-    for one in kept[FAILED_MAX - 1 :]:
-        FAILED_MAILS.delete(apply, one)
+    kept = [failed_key for failed_key, _ in FAILED_MAILS.scan(apply, apply.partition)]
+    for oldest_key in kept[FAILED_MAX - 1 :]:
+        FAILED_MAILS.delete(apply, oldest_key)
     failed = FailedMail(key.user, mail.letter.subject, reason[:REASON_MAX], apply.now)
     FAILED_MAILS.put(apply, FailedMailKey(apply.partition, key.mail), failed)
 
@@ -193,20 +193,20 @@ def clear(apply: Apply, user: int) -> None:
 
 
 # --- reads ---------------------------------------------------------------------------------------------
-def due(rows: Reader, partition: int, now: int, most: int) -> list[tuple[int, int, Mail]]:
-    """Up to `most` mails that may be sent now: (user, id, mail)."""
-    found = []
-    for key, of in islice(MAILS_DUE.scan(rows, partition), most):
+def due(rows: Reader, partition: int, now: int, limit: int) -> list[tuple[int, int, Mail]]:
+    """Up to `limit` mails that may be sent now: (user, id, mail)."""
+    mails = []
+    for key, of in islice(MAILS_DUE.scan(rows, partition), limit):
         if key.due_ms > now:
             break
         mail = MAILS.get(rows, MailKey(of.user, key.mail))
         if mail is not None:
-            found.append((of.user, key.mail, mail))
-    return found
+            mails.append((of.user, key.mail, mail))
+    return mails
 
 
-def count_waiting(rows: Reader, partition: int, most: int) -> int:
-    return sum(1 for _ in islice(MAILS_DUE.scan(rows, partition), most))
+def count_waiting(rows: Reader, partition: int, limit: int) -> int:
+    return sum(1 for _ in islice(MAILS_DUE.scan(rows, partition), limit))
 
 
 def failed_mails(rows: Reader, partition: int) -> list[FailedMail]:

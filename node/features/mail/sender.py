@@ -63,24 +63,24 @@ class Sender:
             return
         while True:
             self._mailer.queued = trio.Event()
-            if found := self._due():
+            if due_mails := self._due():
                 async with trio.open_nursery() as batch:
-                    for user, number, mail in found[:PARALLEL_MAX]:
+                    for user, number, mail in due_mails[:PARALLEL_MAX]:
                         batch.start_soon(self._send, user, number, mail)
-            if len(found) <= PARALLEL_MAX:
+            if len(due_mails) <= PARALLEL_MAX:
                 with trio.move_on_after(POLL_INTERVAL_S):
                     await self._mailer.queued.wait()
 
     def _due(self) -> list[tuple[int, int, Mail]]:
-        engine, now, found = self._database.router.engine, now_ms(), []
+        engine, now, due_mails = self._database.router.engine, now_ms(), []
         with self._database.read() as rows:
             for partition in self._partitions:
                 since = now if engine.leads(partition) else now - TAKE_OVER_MS
                 try:
-                    found += mail_queue.due(rows, partition, since, PARALLEL_MAX + 1)
+                    due_mails += mail_queue.due(rows, partition, since, PARALLEL_MAX + 1)
                 except DAMAGE as damage:  # `shard_watch` reports it, and has it repaired
                     log.debug("mails_unreadable", partition=partition, reason=str(damage))
-        return found
+        return due_mails
 
     async def _send(self, user: int, number: int, mail: Mail) -> None:
         home = partition_of(user)

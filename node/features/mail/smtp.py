@@ -135,15 +135,16 @@ def _leave(server: smtplib.SMTP) -> None:
 def _password(settings: MailSettings) -> str:
     """Read each time, because the file may have been replaced. Raises OSError, NotText, ValueError."""
     if not settings.password_file:
-        if found := os.environ.get(PASSWORD):
-            return found
+        if password := os.environ.get(PASSWORD):
+            return password
         raise ValueError(f"mail.user is set without a password: set mail.password_file or {PASSWORD}")
     with Path(settings.password_file).open("rb") as file:
         return first_line(file)
 
 
 def _is_final(code: int, reply: bytes | str) -> bool:
-    """Whether the recipient or the mail itself is refused. Other causes pass, or the operator ends them."""
+    """Return whether the recipient or the mail itself is refused. Other causes pass, or the operator ends
+    them."""
     text = reply.decode("utf-8", "replace") if isinstance(reply, bytes) else reply
     status = _STATUS.match(text)
     if code < 500 or code == SIGN_IN_NEEDED:

@@ -30,7 +30,7 @@ def suspended(signer: Signer, user: int) -> Suspended:
 
 
 def user_of(signer: Signer, access: str) -> int:
-    """The account that a token gives access to. Raises Problem unauthenticated."""
+    """Return the account that a token gives access to. Raises Problem unauthenticated."""
     user, _, rest = access.partition(".")
     expires, _, signature = rest.partition(".")
     try:

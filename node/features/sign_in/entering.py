@@ -87,10 +87,10 @@ async def enter(
     except Suspended as problem:  # the page shows why, and lets the person appeal
         return web.redirect(f"/settings/decisions?access={problem.access}")
     except Exception as error:
-        found = problem_of(error)
-        if found is None or found.code not in EXPLAINED:
+        expected = problem_of(error)
+        if expected is None or expected.code not in EXPLAINED:
             raise
-        return _explain(web, request, fields, found, form)
+        return _explain(web, request, fields, expected, form)
     if isinstance(token, Response):
         return token
     previous = cookies.refresh_token(request)

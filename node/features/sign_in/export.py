@@ -19,8 +19,8 @@ def sign_in(rows: Reader, user: int) -> Iterator[Any]:
         "authenticator_app": bool(factors.app),
         "recovery_codes": len(factors.codes),
         "passkeys": [
-            {"name": one.name, "added_at": rfc3339(one.made_ms)}
-            for one in second_factors.passkeys(rows, user).values()
+            {"name": passkey.name, "added_at": rfc3339(passkey.made_ms)}
+            for passkey in second_factors.passkeys(rows, user).values()
         ],
     }
 
@@ -28,20 +28,20 @@ def sign_in(rows: Reader, user: int) -> Iterator[Any]:
 @section("sessions", records.SESSIONS, records.KNOWN_ADDRESSES, session_details.SESSION_DETAILS)
 def sessions(rows: Reader, user: int) -> Iterator[Any]:
     """Without tokens. Of the addresses from which somebody signed in, only keyed digests are stored."""
-    for key, one in records.SESSIONS.scan(rows, user):
+    for key, session in records.SESSIONS.scan(rows, user):
         yield {
             "id": str(key.session),
             "device": session_details.read(rows, user, key.session).device,
-            "opened_at": rfc3339(one.opened_ms),
-            "last_used_at": rfc3339(one.rotated_ms),
-            "expires_at": rfc3339(one.expires_ms),
+            "opened_at": rfc3339(session.opened_ms),
+            "last_used_at": rfc3339(session.rotated_ms),
+            "expires_at": rfc3339(session.expires_ms),
         }
 
 
 @section("api_keys", api_keys.API_KEYS, own=True)
 def keys_of_programs(rows: Reader, user: int) -> Iterator[Any]:
-    for one in api_keys.keys_of(rows, user).values():
-        yield {"name": one.name, "scope": one.scope, "created_at": rfc3339(one.made_ms)}
+    for key in api_keys.keys_of(rows, user).values():
+        yield {"name": key.name, "scope": key.scope, "created_at": rfc3339(key.made_ms)}
 
 
 exclude("mails and links that end soon", RECOVERIES)

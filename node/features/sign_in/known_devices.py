@@ -48,12 +48,12 @@ class KnownDevices:
         self._signer = signer
 
     def find(self, header: str, name: str, now: int) -> str | None:
-        """The number of the device, if it signed in to this account before."""
+        """Return the number of the device, if it signed in to this account before."""
         digest = self._digest(name)
         return next((mark.device for mark in self._read(header, now) if mark.name == digest), None)
 
     def add(self, header: str, name: str, now: int) -> str:
-        """The header's value after a sign-in to this account. The oldest marks are dropped."""
+        """Return the header's value after a sign-in to this account. The oldest marks are dropped."""
         digest = self._digest(name)
         device = self.find(header, name, now) or _text(urandom(_BYTES))
         others = [mark for mark in self._read(header, now) if mark.name != digest]
@@ -61,8 +61,8 @@ class KnownDevices:
         return "~".join(self._write(mark) for mark in marks)
 
     def digest_address(self, name: str, address: str) -> bytes:
-        """What is stored of an address from which the owner signed in. It reveals neither the address nor
-        that another account shares it."""
+        """Return what is stored of an address from which the owner signed in. It reveals neither the address
+        nor that another account shares it."""
         return self._signer.secret(_ADDRESS_PURPOSE, name, address)[:_BYTES]
 
     def _read(self, header: str, now: int) -> Iterable[Mark]:

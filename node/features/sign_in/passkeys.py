@@ -125,7 +125,7 @@ def _server(site: RelyingParty) -> Any:
 
 
 def _state(client_data: bytes, *, verified: bool) -> tuple[bytes, dict[str, Any]]:
-    """The challenge in the client's data, and what the library wants to know about the request."""
+    """Return the challenge in the client's data, and what the library wants to know about the request."""
     challenge = msgspec.json.decode(client_data, type=dict[str, Any])["challenge"]
     required = "required" if verified else None
     return from_text(challenge), {"challenge": challenge, "user_verification": required}
@@ -138,7 +138,7 @@ def check_new(
     try:
         challenge, state = _state(client_data, verified=False)
         used = _read_challenge(signer, ADD, challenge, now_s)
-        found = _server(site).register_complete(
+        registration = _server(site).register_complete(
             state,
             {
                 "rawId": to_text(b""),
@@ -148,16 +148,16 @@ def check_new(
                 },
             },
         )
-        credential = bytes(found.credential_data)
+        credential = bytes(registration.credential_data)
     except BadPasskey:
         raise
     except MALFORMED as error:
         raise BadPasskey(f"the passkey cannot be added: {error}"[:200]) from None
-    return NewPasskey(credential, found.counter, found.is_user_verified(), used)
+    return NewPasskey(credential, registration.counter, registration.is_user_verified(), used)
 
 
 def credential_id(credential: bytes) -> bytes:
-    """The id in a stored credential: after 16 bytes for the model and 2 bytes for the id's length."""
+    """Return the id in a stored credential: after 16 bytes for the model and 2 bytes for the id's length."""
     return credential[18 : 18 + int.from_bytes(credential[16:18], "big")]
 
 

@@ -58,7 +58,7 @@ class Passwords:
         self._waiting = 0
 
     async def hash(self, password: str) -> str:
-        """The encoded Argon2id hash of the normalised password. Raises Busy."""
+        """Return the encoded Argon2id hash of the normalised password. Raises Busy."""
         return await self._run(self._hasher.hash, normalised(password))
 
     async def check(self, encoded: str | None, password: str) -> Match:

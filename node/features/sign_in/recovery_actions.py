@@ -43,7 +43,7 @@ class AccountRecovery:
             raise Problem("unavailable", "too many people have forgotten their passwords; try again later")
 
     async def make_link(self, caller: Caller, user: int, *, removes_factors: bool) -> tuple[str, int]:
-        """A link for an admin: its path on this site, and the time at which it ends. Raises Refused
+        """Return a link for an admin: its path on this site, and the time at which it ends. Raises Refused
         not_found."""
         command = MakeRecoveryLink(user, removes_factors)
         link = await caller.do(partition_of(user), command, Made, grows=False)
@@ -55,7 +55,7 @@ class AccountRecovery:
         return link_path(self._node.signer, RECOVER, user, link.link), link.until_ms
 
     def find_link(self, purpose: str, link: str) -> tuple[int, int]:
-        """The user and number of a link. Raises Problem link_ended."""
+        """Return the user and number of a link. Raises Problem link_ended."""
         try:
             return read_token(self._node.signer, purpose, link)
         except TokenError:

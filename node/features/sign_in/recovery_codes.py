@@ -26,7 +26,7 @@ def make_codes() -> tuple[str, ...]:
 
 
 def digest(signer: Signer, user: int, code: str) -> bytes:
-    """What is stored of a code. Case, spaces and hyphens do not matter."""
+    """Return what is stored of a code. Case, spaces and hyphens do not matter."""
     return signer.secret(_PURPOSE, str(user), plain(code))[:DIGEST_BYTES]
 
 
@@ -35,5 +35,5 @@ def plain(code: str) -> str:
 
 
 def is_recovery_code(text: str) -> bool:
-    """Whether a typed text is meant as a recovery code, and not as a code of an app."""
+    """Return whether a typed text is meant as a recovery code, and not as a code of an app."""
     return len(plain(text)) == GROUPS * GROUP

@@ -27,14 +27,14 @@ routes = Routes(WEB)
 
 
 def visitor_page(web: Web, request: Request, template: str, status: int = 200, **values: Any) -> Response:
-    """A page with a form for people who are not signed in."""
+    """Return a page with a form for people who are not signed in."""
     subject, set_cookie = web.cookies.visit(request)
     response = web.page(request, template, status, csrf=web.cookies.token(subject), **values)
     return response.add("Set-Cookie", set_cookie) if set_cookie else response
 
 
 async def visitor_form(web: Web, request: Request, back: str) -> dict[str, str]:
-    """The fields of such a form. Raises StaleForm for one from another page."""
+    """Return the fields of such a form. Raises StaleForm for one from another page."""
     fields = await form_fields(request)
     try:
         web.cookies.check(request, web.cookies.visit(request)[0], fields.get("csrf", ""))
@@ -44,7 +44,7 @@ async def visitor_form(web: Web, request: Request, back: str) -> dict[str, str]:
 
 
 def explained(web: Web, request: Request, error: Exception) -> tuple[str, int]:
-    """The text and status of an expected problem; an empty text for any other error."""
+    """Return the text and status of an expected problem; an empty text for any other error."""
     problem = problem_of(error)
     if problem is None or problem.code not in EXPLAINED:
         return "", 500

@@ -63,7 +63,7 @@ def check_second_factor(node: Node, user: int, changed_ms: int) -> None:
 def describe(rows: Reader, user: int, token: str) -> SecondStep:
     factors, passkeys = second_factors.read(rows, user), second_factors.passkeys(rows, user)
     methods = (*([APP] if factors.app else []), *([PASSKEY] if passkeys else []), RECOVERY_CODE)
-    ids = tuple(to_text(credential_id(one.credential)) for one in passkeys.values())
+    ids = tuple(to_text(credential_id(passkey.credential)) for passkey in passkeys.values())
     return SecondStep(token, STEP_S, methods, ids)
 
 

@@ -151,19 +151,22 @@ class SecondSteps:
         await node.database.require_current(home)
         with node.database.read() as rows:
             known = second_factors.passkeys(rows, user)
-        found = next(
-            (id for id, one in known.items() if credential_id(one.credential) == given.credential_id), 0
+        passkey_id = next(
+            (id for id, passkey in known.items() if credential_id(passkey.credential) == given.credential_id),
+            0,
         )
-        if not found:
+        if not passkey_id:
             raise BadPasskey("this passkey belongs to no account")
         site, is_alone = relying_party(device.origin), not first.changed_ms
-        proof = check_assertion(node.signer, site, known[found].credential, given, now_s(), verified=is_alone)
+        proof = check_assertion(
+            node.signer, site, known[passkey_id].credential, given, now_s(), verified=is_alone
+        )
         secret = urandom(SECRET_BYTES)
         used = UsedChallenge(proof.challenge.number, proof.challenge.until_ms)
         command = OpenWithPasskey(
             user,
             first.changed_ms,
-            found,
+            passkey_id,
             proof.count,
             used,
             blake3(secret).digest(),

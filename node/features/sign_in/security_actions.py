@@ -88,7 +88,7 @@ class AccountSecurity:
 
     # --- authenticator app and recovery codes ----------------------------------------------------------
     def new_app(self, caller: Caller, setup: str = "") -> AppSetup:
-        """A new secret, or again the one of `setup`."""
+        """Return a new secret, or again the one of `setup`."""
         self._require_recent(caller)
         signer = self._node.signer
         random = urandom(totp.NUMBER_BYTES)
@@ -143,7 +143,7 @@ class AccountSecurity:
         node, user = self._node, caller.user
         site = relying_party(device.origin)
         with node.database.read() as rows:
-            known = [one.credential for one in second_factors.passkeys(rows, user).values()]
+            known = [passkey.credential for passkey in second_factors.passkeys(rows, user).values()]
         return PasskeySetup(
             challenge=make_challenge(node.signer, passkeys.ADD, now_s()),
             rp_id=site.id,
@@ -151,7 +151,7 @@ class AccountSecurity:
             user=passkeys.to_text(user.to_bytes(8, "big")),
             username=self._username(user),
             algorithms=ALGORITHMS,
-            known=tuple(passkeys.to_text(passkeys.credential_id(one)) for one in known),
+            known=tuple(passkeys.to_text(passkeys.credential_id(credential)) for credential in known),
         )
 
     async def add_passkey(
@@ -162,19 +162,19 @@ class AccountSecurity:
         node, user = self._node, caller.user
         site = relying_party(device.origin)
         try:
-            found = passkeys.check_new(
+            proof = passkeys.check_new(
                 node.signer, site, from_text(client_data), from_text(attestation), now_s()
             )
         except BadPasskey as error:
             raise Problem("invalid_field", str(error)) from None
-        used = UsedChallenge(found.challenge.number, found.challenge.until_ms)
+        used = UsedChallenge(proof.challenge.number, proof.challenge.until_ms)
         command = AddPasskey(
             user,
             caller.session.session,
-            found.credential,
-            found.count,
+            proof.credential,
+            proof.count,
             name.strip(),
-            found.is_verified,
+            proof.is_verified,
             used,
         )
         added = await caller.do(caller.home, command, Added, grows=False)
@@ -186,7 +186,7 @@ class AccountSecurity:
         await self._change(caller, RemovePasskey(caller.user, passkey), "passkey_removed")
 
     async def ask_for_passkey(self, caller: Caller, *, is_required: bool) -> None:
-        """Whether a passkey is required after the password. Raises Problem conflict."""
+        """Set whether a passkey is required after the password. Raises Problem conflict."""
         self._require_recent(caller)
         notice = "passkey_required" if is_required else "passkey_not_required"
         await self._change(caller, AskForPasskey(caller.user, is_required), notice)

@@ -62,7 +62,7 @@ class Sessions:
         self._devices = KnownDevices(node.signer)
 
     def expires_ms(self) -> int:
-        """The time at which a session ends if it is opened or refreshed now."""
+        """Return the time at which a session ends if it is opened or refreshed now."""
         return now_ms() + int(self._node.settings.accounts.refresh_token_s * 1000)
 
     # --- signing in ------------------------------------------------------------------------------------
@@ -160,7 +160,7 @@ class Sessions:
         )
 
     async def show(self, token: RefreshToken) -> SignedIn:
-        """The response to a sign-up or sign-in."""
+        """Return the response to a sign-up or sign-in."""
         await self._node.database.require_visible(partition_of(token.user))
         with self._node.database.read() as rows:
             user = people.user_view(rows, token.user, token.user, self._node.avatar_url)
@@ -204,7 +204,7 @@ class Sessions:
         device.keep_marks(self._devices.add(device.marks, name, now_s()))
 
     def _knows_address(self, caller: Caller, name: str) -> bool:
-        """Whether the owner of this name recently signed in from the client's address."""
+        """Return whether the owner of this name recently signed in from the client's address."""
         with self._node.database.read() as rows:
             user = self._node.find_user(rows, name)
             known = KNOWN_ADDRESSES.get(rows, KnownAddressesKey(user)) if user else None
@@ -219,7 +219,8 @@ class Sessions:
         return await self._check(session.user, password)
 
     async def _check(self, user: int, password: str) -> int:
-        """The `changed_ms` of the credential that matches the password. Raises Problem wrong_credentials."""
+        """Return the `changed_ms` of the credential that matches the password. Raises Problem
+        wrong_credentials."""
         node = self._node
         with node.database.read() as rows:
             credential = people.credential(rows, user) if user else None
@@ -312,12 +313,12 @@ class Sessions:
         return RefreshToken(token.user, token.session, secret)
 
     def is_over(self, token: RefreshToken) -> bool:
-        """Whether the session has ended, as far as this node knows."""
+        """Return whether the session has ended, as far as this node knows."""
         with self._node.database.read() as rows:
             return SESSIONS.get(rows, SessionKey(token.user, token.session)) is None
 
     def is_renewable(self, token: RefreshToken) -> bool:
-        """Whether `renew` would accept the token, as far as this node knows."""
+        """Return whether `renew` would accept the token, as far as this node knows."""
         with self._node.database.read() as rows:
             session = SESSIONS.get(rows, SessionKey(token.user, token.session))
         reuse_ms = int(BROWSER_REUSE_S * 1000)

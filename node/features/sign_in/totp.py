@@ -25,8 +25,8 @@ def secret_of(signer: Signer, user: int, number: bytes) -> bytes:
 
 
 def new_number(signer: Signer, random: bytes, now_ms: int) -> bytes:
-    """The number of a new app: NUMBER_BYTES random ones, and a time that selects the key, unless that is the
-    key of the first releases."""
+    """Return the number of a new app: NUMBER_BYTES random ones, and a time that selects the key, unless that
+    is the key of the first releases."""
     starts = signer.starts_between(_PURPOSE, 0, now_ms)
     return random + starts[0].to_bytes(TIME_BYTES, "big") if starts else random
 
@@ -39,24 +39,24 @@ def code_at(secret: bytes, step: int) -> str:
 
 
 def find_step(secret: bytes, code: str, now_s: int) -> int:
-    """The time step to which a code belongs; 0 if it is wrong."""
+    """Return the time step to which a code belongs; 0 if it is wrong."""
     typed = "".join(code.split()).encode()
-    found = 0
+    matching_step = 0
     for step in range(now_s // STEP_S - DRIFT, now_s // STEP_S + DRIFT + 1):
         if hmac.compare_digest(code_at(secret, step).encode(), typed):
-            found = step
-    return found
+            matching_step = step
+    return matching_step
 
 
 def key_text(secret: bytes) -> str:
-    """The secret for people who type it, in groups of four letters."""
+    """Return the secret for people who type it, in groups of four letters."""
     text = b32encode(secret).decode()
     return " ".join(text[start : start + 4] for start in range(0, len(text), 4))
 
 
 def setup_uri(secret: bytes, username: str, site: str) -> str:
-    """The content of the QR code that an app scans. A colon separates the site from the username, so neither
-    may have one."""
+    """Return the content of the QR code that an app scans. A colon separates the site from the username, so
+    neither may have one."""
     issuer = " ".join(site.replace(":", " ").split())
     values = urlencode({"secret": b32encode(secret).decode(), "issuer": issuer}, quote_via=quote)
     return f"otpauth://totp/{quote(issuer, safe='')}:{quote(username, safe='')}?{values}"

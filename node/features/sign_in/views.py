@@ -92,8 +92,13 @@ def security_view(node: Node, rows: Reader, user: int) -> SecurityView:
     factors, address = second_factors.read(rows, user), mail_addresses.read(rows, user)
     now = now_ms()
     views = tuple(
-        PasskeyView(str(id), one.name, rfc3339(one.made_ms), rfc3339(one.used_ms) if one.used_ms else None)
-        for id, one in second_factors.passkeys(rows, user).items()
+        PasskeyView(
+            str(id),
+            passkey.name,
+            rfc3339(passkey.made_ms),
+            rfc3339(passkey.used_ms) if passkey.used_ms else None,
+        )
+        for id, passkey in second_factors.passkeys(rows, user).items()
     )
     is_waiting = address.wanted is not None and address.until_ms > now
     return SecurityView(
@@ -109,8 +114,8 @@ def security_view(node: Node, rows: Reader, user: int) -> SecurityView:
 
 def list_sessions(rows: Reader, signed: Signed) -> Iterator[SessionView]:
     now = now_ms()
-    found = [(key, row) for key, row in SESSIONS.scan(rows, signed.user) if row.expires_ms > now]
-    for key, row in sorted(found, key=lambda one: one[1].rotated_ms, reverse=True):
+    open_sessions = [(key, row) for key, row in SESSIONS.scan(rows, signed.user) if row.expires_ms > now]
+    for key, row in sorted(open_sessions, key=lambda entry: entry[1].rotated_ms, reverse=True):
         details = session_details.read(rows, signed.user, key.session)
         yield SessionView(
             str(key.session), details.device, rfc3339(row.opened_ms), rfc3339(row.rotated_ms),
@@ -138,18 +143,21 @@ async def current_security_view(node: Node, user: int) -> SecurityView:
 
 def mail_status(node: Node, rows: Reader) -> MailStatus:
     partitions = range(node.partitions)
-    failed = chain.from_iterable(mail_queue.failed_mails(rows, one) for one in partitions)
-    newest = sorted(failed, key=lambda one: one.at_ms, reverse=True)[:FAILED_SHOWN_MAX]
-    accounts = USERS.get_many(rows, [UserKey(one.user) for one in newest])
+    failed = chain.from_iterable(mail_queue.failed_mails(rows, partition) for partition in partitions)
+    newest = sorted(failed, key=lambda mail: mail.at_ms, reverse=True)[:FAILED_SHOWN_MAX]
+    accounts = USERS.get_many(rows, [UserKey(mail.user) for mail in newest])
     names = {key.user: account.username for key, account in accounts.items()}
     counts = node.get(Sender).statistics()
     return MailStatus(
         configured=node.get(Mailer).is_configured,
-        waiting=sum(mail_queue.count_waiting(rows, one, WAITING_COUNTED_MAX) for one in partitions),
+        waiting=sum(
+            mail_queue.count_waiting(rows, partition, WAITING_COUNTED_MAX) for partition in partitions
+        ),
         sent=counts.sent,
         postponed=counts.postponed,
         rejected=counts.failed,
         failed=tuple(
-            FailedMail(rfc3339(one.at_ms), names.get(one.user, ""), one.subject, one.reason) for one in newest
+            FailedMail(rfc3339(mail.at_ms), names.get(mail.user, ""), mail.subject, mail.reason)
+            for mail in newest
         ),
     )

@@ -28,13 +28,13 @@ def why_claimed(rows: Reader, account: int) -> str:
 
 
 def personal_token(signer: Signer, rows: Reader, account: int) -> str:
-    """The last part of the link with which the owner of a waiting account chooses a password."""
+    """Return the last part of the link with which the owner of a waiting account chooses a password."""
     id = f"{account:0{ID_CHARACTERS}x}"
     return id + signer.sign(LINK, (id, created(rows, account)), 0, time_of(account))
 
 
 def one_time_password(signer: Signer, rows: Reader, account: int) -> str:
-    """What the owner can type instead of opening the link, such as `k7pq-m2xv-h9ra`."""
+    """Return what the owner can type instead of opening the link, such as `k7pq-m2xv-h9ra`."""
     secret = signer.secret(_PASSWORD, str(account), created(rows, account), issued_ms=time_of(account))
     number = int.from_bytes(secret, "big")
     groups = []
@@ -48,8 +48,8 @@ def one_time_password(signer: Signer, rows: Reader, account: int) -> str:
 
 
 def is_one_time_password(signer: Signer, rows: Reader, account: int, typed: str) -> bool:
-    """Whether the text is the one-time password of an account that can still be claimed. Case, spaces and
-    hyphens do not matter."""
+    """Return whether the text is the one-time password of an account that can still be claimed. Case, spaces
+    and hyphens do not matter."""
     if why_claimed(rows, account):
         return False
     plain = "".join(typed.lower().split()).replace("-", "")
@@ -58,6 +58,6 @@ def is_one_time_password(signer: Signer, rows: Reader, account: int, typed: str)
 
 
 def created(rows: Reader, account: int) -> str:
-    """When the account was created: an id alone could be that of an invitation."""
+    """Return when the account was created: an id alone could be that of an invitation."""
     user = USERS.get(rows, UserKey(account)) if 0 <= account <= ID_MAX else None
     return str(user.created_ms) if user else ""

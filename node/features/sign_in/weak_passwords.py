@@ -29,7 +29,7 @@ _lock = Lock()  # zxcvbn stores the names of a call in a global table
 
 
 def weakness(password: str, names: Iterable[str] = ()) -> str | None:
-    """Why the password is too easy to guess, as a clause; None if it is not.
+    """Return why the password is too easy to guess, as a clause; None if it is not.
 
     `names` are words that an attacker would try first for this account: username, display name, the site's
     name. Takes a few milliseconds; the first call loads lists of 13 MiB.
@@ -41,10 +41,10 @@ def weakness(password: str, names: Iterable[str] = ()) -> str | None:
     if len(password) > CHECKED_CHARACTERS_MAX or len(symbols) > SYMBOLS_MAX:
         return None
     with _lock:
-        found = zxcvbn(password, _spelled([*names, SITE_NAME]), max_length=CHECKED_CHARACTERS_MAX)
-    if found["guesses"] >= GUESSES_MIN:
+        estimate = zxcvbn(password, _spelled([*names, SITE_NAME]), max_length=CHECKED_CHARACTERS_MAX)
+    if estimate["guesses"] >= GUESSES_MIN:
         return None
-    longest = max(found["sequence"], key=lambda match: len(match["token"]))
+    longest = max(estimate["sequence"], key=lambda match: len(match["token"]))
     if longest["pattern"] == "dictionary":
         is_name = longest["dictionary_name"] == "user_inputs"
         return "it is hardly more than your name or this site's" if is_name else "many people use it"
@@ -52,7 +52,7 @@ def weakness(password: str, names: Iterable[str] = ()) -> str | None:
 
 
 def _spelled(names: Iterable[str]) -> list[str]:
-    """The names, the names without separators and with other ones, and their parts."""
+    """Return the names, the names without separators and with other ones, and their parts."""
     words: dict[str, None] = {}
     for name in (name[:CHECKED_CHARACTERS_MAX] for name in names):
         parts = "".join(letter if letter.isalnum() else " " for letter in name).split()

@@ -102,8 +102,8 @@ class SignUps:
         invitation = await self._check_invitation(caller, site, new_user)
         is_application = site.sign_up == APPROVAL and invitation is None
         if is_application and new_user.answer is None:
-            asked = f": {site.question}" if site.question else ""
-            raise Problem("answer_needed", f"moderators approve new accounts; send an `answer`{asked}")
+            question = f": {site.question}" if site.question else ""
+            raise Problem("answer_needed", f"moderators approve new accounts; send an `answer`{question}")
         if new_user.accepted_texts < site.accepted_version_min:
             raise Problem("texts_not_accepted", TEXTS_NOT_ACCEPTED)
         # An attempt with a weak password does not count as a sign-up, but checking the password takes time.
@@ -121,32 +121,32 @@ class SignUps:
     async def _check_invitation(
         self, caller: Caller, site: SiteView, new_user: NewUser
     ) -> FoundInvitation | None:
-        """The invitation, which may have ended: then only a retry can succeed, because it finds the account
-        that it has created. Only invalid links count against the rate limit. Raises Problem sign_up_closed,
-        invitation_needed, invitation_unknown, invalid_field, rate_limited."""
-        node, found = self._node, None
+        """Return the invitation, which may have ended: then only a retry can succeed, because it finds the
+        account that it has created. Only invalid links count against the rate limit. Raises Problem
+        sign_up_closed, invitation_needed, invitation_unknown, invalid_field, rate_limited."""
+        node, invitation = self._node, None
         if new_user.invitation:
             partition = partition_of_link(new_user.invitation)
             if partition is not None and partition < node.partitions:
                 await node.database.require_current(partition)
             with node.database.read() as rows:
-                found = read_invitation(node, rows, new_user.invitation)
-                account = found.personal_account(rows)
-            if not found.id and not found.account:
+                invitation = read_invitation(node, rows, new_user.invitation)
+                account = invitation.personal_account(rows)
+            if not invitation.id and not invitation.account:
                 self._count_address(caller)
                 raise Problem("invitation_unknown", "this is not an invitation to this site")
             if account is not None:
                 if folded(account.username) != folded(new_user.username):
                     raise Problem("invalid_field", f"username: this link is for {account.username}")
-                return found  # its account exists, whoever may sign up
-        if site.sign_up == CLOSED and not (found and found.is_for_first_admin):
+                return invitation  # its account exists, whoever may sign up
+        if site.sign_up == CLOSED and not (invitation and invitation.is_for_first_admin):
             raise Problem("sign_up_closed", "only the admins of this site can make accounts")
-        if site.sign_up == INVITATION and found is None:
+        if site.sign_up == INVITATION and invitation is None:
             raise Problem("invitation_needed", "ask a member of this site for an invitation link")
-        if found is None or found.ended:
+        if invitation is None or invitation.ended:
             for limit, key in _address_limits(caller):
                 node.limits.check(limit, [key], now_s())
-        return found
+        return invitation
 
     def _count_address(self, caller: Caller) -> None:
         limits = self._node.limits
@@ -245,15 +245,15 @@ class SignUps:
         home: int,
         command: SignUp,
         checked: Checked,
-        found: FoundInvitation,
+        invitation: FoundInvitation,
     ) -> SignedUp:
         """Create an account with an invitation. The two may be in different partitions, so one use of the
         invitation is reserved first."""
-        database, id = self._node.database, found.id
+        database, id = self._node.database, invitation.id
         invitation_home = partition_of(id)
         attempt = caller.retry.command_id("invitation") if caller.retry else urandom(ATTEMPT_BYTES)
         held = (await database.do(invitation_home, invitations.HoldInvitation(id, attempt), Held)).result
-        invited = Invited(id, attempt, held.until_ms, held.role, found.row.by if found.row else 0)
+        invited = Invited(id, attempt, held.until_ms, held.role, invitation.row.by if invitation.row else 0)
         create = CreateAccount(command, checked.accepted_texts, invited, None)
         step = invitations.SignUpInvited.__name__
         try:

@@ -33,9 +33,11 @@ async def decide_applicants(
                 raise
             continue
         decided.append(user)
-        if (asked := waiting[user]) is not None:
+        if (application := waiting[user]) is not None:
             name = "approved" if approve else "rejected"
-            await node.get(Mailer).answer_application(user, asked.email, asked.language, name, reason=reason)
+            await node.get(Mailer).answer_application(
+                user, application.email, application.language, name, reason=reason
+            )
     await node.database.visible(*{partition_of(user) for user in decided})
     names = [accounts[UserKey(user)].username for user in decided if UserKey(user) in accounts]
     await caller.audit("approve_applications" if approve else "reject_applications", ", ".join(names), reason)

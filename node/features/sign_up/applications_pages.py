@@ -29,10 +29,10 @@ def show_applications(node: Node, web: Web, request: Request) -> Response:
 
 def applications_page(node: Node, web: Web, request: Request, error: str = "") -> Response:
     with node.database.read() as rows:
-        found = read_applications(node, rows, request.query.get("after", ""))
+        applications = read_applications(node, rows, request.query.get("after", ""))
     site = node.site.view()
     return admin_page(
-        web, request, "admin_applications.html", error, found=found, reason_max=REASON_MAX,
+        web, request, "admin_applications.html", error, found=applications, reason_max=REASON_MAX,
         question=site.question or web.words(request)("application_question"), mode=site.sign_up,
     )  # fmt: skip
 

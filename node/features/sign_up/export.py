@@ -17,9 +17,9 @@ from storage.rows import Reader
     "invitations", invitations.SIGN_UP_INVITATIONS, invitations.INVITATION_USES, invitations.OWN_INVITATIONS
 )
 def invitations_made(rows: Reader, user: int) -> Iterator[Any]:
-    of_site = [(id, one) for id, one in invitations.list_all(rows) if one.by == user]
-    for id, one in (*invitations.made_by(rows, user), *of_site):
-        yield {"note": one.note, "uses": one.uses, "used": one.used, "made_at": rfc3339(time_of(id))}
+    of_site = [(id, invitation) for id, invitation in invitations.list_all(rows) if invitation.by == user]
+    for id, row in (*invitations.made_by(rows, user), *of_site):
+        yield {"note": row.note, "uses": row.uses, "used": row.used, "made_at": rfc3339(time_of(id))}
 
 
 @section("application", records.WAITING, imported_accounts.IMPORTED)

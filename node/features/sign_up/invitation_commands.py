@@ -233,7 +233,7 @@ def revoke_invitation(apply: Apply, command: RevokeInvitation) -> None:
 
 
 def why_ended(row: SignUpInvitation, now: int) -> str:
-    """The problem code that says why the invitation cannot be used any more; empty while it can."""
+    """Return the problem code that says why the invitation cannot be used any more; empty while it can."""
     if row.revoked_ms:
         return "invitation_unknown"
     if row.expires_ms and row.expires_ms <= now:
@@ -297,12 +297,12 @@ def release_invitation(apply: Apply, command: ReleaseInvitation) -> None:
 def sign_up_invited(apply: Apply, command: SignUpInvited) -> SignedUp:
     if apply.now > command.held.until_ms:
         raise Refused("invitation_expired", "this took too long: try again")
-    made = accounts.sign_up(apply, command.sign_up)
+    signed_up = accounts.sign_up(apply, command.sign_up)
     if command.held.role != "user":
-        accounts.set_role(apply, accounts.SetRole(made.user, command.held.role))
-    used = InvitationUsed(command.invitation, command.attempt, made.user)
+        accounts.set_role(apply, accounts.SetRole(signed_up.user, command.held.role))
+    used = InvitationUsed(command.invitation, command.attempt, signed_up.user)
     apply.send(partition_of(command.invitation), encode(used))
-    return made
+    return signed_up
 
 
 def invitation_used(apply: Apply, _: int, message: InvitationUsed) -> None:
@@ -322,8 +322,8 @@ def find(rows: Reader, invitation: int) -> SignUpInvitation | None:
 
 def list_all(rows: Reader) -> list[tuple[int, SignUpInvitation]]:
     """Pairs (id, invitation) of the admins' invitations, newest first."""
-    found = [(key.invitation, row) for key, row in SIGN_UP_INVITATIONS.scan(rows, SITE_PARTITION)]
-    return [(id, row) for id, row in found if not _is_of_member(rows, id, row)]
+    stored = [(key.invitation, row) for key, row in SIGN_UP_INVITATIONS.scan(rows, SITE_PARTITION)]
+    return [(id, row) for id, row in stored if not _is_of_member(rows, id, row)]
 
 
 def made_by(rows: Reader, user: int) -> list[tuple[int, SignUpInvitation]]:
@@ -333,7 +333,7 @@ def made_by(rows: Reader, user: int) -> list[tuple[int, SignUpInvitation]]:
 
 
 def people_invited_by(rows: Reader, user: int) -> list[int]:
-    """The users who signed up with an invitation of this user, as long as the invitation is stored."""
+    """Return the users who signed up with an invitation of this user, as long as the invitation is stored."""
     of_site = [id for id, row in list_all(rows) if row.by == user]
     invitations = [*(id for id, _ in made_by(rows, user)), *of_site]
     return [use.user for id in invitations for _, use in INVITATION_USES.scan(rows, id) if use.user]

@@ -30,7 +30,7 @@ class SiteInvitations:
         self._database, self._signer, self._site = node.database, node.signer, node.site
 
     def first_admin_invitation(self) -> int | None:
-        """The id of the invitation for the first admin; None if it has been used or revoked."""
+        """Return the id of the invitation for the first admin; None if it has been used or revoked."""
         now = now_ms()
         with self._database.read() as rows:
             for id, row in invitations.list_all(rows):
@@ -39,7 +39,8 @@ class SiteInvitations:
         return None
 
     def find_invitation(self, token: str) -> int:
-        """The id of the invitation that a token or a link stands for. Raises Refused `invitation_unknown`."""
+        """Return the id of the invitation that a token or a link stands for. Raises Refused
+        `invitation_unknown`."""
         token = last_part(token)
         id, signature = token[:_ID_CHARACTERS], token[_ID_CHARACTERS:]
         try:
@@ -49,7 +50,7 @@ class SiteInvitations:
             raise Refused("invitation_unknown", "this is not an invitation to this site") from None
 
     def token(self, invitation: int) -> str:
-        """The last part of an invitation's link."""
+        """Return the last part of an invitation's link."""
         id = f"{invitation:0{_ID_CHARACTERS}x}"
         return id + self._signer.sign(_PURPOSE, (id,), 0, time_of(int(id, 16)))
 
@@ -61,9 +62,9 @@ class SiteInvitations:
         command = invitations.MakeInvitation(by, uses, expires_ms, note, role)
         # On a full disk, users cannot be invited. The first admin can, because a new node must start.
         grows = role == "user"
-        made = await self._database.do(SITE_PARTITION, command, invitations.Made, grows=grows)
+        created = await self._database.do(SITE_PARTITION, command, invitations.Made, grows=grows)
         await self._database.visible(SITE_PARTITION)
-        return made.result.invitation
+        return created.result.invitation
 
     async def revoke(self, invitation: int) -> None:
         """Raises Refused `not_found`."""
@@ -78,11 +79,11 @@ class SiteInvitations:
 
     # --- the first admin -------------------------------------------------------------------------------
     async def prepare_setup(self) -> int | None:
-        """The id of the invitation for the first admin; None if the site has been set up. A single node
-        creates the invitation if no account exists yet."""
-        found = self.first_admin_invitation()
-        if found is not None or not self._database.is_single_node or self._site.has_accounts():
-            return found
+        """Return the id of the invitation for the first admin; None if the site has been set up. A single
+        node creates the invitation if no account exists yet."""
+        invitation = self.first_admin_invitation()
+        if invitation is not None or not self._database.is_single_node or self._site.has_accounts():
+            return invitation
         with self._database.read() as rows:
             if invitations.list_all(rows):
                 return None  # the site was set up, and all its accounts have been deleted
@@ -90,20 +91,20 @@ class SiteInvitations:
 
     async def end_setup(self) -> None:
         """Revoke the invitation for the first admin, so that nobody else can become admin with its link."""
-        if (found := self.first_admin_invitation()) is not None:
-            await self.revoke(found)
+        if (invitation := self.first_admin_invitation()) is not None:
+            await self.revoke(invitation)
 
 
 def setup_url(node: Node, invitation: int) -> str:
-    """The link with which the first admin signs up."""
+    """Return the link with which the first admin signs up."""
     return f"{node.urls.own}/setup/{node.get(SiteInvitations).token(invitation)}"
 
 
 async def first_admin_url(node: Node) -> str:
-    """The link to set up a new site; empty if there is an admin."""
+    """Return the link to set up a new site; empty if there is an admin."""
     try:
-        found = await node.get(SiteInvitations).prepare_setup()
+        invitation = await node.get(SiteInvitations).prepare_setup()
     except (Refused, Postponed) as error:
         log.warning("setup_postponed", reason=str(error))  # until the next start
         return ""
-    return setup_url(node, found) if found is not None else ""
+    return setup_url(node, invitation) if invitation is not None else ""

@@ -35,11 +35,11 @@ def show_own(node: Node, web: Web, request: Request) -> Response:
 
 
 def own_page(node: Node, web: Web, request: Request, error: str = "") -> Response:
-    found = own_invitations_view(node, request.viewer, web.base(request))
-    if not found.people_max and not found.invitations:
+    own = own_invitations_view(node, request.viewer, web.base(request))
+    if not own.people_max and not own.invitations:
         raise Problem("not_found")
     return web.page(
-        request, "own_invitations.html", 422 if error else 200, found=found, error=error, note_max=NOTE_MAX
+        request, "own_invitations.html", 422 if error else 200, found=own, error=error, note_max=NOTE_MAX
     )
 
 

@@ -46,7 +46,7 @@ UNKNOWN: Final = FoundInvitation("invitation_unknown")
 
 
 def partition_of_link(link: str) -> int | None:
-    """The partition with the rows of an invitation; None if this is no link."""
+    """Return the partition with the rows of an invitation; None if this is no link."""
     try:
         return partition_of(int(last_part(link)[:ID_CHARACTERS], 16))
     except ValueError:
@@ -73,7 +73,7 @@ def read_invitation(node: ReadNode, rows: Reader, link: str) -> FoundInvitation:
 
 
 def _account_of(node: ReadNode, rows: Reader, token: str) -> int:
-    """The account of a personal link; 0 for any other text."""
+    """Return the account of a personal link; 0 for any other text."""
     id, signature = token[:ID_CHARACTERS], token[ID_CHARACTERS:]
     try:
         account = int(id, 16)

@@ -61,22 +61,22 @@ async def plan_accounts(node: Node, listed: PeopleList) -> list[Planned]:
     """Find the account of each person, or a free username."""
     await node.database.require_current(*range(node.partitions))
     planned: list[Planned] = []
-    taken = {folded(one.username) for one in listed.people if one.username}
-    found: set[int] = set()  # accounts of people in the list
+    taken = {folded(listed_person.username) for listed_person in listed.people if listed_person.username}
+    matched_users: set[int] = set()  # accounts of people in the list
     remaining = iter(listed.people)
     while batch := list(islice(remaining, PLANNED_AT_ONCE)):
         with node.database.read() as rows:
             for person in batch:
-                planned.append(_plan_one(node, rows, person, taken, found))
+                planned.append(_plan_one(node, rows, person, taken, matched_users))
                 taken.add(folded(planned[-1].username))
-                found.add(planned[-1].user)
+                matched_users.add(planned[-1].user)
         await trio.lowlevel.checkpoint()
     return planned
 
 
-def _plan_one(node: Node, rows: Reader, person: Person, taken: set[str], found: set[int]) -> Planned:
-    """`taken` and `found`: usernames and accounts of others in the same list. An empty username means that
-    none is free."""
+def _plan_one(node: Node, rows: Reader, person: Person, taken: set[str], matched_users: set[int]) -> Planned:
+    """`taken` and `matched_users`: usernames and accounts of others in the same list. An empty username means
+    that none is free."""
     digest, *others = _digests(node, person)
     namesake = ""
     names = (
@@ -89,7 +89,7 @@ def _plan_one(node: Node, rows: Reader, person: Person, taken: set[str], found: 
         user = people.user_named(rows, home, username)
         if user is not None:
             known = imported_accounts.find(rows, user)
-            if known is not None and known.person in (digest, *others) and user not in found:
+            if known is not None and known.person in (digest, *others) and user not in matched_users:
                 is_waiting = waiting_accounts.find(rows, user) is not None
                 return Planned(person, username, WAITING if is_waiting else JOINED, known.person, user)
             account = USERS.get(rows, UserKey(user))
@@ -109,35 +109,35 @@ async def create_accounts(caller: Caller, planned: list[Planned], days: int) -> 
     done = list(planned)
     slots = trio.CapacityLimiter(AT_ONCE_MAX)
 
-    async def create_one(at: int, one: Planned) -> None:
+    async def create_one(at: int, plan: Planned) -> None:
         async with slots:
-            done[at] = await _create_one(node, caller.user, one, until_ms)
+            done[at] = await _create_one(node, caller.user, plan, until_ms)
 
     async with trio.open_nursery() as nursery:
-        for at, one in enumerate(planned):
-            if one.username:
-                nursery.start_soon(create_one, at, one)
-    await node.database.require_visible(*{partition_of(one.user) for one in done if one.user})
-    count = sum(one.state == NEW and one.user != 0 for one in done)
+        for at, entry in enumerate(planned):
+            if entry.username:
+                nursery.start_soon(create_one, at, entry)
+    await node.database.require_visible(*{partition_of(plan.user) for plan in done if plan.user})
+    count = sum(plan.state == NEW and plan.user != 0 for plan in done)
     await caller.audit("import_accounts", str(count))
     return done
 
 
-async def _create_one(node: Node, by: int, one: Planned, until_ms: int) -> Planned:
-    person = one.person
-    command = ImportAccount(one.username, person.display_name, one.digest, person.group, by, until_ms)
+async def _create_one(node: Node, by: int, plan: Planned, until_ms: int) -> Planned:
+    person = plan.person
+    command = ImportAccount(plan.username, person.display_name, plan.digest, person.group, by, until_ms)
     try:
-        home = node.partition_of_name(one.username)
-        made = (await node.database.do(home, command, ImportedAccount)).result
+        home = node.partition_of_name(plan.username)
+        account = (await node.database.do(home, command, ImportedAccount)).result
     except Refused as refusal:
         if refusal.code != "username_taken":
             raise
-        return Planned(person, "", NEW, one.digest)  # somebody else took the name a moment ago
-    return Planned(person, one.username, made.state, one.digest, made.user)
+        return Planned(person, "", NEW, plan.digest)  # somebody else took the name a moment ago
+    return Planned(person, plan.username, account.state, plan.digest, account.user)
 
 
 def _digests(node: Node, person: Person) -> list[bytes]:
-    """What is stored to recognise the person, and what may have been stored of an earlier list. The digests
-    are keyed, because lists have numbers and addresses."""
+    """Return what is stored to recognise the person, and what may have been stored of an earlier list. The
+    digests are keyed, because lists have numbers and addresses."""
     identities = (person.identity, *person.other_identities)
-    return [node.signer.secret("imported person", one)[:PERSON_BYTES] for one in identities]
+    return [node.signer.secret("imported person", identity)[:PERSON_BYTES] for identity in identities]

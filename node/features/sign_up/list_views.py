@@ -57,40 +57,42 @@ async def import_result(
     node: Node, listed: PeopleList, planned: list[Planned], *, created: bool
 ) -> ImportResult:
     words = english()
-    shown = await _views(node, node.urls.own, [one for one in planned if one.username])
+    shown = await _views(node, node.urls.own, [plan for plan in planned if plan.username])
     problems = findings_of(listed, planned)
     return ImportResult(
         created=created,
         encoding=listed.encoding,
         columns=tuple(Column(heading, meaning) for heading, meaning in listed.headings),
         people=tuple(shown),
-        problems=tuple(ImportProblem(one.line, one.code, explain(one, words)) for one in problems),
+        problems=tuple(
+            ImportProblem(finding.line, finding.code, explain(finding, words)) for finding in problems
+        ),
     )
 
 
 def findings_of(listed: PeopleList, planned: Iterable[Planned]) -> list[Finding]:
     """Return the findings for an admin, in the order of the lines. They include people who get no account
     because their username belongs to somebody else, and people who may have one already."""
-    found = list(listed.findings)
-    for one in planned:
-        person = one.person
-        if not one.username:
+    findings = list(listed.findings)
+    for plan in planned:
+        person = plan.person
+        if not plan.username:
             values = {"name": person.username or person.display_name}
-            found.append(Finding(person.line, "name_taken", values, is_skipped=True))
-        elif one.namesake:
-            values = {"name": person.display_name, "username": one.namesake}
-            found.append(Finding(person.line, "namesake", values))
-    return sorted(found, key=lambda finding: finding.line)
+            findings.append(Finding(person.line, "name_taken", values, is_skipped=True))
+        elif plan.namesake:
+            values = {"name": person.display_name, "username": plan.namesake}
+            findings.append(Finding(person.line, "namesake", values))
+    return sorted(findings, key=lambda finding: finding.line)
 
 
 def users_not_joined(node: Node, rows: Reader) -> list[int]:
     """Everybody from a list who has not chosen a password yet."""
     partitions = range(node.partitions)
-    return [user for one in partitions for user, _ in waiting_accounts.imported(rows, one)]
+    return [user for partition in partitions for user, _ in waiting_accounts.imported(rows, partition)]
 
 
 async def not_joined(node: Node, base: str) -> list[ImportedPerson]:
-    """The same people with their links, ordered by group and name."""
+    """Return the same people with their links, ordered by group and name."""
     planned = []
     with node.database.read() as rows:
         accounts = USERS.get_many(rows, [UserKey(user) for user in users_not_joined(node, rows)])
@@ -98,24 +100,26 @@ async def not_joined(node: Node, base: str) -> list[ImportedPerson]:
             record = imported_accounts.find(rows, key.user)
             person = Person(0, "", "", account.display_name, "", record.group if record else "", "")
             planned.append(Planned(person, account.username, WAITING, b"", key.user))
-    found = await _views(node, base, planned)
-    return sorted(found, key=lambda one: (group_order(one.group), one.display_name.casefold(), one.username))
+    views = await _views(node, base, planned)
+    return sorted(
+        views, key=lambda view: (group_order(view.group), view.display_name.casefold(), view.username)
+    )
 
 
 def group_order(group: str) -> str:
-    """The key that sorts class 9b before 10a."""
-    return _NUMBER.sub(lambda found: found[0].zfill(9), group.casefold())
+    """Return the key that sorts class 9b before 10a."""
+    return _NUMBER.sub(lambda number: number[0].zfill(9), group.casefold())
 
 
 async def _views(node: Node, base: str, planned: list[Planned]) -> list[ImportedPerson]:
     """Compute the links of a few people at a time, so that requests of others get a turn."""
-    found: list[ImportedPerson] = []
+    views: list[ImportedPerson] = []
     for start in range(0, len(planned), PLANNED_AT_ONCE):
         with node.database.read() as rows:
             batch = planned[start : start + PLANNED_AT_ONCE]
-            found += [_view(node, rows, base, one) for one in batch]
+            views += [_view(node, rows, base, plan) for plan in batch]
         await trio.lowlevel.checkpoint()
-    return found
+    return views
 
 
 def _view(node: Node, rows: Reader, base: str, planned: Planned) -> ImportedPerson:

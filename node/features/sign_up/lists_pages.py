@@ -70,29 +70,29 @@ async def import_list(node: Node, web: Web, request: Request, caller: Caller) ->
         return web.redirect(LINKS)
     t = web.words(request)
     findings = findings_of(listed, planned)
-    found = [one for one in planned if one.username]
+    named = [plan for plan in planned if plan.username]
     return admin_page(
-        web, request, "admin_import_preview.html", people=found, headings=listed.headings,
+        web, request, "admin_import_preview.html", people=named, headings=listed.headings,
         encoding=fields.get("encoding", listed.encoding), text=listed.text,
-        left_out=[(one.line, explain(one, t)) for one in findings if one.is_skipped],
-        remarks=[(one.line, explain(one, t)) for one in findings if not one.is_skipped],
-        new=sum(one.state == NEW for one in found), joined=sum(one.state == JOINED for one in found),
+        left_out=[(finding.line, explain(finding, t)) for finding in findings if finding.is_skipped],
+        remarks=[(finding.line, explain(finding, t)) for finding in findings if not finding.is_skipped],
+        new=sum(plan.state == NEW for plan in named), joined=sum(plan.state == JOINED for plan in named),
     )  # fmt: skip
 
 
 @routes.add("GET", LINKS, "The links of people who have not signed in yet, to print", admins_only=True)
 async def show_links(node: Node, web: Web, request: Request) -> Response:
     base = web.base(request)
-    found = await not_joined(node, base)
-    names, group = list(dict.fromkeys(person.group for person in found)), request.query.get("group")
+    waiting = await not_joined(node, base)
+    names, group = list(dict.fromkeys(person.group for person in waiting)), request.query.get("group")
     groups: dict[str, list[ImportedPerson]] = {}
-    for person in found:
+    for person in waiting:
         if group in (None, person.group):
             groups.setdefault(person.group, []).append(person)
     links = [person.url for people in groups.values() for person in people]
     codes = await trio.to_thread.run_sync(qr_codes, links) if len(links) <= CODES_MAX else {}
     return admin_page(
-        web, request, "admin_import_links.html", groups=groups, count=len(found), base=base, names=names,
+        web, request, "admin_import_links.html", groups=groups, count=len(waiting), base=base, names=names,
         group=group, codes=codes, only_here=is_on_this_machine(base),
     )  # fmt: skip
 
@@ -104,10 +104,13 @@ def qr_codes(links: list[str]) -> dict[str, QrCode]:
 @routes.add("GET", f"{LINKS}.csv", "The same list as a table", admins_only=True)
 async def links_table(node: Node, web: Web, request: Request) -> Response:
     t = web.words(request)
-    found = await not_joined(node, web.base(request))
+    waiting = await not_joined(node, web.base(request))
     heads = ("display_name", "import_group", "username", "import_password", "import_url")
     table = [tuple(t(head) for head in heads)]
-    table += [(one.display_name, one.group, one.username, one.password, one.url) for one in found]
+    table += [
+        (person.display_name, person.group, person.username, person.password, person.url)
+        for person in waiting
+    ]
     response = Response(200, write_table(table), [("Content-Type", "text/csv; charset=utf-8")])
     response.add("Content-Disposition", 'attachment; filename="accounts.csv"')
     return response.add("Cache-Control", "no-store")

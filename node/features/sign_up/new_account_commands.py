@@ -59,21 +59,21 @@ def create_account(apply: Apply, command: CreateAccount) -> SignedUp:
     if application is not None:
         waiting_accounts.check_application(apply, application.answer, application.email)
         sign_up, state = msgspec.structs.replace(sign_up, refresh_hash=b""), "waiting"
-    made = accounts.sign_up(apply, sign_up, more if more != UserMore() else None, state)
-    site_texts.note_acceptance(apply, made.user, command.accepted_texts)
+    signed_up = accounts.sign_up(apply, sign_up, more if more != UserMore() else None, state)
+    site_texts.note_acceptance(apply, signed_up.user, command.accepted_texts)
     if application is not None:
         until_ms = apply.now + waiting_accounts.APPLIED_MS
         waiting = Waiting(
             waiting_accounts.APPLIED, apply.now, until_ms, application.answer, application.email,
             language=application.language,
         )  # fmt: skip
-        waiting_accounts.begin(apply, made.user, waiting)
+        waiting_accounts.begin(apply, signed_up.user, waiting)
     if invited is not None:
         if invited.role != "user":
-            accounts.set_role(apply, accounts.SetRole(made.user, invited.role))
-        used = InvitationUsed(invited.invitation, invited.attempt, made.user)
+            accounts.set_role(apply, accounts.SetRole(signed_up.user, invited.role))
+        used = InvitationUsed(invited.invitation, invited.attempt, signed_up.user)
         apply.send(partition_of(invited.invitation), encode(used))
-    return made
+    return signed_up
 
 
 _Functions = dict[type, Callable[..., Any]]

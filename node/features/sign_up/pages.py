@@ -91,22 +91,22 @@ async def make_account(node: Node, web: Web, request: Request, fields: dict[str,
 def sign_up_form(
     web: Web, request: Request, fields: dict[str, str], error: str = "", status: int = 200, csrf: str = ""
 ) -> Response:
-    """The form for signing up. `error` says what was wrong with the last attempt; with its `csrf` token, the
-    form counts as the same one."""
+    """Return the form for signing up. `error` says what was wrong with the last attempt; with its `csrf`
+    token, the form counts as the same one."""
     subject, set_cookie = web.cookies.visit(request)
     site, link, t = web.node.site.view(), fields.get("invitation", ""), web.words(request)
-    found, username, display_name = None, fields.get("username", ""), fields.get("display_name", "")
+    invitation, username, display_name = None, fields.get("username", ""), fields.get("display_name", "")
     if link:
         with web.node.database.read() as rows:
-            found = read_invitation(web.node, rows, link)
-            account = found.personal_account(rows)
+            invitation = read_invitation(web.node, rows, link)
+            account = invitation.personal_account(rows)
         if account is not None:
             username, display_name = account.username, account.display_name
-    heading, closed = why_closed(web, request, site, found)
+    heading, closed = why_closed(web, request, site, invitation)
     is_setup = "setup" in fields and not closed
-    if found and not heading:
+    if invitation and not heading:
         heading = t("setup" if is_setup else "invited")
-    is_application = site.sign_up == APPROVAL and found is None
+    is_application = site.sign_up == APPROVAL and invitation is None
     values: dict[str, Any] = {
         "csrf": csrf or web.cookies.token(subject),
         "next": safe_path(fields.get("next", "/")),
@@ -116,7 +116,7 @@ def sign_up_form(
         "heading": heading,
         "closed": closed,
         "invitation": link,
-        "personal": found is not None and found.account != 0,
+        "personal": invitation is not None and invitation.account != 0,
         "question": (site.question or t("application_question")) if is_application else "",
         "answer": fields.get("answer", ""),
         "email": fields.get("email", ""),
@@ -134,16 +134,18 @@ def sign_up_form(
     return response.add("Set-Cookie", set_cookie) if set_cookie else response
 
 
-def why_closed(web: Web, request: Request, site: SiteView, found: FoundInvitation | None) -> tuple[str, str]:
-    """Why nobody can sign up with this invitation (or without one), and what to do; empty if it is
+def why_closed(
+    web: Web, request: Request, site: SiteView, invitation: FoundInvitation | None
+) -> tuple[str, str]:
+    """Return why nobody can sign up with this invitation (or without one), and what to do; empty if it is
     possible."""
     t = web.words(request)
-    if found is not None and found.ended and found.is_for_first_admin:
+    if invitation is not None and invitation.ended and invitation.is_for_first_admin:
         return t("setup_used"), t("setup_used_more")
-    if found is not None and found.ended:
-        return t(found.ended), t("invitation_ended_more")
-    if site.sign_up == CLOSED and not (found and (found.is_for_first_admin or found.account)):
+    if invitation is not None and invitation.ended:
+        return t(invitation.ended), t("invitation_ended_more")
+    if site.sign_up == CLOSED and not (invitation and (invitation.is_for_first_admin or invitation.account)):
         return t("sign_up_closed"), t("sign_up_closed_more")
-    if site.sign_up == INVITATION and found is None:
+    if site.sign_up == INVITATION and invitation is None:
         return t("invitation_needed"), t("invitation_needed_more")
     return "", ""

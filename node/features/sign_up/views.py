@@ -105,11 +105,11 @@ def invitation_view(node: Node, base: str, invitation: int, row: SignUpInvitatio
 def read_applications(
     node: ReadNode, rows: Reader, after: str, limit: int = APPLICATIONS_PAGE
 ) -> Applications:
-    found = heapq.merge(
-        *(waiting_accounts.undecided(rows, one) for one in range(node.partitions)),
-        key=lambda one: (one[1].since_ms, one[0]),
+    undecided = heapq.merge(
+        *(waiting_accounts.undecided(rows, partition) for partition in range(node.partitions)),
+        key=lambda entry: (entry[1].since_ms, entry[0]),
     )
-    everybody = list(found)
+    everybody = list(undecided)
     users = [str(user) for user, _ in everybody]
     start = users.index(after) + 1 if after in users else 0
     page = everybody[start : start + limit]
@@ -138,7 +138,7 @@ def read_origin(rows: Reader, user: int) -> AccountOrigin:
     more, imported = account.more, imported_accounts.find(rows, user)
     invitation = invitations.find(rows, more.invitation) if more and more.invitation else None
     people = invitations.people_invited_by(rows, user)
-    accounts = USERS.get_many(rows, [UserKey(one) for one in people])
+    accounts = USERS.get_many(rows, [UserKey(invitee) for invitee in people])
     return AccountOrigin(
         id=str(user),
         username=account.username,
@@ -152,16 +152,16 @@ def read_origin(rows: Reader, user: int) -> AccountOrigin:
         ),
         invited=tuple(
             InvitedPerson(
-                str(key.user), one.username, one.state, rfc3339(one.created_ms),
+                str(key.user), invitee.username, invitee.state, rfc3339(invitee.created_ms),
                 len(invitations.people_invited_by(rows, key.user)),
             )
-            for key, one in accounts.items()
+            for key, invitee in accounts.items()
         ),
     )  # fmt: skip
 
 
 def inviter_of(rows: Reader, user: int) -> str:
-    """The username of the person who invited the user; empty if there is none."""
+    """Return the username of the person who invited the user; empty if there is none."""
     account = USERS.get(rows, UserKey(user))
     by = account.more.invited_by if account and account.more else 0
     inviter = USERS.get(rows, UserKey(by)) if by else None
@@ -170,15 +170,15 @@ def inviter_of(rows: Reader, user: int) -> str:
 
 def own_invitations_view(node: Node, user: int, base: str) -> OwnInvitations:
     with node.database.read() as rows:
-        found = invitations.made_by(rows, user)
-    most, now = node.site.view().invitations_each, now_ms()
-    taken = sum(row.used or not invitations.why_ended(row, now) for _, row in found)
-    views = tuple(invitation_view(node, base, id, row, "") for id, row in found)
-    return OwnInvitations(views, most, max(0, most - taken))
+        own = invitations.made_by(rows, user)
+    limit, now = node.site.view().invitations_each, now_ms()
+    taken = sum(row.used or not invitations.why_ended(row, now) for _, row in own)
+    views = tuple(invitation_view(node, base, id, row, "") for id, row in own)
+    return OwnInvitations(views, limit, max(0, limit - taken))
 
 
 def invitation_views(node: Node, base: str) -> list[InvitationView]:
-    found = node.get(SiteInvitations).invitations()
+    stored = node.get(SiteInvitations).invitations()
     with node.database.read() as rows:
-        names = usernames(rows, {row.by for _, row in found})
-    return [invitation_view(node, base, id, row, names.get(row.by, "")) for id, row in found]
+        names = usernames(rows, {row.by for _, row in stored})
+    return [invitation_view(node, base, id, row, names.get(row.by, "")) for id, row in stored]

@@ -146,7 +146,7 @@ async def give_role(node: Node, caller: Caller, body: GivenRole, user_id: int) -
 
 
 async def show(node: Node, user: int, status: int = 200) -> Response:
-    """The account after a write. Raises Refused not_found."""
+    """Return the account after a write. Raises Refused not_found."""
     await node.database.require_visible(partition_of(user))
     with node.database.read() as rows:
         return render(read_account(rows, user), status)

@@ -33,14 +33,14 @@ async def store_logo(caller: Caller, data: bytes) -> str:
         source = Path(folder, "source")
         await trio.to_thread.run_sync(source.write_bytes, data)
         try:
-            made = await node.get(Pool).run(MakeLogo(source, Path(folder, "made")))
+            logo = await node.get(Pool).run(MakeLogo(source, Path(folder, "made")))
         except ImageRefused as refusal:
             raise Problem("invalid_media", refusal.reason) from None
         except WorkerDied:
             raise Problem("invalid_media", "this image cannot be decoded; try another one") from None
         except (WorkerHindered, PoolFull):
             raise Problem("unavailable", "many photos are being processed; try again soon") from None
-        pictures = tuple((file.name, file.path.read_bytes()) for file in made.made)
+        pictures = tuple((file.name, file.path.read_bytes()) for file in logo.made)
     hasher = blake3()
     for name, picture in pictures:
         hasher.update(name.encode() + b"\0" + picture)

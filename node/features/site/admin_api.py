@@ -97,11 +97,11 @@ def site_status(node: Node) -> Response:
 
 
 def read_status(node: Node) -> SiteStatus:
-    found, invitation = node.site.view(), node.get(SiteInvitations).first_admin_invitation()
+    view, invitation = node.site.view(), node.get(SiteInvitations).first_admin_invitation()
     url = setup_url(node, invitation) if invitation else ""
     with node.database.read() as rows:
-        hidden = tuple(post for post in found.posts if not find_post(rows, int(post), NOBODY))
-    return SiteStatus(**msgspec.structs.asdict(found), setup_url=url, hidden_posts=hidden)
+        hidden = tuple(post for post in view.posts if not find_post(rows, int(post), NOBODY))
+    return SiteStatus(**msgspec.structs.asdict(view), setup_url=url, hidden_posts=hidden)
 
 
 @routes.add(

@@ -41,7 +41,7 @@ def show_site(web: Web, request: Request) -> Response:
 
 
 def site_page(web: Web, request: Request, fields: dict[str, str], error: str = "") -> Response:
-    """The form, with `fields` that could not be saved."""
+    """Return the form, with `fields` that could not be saved."""
     site = web.node.site.view()
     present = {
         "name": site.name, "sign_up": site.sign_up, "question": site.question,
@@ -127,12 +127,12 @@ async def remove(caller: Caller, web: Web, request: Request, kind: str, subject:
 # --- the audit log -------------------------------------------------------------------------------------
 @routes.add("GET", LOG, "The audit log: sign-ups, failed sign-ins and admin actions", admins_only=True)
 def show_log(node: Node, web: Web, request: Request) -> Response:
-    stream = next((one for one in STREAMS if one == request.query.get("stream")), STREAMS[0])
-    found = log_page(node, stream, request.query.get("after", ""))
+    stream = next((known for known in STREAMS if known == request.query.get("stream")), STREAMS[0])
+    log = log_page(node, stream, request.query.get("after", ""))
     t = web.words(request)
-    events = {entry.event for entry in found.entries}
+    events = {entry.event for entry in log.entries}
     names = {event: t(f"log_{event}") if f"log_{event}" in t.texts else event for event in events}
     return admin_page(
-        web, request, "admin_log.html", entries=found.entries, following=found.next, stream=stream,
+        web, request, "admin_log.html", entries=log.entries, following=log.next, stream=stream,
         streams=STREAMS, names=names,
     )  # fmt: skip

@@ -63,7 +63,7 @@ async def change_look(
     )
     t, site = web.words(request), node.site.view()
     posts = tuple(dict.fromkeys(POST_ID.findall(fields.get("posts", ""))))
-    wanted: dict[str, Any] = {
+    look: dict[str, Any] = {
         "name": fields.get("name", site.name).strip(),
         "colours": fields.get("colours", site.colours),
         "welcome": fields.get("welcome", site.welcome).replace("\r\n", "\n").strip(),
@@ -72,30 +72,30 @@ async def change_look(
         "logo": "" if "no_logo" in fields else known_logo(node, fields.get("logo", site.logo)),
     }
     try:
-        checked_settings(SiteChanges(**wanted))
+        checked_settings(SiteChanges(**look))
         if files.get("picture"):
-            wanted["logo"] = await store_logo(caller, files["picture"])
+            look["logo"] = await store_logo(caller, files["picture"])
     except Refused as refusal:
         return look_page(
-            web, request, msgspec.structs.replace(site, **wanted), error_text(web, request, refusal)
+            web, request, msgspec.structs.replace(site, **look), error_text(web, request, refusal)
         )
     except Problem as problem:
         if problem.code not in ("invalid_media", "unsupported_media"):
             raise
-        return look_page(web, request, msgspec.structs.replace(site, **wanted), t("look_no_picture"))
-    changed = msgspec.structs.replace(site, **wanted)
+        return look_page(web, request, msgspec.structs.replace(site, **look), t("look_no_picture"))
+    changed = msgspec.structs.replace(site, **look)
     if fields.get("do") == "save":
-        await change_settings(caller, SiteChanges(**wanted))
+        await change_settings(caller, SiteChanges(**look))
         return web.redirect(f"{LOOK}?{DONE}")
     if fields.get("do") == "edit":
         return look_page(web, request, changed)
-    unsaved = {**wanted, "posts": " ".join(posts)}
+    unsaved = {**look, "posts": " ".join(posts)}
     with node.database.read() as rows:
         hidden = len(posts) - len(chosen_posts(node, web, rows, posts))
         return welcome(node, web, request, rows, newest_authors, changed, unsaved=unsaved, hidden=hidden)
 
 
 def known_logo(node: Node, version: str) -> str:
-    """The version, if it is stored: the form may be old."""
+    """Return the version, if it is stored: the form may be old."""
     with node.database.read() as rows:
         return version if version and read_picture(rows, version, LOGO_NAMES[0]) else ""

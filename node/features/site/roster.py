@@ -23,23 +23,23 @@ class RosterPage(NamedTuple):
 
 
 def accounts(
-    rows: Reader, partitions: int, after: str, limit: int, wanted: Callable[[User], bool]
+    rows: Reader, partitions: int, after: str, limit: int, matches: Callable[[User], bool]
 ) -> RosterPage:
-    """Up to `limit` accounts after the name `after` that are `wanted`."""
-    found: list[int] = []
+    """Up to `limit` accounts after the name `after` that are `matches`."""
+    users: list[int] = []
     names_read, last = 0, after
     for name, user in _names(rows, partitions, after):
-        if len(found) == limit or names_read == NAMES_READ_MAX:
-            return RosterPage(tuple(found), last)
+        if len(users) == limit or names_read == NAMES_READ_MAX:
+            return RosterPage(tuple(users), last)
         names_read, last = names_read + 1, name
         account = USERS.get(rows, UserKey(user))
-        if account is not None and wanted(account):
-            found.append(user)
-    return RosterPage(tuple(found), None)
+        if account is not None and matches(account):
+            users.append(user)
+    return RosterPage(tuple(users), None)
 
 
 def _names(rows: Reader, partitions: int, after: str) -> Iterator[Listed]:
-    """The names after `after`, in order. Each one is a short scan, so no LMDB cursor stays open."""
+    """Return the names after `after`, in order. Each one is a short scan, so no LMDB cursor stays open."""
 
     def next_of(partition: int, beyond: str) -> tuple[str, int] | None:
         for key, name in NAMES.scan(rows, partition, beyond=NameKey(partition, beyond)):
@@ -47,7 +47,7 @@ def _names(rows: Reader, partitions: int, after: str) -> Iterator[Listed]:
                 return key.name, name.user
         return None
 
-    heads = [(*found, one) for one in range(partitions) if (found := next_of(one, after)) is not None]
+    heads = [(*first, home) for home in range(partitions) if (first := next_of(home, after)) is not None]
     heapq.heapify(heads)
     while heads:
         name, user, partition = heads[0]

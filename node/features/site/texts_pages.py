@@ -29,8 +29,8 @@ routes = Routes(WEB)
     "GET", "/docs/site/<name>", "A text of the site, such as its rules", sign_in="optional", for_visitors=True
 )
 def show_text(node: ReadNode, web: Web, request: Request, rows: Reader, name: str) -> Response:
-    found = find_text(rows, node.site.view(), name)
-    return web.page(request, "site_text.html", rows=rows, texts=[found], accepting=False, next="/")
+    text = find_text(rows, node.site.view(), name)
+    return web.page(request, "site_text.html", rows=rows, texts=[text], accepting=False, next="/")
 
 
 def find_text(rows: Reader, site: SiteView, name: str) -> SiteTextView:
@@ -46,10 +46,10 @@ def find_text(rows: Reader, site: SiteView, name: str) -> SiteTextView:
 @routes.add("GET", ACCEPT, "The texts that users accept")
 def accept_page(node: ReadNode, web: Web, request: Request, rows: Reader) -> Response:
     site = node.site.view()
-    found = [find_text(rows, site, name) for name in ACCEPTED if name in site.texts]
+    texts = [find_text(rows, site, name) for name in ACCEPTED if name in site.texts]
     following = safe_path(request.query.get("next", "/"))
     return web.page(
-        request, "site_text.html", rows=rows, texts=found, accepting=web.must_accept(request), next=following
+        request, "site_text.html", rows=rows, texts=texts, accepting=web.must_accept(request), next=following
     )
 
 
@@ -81,12 +81,12 @@ def edit_text(node: Node, web: Web, request: Request, name: str) -> Response:
 def text_form(
     node: Node, web: Web, request: Request, name: str, text: str | None = None, error: str = ""
 ) -> Response:
-    """The form, with `text` if it could not be saved."""
+    """Return the form, with `text` if it could not be saved."""
     if name not in NAMES:
         raise Problem("not_found")
     site = node.site.view()
     with node.database.read() as rows:
-        versions = [one for one in version_views(rows) if one.name == name][:VERSIONS_SHOWN]
+        versions = [version for version in version_views(rows) if version.name == name][:VERSIONS_SHOWN]
         if text is None and name == MINIMUM_AGE:
             text = str(site.minimum_age or "")
         elif text is None:

@@ -78,16 +78,16 @@ class Account(msgspec.Struct, frozen=True):
 
 
 def read_text(rows: Reader, name: str) -> SiteTextView:
-    """The version in force. Raises Problem not_found if there is none."""
-    found = site_texts.in_force(rows, SITE_PARTITION).texts.get(name)
-    if found is None:
+    """Return the version in force. Raises Problem not_found if there is none."""
+    current = site_texts.in_force(rows, SITE_PARTITION).texts.get(name)
+    if current is None:
         raise Problem("not_found")
-    return text_view(*found)
+    return text_view(*current)
 
 
 def version_views(rows: Reader) -> list[TextVersion]:
-    found = site_texts.versions(rows, SITE_PARTITION)
-    names = USERS.get_many(rows, {UserKey(row.by) for _, row in found if row.by})
+    versions = site_texts.versions(rows, SITE_PARTITION)
+    names = USERS.get_many(rows, {UserKey(row.by) for _, row in versions if row.by})
     return [
         TextVersion(
             version=number,
@@ -97,7 +97,7 @@ def version_views(rows: Reader) -> list[TextVersion]:
             published_by=names[UserKey(row.by)].username if UserKey(row.by) in names else "",
             published_at=rfc3339(row.at_ms),
         )
-        for number, row in found
+        for number, row in versions
     ]
 
 
@@ -113,10 +113,10 @@ def log_page(node: Node, stream: LogStream, cursor: str, limit: int = LOG_PAGE) 
         raise Problem("invalid_field", f"after: {error}") from None
     streams = [audit.STREAMS[stream]] if stream else list(audit.STREAMS.values())
     with node.database.read() as rows:
-        found, last = audit.entries(rows, streams, after, limit)
+        stored, last = audit.entries(rows, streams, after, limit)
         known_since_ms = now_ms() - retention(rows).addresses
-        names = usernames(rows, {entry.actor for _, entry in found})
-    entries = tuple(_log_entry(id, entry, names.get(entry.actor, ""), known_since_ms) for id, entry in found)
+        names = usernames(rows, {entry.actor for _, entry in stored})
+    entries = tuple(_log_entry(id, entry, names.get(entry.actor, ""), known_since_ms) for id, entry in stored)
     return Log(entries, None if last is None else str(last))
 
 
@@ -135,25 +135,25 @@ def _log_entry(id: int, entry: AuditEntry, actor_name: str, known_since_ms: int)
 
 def read_account(rows: Reader, user: int) -> Account:
     """Raises Refused not_found."""
-    found = USERS.get(rows, UserKey(user))
-    if found is None:
+    account = USERS.get(rows, UserKey(user))
+    if account is None:
         raise user_not_found(user)
     counts = people.counts(rows, user)
     head = TIMELINE_HEADS.get(rows, TimelineHeadKey(user))
     return Account(
         id=str(user),
-        username=found.username,
-        display_name=found.display_name,
-        role=found.role,
-        state=found.state,
-        private=found.private,
-        created_at=rfc3339(found.created_ms),
+        username=account.username,
+        display_name=account.display_name,
+        role=account.role,
+        state=account.state,
+        private=account.private,
+        created_at=rfc3339(account.created_ms),
         followers=counts.followers,
         following=counts.following,
         posts=people.post_count(head, counts),
         sessions=sum(1 for _ in SESSIONS.scan(rows, user)),
         original_bytes=counts.uploads,
         invited_by=inviter_of(rows, user),
-        invitation=str(found.more.invitation) if found.more and found.more.invitation else "",
-        limited=is_limited(found),
+        invitation=str(account.more.invitation) if account.more and account.more.invitation else "",
+        limited=is_limited(account),
     )

@@ -55,35 +55,35 @@ def welcome(
     is_preview = site is not None
     site = site or node.site.view()
     if site.front_page == CHOSEN:
-        found = chosen_posts(node, web, rows, site.posts)
+        posts = chosen_posts(node, web, rows, site.posts)
     elif site.readers == MEMBERS:
-        found = []
+        posts = []
     else:
-        found = newest_posts(node, web, rows, newest_authors)
+        posts = newest_posts(node, web, rows, newest_authors)
     t = web.words(request, site.name)
     graph = OpenGraph(
         "website", t("name"), shortened(site.welcome or t("welcome_more")), web.base(request) + "/"
     )
-    is_empty = not found and not is_preview and not node.site.has_accounts()
+    is_empty = not posts and not is_preview and not node.site.has_accounts()
     is_new = is_empty and node.get(SiteInvitations).first_admin_invitation() is not None
     return web.page(
-        request, "welcome.html", tiles=found, og=graph, goodbye=GOODBYE in request.query, site=site,
+        request, "welcome.html", tiles=posts, og=graph, goodbye=GOODBYE in request.query, site=site,
         is_new=is_new, preview=is_preview, **values,
     )  # fmt: skip
 
 
 def newest_posts(node: ReadNode, web: Web, rows: Reader, newest_authors: NewestAuthors) -> list[PostView]:
-    found: list[PostView] = []
+    posts: list[PostView] = []
     for author in newest_authors.read(rows):
         if visibility.account_access(rows, author, NOBODY).posts:
             grid = post_pages.grid_page(rows, author, NOBODY, None, NEWEST_EACH)
-            found += _posts(node, web, rows, [seen.id for seen in grid.posts])
-    found.sort(key=lambda post: post.published_at or "", reverse=True)
-    return found[:NEWEST_SHOWN]
+            posts += _posts(node, web, rows, [seen.id for seen in grid.posts])
+    posts.sort(key=lambda post: post.published_at or "", reverse=True)
+    return posts[:NEWEST_SHOWN]
 
 
 def chosen_posts(node: ReadNode, web: Web, rows: Reader, ids: tuple[str, ...]) -> list[PostView]:
-    """The chosen posts that everybody may see now, in their order."""
+    """Return the chosen posts that everybody may see now, in their order."""
     return _posts(node, web, rows, [id for id in map(int, ids) if visibility.find_post(rows, id, NOBODY)])
 
 

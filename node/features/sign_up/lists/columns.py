@@ -100,43 +100,47 @@ class Columns(msgspec.Struct, frozen=True):
         return (FIRST in self.meanings) != (LAST in self.meanings)
 
     def cells(self, row: Sequence[str], meaning: str) -> list[str]:
-        """The cells with this meaning that are not empty."""
-        return [cell for cell, found in zip(row, self.meanings, strict=False) if found == meaning and cell]
+        """Return the cells with this meaning that are not empty."""
+        return [
+            cell
+            for cell, cell_meaning in zip(row, self.meanings, strict=False)
+            if cell_meaning == meaning and cell
+        ]
 
     def cell(self, row: Sequence[str], meaning: str) -> str:
         return next(iter(self.cells(row, meaning)), "")
 
     def last_name(self, row: Sequence[str]) -> str:
-        """The family name from all its columns; particles such as "van" come first."""
+        """Return the family name from all its columns; particles such as "van" come first."""
         return " ".join(sorted(self.cells(row, LAST), key=lambda part: not part.islower()))
 
 
 def columns_of(headings: Sequence[str]) -> Columns:
-    """The columns of a row, if it is the one with the headings."""
-    found = [_meaning(heading) for heading in headings]
+    """Return the columns of a row, if it is the one with the headings."""
+    meanings = [_meaning(heading) for heading in headings]
     # Next to a first name, "Name" is the last one, as in most German lists.
     for part, other in ((FIRST, LAST), (LAST, FIRST)):
-        if part in found and other not in found and FULL in found:
-            found[found.index(FULL)] = other
+        if part in meanings and other not in meanings and FULL in meanings:
+            meanings[meanings.index(FULL)] = other
     seen: set[str] = set()
-    for number, meaning in enumerate(found):
+    for number, meaning in enumerate(meanings):
         if meaning in seen and meaning != GROUP:
-            found[number] = ""
+            meanings[number] = ""
         seen.add(meaning)
-    if LAST in found:
-        found = [
-            LAST if plain(one) in LAST_PARTS else meaning
-            for one, meaning in zip(headings, found, strict=True)
+    if LAST in meanings:
+        meanings = [
+            LAST if plain(heading) in LAST_PARTS else meaning
+            for heading, meaning in zip(headings, meanings, strict=True)
         ]
-    full = headings[found.index(FULL)] if FULL in found else ""
-    return Columns(tuple(found), plain(full) in LAST_FIRST)
+    full = headings[meanings.index(FULL)] if FULL in meanings else ""
+    return Columns(tuple(meanings), plain(full) in LAST_FIRST)
 
 
 def _meaning(heading: str) -> str:
-    """The meaning of a heading; empty if it is unknown."""
+    """Return the meaning of a heading; empty if it is unknown."""
     whole, short = plain(heading), plain(REMARK.sub("", heading))
     spellings = (whole, short, OWNERS.sub("", short), short.rstrip("0123456789"))
-    return next((MEANINGS[one] for one in spellings if one in MEANINGS), "")
+    return next((MEANINGS[spelling] for spelling in spellings if spelling in MEANINGS), "")
 
 
 def plain(heading: str) -> str:

@@ -113,29 +113,29 @@ def read_people(data: bytes) -> PeopleList:
     text = reading.text.replace("\r\n", "\n").replace("\r", "\n")
     if not text.strip():
         raise NotAList("empty")
-    rows, found, at = _best_table(text)
+    rows, layout, at = _best_table(text)
     people: list[Person] = []
     findings: list[Finding] = []
     if reading.doubt:
         word, other = reading.doubt
         line = text.count("\n", 0, max(0, text.find(word))) + 1
         findings.append(Finding(line, "doubtful_letters", {"name": word, "other": other}))
-    headings = tuple(zip(rows[at].cells, found.meanings, strict=True))
-    findings += _check_whole_names(rows[at], rows[at + 1 : at + SAMPLE_ROWS], found)
+    headings = tuple(zip(rows[at].cells, layout.meanings, strict=True))
+    findings += _check_whole_names(rows[at], rows[at + 1 : at + SAMPLE_ROWS], layout)
     for row in rows[at + 1 :]:
         if row.cells == rows[at].cells:
             continue  # the headings again, after a page break
-        one = _person(row, found, rows[at].width)
-        if isinstance(one, Person):
-            people.append(one)
-            if LOST.search(one.display_name):
-                findings.append(Finding(one.line, "lost_letters", {"name": one.display_name}))
-            if ROUNDED.fullmatch(number := found.cell(row.cells, columns.ID)):
+        parsed = _person(row, layout, rows[at].width)
+        if isinstance(parsed, Person):
+            people.append(parsed)
+            if LOST.search(parsed.display_name):
+                findings.append(Finding(parsed.line, "lost_letters", {"name": parsed.display_name}))
+            if ROUNDED.fullmatch(number := layout.cell(row.cells, columns.ID)):
                 findings.append(
-                    Finding(one.line, "lost_digits", {"name": one.display_name, "number": number})
+                    Finding(parsed.line, "lost_digits", {"name": parsed.display_name, "number": number})
                 )
         else:
-            findings.append(one)
+            findings.append(parsed)
     if len(people) > PEOPLE_MAX:
         raise NotAList("too_many", people[PEOPLE_MAX].line, count=str(PEOPLE_MAX))
     people, doubles = _distinct(people)
@@ -149,28 +149,29 @@ def read_people(data: bytes) -> PeopleList:
 
 # --- rows ------------------------------------------------------------------------------------------------
 def _best_table(text: str) -> tuple[list[_Row], Columns, int]:
-    """The rows as the best separator gives them, the columns, and the number of the row with the headings."""
+    """Return the rows as the best separator gives them, the columns, and the number of the row with the
+    headings."""
     first_line, declared = 1, DECLARED.match(text)
     if declared:
         text, first_line = text[declared.end() :], 2
     best: tuple[tuple[int, int], str] = (0, 0), ""
     for delimiter in (declared[1],) if declared else DELIMITERS:
         sample = list(_rows(text, delimiter, first_line, SAMPLE_ROWS))
-        found, at = _find_headings(sample)
+        layout, at = _find_headings(sample)
         longer = sum(len(row.cells) > sample[at].width for row in sample[at:])
-        if found.has_people and ((found.known, -longer) > best[0] or not best[1]):
-            best = (found.known, -longer), delimiter
+        if layout.has_people and ((layout.known, -longer) > best[0] or not best[1]):
+            best = (layout.known, -longer), delimiter
     if not best[1]:
         start = next(_rows(text, ";", first_line, 1), _Row(1, [], 0))
         raise NotAList("no_headings", start.line, found=", ".join(filter(None, start.cells))[:100])
     rows = list(_rows(text, best[1], first_line))
-    found, at = _find_headings(rows[:SAMPLE_ROWS])
-    return rows, found, at
+    layout, at = _find_headings(rows[:SAMPLE_ROWS])
+    return rows, layout, at
 
 
-def _rows(text: str, delimiter: str, line: int, most: int | None = None) -> Iterator[_Row]:
-    """The rows that are not empty, with the number of their first line. Raises NotAList for a quotation mark
-    that is not closed."""
+def _rows(text: str, delimiter: str, line: int, limit: int | None = None) -> Iterator[_Row]:
+    """Return the rows that are not empty, with the number of their first line. Raises NotAList for a
+    quotation mark that is not closed."""
     lines = re.findall("[^\n]*\n|[^\n]+$", text)
     reader = csv.reader(lines, delimiter=delimiter)
     count, before = 0, 0
@@ -187,7 +188,7 @@ def _rows(text: str, delimiter: str, line: int, most: int | None = None) -> Iter
             if clean:
                 yield _Row(start + line, clean, len(cells))
                 count += 1
-                if count == most:
+                if count == limit:
                     return
     except csv.Error:  # a cell above 128 KiB, or a NUL
         raise NotAList("open_quote", before + line) from None
@@ -200,52 +201,56 @@ def _clean(cell: str) -> str:
 
 
 def _find_headings(rows: Sequence[_Row]) -> tuple[Columns, int]:
-    """The columns, and the row that names most of them."""
+    """Return the columns, and the row that names most of them."""
     candidates = [(columns_of(row.cells), at) for at, row in enumerate(rows[:HEADING_ROWS])]
-    with_people = [one for one in candidates if one[0].has_people]
-    return max(with_people, key=lambda one: (one[0].known, -one[1]), default=(Columns(()), 0))
+    with_people = [candidate for candidate in candidates if candidate[0].has_people]
+    return max(
+        with_people, key=lambda candidate: (candidate[0].known, -candidate[1]), default=(Columns(()), 0)
+    )
 
 
 # --- people ----------------------------------------------------------------------------------------------
-def _check_whole_names(headings: _Row, rows: Sequence[_Row], found: Columns) -> list[Finding]:
+def _check_whole_names(headings: _Row, rows: Sequence[_Row], layout: Columns) -> list[Finding]:
     """Warn if an unknown column may have the other half of the names. Raises NotAList if usernames would be
     made of one half."""
     unknown = [
         heading
-        for at, (heading, meaning) in enumerate(zip(headings.cells, found.meanings, strict=True))
+        for at, (heading, meaning) in enumerate(zip(headings.cells, layout.meanings, strict=True))
         if heading
         and not meaning
         and any(NAME.fullmatch(cell) for row in rows for cell in row.cells[at : at + 1])
     ]
-    if not unknown or found.has_full_names:
+    if not unknown or layout.has_full_names:
         return []
     names = ", ".join(unknown)[:100]
-    if found.has_half_names and columns.USERNAME not in found.meanings:
+    if layout.has_half_names and columns.USERNAME not in layout.meanings:
         raise NotAList("half_names", headings.line, found=names)
-    full_names = [name for row in rows for name in found.cells(row.cells, columns.FULL)]
+    full_names = [name for row in rows for name in layout.cells(row.cells, columns.FULL)]
     are_single = 2 * sum(name.isalpha() for name in full_names) > len(full_names)
     return (
-        [Finding(headings.line, "half_names", {"found": names})] if found.has_half_names or are_single else []
+        [Finding(headings.line, "half_names", {"found": names})]
+        if layout.has_half_names or are_single
+        else []
     )
 
 
-def _person(row: _Row, found: Columns, width: int) -> Person | Finding:
+def _person(row: _Row, layout: Columns, width: int) -> Person | Finding:
     """Return the person of a row, or why it has none. `width`: cells of the row with the headings."""
     line, cells = row.line, row.cells
     if len(cells) > width:
         return Finding(line, "too_many_cells", {"cell": cells[-1][:40]}, is_skipped=True)
-    first, last = found.cell(cells, columns.FIRST), found.last_name(cells)
-    full, username = found.cell(cells, columns.FULL), found.cell(cells, columns.USERNAME)
-    email = found.cell(cells, columns.EMAIL)
+    first, last = layout.cell(cells, columns.FIRST), layout.last_name(cells)
+    full, username = layout.cell(cells, columns.FULL), layout.cell(cells, columns.USERNAME)
+    email = layout.cell(cells, columns.EMAIL)
     if "@" in username:  # as other services name their users
         email, username = email or username, ""
     if full and not (first and last):
         family, comma, given = full.partition(",")  # "Müller, Anna"
-        first, last = (given.strip(), family.strip()) if comma else _split(full, found.is_last_first)
-    elif not (first or last or username) or (found.has_full_names and bool(first) != bool(last)):
+        first, last = (given.strip(), family.strip()) if comma else _split(full, layout.is_last_first)
+    elif not (first or last or username) or (layout.has_full_names and bool(first) != bool(last)):
         return Finding(line, "no_name", {"found": (first or last)[:40]}, is_skipped=True)
     name = " ".join(filter(None, (first, last))) or username
-    if not username and (not LETTER.search(name) or (found.known > 1 and _is_remark(cells))):
+    if not username and (not LETTER.search(name) or (layout.known > 1 and _is_remark(cells))):
         return Finding(line, "no_name", {"found": name[:40]}, is_skipped=True)
     if len(name) > DISPLAY_NAME_MAX or validation.has_control(name):
         return Finding(line, "long_name", {"name": name[:40]}, is_skipped=True)
@@ -254,23 +259,25 @@ def _person(row: _Row, found: Columns, width: int) -> Person | Finding:
             validation.check_new_username(username, Level.SITE)
         except Refused:
             return Finding(line, "bad_username", {"name": username[:40]}, is_skipped=True)
-    group = ", ".join(dict.fromkeys(found.cells(cells, columns.GROUP)))[:GROUP_MAX]
-    identity, *others = _identities(found.cell(cells, columns.ID), username, email, name, group)
+    group = ", ".join(dict.fromkeys(layout.cells(cells, columns.GROUP)))[:GROUP_MAX]
+    identity, *others = _identities(layout.cell(cells, columns.ID), username, email, name, group)
     return Person(line, first, last, name, username, group, identity, tuple(others))
 
 
 def _identities(number: str, username: str, email: str, name: str, group: str) -> list[str]:
-    """The identities of a person, the most exact one first. The next list may have other columns."""
+    """Return the identities of a person, the most exact one first. The next list may have other columns."""
     words = " ".join(re.findall(r"\w+", name)).casefold()  # programs change the apostrophe of O'Neil
     by_name = f"{columns.FULL}:{words}"
-    found = [by_name, f"{by_name}\n{group}"]
+    identities = [by_name, f"{by_name}\n{group}"]
     if email:  # brothers and sisters may share the address of their parents
-        found.insert(0, f"{columns.EMAIL}:{email.casefold()}\n{words}")
+        identities.insert(0, f"{columns.EMAIL}:{email.casefold()}\n{words}")
     if username:
-        found.insert(0, f"{columns.USERNAME}:{username.casefold()}")
+        identities.insert(0, f"{columns.USERNAME}:{username.casefold()}")
     if number and not ROUNDED.fullmatch(number):  # many people may have the same rounded one
-        found[:0] = (f"{columns.ID}:{one.casefold()}" for one in (_same_number(number), number))
-    return list(dict.fromkeys(found))
+        identities[:0] = (
+            f"{columns.ID}:{spelling.casefold()}" for spelling in (_same_number(number), number)
+        )
+    return list(dict.fromkeys(identities))
 
 
 def _split(full: str, is_last_first: bool) -> tuple[str, str]:
@@ -289,7 +296,7 @@ def _is_remark(cells: Sequence[str]) -> bool:
 
 
 def _same_number(text: str) -> str:
-    """A number in one spelling, whatever a spreadsheet made of it: 0042, 42.0 and 42 are the same."""
+    """Return a number in one spelling, whatever a spreadsheet made of it: 0042, 42.0 and 42 are the same."""
     plain = normalize("NFKC", text)
     if GROUPED.fullmatch(plain):
         plain = re.sub("[^0-9]", "", plain)
@@ -302,7 +309,7 @@ def _distinct(people: list[Person]) -> tuple[list[Person], list[Finding]]:
     """Leave out lines that repeat a person. People who only share their name are told apart by their groups,
     and a family that shares a number by its names."""
     groups: dict[str, set[str]] = {}
-    names = Counter(one.display_name.casefold() for one in people)
+    names = Counter(person.display_name.casefold() for person in people)
     for one in people:
         groups.setdefault(one.identity, set()).add(one.group)
     kept: dict[tuple[str, str], Person] = {}

@@ -97,12 +97,12 @@ LETTERS: Final = str.maketrans(
 
 def proposals(first: str, last: str) -> Iterator[str]:
     """Usernames for a person, in the order of preference. There is always another one."""
-    most = USERNAME_MAX - NUMBER_CHARACTERS
+    length_max = USERNAME_MAX - NUMBER_CHARACTERS
     given, family = _plain(first.split()[0] if first.split() else ""), _plain(last)
     name = ".".join(filter(None, (given, family)))
-    if len(name) > most and given and family:
+    if len(name) > length_max and given and family:
         name = f"{given[0]}.{family}"
-    name = name[:most].strip(".") or NOBODY
+    name = name[:length_max].strip(".") or NOBODY
     yield name
     for number in count(2):
         yield f"{name}{number}"

@@ -14,8 +14,8 @@ def write_table(rows: Iterable[Sequence[str]], delimiter: str = ";") -> bytes:
 
 
 def _cell(text: str) -> str:
-    """A quoted cell. Spreadsheets calculate what begins like a formula, even within quotes, so an apostrophe
-    precedes it; `unguarded` removes it again."""
+    """Return a quoted cell. Spreadsheets calculate what begins like a formula, even within quotes, so an
+    apostrophe precedes it; `unguarded` removes it again."""
     if FORMULA.match(text):
         text = GUARD + text
     doubled = text.replace('"', '""')
