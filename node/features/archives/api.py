@@ -13,6 +13,7 @@ import msgspec
 from node.blobs.opening import open_blob
 from node.features.archives import commands as archives
 from node.features.archives.commands import Archive, DeleteArchive, Kind, RequestArchive
+from node.features.archives.downloads import ZIP
 from node.features.archives.plan import Plan
 from node.http.admin_routes import AdminRoutes, log_action
 from node.http.consistency import add_token
@@ -36,7 +37,6 @@ from storage.ids import partition_of
 from storage.part_list import Part, PartList
 
 PLANS_KEPT_MAX: Final = 4  # each takes up to 100 bytes per original; downloads come in several requests
-ZIP: Final = "application/zip"
 LANGUAGE_MAX: Final = 20
 
 routes = Routes("archives")

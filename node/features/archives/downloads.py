@@ -23,6 +23,8 @@ from storage.part_list import Part
 from storage.rows import Reader
 
 LARGE: Final = -1  # the place of the largest variant
+ZIP: Final = "application/zip"
+POSTS_MAX: Final = 1000  # of a profile: up to 10,000 files, each with 300 bytes of memory
 
 
 class Wanted(NamedTuple):

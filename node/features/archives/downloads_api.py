@@ -14,7 +14,7 @@ import trio
 from node.blobs.opening import open_blob
 from node.features.archives.bundle import Bundle, Made
 from node.features.archives.bundle_checksums import Checksums
-from node.features.archives.downloads import Wanted, bundled, lacks_original, wanted_media
+from node.features.archives.downloads import POSTS_MAX, ZIP, Wanted, bundled, lacks_original, wanted_media
 from node.features.media.derived_files import DerivedFiles
 from node.features.posts import reads as post_pages
 from node.http.files import decide
@@ -31,8 +31,6 @@ from node.social.records import USERS
 from node.social.visibility import require_access
 from storage.part_list import Span
 
-ZIP: Final = "application/zip"
-POSTS_MAX: Final = 1000  # of a profile: up to 10,000 files, each with 300 bytes of memory
 ORIGINALS_WITHIN_S: Final = 20.0  # then the large JPEG takes the place of originals that are not ready
 
 routes = Routes("posts")

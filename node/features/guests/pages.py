@@ -16,7 +16,8 @@ from cluster.clock import now_ms, now_s
 from node.features.archives.bundle_checksums import Checksums
 from node.features.archives.downloads_api import send_post, send_profile
 from node.features.guests import links_api as guest_links
-from node.features.guests.photos_api import AT_ONCE_MAX, receive_guest_photos, view_guest_photos
+from node.features.guests.photos_api import AT_ONCE_MAX, receive_guest_photos
+from node.features.guests.views import view_guest_photos
 from node.features.posts import reads as post_pages
 from node.features.posts.reads import GridCursor, SeenPost
 from node.features.posts.views import PostView, Renderer

@@ -6,61 +6,37 @@ from typing import Final, Literal, NamedTuple
 import msgspec
 import trio
 
-from cluster.clock import now_ms
 from cluster.partition.commands import Refused
 from node.blobs.receiver import Received, TooLarge, UploadReceiver
 from node.features.checks.publishing import screen_text
 from node.features.guests.commands import AddGuestPhoto
+from node.features.guests.views import GuestPhotoView, view_guest_photos
 from node.features.media.actions import wait_for_variants
 from node.features.media.job_runner import JobRunner
 from node.features.posts import reads as post_pages
 from node.features.posts.photo_form import OVERHEAD_BYTES, file_chunks
-from node.features.posts.views import Renderer
 from node.http.admin_routes import AdminRoutes
 from node.http.bodies import Field, FileStart, form
 from node.http.consistency import add_token
-from node.http.media_files import MODERATORS
 from node.http.problems import Body
 from node.http.request import Request, Response, empty, render
 from node.http.routes import Routes
 from node.runtime.node import Node, ReadNode
 from node.runtime.problems import Problem
-from node.social import media as media_rows
 from node.social.guest_photos import (
-    HELD,
     NAME_MAX,
-    SHOWN,
     AcceptGuestPhoto,
-    GuestPhoto,
     RemoveGuestPhoto,
-    photos_of,
 )
-from node.social.keys import MediaKey
-from node.social.people import rfc3339
-from node.social.records import MEDIA, Media
 from node.social.validation import has_control
-from node.social.visibility import GUESTS
 from storage.ids import partition_of
 from storage.rows import Reader
 
 AT_ONCE_MAX: Final = 50  # photos of one form
 PATH: Final = "/v1/posts/<id:post_id>/guest-photos"
 
-State = Literal["shown", "waiting", "held", "processing", "failed"]
 routes = Routes("guests")
 admin_routes = AdminRoutes("moderation", moderators=True)
-
-
-class GuestPhotoView(msgspec.Struct, frozen=True):
-    id: str
-    name: str  # as the guest typed it; may be empty
-    added_at: str
-    # "waiting": for the author of the post, who may accept it; "held": it is on a list of forbidden pictures.
-    state: State  # others only get photos that are "shown"
-    width: int
-    height: int
-    small_url: str | None
-    large_url: str | None
 
 
 class GuestPhotos(msgspec.Struct, frozen=True):
@@ -122,48 +98,6 @@ async def remove_as_moderator(node: Node, request: Request, post_id: int, photo_
 
 
 # --- reading -------------------------------------------------------------------------------------------
-def view_guest_photos(
-    node: ReadNode, rows: Reader, post_id: int, author: int, viewer: int
-) -> tuple[GuestPhotoView, ...]:
-    """The photos that the viewer may see. The caller has checked access to the post. Their files are never
-    public, so all URLs are signed."""
-    found = photos_of(rows, post_id)
-    if not found:
-        return ()
-    known = MEDIA.get_many(rows, [MediaKey(author, media_id) for media_id, _ in found])
-    sees_all, now = viewer in (author, MODERATORS), now_ms()
-    # Guests look for what they have just added.
-    sees_new = viewer == GUESTS
-    views = []
-    for media_id, photo in found:
-        medium = known.get(MediaKey(author, media_id))
-        state = _state(photo, medium)
-        is_new = state == "processing" and photo.state == SHOWN
-        if medium is None or not (sees_all or state == SHOWN or (sees_new and is_new)):
-            continue
-        small = large = None
-        if medium.variants and (state != HELD or viewer == MODERATORS):
-            small, large = (
-                node.get(Renderer).file_url(medium.variants[number].jpeg, "jpeg", viewer, True, now)
-                for number in (1, 3)
-            )
-        views.append(
-            GuestPhotoView(
-                str(media_id), photo.name, rfc3339(photo.added_ms), state, medium.width, medium.height,
-                small, large,
-            )
-        )  # fmt: skip
-    return tuple(views)
-
-
-def _state(photo: GuestPhoto, medium: Media | None) -> State:
-    if medium is None or medium.state == media_rows.FAILED:
-        return "failed"
-    if photo.state == HELD:
-        return "held"
-    if medium.state != media_rows.READY:
-        return "processing"
-    return "shown" if photo.state == SHOWN else "waiting"
 
 
 # --- receiving -----------------------------------------------------------------------------------------

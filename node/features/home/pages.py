@@ -11,11 +11,11 @@ from cluster.clock import now_ms
 from cluster.partition.commands import Refused
 from node.features.accounts import waiting_account_commands as waiting_accounts
 from node.features.accounts.directory import SEARCH_MAX, find_people, list_name
-from node.features.archives.downloads_api import POSTS_MAX
+from node.features.archives.downloads import POSTS_MAX
 from node.features.feeds.post_lists import posts_of
 from node.features.feeds.reader import Feeds
 from node.features.follows import reads as listings
-from node.features.guests.photos_api import view_guest_photos
+from node.features.guests.views import view_guest_photos
 from node.features.home.home_feed import FEED_LIMIT, explained, people_to_follow, read_home
 from node.features.moderation import decision_commands as decisions
 from node.features.moderation import removal_commands as removals

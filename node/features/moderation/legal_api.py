@@ -15,8 +15,8 @@ from msgspec import Meta
 from cluster.clock import now_ms
 from node.blobs.opening import open_blob
 from node.blobs.services import BlobServices
-from node.features.archives.api import ZIP
 from node.features.archives.builder import FileMissing
+from node.features.archives.downloads import ZIP
 from node.features.moderation import evidence
 from node.features.moderation import legal_hold_commands as legal_holds
 from node.features.moderation.api import checked_id, require_level

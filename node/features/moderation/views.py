@@ -11,7 +11,7 @@ import msgspec
 from cluster.clock import now_ms
 from node.features.accounts.held_text_rows import HELD_PROFILES, HeldProfileKey
 from node.features.booking.rows import BOOKING_EVENTS, EventKey
-from node.features.guests.photos_api import GuestPhotoView, view_guest_photos
+from node.features.guests.views import GuestPhotoView, view_guest_photos
 from node.features.messages.views import MessagePhoto, view_photos
 from node.features.moderation import case_commands as cases
 from node.features.moderation import decision_commands as decisions
