@@ -1,4 +1,5 @@
-"""Installs the feature."""
+"""Installs the routes for reports, cases and legal holds, the count of open cases, the watch for floods of
+sign-ups, and the tasks that end holds and delete what is due."""
 
 from functools import partial
 
@@ -15,9 +16,8 @@ from node.features.moderation import (
 from node.features.moderation.case_commands import count_open
 from node.features.moderation.decision_commands import DeleteRemoved, next_removed_ms
 from node.features.moderation.evidence import EvidenceSecret
-from node.features.moderation.floods import watch_for_flood
 from node.features.moderation.legal_hold_commands import EndDueHold, is_due
-from node.features.moderation.tasks import apply_retention
+from node.features.moderation.tasks import apply_retention, watch_for_flood
 from node.features.sign_up.actions import SignUps
 from node.runtime.caller import is_moderator
 from node.runtime.tokens import derive

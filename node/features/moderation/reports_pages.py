@@ -1,17 +1,17 @@
 """Pages for everybody: reporting something to the moderators, and their decisions about one's own account."""
 
-from typing import Final
-
-import msgspec
+from typing import Final, get_args
 
 from cluster.partition.commands import Refused
+from node.features.moderation import actions
 from node.features.moderation import report_commands as report_rows
-from node.features.moderation import reports_api as reports
 from node.features.moderation.decision_commands import APPEAL_MAX
-from node.features.moderation.reports_api import Category, NewReport
+from node.features.moderation.views import Category, view_own_decisions, view_reports
+from node.http.problems import checked_id
 from node.http.request import Request, Response
 from node.http.request_checks import WEB
 from node.http.routes import Routes
+from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.social import findings
@@ -36,10 +36,10 @@ def report_post_form(web: Web, request: Request, post_id: int) -> Response:
 
 
 @routes.add("POST", "/p/<id:post_id>/report", "Report a post or one of its comments")
-async def report_post(node: Node, web: Web, request: Request, post_id: int) -> Response:
+async def report_post(caller: Caller, web: Web, request: Request, post_id: int) -> Response:
     comment = request.query.get("comment")
     kind, subject = ("comment", comment) if comment else ("post", str(post_id))
-    return await report(node, web, request, kind, subject, f"/p/{post_id}")
+    return await report(caller, web, request, kind, subject, f"/p/{post_id}")
 
 
 @routes.add("GET", "/@<username>/report", "Report a user: the form")
@@ -48,10 +48,10 @@ def report_user_form(web: Web, request: Request, username: str) -> Response:
 
 
 @routes.add("POST", "/@<username>/report", "Report a user")
-async def report_user(node: Node, web: Web, request: Request, username: str) -> Response:
+async def report_user(node: Node, caller: Caller, web: Web, request: Request, username: str) -> Response:
     with node.database.read() as rows:
         user = user_named(node, rows, request.viewer, username)
-    return await report(node, web, request, "user", user.id, f"/@{user.username}")
+    return await report(caller, web, request, "user", user.id, f"/@{user.username}")
 
 
 @routes.add("GET", "/messages/<id:conversation_id>/report", "Report a message: the form")
@@ -60,9 +60,9 @@ def report_message_form(web: Web, request: Request, conversation_id: int) -> Res
 
 
 @routes.add("POST", "/messages/<id:conversation_id>/report", "Report a message")
-async def report_message(node: Node, web: Web, request: Request, conversation_id: int) -> Response:
+async def report_message(caller: Caller, web: Web, request: Request, conversation_id: int) -> Response:
     message, back = request.query.get("message", ""), f"/messages/{conversation_id}"
-    return await report(node, web, request, "message", message, back, str(conversation_id))
+    return await report(caller, web, request, "message", message, back, conversation_id)
 
 
 @routes.add("GET", "/events/<id:event_id>/report", "Report an event: the form")
@@ -71,8 +71,8 @@ def report_event_form(web: Web, request: Request, event_id: int) -> Response:
 
 
 @routes.add("POST", "/events/<id:event_id>/report", "Report an event")
-async def report_event(node: Node, web: Web, request: Request, event_id: int) -> Response:
-    return await report(node, web, request, "event", str(event_id), f"/events/{event_id}")
+async def report_event(caller: Caller, web: Web, request: Request, event_id: int) -> Response:
+    return await report(caller, web, request, "event", str(event_id), f"/events/{event_id}")
 
 
 def report_page(
@@ -90,23 +90,13 @@ def report_page(
 
 
 async def report(
-    node: Node,
-    web: Web,
-    request: Request,
-    kind: str,
-    subject: str,
-    back: str,
-    conversation: str | None = None,
+    caller: Caller, web: Web, request: Request, kind: str, subject: str, back: str, conversation: int = 0
 ) -> Response:
     fields, t = await web.session_form(request, back, "go_back"), web.words(request)
-    text = fields.get("text", "").replace("\r\n", "\n").strip()
-    try:
-        category = msgspec.convert(fields.get("category"), Category)
-        about = {"kind": kind, "id": subject, "conversation_id": conversation}
-        wanted = msgspec.convert({**about, "category": category, "text": text}, NewReport)
-    except msgspec.ValidationError:
+    category, text = fields.get("category", ""), fields.get("text", "").replace("\r\n", "\n").strip()
+    if category not in get_args(Category) or len(text) > report_rows.TEXT_MAX:
         return report_page(web, request, back, fields, t("report_choose"))
-    await reports.make_report(node, request, request.viewer, wanted)
+    await actions.report(caller, kind, checked_id("id", subject), category, text, conversation)
     return web.message(request, t("report_sent"), t("report_sent_more"), back=back, action=t("go_back"))
 
 
@@ -125,12 +115,11 @@ def show_own_decisions(node: Node, web: Web, request: Request, rows: Reader) -> 
 def own_decisions_page(node: Node, web: Web, request: Request, rows: Reader, error: str = "") -> Response:
     """`access` in the query is for people who are suspended and cannot sign in."""
     access = request.query.get("access", "")
-    user = reports.owner_of(node, request.viewer, access)
-    found = reports.read_own_decisions(node, rows, user)
-    own = sorted(report_rows.reports_of(rows, user), key=lambda one: -one[1].at_ms)
+    user = actions.appellant(node, request.viewer, access)
+    found = view_own_decisions(node, rows, user)
     return web.page(
         request, "own_decisions.html", 422 if error else 200, rows=rows, decisions=found, access=access,
-        reports=[reports.view_report(subject, one) for subject, one in own], appeal_max=APPEAL_MAX,
+        reports=view_reports(rows, user), appeal_max=APPEAL_MAX,
         done=DONE in request.query, error=error,
     )  # fmt: skip
 
@@ -138,20 +127,20 @@ def own_decisions_page(node: Node, web: Web, request: Request, rows: Reader, err
 @routes.add(
     "POST", f"{OWN_DECISIONS}/<id:decision_id>", "Appeal a decision", sign_in="optional", for_visitors=True
 )
-async def appeal(node: Node, web: Web, request: Request, decision_id: int) -> Response:
+async def appeal(node: Node, caller: Caller, web: Web, request: Request, decision_id: int) -> Response:
     access = request.query.get("access", "")
     if access:  # a suspended person has no session, and so no CSRF token; nobody else knows this address
         fields = await form_fields(request)
     else:
         fields = await web.session_form(request, OWN_DECISIONS, "own_decisions")
-    user = reports.owner_of(node, request.viewer, access)
+    user = actions.appellant(node, request.viewer, access)
     text = fields.get("text", "").replace("\r\n", "\n").strip()
     query = f"access={access}&" if access else ""
     if not text or len(text) > APPEAL_MAX:
         with node.database.read() as rows:
             return own_decisions_page(node, web, request, rows, web.words(request)("appeal_missing"))
     try:
-        await reports.appeal(node, request, user, decision_id, text)
+        await actions.appeal(caller, user, decision_id, text)
     except Refused as refusal:
         raise Problem("conflict" if refusal.code == "conflict" else "not_found") from None
     return web.redirect(f"{OWN_DECISIONS}?{query}{DONE}")
@@ -163,5 +152,5 @@ def story_report_form(web: Web, request: Request, story_id: int) -> Response:
 
 
 @routes.add("POST", "/stories/<id:story_id>/report", "Report a story")
-async def report_story(node: Node, web: Web, request: Request, story_id: int) -> Response:
-    return await report(node, web, request, "post", str(story_id), f"/stories/{story_id}")
+async def report_story(caller: Caller, web: Web, request: Request, story_id: int) -> Response:
+    return await report(caller, web, request, "post", str(story_id), f"/stories/{story_id}")

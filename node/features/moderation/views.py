@@ -9,6 +9,7 @@ from typing import Any, Final, Literal
 import msgspec
 
 from cluster.clock import now_ms
+from cluster.partition.commands import Refused
 from node.features.accounts.held_text_rows import HELD_PROFILES, HeldProfileKey
 from node.features.booking.rows import BOOKING_EVENTS, EventKey
 from node.features.guests.views import GuestPhotoView, view_guest_photos
@@ -16,52 +17,59 @@ from node.features.messages.views import MessagePhoto, view_photos
 from node.features.moderation import case_commands as cases
 from node.features.moderation import decision_commands as decisions
 from node.features.moderation import decision_log_commands as decision_log
+from node.features.moderation import legal_hold_commands as legal_holds
 from node.features.moderation.case_commands import Case, CaseItem, CaseItemKey
+from node.features.moderation.decision_actions import acts_as_admin
 from node.features.moderation.decision_commands import TEXTS_MAX
 from node.features.moderation.decision_log_commands import Logged
 from node.features.moderation.notices import Notice, NoticeItem
+from node.features.moderation.reads import concerns, find_comment, require_case, username
+from node.features.moderation.report_commands import Report, reports_of
 from node.features.posts.views import MediaView, PostView, Renderer
 from node.http.media_files import MODERATORS
+from node.http.problems import checked_id
 from node.http.withheld_files import is_evidence
-from node.runtime.node import ReadNode
+from node.runtime.caller import Caller
+from node.runtime.node import Node, ReadNode
 from node.social import people
 from node.social.audiences import CLOSE, ME, audience_of
 from node.social.conversation_rows import find_reported
 from node.social.findings import COMMENT, DECISION, EVENT, GUEST_PHOTO, MESSAGE, POST, USER
 from node.social.keys import (
-    CommentKey,
-    CommentPostKey,
-    HeldCommentKey,
     MediaKey,
     PostKey,
     TimelineHeadKey,
     UserKey,
 )
+from node.social.legal_rows import Hold
 from node.social.media import album_of
 from node.social.people import rfc3339
 from node.social.publication import is_draft
 from node.social.records import (
-    COMMENT_POSTS,
-    COMMENTS,
-    HELD_COMMENTS,
     MEDIA,
     POSTS,
     TIMELINE_HEADS,
     TIMELINES,
     USERS,
-    Comment,
     User,
 )
 from node.social.visibility import account_access, is_addressed, is_limited, story_of
 from storage.ids import time_of
 from storage.rows import Reader
 
+PAGE: Final = 50  # entries of a list, unless the request says otherwise
+HOLD_DAYS: Final = (90, 365, 0)  # what the pages offer; 0: until an admin ends the hold
+HELD_ITEMS_MAX: Final = 20  # reported items that a page holds separately; for more, hold the account
 HISTORY_MAX: Final = 20  # earlier decisions that a case shows
 MEMBERS_MAX: Final = 100  # accounts of a group that a case shows
 LATEST_MAX: Final = 12  # posts of a reported person that a case shows
 
 Action = Literal["hide", "remove", "delete", "sensitive", "warn", "limit", "suspend", "dismiss", "restore"]
 State = Literal["open", "decided"]
+Category = Literal[
+    "child_safety", "self_harm", "violence", "illegal", "hate", "harassment", "privacy", "nudity",
+    "impersonation", "copyright", "spam", "other",
+]  # fmt: skip
 
 
 class Accused(msgspec.Struct, frozen=True):
@@ -204,20 +212,69 @@ class LoggedDecision(msgspec.Struct, frozen=True):
     undone_by: str
 
 
+class Cases(msgspec.Struct, frozen=True):
+    cases: tuple[CaseSummary, ...]  # open ones: the most urgent first; decided ones: the newest first
+    open: int  # the number of all open cases
+    next: str | None  # the `after` of the next page
+
+
+class Decisions(msgspec.Struct, frozen=True):
+    decisions: tuple[LoggedDecision, ...]  # the newest first
+    next: str | None
+
+
+class HoldView(msgspec.Struct, frozen=True):
+    id: str
+    kind: str  # "post" | "comment" | "user"
+    subject_id: str
+    username: str  # of the author, when the hold began
+    reason: str
+    by: str  # a username; empty for the operator
+    since: str
+    until: str | None
+
+
+class ReportView(msgspec.Struct, frozen=True):
+    kind: str
+    id: str
+    category: str
+    at: str
+    # What became of it: "" while nobody decided; "gone" if it does not exist any more.
+    answer: Literal["", "upheld", "rejected", "gone"]
+
+
 class Moderated:
     """Reads cases for one moderator, from one snapshot."""
 
-    def __init__(self, node: ReadNode, rows: Reader, viewer: int, *, is_admin: bool) -> None:
-        self._node = node
+    def __init__(self, caller: Caller, rows: Reader) -> None:
+        self._node = caller.node
         self._rows = rows
-        self._viewer = viewer
-        self._is_admin = is_admin
+        self._viewer = caller.user
+        self._is_admin = acts_as_admin(caller)
+
+    # --- lists -----------------------------------------------------------------------------------------
+    def queue(self, state: State, after: str, limit: int) -> Cases:
+        """Return a page of the cases that are not about the moderator. Raises Problem invalid_field."""
+        beyond = None
+        if after:
+            at_ms, _, case_id = after.partition("-")
+            beyond = checked_id("after", at_ms), checked_id("after", case_id)
+        entries = cases.queue(self._rows, state, beyond, limit + 1)
+        page = entries[:limit]
+        following = "{}-{}".format(*cases.place_in_queue(*page[-1])) if len(entries) > limit else None
+        shown = (entry for entry in page if not cases.is_about(self._rows, *entry, self._viewer))
+        summaries = tuple(self.summary(*entry) for entry in shown)
+        return Cases(summaries, cases.count_open(self._rows, self._viewer), following)
+
+    def log(self, after: str, limit: int) -> Decisions:
+        """Return a page of the decisions that are not about the moderator. Raises Problem invalid_field."""
+        entries = decision_log.log(self._rows, checked_id("after", after) if after else None, limit + 1)
+        page = entries[:limit]
+        shown = (entry for entry in page if not concerns(self._rows, entry[1], self._viewer))
+        following = str(page[-1][0]) if len(entries) > limit else None
+        return Decisions(tuple(self.logged(*entry) for entry in shown), following)
 
     # --- accounts and cases ----------------------------------------------------------------------------
-    def username(self, user: int) -> str:
-        account = USERS.get(self._rows, UserKey(user)) if user else None
-        return account.username if account else ""
-
     def accused(self, user: int) -> Accused | None:
         found = USERS.get(self._rows, UserKey(user))
         if found is None or found.state == "deleted":
@@ -237,7 +294,7 @@ class Moderated:
             created_at=rfc3339(found.created_ms),
             posts=people.post_count(head, numbers),
             followers=numbers.followers,
-            invited_by=self.username(found.more.invited_by if found.more else 0),
+            invited_by=username(self._rows, found.more.invited_by if found.more else 0),
         )
 
     def summary(self, case_id: int, case: Case) -> CaseSummary:
@@ -259,10 +316,15 @@ class Moderated:
             may_decide=is_allowed and not (account and case.account == self._viewer),
         )
 
-    def case(self, case_id: int, case: Case, after: int, limit: int) -> CaseView:
-        """The case with a page of its items, the open ones first."""
+    def case(self, case_id: int, after: str, limit: int) -> CaseView:
+        """Return the case with a page of its items, the open ones first. Whoever shows it calls `log_look`.
+        Raises Refused not_found, Problem invalid_field."""
+        case = require_case(self._rows, case_id)
+        if cases.is_about(self._rows, case_id, case, self._viewer):
+            raise Refused("not_found", f"there is no case {case_id}")
+        after_id = checked_id("after", after) if after else 0
         items = sorted(cases.items(self._rows, case_id), key=lambda one: (bool(one[1].decision), one[0]))
-        start = next((at + 1 for at, (item_id, _) in enumerate(items) if item_id == after), 0)
+        start = next((at + 1 for at, (item_id, _) in enumerate(items) if item_id == after_id), 0)
         page = items[start : start + limit]
         by_item = self._reports(case_id, {item_id for item_id, _ in page})
         members = cases.members(self._rows, case_id, 0, MEMBERS_MAX)
@@ -282,7 +344,7 @@ class Moderated:
         for key, report in cases.reports(self._rows, case_id):
             if key.item in wanted:
                 source, at = cases.SOURCE_NAMES[key.source], rfc3339(report.at_ms)
-                view = CaseReport(self.username(key.by), source, report.category, report.text, at)
+                view = CaseReport(username(self._rows, key.by), source, report.category, report.text, at)
                 found.setdefault(key.item, []).append((key.by, view))
         return found
 
@@ -336,7 +398,7 @@ class Moderated:
         return tuple(
             SeenMessage(
                 str(one_id),
-                self.username(one.sender),
+                username(self._rows, one.sender),
                 one.text,
                 view_photos(self._node, self._rows, MODERATORS, one_id, one),
                 rfc3339(time_of(one_id)),
@@ -414,15 +476,15 @@ class Moderated:
             id=str(decision),
             case_id=str(logged.case) if logged.case else None,
             user_id=str(logged.user) if logged.user else None,
-            username=self.username(logged.user),
+            username=username(self._rows, logged.user),
             accounts=logged.accounts,
             actions=_actions(logged.actions),
             items=logged.items,
             reason=logged.reason,
-            by=self.username(logged.by),
+            by=username(self._rows, logged.by),
             at=rfc3339(logged.at_ms),
             undone_at=rfc3339(logged.undone_ms) if logged.undone_ms else None,
-            undone_by=self.username(logged.undone_by),
+            undone_by=username(self._rows, logged.undone_by),
         )
 
 
@@ -458,15 +520,6 @@ def _actions(names: tuple[str, ...]) -> tuple[Action, ...]:
     return msgspec.convert(names, tuple[Action, ...])
 
 
-def find_comment(rows: Reader, comment: int) -> tuple[int, Comment | None]:
-    """The post of a comment, and the comment, even if it is hidden; (0, None) if it does not exist."""
-    of = COMMENT_POSTS.get(rows, CommentPostKey(comment))
-    if of is None:
-        return 0, None
-    held = HELD_COMMENTS.get(rows, HeldCommentKey(of.post, comment))
-    return of.post, held.comment if held else COMMENTS.get(rows, CommentKey(of.post, comment))
-
-
 def _closed(user: User) -> User:
     """The account as if it were private: then all URLs are signed."""
     return msgspec.structs.replace(user, private=True)
@@ -482,3 +535,39 @@ def _existing(medium: MediaView) -> MediaView:
     }
     urls = msgspec.structs.replace(medium.urls, **sizes, xlarge=None, xxlarge=None, original=None)
     return msgspec.structs.replace(medium, urls=urls)
+
+
+def view_holds(rows: Reader, author: int = 0) -> list[HoldView]:
+    """Return all holds, or those of the content of one account."""
+    holds = legal_holds.list_all(rows)
+    return [view_hold(rows, hold_id, hold) for hold_id, hold in holds if author in (0, hold.author)]
+
+
+def view_reports(rows: Reader, user: int) -> tuple[ReportView, ...]:
+    """Return the user's reports, the newest first."""
+    reports = sorted(reports_of(rows, user), key=lambda entry: -entry[1].at_ms)
+    return tuple(view_report(subject, report) for subject, report in reports)
+
+
+def view_hold(rows: Reader, hold_id: int, hold: Hold) -> HoldView:
+    return HoldView(
+        id=str(hold_id),
+        kind=hold.kind,
+        subject_id=str(hold.subject),
+        username=hold.username,
+        reason=hold.reason,
+        by=username(rows, hold.by),
+        since=rfc3339(hold.since_ms),
+        until=rfc3339(hold.until_ms) if hold.until_ms else None,
+    )
+
+
+def view_report(subject: int, report: Report) -> ReportView:
+    answer = msgspec.convert(report.answer, Literal["", "upheld", "rejected", "gone"])
+    return ReportView(report.kind, str(subject), report.category, rfc3339(report.at_ms), answer)
+
+
+def view_own_decisions(node: Node, rows: Reader, user: int) -> tuple[DecisionNotice, ...]:
+    return tuple(
+        view_notice(node, rows, user, decision, notice) for decision, notice in decisions.notices(rows, user)
+    )

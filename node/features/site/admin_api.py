@@ -9,7 +9,7 @@ import msgspec
 from msgspec import Meta
 
 from node.features.moderation import removal_commands as removals
-from node.features.moderation.removal_actions import remove_content
+from node.features.moderation.decision_actions import remove_content
 from node.features.sign_up.invitations import SiteInvitations, setup_url
 from node.features.site.actions import change_settings
 from node.features.site.views import LOG_PAGE, Log, LogStream, log_page

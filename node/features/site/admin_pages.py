@@ -7,8 +7,8 @@ from typing import Final
 
 from cluster.partition.commands import Refused
 from node.features.moderation import removal_commands as removals
-from node.features.moderation.removal_actions import remove_content
-from node.features.moderation.removal_reads import author_name, visible_text
+from node.features.moderation.decision_actions import remove_content
+from node.features.moderation.reads import author_name, visible_text
 from node.features.site.actions import change_settings
 from node.features.site.views import LogStream, log_page
 from node.http.request import Request, Response

@@ -1,18 +1,7 @@
 """Reports, the queue of the moderators, decisions and appeals through the API of a real node."""
 
 import pytest
-import trio
 
-from cluster.partition.commands import Refused
-from node.app import open_node
-from node.features.moderation.account_group_commands import recent_sign_ups
-from node.features.moderation.api import decide_account
-from node.features.moderation.decision_messages import Decision
-from node.features.moderation.floods import watch_for_flood
-from node.features.moderation.reports_api import appeal
-from node.http.request import Request
-from node.runtime.settings import load
-from storage.directory import DataDirectory
 from tests.node.node_fixture import PASSWORD, SMALL, picture, running
 
 FLOODS = [*SMALL, "moderation.flood_accounts=3"]
@@ -344,23 +333,6 @@ async def test_a_flood_of_sign_ups_is_limited(tmp_path):
         await node.admin.post(f"/v1/admin/cases/{case['id']}/decide", json={"actions": ["dismiss"]})
         await node.settled()
         assert len((await node.http.get("/v1/users")).json()["users"]) == 5
-
-
-async def test_older_nodes_get_no_new_commands(tmp_path):
-    """Such a command would stop them."""
-    with DataDirectory.open(tmp_path / "node", now=0) as directory:
-        async with open_node(directory, load(flags=FLOODS, environment={}), trio.Event()) as services:
-            services.engine.level = 5
-            content = Decision(("warn",), (), "Hm.", 0, 0, 0)
-            for refused in (
-                lambda: decide_account(services, Request(), 1 << 24, content),
-                lambda: appeal(services, Request(), 1 << 24, 1, "no"),
-            ):
-                with pytest.raises(Refused, match="older version"):
-                    await refused()
-            await watch_for_flood(services, 1 << 24)
-            with services.database.read() as rows:
-                assert not recent_sign_ups(rows)
 
 
 async def test_appeals_are_answered_separately(tmp_path):

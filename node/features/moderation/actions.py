@@ -1,0 +1,100 @@
+"""What every user can ask of the moderators: reports and appeals. Each action returns when its result can be
+read, and raises Refused or Problem."""
+
+from cluster.clock import now_ms
+from cluster.partition.commands import Refused
+from node.features.moderation.case_commands import check_room
+from node.features.moderation.decision_commands import Appeal, find_notice
+from node.features.moderation.message_report_commands import ReportMessage, is_reportable
+from node.features.moderation.notices import Notice
+from node.features.moderation.report_commands import (
+    REPORTS,
+    MakeReport,
+    Report,
+    ReportKey,
+    reportable_author,
+    reports_of,
+)
+from node.features.sign_in import decision_access
+from node.runtime.caller import Caller
+from node.runtime.database import ALL_DESTINATIONS
+from node.runtime.node import Node
+from node.runtime.problems import Problem
+from node.social.conversation_rows import MESSAGES_SENT, MessageKey
+from node.social.findings import APPEAL, DECISION, MESSAGE, REPORT, Finding
+from node.social.people import NOBODY
+from storage.ids import partition_of
+
+
+async def report(
+    caller: Caller, kind: str, subject: int, category: str, text: str = "", conversation: int = 0
+) -> Report:
+    """Report a post, a comment, a user, an event, or a message of `conversation`, and return the report. A
+    second report of the same thing by the same user changes nothing."""
+    database, user = caller.node.database, caller.user
+    command: MakeReport | ReportMessage
+    if kind == MESSAGE:
+        author = _sender(caller, conversation, subject)
+        command = ReportMessage(user, conversation, subject, category, text)
+    else:
+        author = await _author(caller, kind, subject)
+        command = MakeReport(user, kind, subject, category, text)
+    with database.read() as rows:
+        if author is not None and not REPORTS.has(rows, ReportKey(user, subject)):
+            check_room(rows, Finding(kind, subject, author, REPORT, category, by=user), now_ms())
+    # The subject's partition checks the report again, and people often block or unfollow right afterwards.
+    await caller.do(caller.home, command, delivered_to=ALL_DESTINATIONS)
+    await database.require_visible(caller.home)
+    with database.read() as rows:
+        return dict(reports_of(rows, user))[subject]
+
+
+async def _author(caller: Caller, kind: str, subject: int) -> int:
+    """Return the author of something that the caller may report. Raises Refused not_found."""
+    database, home = caller.node.database, partition_of(subject)
+    with database.read() as rows:
+        author = reportable_author(rows, kind, subject, caller.user)
+    if author is None and home < caller.node.partitions:  # it may be new on another node
+        await database.require_current(home)
+        with database.read() as rows:
+            author = reportable_author(rows, kind, subject, caller.user)
+    if author is None:
+        raise Refused("not_found", f"there is no {kind} {subject} of somebody else")
+    return author
+
+
+def _sender(caller: Caller, conversation: int, message_id: int) -> int | None:
+    """Return the sender of a message that the caller may report, or None if it was reported before and does
+    not exist any more. Raises Refused not_found."""
+    with caller.node.database.read() as rows:
+        is_known = any(subject == message_id for subject, _ in reports_of(rows, caller.user))
+        if not is_known and not is_reportable(rows, conversation, message_id, caller.user):
+            raise Refused("not_found", f"there is no message {message_id} of somebody else")
+        message = MESSAGES_SENT.get(rows, MessageKey(conversation, message_id))
+    return None if message is None else message.sender
+
+
+def appellant(node: Node, viewer: int, access: str) -> int:
+    """Return the account whose decisions the viewer may see and appeal. Suspended people cannot sign in, and
+    send `access` instead. Raises Problem unauthenticated."""
+    if access:
+        return decision_access.user_of(node.signer, access)
+    if viewer == NOBODY:
+        raise Problem("unauthenticated", "sign in first")
+    return viewer
+
+
+async def appeal(caller: Caller, user: int, decision_id: int, text: str) -> Notice:
+    """Appeal a decision about `user`, who comes from `appellant`, and return the decision."""
+    database, home = caller.node.database, partition_of(user)
+    with database.read() as rows:
+        notice = find_notice(rows, user, decision_id)
+        if notice is not None and not notice.appealed_ms:  # the only appeal must not be dropped
+            check_room(rows, Finding(DECISION, decision_id, user, APPEAL, APPEAL, by=user), now_ms())
+    await caller.do(home, Appeal(user, decision_id, text), by=user, delivered_to=ALL_DESTINATIONS)
+    await database.require_visible(home)
+    with database.read() as rows:
+        notice = find_notice(rows, user, decision_id)
+    if notice is None:
+        raise Problem("not_found", f"there is no decision {decision_id}")
+    return notice

@@ -1,0 +1,57 @@
+"""Finds the accounts that signed up from one network, or with the invitations of one person."""
+
+from ipaddress import IPv4Network, IPv6Network, ip_network
+from typing import Final
+
+from cluster.clock import now_ms
+from node.features.moderation import account_group_commands as groups
+from node.features.sign_up import invitation_commands as invitations
+from node.runtime.problems import Problem
+from node.runtime.site_settings import retention
+from node.social import audit
+from node.social.keys import SITE_PARTITION, UserKey
+from node.social.records import USERS
+from node.social.visibility import user_not_found
+from storage.rows import Reader
+
+PREFIXES: Final = {4: 24, 6: 48}  # what counts as one network: usually one customer or office
+
+
+def members_of(rows: Reader, kind: str, account: int) -> list[int]:
+    """The accounts of a group that still exist, without moderators and admins. Raises Refused not_found,
+    Problem not_found."""
+    if not USERS.has(rows, UserKey(account)):
+        raise user_not_found(account)
+    found = (
+        _signed_up_near(rows, account)
+        if kind == groups.NETWORK
+        else invitations.people_invited_by(rows, account)
+    )
+    accounts = USERS.get_many(rows, [UserKey(user) for user in found])
+    kept = {key.user for key, one in accounts.items() if one.state != "deleted" and one.role == "user"}
+    return sorted(kept)[: groups.GROUP_MAX]
+
+
+def _signed_up_near(rows: Reader, account: int) -> list[int]:
+    """Accounts that signed up from the network of this one. Addresses are known as long as the site keeps
+    them."""
+    networks = {}
+    known_since_ms = now_ms() - retention(rows).addresses
+    for _, entry in audit.AUDIT.scan(rows, SITE_PARTITION, audit.STREAMS["sign_ups"]):
+        if entry.at_ms < known_since_ms:
+            break  # older ones have no address any more
+        if entry.address:
+            networks[entry.actor] = _network(entry.address)
+    own = networks.get(account)
+    if own is None:
+        raise Problem("not_found", "the address of this sign-up is not known any more")
+    return [user for user, network in networks.items() if network == own]
+
+
+def _network(address: str) -> IPv4Network | IPv6Network | None:
+    try:
+        found = ip_network(address, strict=False)
+    except ValueError:
+        return None
+    prefix = PREFIXES[found.version]
+    return found if found.prefixlen <= prefix else found.supernet(new_prefix=prefix)
