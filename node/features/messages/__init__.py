@@ -1,0 +1,1 @@
+"""Private conversations between two people, and in groups."""

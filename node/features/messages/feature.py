@@ -1,4 +1,4 @@
-"""Installs the feature."""
+"""Installs the routes for messages, their live events, and the count of unread conversations."""
 
 from cluster.clock import now_ms
 from node.features.installation import App, ReadApp

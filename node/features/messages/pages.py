@@ -7,41 +7,29 @@ and the deletion of messages.
 from contextlib import suppress
 from typing import Any, Final
 
-import msgspec
-
 from cluster.partition.commands import Refused
 from node.features.checks.texts import MESSAGE
 from node.features.follows import reads as listings
-from node.features.messages.api import NewMessage, send, send_to
+from node.features.messages import actions
+from node.features.messages.actions import Content
 from node.features.messages.attachments import view_attachment
-from node.features.messages.commands import ArrangeConversation, MarkRead, SetMessaging
-from node.features.messages.conversations_api import (
-    ConversationChange,
-    ConversationsQuery,
-    change,
-    make_group,
-    read_conversation,
-    read_list,
-)
-from node.features.messages.group_commands import RemoveMember
-from node.features.messages.reads import find_conversation, message_page
-from node.features.messages.views import ConversationView, view_messages
+from node.features.messages.reads import find_conversation, is_member, message_page
+from node.features.messages.views import ConversationView, read_conversation, read_list, view_messages
 from node.http.pagination import PAGE_LIMIT
+from node.http.problems import checked_id
 from node.http.request import Request, Response
 from node.http.request_checks import WEB
 from node.http.routes import Routes
+from node.runtime.caller import Caller
 from node.runtime.node import Node, ReadNode
 from node.runtime.problems import Problem
 from node.social.conversation_rows import (
-    CONVERSATIONS,
     MEMBERS_MAX,
     NAME_MAX,
     POST,
     TEXT_MAX,
     TOO_MANY,
     Attachment,
-    ConversationKey,
-    find_member,
     pair_id,
 )
 from node.social.people import UserView
@@ -97,12 +85,11 @@ def messages_page(
     **values: Any,
 ) -> Response:
     """The list with a conversation, or with a form to write to somebody new (`to`)."""
-    cursor = request.query.get("cursor")
-    query = ConversationsQuery(cursor=None if talk else cursor, requests=requests)
+    cursor = None if talk else request.query.get("cursor")
     try:
-        found = read_list(node, rows, viewer, query)
+        found = read_list(node, rows, viewer, cursor, requests=requests)
     except Problem:  # an old link
-        found = read_list(node, rows, viewer, ConversationsQuery(requests=requests))
+        found = read_list(node, rows, viewer, requests=requests)
     messages, older = [], None
     if talk is not None:
         listed = find_conversation(rows, int(talk.id), viewer)
@@ -124,13 +111,15 @@ def messages_page(
 
 # --- writing to a conversation -------------------------------------------------------------------------
 @routes.add("POST", f"{HOME}/<id:conversation_id>", "Send a message, or change the conversation")
-async def post_message(node: Node, web: Web, request: Request, conversation_id: int) -> Response:
+async def post_message(
+    node: Node, caller: Caller, web: Web, request: Request, conversation_id: int
+) -> Response:
     place = f"{HOME}/{conversation_id}"
     fields = await web.session_form(request, place, "messages", bytes_max=FORM_BYTES_MAX)
     try:
         if "do" in fields:
-            return web.redirect(await act(node, request, conversation_id, fields["do"], place))
-        await send(node, request, conversation_id, message_of(fields))
+            return web.redirect(await press(caller, conversation_id, fields["do"]))
+        await actions.send_message(caller, conversation_id, content_of(fields))
     except (Refused, Problem) as refusal:
         if refusal.code not in EXPLAINED:
             raise
@@ -143,38 +132,31 @@ async def post_message(node: Node, web: Web, request: Request, conversation_id: 
     return web.redirect(place)
 
 
-def message_of(fields: dict[str, str]) -> NewMessage:
+def content_of(fields: dict[str, str]) -> Content:
     """Raises Problem invalid_field."""
-    text = fields.get("text", "").replace("\r\n", "\n").strip()
-    post = fields.get("post") or None
-    try:
-        return msgspec.convert({"text": text, "post_id": post}, NewMessage)
-    except msgspec.ValidationError:
-        raise Problem("invalid_field", "text: too long") from None
+    text, post = fields.get("text", "").replace("\r\n", "\n").strip(), fields.get("post")
+    if len(text) > TEXT_MAX:
+        raise Problem("invalid_field", "text: too long")
+    return Content(text, attachment=Attachment(POST, checked_id("post_id", post)) if post else None)
 
 
-async def act(node: Node, request: Request, conversation_id: int, action: str, place: str) -> str:
-    """Do what a button says. Returns the path of the next page."""
-    viewer, home = request.viewer, partition_of(conversation_id)
-    changes = {
-        "accept": ConversationChange(accepted=True),
-        "decline": ConversationChange(accepted=False),
-        "mute": ConversationChange(muted=True),
-        "unmute": ConversationChange(muted=False),
-    }
-    commands: dict[str, msgspec.Struct] = {
-        "read": MarkRead(viewer, conversation_id, 0),
-        "clear": ArrangeConversation(viewer, conversation_id, clears=True),
-        "leave": RemoveMember(viewer, conversation_id, viewer),
-    }
-    if action in changes:
-        await change(node, request, conversation_id, changes[action])
-    elif action in commands:
-        await node.database.do(home, commands[action], grows=False)
-    else:
-        raise Problem("not_found")
-    await node.database.visible(home)
-    return HOME if action in ("decline", "clear", "leave") else place
+async def press(caller: Caller, conversation_id: int, button: str) -> str:
+    """Do what a button says, and return the path of the next page."""
+    match button:
+        case "accept" | "decline":
+            await actions.arrange(caller, conversation_id, accepted=button == "accept")
+        case "mute" | "unmute":
+            await actions.arrange(caller, conversation_id, muted=button == "mute")
+        case "read":
+            await actions.mark_read(caller, conversation_id)
+        case "clear":
+            await actions.clear_conversation(caller, conversation_id)
+        case "leave":
+            await actions.remove_member(caller, conversation_id, caller.user)
+        case _:
+            raise Problem("not_found")
+    await caller.node.database.visible(partition_of(conversation_id))
+    return HOME if button in ("decline", "clear", "leave") else f"{HOME}/{conversation_id}"
 
 
 def explain(web: Web, request: Request, refusal: Refused | Problem) -> str:
@@ -187,7 +169,7 @@ def explain(web: Web, request: Request, refusal: Refused | Problem) -> str:
         case "conflict" if TOO_MANY in refusal.detail:
             return t("messages_full")
         case "conflict":
-            return t("problem_upgrade" if "upgraded" in refusal.detail else "messages_wait")
+            return t("messages_wait")
         case "text_not_allowed":
             return t("text_not_allowed") if refusal.detail == MESSAGE else refusal.detail
         case "not_found":
@@ -204,21 +186,20 @@ def write_page(
     if int(user.id) == viewer:
         return web.redirect(HOME)
     conversation_id = pair_id(viewer, int(user.id))
-    known = CONVERSATIONS.get(rows, ConversationKey(conversation_id))
-    if find_member(known, viewer) is not None and "post" not in request.query:
+    if is_member(rows, conversation_id, viewer) and "post" not in request.query:
         return web.redirect(f"{HOME}/{conversation_id}")
     fields = {"post": request.query.get("post", "")}  # that somebody shares
     return messages_page(node, web, request, rows, viewer, to=user, fields=fields)
 
 
 @routes.add("POST", f"{HOME}/to/<username>", "Send the first message to a user")
-async def write_to(node: Node, web: Web, request: Request, username: str) -> Response:
+async def write_to(node: Node, caller: Caller, web: Web, request: Request, username: str) -> Response:
     place = f"{HOME}/to/{username}"
     fields = await web.session_form(request, place, "messages", bytes_max=FORM_BYTES_MAX)
     with node.database.read() as rows:
         user = user_named(node, rows, request.viewer, username)
     try:
-        sent = await send_to(node, request, int(user.id), message_of(fields))
+        conversation_id, _ = await actions.send_to_user(caller, int(user.id), content_of(fields))
     except (Refused, Problem) as refusal:
         if refusal.code not in EXPLAINED:
             raise
@@ -227,7 +208,7 @@ async def write_to(node: Node, web: Web, request: Request, username: str) -> Res
             return messages_page(
                 node, web, request, rows, request.viewer, to=user, fields=fields, error=error
             )
-    return web.redirect(f"{HOME}/{sent.conversation_id}")
+    return web.redirect(f"{HOME}/{conversation_id}")
 
 
 @routes.add("GET", "/p/<id:post_id>/send", "Send a post in a message: choose to whom")
@@ -242,7 +223,7 @@ def choose_talk(
             return web.redirect(f"{HOME}/to/{user.username}?post={post_id}")
         except Problem:
             error = web.words(request)("messages_nobody")
-    talks = read_list(node, rows, viewer, ConversationsQuery()).conversations
+    talks = read_list(node, rows, viewer).conversations
     known = {one.members[0].user.id for one in talks if one.members and not one.is_group}
     followed = listings.following(rows, viewer, viewer, None, PAGE_LIMIT, node.avatar_url).users
     return web.page(
@@ -257,7 +238,7 @@ def group_form(node: ReadNode, web: Web, request: Request, rows: Reader, viewer:
 
 
 @routes.add("POST", f"{HOME}/new", "Make a group")
-async def new_group(node: Node, web: Web, request: Request) -> Response:
+async def new_group(node: Node, caller: Caller, web: Web, request: Request) -> Response:
     fields = await web.session_form(request, f"{HOME}/new", "messages")
     names = fields.get("people", "").replace(",", " ").split()
     try:
@@ -266,7 +247,7 @@ async def new_group(node: Node, web: Web, request: Request) -> Response:
         if None in others or not others:
             raise Problem("not_found")
         wanted = [other for other in others if other is not None and other != request.viewer]
-        group = await make_group(node, request, wanted, fields.get("name", ""), None)
+        group = await actions.create_group(caller, wanted, fields.get("name", ""))
     except (Refused, Problem) as refusal:
         if refusal.code not in EXPLAINED:
             raise
@@ -281,9 +262,8 @@ async def new_group(node: Node, web: Web, request: Request) -> Response:
 
 # --- settings ------------------------------------------------------------------------------------------
 @routes.add("POST", "/settings/messages", "Show or hide what you have read")
-async def receipts(node: Node, web: Web, request: Request) -> Response:
+async def receipts(caller: Caller, web: Web, request: Request) -> Response:
     fields = await web.session_form(request, "/settings", "settings")
-    home = partition_of(request.viewer)
-    await node.database.do(home, SetMessaging(request.viewer, "receipts" not in fields))
-    await node.database.visible(home)
+    await actions.set_read_receipts(caller, are_shown="receipts" in fields)
+    await caller.node.database.visible(caller.home)
     return web.redirect("/settings")

@@ -181,6 +181,10 @@ def find_conversation(rows: Reader, conversation_id: int, user: int) -> Listed:
     return Listed(conversation_id, conversation, me)
 
 
+def is_member(rows: Reader, conversation_id: int, user: int) -> bool:
+    return find_member(CONVERSATIONS.get(rows, ConversationKey(conversation_id)), user) is not None
+
+
 def message_page(rows: Reader, listed: Listed, after: int | None, limit: int) -> MessagePage:
     """Messages that the member sees, also those whose content is gone."""
     limit = max(1, min(limit, LIMIT_MAX))

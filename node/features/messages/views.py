@@ -1,14 +1,26 @@
 """Conversations and messages as the API and the web app show them to one of their members."""
 
 from collections.abc import Callable, Iterable, Sequence
-from typing import Literal
+from typing import Final, Literal
 
 import msgspec
 
 from cluster.clock import now_ms
 from node.features.messages.attachments import AttachedView, view_attachment
-from node.features.messages.reads import Listed, is_hidden, last_message, name_of, unread_messages
+from node.features.messages.reads import (
+    Listed,
+    conversation_page,
+    count_requests,
+    count_unread,
+    find_conversation,
+    find_message,
+    is_hidden,
+    last_message,
+    name_of,
+    unread_messages,
+)
 from node.features.posts.views import Renderer
+from node.http.pagination import PAGE_LIMIT, ListCursors
 from node.runtime.node import ReadNode
 from node.social import checked_media
 from node.social.conversation_rows import (
@@ -28,6 +40,7 @@ from storage.ids import time_of
 from storage.rows import Reader
 
 Event = Literal["created", "added", "left", "removed", "renamed"]
+COUNTED_MAX: Final = 99  # unread conversations; more are shown as "99+"
 
 
 class MessagePhoto(msgspec.Struct, frozen=True):
@@ -74,6 +87,13 @@ class ConversationView(msgspec.Struct, frozen=True):
     may_remove: bool  # the reader can remove members
     last_message: MessageView | None
     updated_at: str
+
+
+class Conversations(msgspec.Struct, frozen=True):
+    conversations: tuple[ConversationView, ...]  # the newest message first
+    next_cursor: str | None
+    unread: int  # conversations with unread messages, without requests and muted ones; at most 99
+    requests: int  # that wait; at most 99
 
 
 def view_conversations(
@@ -195,3 +215,38 @@ def _view_photo(node: ReadNode, viewer: int, photo: int, medium: Media) -> Messa
             for number in (1, 3)
         )
     return MessagePhoto(str(photo), medium.alt, medium.width, medium.height, small, large)
+
+
+def read_list(
+    node: ReadNode,
+    rows: Reader,
+    viewer: int,
+    cursor: str | None = None,
+    limit: int | None = None,
+    *,
+    requests: bool = False,
+) -> Conversations:
+    """Return a page of the viewer's conversations, or of the requests. Raises Problem invalid_cursor."""
+    cursors = ListCursors(node.cursors, f"conversations/{requests}", viewer)
+    after = cursors.position(cursor, int)
+    page = conversation_page(rows, viewer, after, limit or PAGE_LIMIT, requests=requests)
+    return Conversations(
+        tuple(view_conversations(node, rows, viewer, page.conversations)),
+        cursors.next(page.after),
+        count_unread(rows, viewer, now_ms(), COUNTED_MAX),
+        count_requests(rows, viewer, COUNTED_MAX),
+    )
+
+
+def read_message(
+    node: ReadNode, rows: Reader, viewer: int, conversation_id: int, message_id: int
+) -> MessageView:
+    """Raises Refused `not_found`."""
+    message = find_message(rows, find_conversation(rows, conversation_id, viewer), message_id)
+    return view_messages(node, rows, viewer, conversation_id, [(message_id, message)])[0]
+
+
+def read_conversation(node: ReadNode, rows: Reader, viewer: int, conversation_id: int) -> ConversationView:
+    """Raises Refused `not_found`."""
+    found = find_conversation(rows, conversation_id, viewer)
+    return view_conversations(node, rows, viewer, [found])[0]

@@ -206,7 +206,7 @@ async def acknowledged(user, requests):
 async def test_requests_that_race_for_the_last_place_are_kept_or_refused(tmp_path, monkeypatch):
     for module in ("node.social.people", "node.features.follows.edges"):
         monkeypatch.setattr(f"{module}.FOLLOWS_MAX", 1)
-    for module in ("node.features.messages.group_commands", "node.features.messages.conversations_api"):
+    for module in ("node.features.messages.group_commands", "node.features.messages.actions"):
         monkeypatch.setattr(f"{module}.MEMBERS_MAX", 3)
     async with running(tmp_path / "node", "topics.topics_per_account_max=1") as node:
         ada, bob, *others = [await node.sign_up(name) for name in ("ada", "bob", "cem", "dan")]
