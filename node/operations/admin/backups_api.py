@@ -13,7 +13,7 @@ from node.blobs.services import BlobServices
 from node.http.problems import Body
 from node.http.request import Response
 from node.http.routes import Routes
-from node.operations.admin.doctor_api import remember_backup
+from node.operations.admin.actions import remember_backup
 from node.operations.backups.backup import (
     BackupError,
     BackupFailed,

@@ -1,22 +1,17 @@
 """The cluster for admins: its status, its members, and operations on all of them."""
 
-from collections.abc import Iterator
-from contextlib import contextmanager
 from typing import Annotated, Final
 
 import msgspec
 from msgspec import Meta
 
-from cluster.clock import now_ms
 from cluster.partition.keys import META_PARTITION
 from cluster.raft.messages import MEMBERS_MAX
-from cluster.status import Overview, Picture
-from node.features.topics.state.queues import GIVEN_UP
+from cluster.status import Picture
 from node.http.admin_routes import AdminRoutes
 from node.http.problems import Body
 from node.http.request import Response, empty, render
-from node.membership.member import ClusterMember, NotAllowed, UnknownNode
-from node.operations.admin import dead_letters_api as admin_letters
+from node.membership.member import ClusterMember
 from node.operations.admin.cluster_admin import (
     ClusterAdmin,
     ClusterSetting,
@@ -25,18 +20,16 @@ from node.operations.admin.cluster_admin import (
     StartResult,
     TransferResult,
 )
-from node.operations.admin.cluster_view import ClusterView, LetterView, Line, cluster_view
-from node.operations.admin.dead_letters_api import FailedMedium, Letter, ListQuery
+from node.operations.admin.cluster_view import ClusterView
+from node.operations.admin.inputs import Ordered, member_errors, node_id_of
+from node.operations.admin.letter_views import view_cluster
 from node.operations.admin.majority_recovery import MajorityRecovery, SurvivorsPlan, SurvivorsResult
-from node.operations.admin.move_admin import MoveAdmin
 from node.operations.admin.post_tracer import PostTrace, PostTracer, UnknownPost
 from node.operations.admin.replica_digests import ComparisonResult
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.social.people import rfc3339
-from storage.directory import NODE_ID_BYTES
 
-LETTERS_SHOWN: Final = 25  # of each kind, on the cluster page
 META: Final = "meta"  # the name of the meta group's partition
 
 routes = AdminRoutes("admin_cluster")
@@ -93,37 +86,10 @@ class ChangedSetting(Body, frozen=True):
     value: str  # empty to restore the default
 
 
-class Ordered(Body, frozen=True):
-    """An empty JSON object."""
-
-
 # --- status --------------------------------------------------------------------------------------------
 @routes.add("GET", "/v1/admin/cluster/overview", "The data of the cluster page", answers={200: ClusterView})
 async def cluster_overview(node: Node) -> Response:
-    return render(view_of(node, await node.get(ClusterAdmin).overview()))
-
-
-def view_of(node: Node, found: Overview) -> ClusterView:
-    """The cluster as this node sees it, with its dead letters."""
-    failed = admin_letters.list_failed(node, ListQuery(limit=LETTERS_SHOWN))
-    rejected = admin_letters.list_letters(node, ListQuery(limit=LETTERS_SHOWN))
-    letters = [*map(_of_medium, failed.failed), *map(_of_message, rejected.letters)]
-    progress = node.get(MoveAdmin).progress_of(found) if not found.picture.alone else None
-    return cluster_view(found, letters, bool(failed.next or rejected.next), now_ms(), progress)
-
-
-def _of_medium(failed: FailedMedium) -> LetterView:
-    what = Line("cluster_failed_photo", {"owner": failed.owner or failed.owner_id, "count": failed.attempts})
-    return LetterView(f"/v1/admin/media/failed/{failed.media_id}", what, failed.reason, failed.failed_at)
-
-
-def _of_message(letter: Letter) -> LetterView:
-    partition, _, _ = letter.id.partition(":")
-    what = Line("cluster_refused", {"kind": letter.kind, "source": letter.source, "to": partition})
-    if letter.code == GIVEN_UP:
-        what = Line("cluster_given_up")
-    detail = f"{letter.code}: {letter.detail}"
-    return LetterView(f"/v1/admin/dead-letters/{letter.id}", what, detail, letter.at)
+    return render(view_cluster(node, await node.get(ClusterAdmin).overview()))
 
 
 @routes.add("GET", "/v1/admin/cluster/status", "The cluster's status", answers={200: Picture})
@@ -257,28 +223,6 @@ async def cluster_scrub(node: Node) -> Response:
 )  # fmt: skip
 async def cluster_digest(node: Node) -> Response:
     return render(await node.get(ClusterAdmin).digest())
-
-
-@contextmanager
-def member_errors() -> Iterator[None]:
-    """Raises Problem conflict or not_found for an operation that is not possible."""
-    try:
-        yield
-    except NotAllowed as error:
-        raise Problem("conflict", str(error)) from None
-    except UnknownNode as error:
-        raise Problem("not_found", str(error)) from None
-
-
-def node_id_of(text: str) -> bytes:
-    """Raises UnknownNode."""
-    try:
-        node = bytes.fromhex(text)
-    except ValueError:
-        node = b""
-    if len(node) != NODE_ID_BYTES:
-        raise UnknownNode(f"{text[:64]!r} is not a node id")
-    return node
 
 
 def partition_named(text: str) -> int:

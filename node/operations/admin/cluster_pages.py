@@ -13,19 +13,19 @@ from cluster.members.layout_rows import REMOVE, StagedRole
 from cluster.members.move_settings import RANGES, RATE
 from cluster.partition.commands import Refused
 from cluster.status import NAME_LETTERS
-from node.http.admin_routes import log_action
 from node.http.request import Request, Response
 from node.http.request_checks import WEB
 from node.http.routes import Routes
 from node.membership.member import NotAllowed, UnknownNode
 from node.operations.admin import layout_admin, ring
 from node.operations.admin.cluster_admin import ClusterAdmin
-from node.operations.admin.cluster_api import node_id_of, view_of
 from node.operations.admin.cluster_view import LANES_MAX
+from node.operations.admin.inputs import node_id_of
 from node.operations.admin.layout_admin import LayoutAdmin
 from node.operations.admin.layout_view import PastRow, layout_part, past_rows, plan_part
+from node.operations.admin.letter_views import view_cluster
 from node.operations.admin.move_admin import MoveAdmin
-from node.runtime.caller import AuditNote
+from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.web.i18n import Words
 from node.web.shell import Web
@@ -38,7 +38,6 @@ WHY: Final = {
     layout_admin.OUTDATED: "cluster_why_outdated",
     layout_admin.PROBLEMS: "cluster_why_problems",
     layout_admin.NOBODY_STAYS: "cluster_why_nobody_stays",
-    layout_admin.OLD_VERSION: "cluster_why_old_version",
     "nothing": "cluster_why_nothing",
     "weight": "cluster_why_weight",
     "zone": "cluster_why_zone",
@@ -65,7 +64,7 @@ async def _page(
     """`refusal`: why the last change of the layout was not possible. `is_planned`: show what the next layout
     would move, for which this node reads the rows of all photographs."""
     found = await node.get(ClusterAdmin).overview()
-    view = view_of(node, found)
+    view = view_cluster(node, found)
     layout = plan = None
     past: tuple[PastRow, ...] = ()
     if not view.alone:
@@ -93,41 +92,41 @@ async def _page(
 
 # --- the layout ----------------------------------------------------------------------------------------
 @routes.add("POST", f"{PATH}/layout/stage", "Stage a change of a node's role", admins_only=True)
-async def stage_change(node: Node, web: Web, request: Request) -> Response:
+async def stage_change(node: Node, caller: Caller, web: Web, request: Request) -> Response:
     fields = await web.session_form(request, *STALE)
     try:
         node_id, change = read_change(fields)
         await node.get(LayoutAdmin).stage(node_id, change)
     except (NotAllowed, UnknownNode, Refused) as refusal:
         return await _page(node, web, request, refusal)
-    await log_action(node, request, "stage_role", AuditNote(node_id.hex()[:NAME_LETTERS]))
+    await caller.audit("stage_role", node_id.hex()[:NAME_LETTERS])
     return web.redirect(f"{PATH}?{PLAN}#{PLAN}")
 
 
 @routes.add("POST", f"{PATH}/layout/apply", "Apply the plan that the page has shown", admins_only=True)
-async def apply_plan(node: Node, web: Web, request: Request) -> Response:
+async def apply_plan(node: Node, caller: Caller, web: Web, request: Request) -> Response:
     fields = await web.session_form(request, *STALE)
     try:
         version = await node.get(LayoutAdmin).apply(fields.get("version", ""))
     except (NotAllowed, Refused) as refusal:
         return await _page(node, web, request, refusal, is_planned=True)
-    await log_action(node, request, "apply_layout", AuditNote(str(version)))
+    await caller.audit("apply_layout", str(version))
     return web.redirect(f"{PATH}?{APPLIED}#layout")
 
 
 @routes.add("POST", f"{PATH}/layout/revert", "Discard the staged changes", admins_only=True)
-async def discard_changes(node: Node, web: Web, request: Request) -> Response:
+async def discard_changes(node: Node, caller: Caller, web: Web, request: Request) -> Response:
     await web.session_form(request, *STALE)
     try:
         await node.get(LayoutAdmin).revert()
     except (NotAllowed, Refused) as refusal:
         return await _page(node, web, request, refusal)
-    await log_action(node, request, "revert_layout", AuditNote())
+    await caller.audit("revert_layout")
     return web.redirect(f"{PATH}#layout")
 
 
 @routes.add("POST", f"{PATH}/layout/moves", "Pause, resume or limit the moves of photos", admins_only=True)
-async def change_moves(node: Node, web: Web, request: Request) -> Response:
+async def change_moves(node: Node, caller: Caller, web: Web, request: Request) -> Response:
     fields = await web.session_form(request, *STALE)
     paused = fields.get("paused")
     try:
@@ -137,7 +136,7 @@ async def change_moves(node: Node, web: Web, request: Request) -> Response:
         )
     except (NotAllowed, Refused) as refusal:
         return await _page(node, web, request, refusal)
-    await log_action(node, request, "change_moves", AuditNote())
+    await caller.audit("change_moves")
     return web.redirect(f"{PATH}#layout")
 
 

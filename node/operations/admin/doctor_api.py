@@ -8,11 +8,6 @@ from typing import Final
 from urllib.parse import urlsplit
 
 from cluster.clock import now_ms
-from cluster.members import meta
-from cluster.members.meta_rows import SETTINGS, SettingKey
-from cluster.partition.commands import Refused
-from cluster.partition.keys import META_PARTITION
-from cluster.replication.waiters import Postponed
 from node.features.discovery.index import DiscoveryIndex
 from node.features.mail.sender import Sender
 from node.features.sign_up.invitations import SiteInvitations, setup_url
@@ -23,19 +18,17 @@ from node.http.request import Request, Response, render
 from node.http.request_checks import OPERATIONS
 from node.http.routes import Routes
 from node.membership.clock_check import clock_problem
+from node.operations.admin.actions import last_backup_ms
 from node.operations.maintenance import diagnosis
 from node.operations.maintenance.diagnosis import Connection, Diagnosis, Forwarded
-from node.runtime.logs import get_logger
 from node.runtime.node import Node
 from storage.file_system_type import file_system_type
 from storage.rows import Reader
 
-LAST_BACKUP: Final = "backup.last"  # a cluster setting: when the last backup of any node succeeded, in ms
 LOCAL_HOSTS: Final = ("127.0.0.1", "::1", "localhost")
 UNSYNCHRONISED: Final = 5  # TIME_ERROR of adjtimex(2)
 TIMEX_BYTES: Final = 512  # more than struct timex has on any platform
 
-log = get_logger("admin")
 routes = Routes(OPERATIONS)
 admin_routes = AdminRoutes("diagnosis")
 
@@ -60,7 +53,6 @@ def connection(node: Node, request: Request) -> Response:
 def diagnose(node: Node, rows: Reader) -> Response:
     http, space, now = node.settings.http, node.disk_space, now_ms()
     created_ms = int(datetime.fromisoformat(node.directory.identity.created).timestamp() * 1000)
-    backup = SETTINGS.get(rows, SettingKey(META_PARTITION, LAST_BACKUP))
     setup = node.get(SiteInvitations).first_admin_invitation()
     search = node.get(DiscoveryIndex).statistics()
     is_public = http.host not in LOCAL_HOSTS or bool(http.trusted_proxies or node.proxies.unlisted)
@@ -72,7 +64,7 @@ def diagnose(node: Node, rows: Reader) -> Response:
         diagnosis.check_disk(space.reason, space.warning, space.disk.free_bytes),
         diagnosis.check_file_system(file_system_type(node.directory.path)),
         diagnosis.check_backup(
-            int(backup.value) if backup else 0,
+            last_backup_ms(rows),
             created_ms,
             now,
             has_posts=node.blobs.statistics().blobs > 0,
@@ -102,12 +94,3 @@ def is_clock_synchronised() -> bool:
         return True
     state: int = adjtimex(ctypes.create_string_buffer(TIMEX_BYTES))  # zeros: reads, and changes nothing
     return state != UNSYNCHRONISED
-
-
-async def remember_backup(node: Node) -> None:
-    """Store the time of a successful backup, for all nodes. The backup is complete even if that fails."""
-    command = meta.encode(meta.SetSetting(LAST_BACKUP, str(now_ms())))
-    try:
-        await node.database.router.execute(META_PARTITION, command, grows=False)
-    except (Refused, Postponed) as error:
-        log.warning("backup_time_not_stored", reason=str(error))

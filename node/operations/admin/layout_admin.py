@@ -15,7 +15,7 @@ from blake3 import blake3
 from cluster.blob_replication.fetching import ReferenceIndex
 from cluster.members import layout_rows, meta, meta_rows
 from cluster.members.layout import Layout
-from cluster.members.layout_commands import LAYOUT_LEVEL, ApplyLayout, DiscardStaged, StageRole
+from cluster.members.layout_commands import ApplyLayout, DiscardStaged, StageRole
 from cluster.members.layout_plan import LayoutPlan, make_plan, receiving_rate
 from cluster.members.layout_rows import AppliedLayout, StagedRole
 from cluster.members.move_settings import move_settings
@@ -35,7 +35,7 @@ MB: Final = 1_000_000
 DIGEST_LETTERS: Final = 6  # of a layout's hash, in the version of a plan
 AUTOMATIC, APPLIED = "automatic", "applied"
 # Reasons of NotAllowed.
-OUTDATED, PROBLEMS, NOBODY_STAYS, OLD_VERSION = "outdated", "problems", "nobody_stays", "old_version"
+OUTDATED, PROBLEMS, NOBODY_STAYS = "outdated", "problems", "nobody_stays"
 
 
 class StagedChange(msgspec.Struct, frozen=True):
@@ -200,15 +200,7 @@ class LayoutAdmin:
         return sizes
 
     async def _execute(self, command: meta.Command) -> None:
-        """Execute a command of the meta group, unless a member has a version that does not know it."""
-        with self._router.read() as rows:
-            level = meta_rows.level(rows)
-        if level < LAYOUT_LEVEL:
-            raise NotAllowed(
-                "a member runs a version without layouts; upgrade all nodes, then retry "
-                f"(feature level {level} of {LAYOUT_LEVEL})",
-                OLD_VERSION,
-            )
+        """Execute a command of the meta group."""
         try:
             await self._router.execute(META_PARTITION, meta.encode(command), grows=False)
         except Refused as refusal:

@@ -10,7 +10,7 @@ from cluster.members.move_progress import MoveProgress
 from node.http.admin_routes import AdminRoutes
 from node.http.problems import Body
 from node.http.request import Response, empty, render
-from node.operations.admin.cluster_api import Ordered, member_errors, node_id_of
+from node.operations.admin.inputs import Ordered, member_errors, node_id_of
 from node.operations.admin.layout_admin import LayoutAdmin, LayoutView, PastLayout, PlannedLayout
 from node.operations.admin.move_admin import MoveAdmin
 from node.runtime.node import Node

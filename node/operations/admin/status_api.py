@@ -11,10 +11,11 @@ from node.features.discovery.index import DiscoveryIndex
 from node.features.media.job_runner import JobRunner
 from node.http.admin_routes import AdminRoutes
 from node.http.problems import Body
-from node.http.request import Request, Response, empty, render
+from node.http.request import Response, empty, render
 from node.membership.member import ClusterMember
 from node.operations.maintenance.shard_watch import ShardWatch
 from node.operations.readers.supervisor import Readers
+from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.runtime.purpose_keys import PURPOSES
@@ -126,7 +127,7 @@ async def rotate(node: Node, query: RotateQuery) -> Response:
     "POST", "/v1/admin/keys/end", "End everything that replaced keys of these purposes have signed",
     body=EndedKeys, answers={204: None}, problems=("conflict", "invalid_field"),
 )  # fmt: skip
-async def end_keys(node: Node, request: Request, body: EndedKeys) -> Response:
+async def end_keys(node: Node, caller: Caller, body: EndedKeys) -> Response:
     await node.keys.end(body.purposes)
-    request.note.detail = ", ".join(body.purposes)
+    await caller.audit("end_keys", detail=", ".join(body.purposes))
     return empty()

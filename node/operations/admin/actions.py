@@ -1,0 +1,71 @@
+"""What admins do with dead letters, and the record of the last backup. The services of this package, such as
+`ClusterAdmin` and `LayoutAdmin`, are the actions for the cluster."""
+
+from os import urandom
+from typing import Final
+
+from cluster.clock import now_ms
+from cluster.members import meta
+from cluster.members.meta_rows import SETTINGS, SettingKey
+from cluster.partition.commands import FEATURE_LEVEL, Declined, DropDeadLetter, Refused, RetryDeadLetter
+from cluster.partition.keys import META_PARTITION
+from cluster.replication.waiters import Postponed
+from node.features.media.job_runner import JobRunner
+from node.runtime.caller import Caller
+from node.runtime.logs import get_logger
+from node.runtime.node import Node
+from node.runtime.problems import Problem
+from node.social.media_jobs import DropFailed, RetryFailed
+from storage.ids import partition_of
+from storage.rows import Reader
+
+log = get_logger("admin")
+LAST_BACKUP: Final = "backup.last"  # a cluster setting: when the last backup of any node succeeded, in ms
+
+
+async def retry_medium(caller: Caller, media_id: int) -> None:
+    """Start a failed media job again. Raises Refused not_found."""
+    home = partition_of(media_id)
+    await caller.do(home, RetryFailed(media_id), grows=False)
+    await caller.node.database.visible(home)
+    caller.node.get(JobRunner).wake(media_id)
+
+
+async def drop_medium(caller: Caller, media_id: int) -> None:
+    """Discard a failed media job, and keep its medium. Raises Refused not_found."""
+    await caller.do(partition_of(media_id), DropFailed(media_id), grows=False)
+
+
+async def retry_letter(node: Node, partition: int, number: int) -> None:
+    """Apply a rejected message again. Raises Problem not_found, and conflict if it is rejected again."""
+    await _settle(node, partition, RetryDeadLetter(now_ms(), FEATURE_LEVEL, urandom(16), number))
+
+
+async def drop_letter(node: Node, partition: int, number: int) -> None:
+    """Discard a rejected message. Raises Problem not_found."""
+    await _settle(node, partition, DropDeadLetter(number))
+
+
+async def _settle(node: Node, partition: int, command: RetryDeadLetter | DropDeadLetter) -> None:
+    if partition not in node.engine.partitions:
+        raise Problem("not_found", f"there is no partition {partition}")
+    outcome = await node.database.router.execute_repeatable(partition, command)
+    if isinstance(outcome, Declined):
+        if outcome.code == "not_found" and "dead letter" in outcome.detail:
+            raise Problem("not_found", outcome.detail)
+        raise Problem("conflict", f"rejected again: {outcome.code}: {outcome.detail}")
+
+
+def last_backup_ms(rows: Reader) -> int:
+    """Return when the last backup of any node succeeded, or 0."""
+    setting = SETTINGS.get(rows, SettingKey(META_PARTITION, LAST_BACKUP))
+    return int(setting.value) if setting else 0
+
+
+async def remember_backup(node: Node) -> None:
+    """Store the time of a successful backup, for all nodes. The backup is complete even if that fails."""
+    command = meta.encode(meta.SetSetting(LAST_BACKUP, str(now_ms())))
+    try:
+        await node.database.router.execute(META_PARTITION, command, grows=False)
+    except (Refused, Postponed) as error:
+        log.warning("backup_time_not_stored", reason=str(error))
