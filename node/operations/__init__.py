@@ -1,0 +1,1 @@
+"""What keeps a node and its cluster running: backups, maintenance, reader processes and administration."""

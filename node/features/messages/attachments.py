@@ -59,5 +59,5 @@ PREVIEWS: Final[dict[str, Preview]] = {POST: preview_post, STORY: preview_story}
 
 def view_attachment(node: ReadNode, rows: Reader, viewer: int, attached: Attachment) -> AttachedView:
     preview = PREVIEWS.get(attached.kind)
-    found = preview(node, rows, viewer, attached.id) if preview else None
-    return found or AttachedView(attached.kind, str(attached.id))
+    view = preview(node, rows, viewer, attached.id) if preview else None
+    return view or AttachedView(attached.kind, str(attached.id))

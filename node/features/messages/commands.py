@@ -226,12 +226,13 @@ def require_room(apply: Apply, user: int) -> None:
 def is_full(apply: Apply, user: int) -> bool:
     """Return whether the user is in as many conversations as somebody can be. Which of them are in the list
     is known only in their partitions, so callers check that with `conversation_lists.check_room`."""
-    most = MEMBERSHIPS_MAX if apply.level >= Level.STRICT else CONVERSATIONS_MAX
-    return sum(not one.left for _, one in MEMBERSHIPS.scan(apply, user)) >= most
+    limit = MEMBERSHIPS_MAX if apply.level >= Level.STRICT else CONVERSATIONS_MAX
+    return sum(not membership.left for _, membership in MEMBERSHIPS.scan(apply, user)) >= limit
 
 
 def introduce(apply: Apply, account: User, user: int, other: int, new_ms: int) -> str:
-    """How the conversation begins for somebody else. Raises Refused if the user may not write to them."""
+    """Return how the conversation begins for somebody else. Raises Refused if the user may not write to
+    them."""
     if user == other:
         raise Refused("invalid_field", "one cannot write to oneself")
     if hidden_between(apply, user, other):
@@ -258,13 +259,13 @@ def opened(apply: Apply, _: int, message: Opened) -> None:
         return  # the other one was faster
     by, other = new_member(message.by, ACCEPTED), new_member(message.other, message.standing)
     CONVERSATIONS.put(apply, key, Conversation(False, "", (by, other), 0, message.conversation, ()))
-    for one, another in ((by, other), (other, by)):
-        joined = Joined(one.user, message.conversation, another.user, False)
-        apply.send(partition_of(one.user), encode(joined))
+    for joiner, another in ((by, other), (other, by)):
+        joined = Joined(joiner.user, message.conversation, another.user, False)
+        apply.send(partition_of(joiner.user), encode(joined))
 
 
 def new_member(user: int, standing: str, number: int = 0) -> Member:
-    """A member who sees the messages after this number."""
+    """Return a member who sees the messages after this number."""
     return Member(user, standing, number, number, 0)
 
 
@@ -310,7 +311,7 @@ def send_message(apply: Apply, command: SendMessage) -> Sent:
 def require_accepted(apply: Apply, conversation: Conversation, sender: int) -> None:
     """Raise Refused `conflict` if nobody else has accepted the conversation, and it has as many messages as
     a request can have."""
-    standings = {one.standing for one in conversation.members if one.user != sender}
+    standings = {member.standing for member in conversation.members if member.user != sender}
     if not standings or ACCEPTED in standings or (conversation.is_group and apply.level < Level.STRICT):
         return
     if conversation.number - conversation.is_group >= WAITING_MAX:  # a group begins with a line about it
@@ -351,8 +352,13 @@ def erase(apply: Apply, conversation_id: int, message_id: int, message: Message)
 
 def _forget_if_unseen(apply: Apply, conversation: Conversation, key: MessageKey, message: Message) -> None:
     """Delete a message if all members have deleted it for themselves, or joined after it."""
-    marks = {one: HiddenMessageKey(key.conversation, one.user, key.message) for one in conversation.members}
-    if all(message.number <= one.hidden or HIDDEN_MESSAGES.has(apply, mark) for one, mark in marks.items()):
+    marks = {
+        member: HiddenMessageKey(key.conversation, member.user, key.message)
+        for member in conversation.members
+    }
+    if all(
+        message.number <= member.hidden or HIDDEN_MESSAGES.has(apply, mark) for member, mark in marks.items()
+    ):
         _release(apply, key.conversation, key.message, message)
         MESSAGES_SENT.delete(apply, key)
         for mark in HIDDEN_MESSAGES.get_many(apply, list(marks.values())):
@@ -364,10 +370,10 @@ def forget_unseen_later(
 ) -> None:
     """Delete the messages that only this member still saw. `conversation` is the row after the member has
     deleted them or left, and `member` is from before."""
-    oldest = next((one for _, one in MESSAGES_SENT.scan(apply, conversation_id, reverse=True)), None)
+    oldest = next((message for _, message in MESSAGES_SENT.scan(apply, conversation_id, reverse=True)), None)
     if oldest is not None:
         # Lower feature levels leave older messages behind.
-        has_older = all(oldest.number <= one.hidden for one in conversation.members)
+        has_older = all(oldest.number <= member.hidden for member in conversation.members)
         work = ForgetUnseen(conversation_id, conversation.newest + 1, 0 if has_older else member.hidden)
         apply.add_work(encode(work))
 
@@ -428,7 +434,7 @@ def arrange_conversation(apply: Apply, command: ArrangeConversation) -> None:
     if apply.level >= Level.STRICT:
         if after.hidden > me.hidden:
             forget_unseen_later(apply, command.conversation, conversation, me)
-    elif command.clears and number and all(one.hidden == number for one in conversation.members):
+    elif command.clears and number and all(member.hidden == number for member in conversation.members):
         apply.add_work(encode(ForgetMessages(command.conversation, 0, conversation.newest + 1)))
 
 
@@ -453,7 +459,7 @@ def pair_blocked(apply: Apply, _: int, message: PairBlocked) -> None:
     key = ConversationKey(message.conversation)
     conversation = CONVERSATIONS.get(apply, key)
     if conversation is not None:
-        others = tuple(one for one in conversation.blocked_by if one != message.user)
+        others = tuple(blocker for blocker in conversation.blocked_by if blocker != message.user)
         blocked_by = (*others, message.user) if message.blocks else others
         CONVERSATIONS.put(apply, key, replace(conversation, blocked_by=blocked_by))
         changes.announce(apply, changes.ConversationChanged(message.conversation))
@@ -467,7 +473,7 @@ def member_gone(apply: Apply, _: int, message: MemberGone) -> None:
     conversation = CONVERSATIONS.get(apply, ConversationKey(conversation_id))
     if conversation is None:
         return
-    rest = tuple(one for one in conversation.members if one.user != user)
+    rest = tuple(member for member in conversation.members if member.user != user)
     if not conversation.is_group or not rest:
         end_conversation(apply, conversation_id, conversation, rest)
         return
@@ -486,7 +492,7 @@ def _forget_member(apply: Apply, conversation_id: int, group: Conversation, user
     FORMER_MEMBERS.delete(apply, FormerMemberKey(conversation_id, user))
     key = GroupNamesKey(conversation_id)
     if names := GROUP_NAMES_CHOSEN.get(apply, key):
-        later = tuple(one for one in names.later if one[0] != user)
+        later = tuple(choice for choice in names.later if choice[0] != user)
         GROUP_NAMES_CHOSEN.put(apply, key, replace(names, later=later))
         name = later[0][1] if later else names.first
         CONVERSATIONS.put(apply, ConversationKey(conversation_id), replace(group, name=name))
@@ -499,8 +505,8 @@ def end_conversation(
     CONVERSATIONS.delete(apply, ConversationKey(conversation_id))
     if apply.level >= Level.STRICT:
         GROUP_NAMES_CHOSEN.delete(apply, GroupNamesKey(conversation_id))
-    for one in members:
-        apply.send(partition_of(one.user), encode(Parted(one.user, conversation_id, True)))
+    for member in members:
+        apply.send(partition_of(member.user), encode(Parted(member.user, conversation_id, True)))
     apply.add_work(encode(ForgetMessages(conversation_id, 0, conversation.newest + 1)))
 
 
@@ -516,22 +522,22 @@ def parted(apply: Apply, _: int, message: Parted) -> None:
 def forget_messages(apply: Apply, work: ForgetMessages) -> ForgetMessages | None:
     conversation, user = work.conversation, work.user
     beyond = MessageKey(conversation, work.beyond)
-    found = list(islice(MESSAGES_SENT.scan(apply, conversation, beyond=beyond), SCANNED_PER_PIECE))
-    for key, message in found:
+    scanned = list(islice(MESSAGES_SENT.scan(apply, conversation, beyond=beyond), SCANNED_PER_PIECE))
+    for key, message in scanned:
         if not apply.has_room(ROWS_PER_MESSAGE):
             return work
         if not user or user == message.sender or user in message.about:
             _release(apply, conversation, key.message, message)
             MESSAGES_SENT.delete(apply, key)
         work = replace(work, beyond=key.message)
-    if len(found) == SCANNED_PER_PIECE:
+    if len(scanned) == SCANNED_PER_PIECE:
         return work
     if not apply.has_room(SCANNED_PER_PIECE):
         return work
     scan = HIDDEN_MESSAGES.scan(apply, conversation, *([user] if user else []))
     hidden = [key for key, _ in islice(scan, SCANNED_PER_PIECE)]
-    for one in hidden:
-        HIDDEN_MESSAGES.delete(apply, one)
+    for hidden_key in hidden:
+        HIDDEN_MESSAGES.delete(apply, hidden_key)
     if len(hidden) == SCANNED_PER_PIECE:
         return work
     if user or apply.level < Level.STRICT or CONVERSATIONS.has(apply, ConversationKey(conversation)):
@@ -542,13 +548,13 @@ def forget_messages(apply: Apply, work: ForgetMessages) -> ForgetMessages | None
     return work if next(FORMER_MEMBERS.scan(apply, conversation), None) else None
 
 
-def leave_conversations_piece(apply: Apply, user: int, most: int) -> bool:
-    """Leave up to `most` conversations of a deleted account; True when none is left."""
-    found = [key for key, _ in islice(MEMBERSHIPS.scan(apply, user), most)]
-    for key in found:
+def leave_conversations_piece(apply: Apply, user: int, limit: int) -> bool:
+    """Leave up to `limit` conversations of a deleted account; True when none is left."""
+    membership_keys = [key for key, _ in islice(MEMBERSHIPS.scan(apply, user), limit)]
+    for key in membership_keys:
         MEMBERSHIPS.delete(apply, key)
         apply.send(partition_of(key.conversation), encode(MemberGone(key.conversation, user)))
-    return len(found) < most
+    return len(membership_keys) < limit
 
 
 def clear(apply: Apply, user: int) -> None:

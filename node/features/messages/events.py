@@ -61,30 +61,33 @@ class ConversationEvent(msgspec.Struct, frozen=True):
 
 def _members(rows: Reader, change: Change) -> tuple[int, ...]:
     conversation = CONVERSATIONS.get(rows, ConversationKey(change.conversation))
-    return tuple(one.user for one in conversation.members) if conversation else ()
+    return tuple(member.user for member in conversation.members) if conversation else ()
 
 
 def _find(view: View, conversation: int, viewer: int) -> Listed | None:
-    """The conversation, unless the viewer may not see it any more, or has declined it."""
+    """Return the conversation, unless the viewer may not see it any more, or has declined it."""
     try:
-        found = find_conversation(view.rows, conversation, viewer)
+        listed = find_conversation(view.rows, conversation, viewer)
     except Refused:
         return None
-    return None if found.me.standing == DECLINED else found
+    return None if listed.me.standing == DECLINED else listed
 
 
 def _sent(view: View, change: changes.MessageSent, viewer: int) -> MessageEvent | None:
-    found = _find(view, change.conversation, viewer)
+    listed = _find(view, change.conversation, viewer)
     message = MESSAGES_SENT.get(view.rows, MessageKey(change.conversation, change.message))
     # Members of a conversation see each other, even if lists leave one of them out.
     is_seen = change.sender == viewer or not is_hidden(view.rows, viewer, change.sender)
     user = short_users(view.rows, [change.sender], view.avatar_url).get(change.sender) if is_seen else None
-    if found is None or message is None or message.gone or not found.shows(message) or user is None:
+    if listed is None or message is None or message.gone or not listed.shows(message) or user is None:
         return None
-    is_muted = found.me.muted_until_ms > time_of(change.message)
+    is_muted = listed.me.muted_until_ms > time_of(change.message)
     is_own = change.sender == viewer
     silent = (
-        is_own or is_muted or found.me.standing != ACCEPTED or bool(muted(view.rows, viewer, [change.sender]))
+        is_own
+        or is_muted
+        or listed.me.standing != ACCEPTED
+        or bool(muted(view.rows, viewer, [change.sender]))
     )
     text = "" if message.event else message.text[:TEXT_MAX]
     return MessageEvent(
@@ -104,8 +107,8 @@ def _withdrawn(view: View, change: changes.MessageWithdrawn, viewer: int) -> Mes
 
 
 def _read(view: View, change: changes.MessagesRead, viewer: int) -> MessagesReadEvent | None:
-    found = _find(view, change.conversation, viewer)
-    reader = find_member(found.conversation, change.user) if found else None
+    listed = _find(view, change.conversation, viewer)
+    reader = find_member(listed.conversation, change.user) if listed else None
     if reader is None or (change.user != viewer and is_hidden(view.rows, viewer, change.user)):
         return None
     hides = any(messaging_of(view.rows, user).hides_receipts for user in (viewer, change.user))

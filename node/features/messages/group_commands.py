@@ -107,11 +107,11 @@ def create_group(apply: Apply, command: CreateGroup) -> int:
     if not 1 <= len(added) < MEMBERS_MAX:
         raise Refused("invalid_field", f"user_ids: {len(added)}, want 1 to {MEMBERS_MAX - 1}")
     conversation_id = apply.mint()
-    members = (new_member(user, ACCEPTED), *(new_member(*one) for one in added))
+    members = (new_member(user, ACCEPTED), *(new_member(*entry) for entry in added))
     group = Conversation(True, command.name, members, 0, conversation_id, ())
     _tell(apply, conversation_id, group, user, "created", tuple(other for other, _ in added), command.name)
-    for one in members:
-        apply.send(partition_of(one.user), encode(Joined(one.user, conversation_id, user, True)))
+    for member in members:
+        apply.send(partition_of(member.user), encode(Joined(member.user, conversation_id, user, True)))
     return conversation_id
 
 
@@ -134,7 +134,9 @@ def _tell(
 ) -> None:
     """Write a changed group, with a line about it that the members see."""
     number = conversation.number + 1
-    members = tuple(replace(one, read=number) if one.user == user else one for one in conversation.members)
+    members = tuple(
+        replace(member, read=number) if member.user == user else member for member in conversation.members
+    )
     line = Message(number, user, text, event=event, about=about)
     add_message(apply, conversation_id, replace(conversation, members=members), line)
     changes.announce(apply, changes.ConversationChanged(conversation_id))
@@ -154,9 +156,9 @@ def members_added(apply: Apply, _: int, message: MembersAdded) -> None:
     by = find_member(conversation, message.by)
     if conversation is None or by is None or not conversation.is_group:
         return
-    known = {one.user for one in conversation.members}
+    known = {member.user for member in conversation.members}
     room = MEMBERS_MAX - len(known)
-    added = [one for one in message.others if one[0] not in known][:room]
+    added = [entry for entry in message.others if entry[0] not in known][:room]
     if not added:
         return
     members = [new_member(user, standing, conversation.number) for user, standing in added]
@@ -174,7 +176,7 @@ def remove_member(apply: Apply, command: RemoveMember) -> None:
         return
     if removed != user and conversation.members[0].user != user:
         raise Refused("forbidden", "only the first member of a group can remove others")
-    rest = tuple(one for one in conversation.members if one.user != removed)
+    rest = tuple(member for member in conversation.members if member.user != removed)
     apply.send(partition_of(removed), encode(Parted(removed, conversation_id, False)))
     if not rest:
         end_conversation(apply, conversation_id, conversation, ())
@@ -197,7 +199,10 @@ def rename_group(apply: Apply, command: RenameGroup) -> None:
     if apply.level >= Level.STRICT:
         key = GroupNamesKey(command.conversation)
         names = GROUP_NAMES_CHOSEN.get(apply, key) or GroupNames(conversation.name, ())
-        later = ((command.user, command.name), *(one for one in names.later if one[0] != command.user))
+        later = (
+            (command.user, command.name),
+            *(choice for choice in names.later if choice[0] != command.user),
+        )
         GROUP_NAMES_CHOSEN.put(apply, key, GroupNames(names.first, later[:MEMBERS_MAX]))
 
 

@@ -84,12 +84,12 @@ def messages_page(
     to: UserView | None = None,
     **values: Any,
 ) -> Response:
-    """The list with a conversation, or with a form to write to somebody new (`to`)."""
+    """Render the list with a conversation, or with a form to write to somebody new (`to`)."""
     cursor = None if talk else request.query.get("cursor")
     try:
-        found = read_list(node, rows, viewer, cursor, requests=requests)
+        conversations = read_list(node, rows, viewer, cursor, requests=requests)
     except Problem:  # an old link
-        found = read_list(node, rows, viewer, requests=requests)
+        conversations = read_list(node, rows, viewer, requests=requests)
     messages, older = [], None
     if talk is not None:
         listed = find_conversation(rows, int(talk.id), viewer)
@@ -103,9 +103,10 @@ def messages_page(
             attached = Attachment(POST, parse_id(post))
             shown["shared"] = view_attachment(node, rows, viewer, attached)
     return web.page(
-        request, "messages.html", 422 if shown["error"] else 200, rows=rows, found=found, requests=requests,
-        talk=talk, to=to, messages=messages, older_messages=older, text_max=TEXT_MAX, name_max=NAME_MAX,
-        members_max=MEMBERS_MAX, photo_bytes_max=node.settings.media.photo_bytes_max, **shown,
+        request, "messages.html", 422 if shown["error"] else 200, rows=rows, conversations=conversations,
+        requests=requests, talk=talk, to=to, messages=messages, older_messages=older, text_max=TEXT_MAX,
+        name_max=NAME_MAX, members_max=MEMBERS_MAX, photo_bytes_max=node.settings.media.photo_bytes_max,
+        **shown,
     )  # fmt: skip
 
 
@@ -224,7 +225,7 @@ def choose_talk(
         except Problem:
             error = web.words(request)("messages_nobody")
     talks = read_list(node, rows, viewer).conversations
-    known = {one.members[0].user.id for one in talks if one.members and not one.is_group}
+    known = {talk.members[0].user.id for talk in talks if talk.members and not talk.is_group}
     followed = listings.following(rows, viewer, viewer, None, PAGE_LIMIT, node.avatar_url).users
     return web.page(
         request, "send_post.html", 422 if error else 200, rows=rows, talks=talks, post_id=post_id, to=name,
@@ -246,8 +247,8 @@ async def new_group(node: Node, caller: Caller, web: Web, request: Request) -> R
             others = [node.find_user(rows, name.removeprefix("@")) for name in names[: MEMBERS_MAX + 1]]
         if None in others or not others:
             raise Problem("not_found")
-        wanted = [other for other in others if other is not None and other != request.viewer]
-        group = await actions.create_group(caller, wanted, fields.get("name", ""))
+        member_ids = [other for other in others if other is not None and other != request.viewer]
+        group = await actions.create_group(caller, member_ids, fields.get("name", ""))
     except (Refused, Problem) as refusal:
         if refusal.code not in EXPLAINED:
             raise

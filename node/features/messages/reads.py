@@ -71,46 +71,48 @@ class MessagePage(NamedTuple):
 
 
 def conversations_of(rows: Reader, user: int) -> list[Listed]:
-    """All conversations that have something to show, whatever the user decided about them, the newest
+    """Return all conversations that have something to show, whatever the user decided about them, the newest
     first."""
     keys = [
         ConversationKey(key.conversation) for key, member in MEMBERSHIPS.scan(rows, user) if not member.left
     ]
-    found = []
+    conversations = []
     for key, conversation in CONVERSATIONS.get_many(rows, keys).items():
         me = find_member(conversation, user)
         if me is not None and conversation.number > me.hidden and not conversation.blocked_by:
-            found.append(Listed(key.conversation, conversation, me))
-    found.sort(key=lambda one: -one.conversation.newest)
-    return found
+            conversations.append(Listed(key.conversation, conversation, me))
+    conversations.sort(key=lambda listed: -listed.conversation.newest)
+    return conversations
 
 
 def conversation_page(
     rows: Reader, user: int, after: int | None, limit: int, *, requests: bool = False
 ) -> ConversationPage:
-    """A page of the list, or of the requests."""
+    """Return a page of the list, or of the requests."""
     limit = max(1, min(limit, LIMIT_MAX))
-    wanted = [
-        one
-        for one in conversations_of(rows, user)
-        if (one.me.standing == REQUESTED) == requests
-        and one.me.standing != DECLINED
-        and (after is None or one.conversation.newest < after)
+    candidates = [
+        listed
+        for listed in conversations_of(rows, user)
+        if (listed.me.standing == REQUESTED) == requests
+        and listed.me.standing != DECLINED
+        and (after is None or listed.conversation.newest < after)
     ]
-    page = _visible(rows, user, wanted, limit + 1)
+    page = _visible(rows, user, candidates, limit + 1)
     return ConversationPage(page[:limit], page[limit - 1].conversation.newest if len(page) > limit else None)
 
 
-def _visible(rows: Reader, user: int, listed: Iterable[Listed], most: int) -> list[Listed]:
-    """The first ones that are not with somebody who is hidden from the user."""
-    found = (one for one in listed if is_visible(rows, user, one.conversation))
-    return list(islice(found, most))
+def _visible(rows: Reader, user: int, listed: Iterable[Listed], limit: int) -> list[Listed]:
+    """Return the first conversations that are not with somebody who is hidden from the user."""
+    visible = (entry for entry in listed if is_visible(rows, user, entry.conversation))
+    return list(islice(visible, limit))
 
 
 def is_visible(rows: Reader, user: int, conversation: Conversation) -> bool:
     if conversation.is_group:
         return True
-    return not any(is_hidden(rows, user, one.user) for one in conversation.members if one.user != user)
+    return not any(
+        is_hidden(rows, user, member.user) for member in conversation.members if member.user != user
+    )
 
 
 def is_hidden(rows: Reader, user: int, other: int) -> bool:
@@ -119,7 +121,7 @@ def is_hidden(rows: Reader, user: int, other: int) -> bool:
 
 
 def name_of(rows: Reader, listed: Listed) -> str:
-    """The name of a group for this member: the last one that no blocked person has chosen."""
+    """Return the name of a group for this member: the last one that no blocked person has chosen."""
     names = GROUP_NAMES_CHOSEN.get(rows, GroupNamesKey(listed.id)) if listed.conversation.is_group else None
     if names is None:
         return listed.conversation.name
@@ -132,7 +134,11 @@ def check_room(rows: Reader, user: int, by: int, *, is_group: bool) -> None:
 
     It reads many partitions, so it runs before the command. Requests at the same time can exceed the limits;
     their conversations are kept."""
-    added_by = {key.conversation: one.by for key, one in MEMBERSHIPS.scan(rows, user) if not one.left}
+    added_by = {
+        key.conversation: membership.by
+        for key, membership in MEMBERSHIPS.scan(rows, user)
+        if not membership.left
+    }
     if is_group and sum(other == by for other in added_by.values()) >= ADDED_MAX:
         raise Refused(
             "conflict", f"{TOO_MANY}: you have added user {user} to {ADDED_MAX} groups; use one of them"
@@ -142,10 +148,10 @@ def check_room(rows: Reader, user: int, by: int, *, is_group: bool) -> None:
     if len(added_by) < MEMBERSHIPS_MAX:
         blocked = {key.other for key, _ in BLOCKS.scan(rows, user)}
         counted = sum(
-            one.me.standing != DECLINED
-            and added_by[one.id] not in blocked
-            and not {member.user for member in one.conversation.members} - {user} <= blocked
-            for one in conversations_of(rows, user)
+            listed.me.standing != DECLINED
+            and added_by[listed.id] not in blocked
+            and not {member.user for member in listed.conversation.members} - {user} <= blocked
+            for listed in conversations_of(rows, user)
         )
         if counted < CONVERSATIONS_MAX:
             return
@@ -155,21 +161,21 @@ def check_room(rows: Reader, user: int, by: int, *, is_group: bool) -> None:
 
 
 def count_unread(rows: Reader, user: int, now: int, at_most: int) -> int:
-    """The number of conversations with unread messages, without requests, and without muted conversations and
-    people; counting stops at `at_most`."""
+    """Return the number of conversations with unread messages, without requests, and without muted
+    conversations and people; counting stops at `at_most`."""
     listed = (
-        one
-        for one in conversations_of(rows, user)
-        if unread(one.conversation, one.me)
-        and one.me.standing not in (REQUESTED, DECLINED)
-        and one.me.muted_until_ms <= now
-        and next(unread_messages(rows, user, one), None)
+        entry
+        for entry in conversations_of(rows, user)
+        if unread(entry.conversation, entry.me)
+        and entry.me.standing not in (REQUESTED, DECLINED)
+        and entry.me.muted_until_ms <= now
+        and next(unread_messages(rows, user, entry), None)
     )
     return len(_visible(rows, user, listed, at_most))
 
 
 def count_requests(rows: Reader, user: int, at_most: int) -> int:
-    listed = (one for one in conversations_of(rows, user) if one.me.standing == REQUESTED)
+    listed = (entry for entry in conversations_of(rows, user) if entry.me.standing == REQUESTED)
     return len(_visible(rows, user, listed, at_most))
 
 
@@ -186,7 +192,7 @@ def is_member(rows: Reader, conversation_id: int, user: int) -> bool:
 
 
 def message_page(rows: Reader, listed: Listed, after: int | None, limit: int) -> MessagePage:
-    """Messages that the member sees, also those whose content is gone."""
+    """Return the messages that the member sees, also those whose content is gone."""
     limit = max(1, min(limit, LIMIT_MAX))
     beyond = None if after is None else MessageKey(listed.id, after)
     page: list[tuple[int, Message]] = []
@@ -230,7 +236,7 @@ def has_kept(rows: Reader, user: int, key: MessageKey, message: Message) -> bool
 
 
 def kept_messages(rows: Reader, user: int, message_ids: Iterable[int]) -> set[int]:
-    """Those of the user's own messages that the user has not deleted."""
+    """Return the ids of the user's own messages that the user has not deleted."""
     by_partition: dict[int, list[int]] = {}
     for membership, _ in MEMBERSHIPS.scan(rows, user):
         by_partition.setdefault(partition_of(membership.conversation), []).append(membership.conversation)
@@ -244,20 +250,21 @@ def kept_messages(rows: Reader, user: int, message_ids: Iterable[int]) -> set[in
 
 
 def last_message(rows: Reader, listed: Listed) -> tuple[int, Message] | None:
-    """The newest message that the member sees, for lists; without those of hidden people, if possible."""
+    """Return the newest message that the member sees, for lists; without those of hidden people, if
+    possible."""
     newest = None
-    for found in _newest(rows, listed):
-        if not listed.conversation.is_group or not is_hidden(rows, listed.me.user, found[1].sender):
-            return found
-        newest = newest or found
+    for entry in _newest(rows, listed):
+        if not listed.conversation.is_group or not is_hidden(rows, listed.me.user, entry[1].sender):
+            return entry
+        newest = newest or entry
     return newest
 
 
 def unread_messages(
     rows: Reader, user: int, listed: Listed, *, of_muted: bool = False
 ) -> Iterator[tuple[int, Message]]:
-    """The messages that the user has to read, newest first, of the last NEWEST_READ: without deleted ones,
-    those of hidden people, and unless `of_muted`, those of muted ones."""
+    """Yield the messages that the user has to read, newest first, of the last NEWEST_READ: without deleted
+    ones, those of hidden people, and unless `of_muted`, those of muted ones."""
     silent: dict[int, bool] = {user: True}
     for message_id, message in _newest(rows, listed):
         if message.number <= listed.me.read:
@@ -271,7 +278,7 @@ def unread_messages(
 
 
 def _newest(rows: Reader, listed: Listed) -> Iterator[tuple[int, Message]]:
-    """The last NEWEST_READ messages without those that the member has deleted, newest first."""
+    """Yield the last NEWEST_READ messages without those that the member has deleted, newest first."""
     for key, message in islice(MESSAGES_SENT.scan(rows, listed.id), NEWEST_READ):
         if message.number <= listed.me.hidden:
             return

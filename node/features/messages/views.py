@@ -97,17 +97,17 @@ class Conversations(msgspec.Struct, frozen=True):
 
 
 def view_conversations(
-    node: ReadNode, rows: Reader, viewer: int, found: Sequence[Listed]
+    node: ReadNode, rows: Reader, viewer: int, conversations: Sequence[Listed]
 ) -> list[ConversationView]:
-    """All are visible to the viewer."""
-    users = {member.user for one in found for member in one.conversation.members}
+    """Return the views of conversations that are visible to the viewer."""
+    users = {member.user for listed in conversations for member in listed.conversation.members}
     shown = _shown(node, rows, viewer, users)
     hide_receipts = _receipts_hidden(rows, viewer, users)
     now = now_ms()
     views = []
-    for one in found:
-        conversation, me = one.conversation, one.me
-        last = last_message(rows, one)
+    for entry in conversations:
+        conversation, me = entry.conversation, entry.me
+        last = last_message(rows, entry)
         members = tuple(
             ConversationMember(
                 shown[member.user],
@@ -118,17 +118,17 @@ def view_conversations(
         )
         views.append(
             ConversationView(
-                id=str(one.id),
+                id=str(entry.id),
                 is_group=conversation.is_group,
-                name=name_of(rows, one),
+                name=name_of(rows, entry),
                 members=members,
                 unread=unread(conversation, me)
-                if any(unread_messages(rows, viewer, one, of_muted=True))
+                if any(unread_messages(rows, viewer, entry, of_muted=True))
                 else 0,
                 request=me.standing == REQUESTED,
                 muted=me.muted_until_ms > now,
                 may_remove=conversation.is_group and conversation.members[0].user == viewer,
-                last_message=view_messages(node, rows, viewer, one.id, [last])[0] if last else None,
+                last_message=view_messages(node, rows, viewer, entry.id, [last])[0] if last else None,
                 updated_at=rfc3339(time_of(last[0] if last else conversation.newest)),
             )
         )
@@ -136,28 +136,28 @@ def view_conversations(
 
 
 def _shown(node: ReadNode, rows: Reader, viewer: int, users: Iterable[int]) -> dict[int, ShortUser]:
-    found = short_users(rows, users, node.avatar_url)
-    return {user: view for user, view in found.items() if user == viewer or not is_hidden(rows, viewer, user)}
+    views = short_users(rows, users, node.avatar_url)
+    return {user: view for user, view in views.items() if user == viewer or not is_hidden(rows, viewer, user)}
 
 
 def _receipts_hidden(rows: Reader, viewer: int, users: Iterable[int]) -> Callable[[int], bool]:
     """Whoever hides what they have read does not see that of others either."""
     if messaging_of(rows, viewer).hides_receipts:
         return lambda user: True
-    found = MESSAGING.get_many(rows, [MessagingKey(user) for user in users])
-    hiding = {key.user for key, one in found.items() if one.hides_receipts}
+    settings = MESSAGING.get_many(rows, [MessagingKey(user) for user in users])
+    hiding = {key.user for key, messaging in settings.items() if messaging.hides_receipts}
     return hiding.__contains__
 
 
 def view_messages(
-    node: ReadNode, rows: Reader, viewer: int, conversation: int, found: Sequence[tuple[int, Message]]
+    node: ReadNode, rows: Reader, viewer: int, conversation: int, messages: Sequence[tuple[int, Message]]
 ) -> list[MessageView]:
-    """Messages that the viewer sees, in the same order."""
-    users = {user for _, message in found for user in (message.sender, *message.about)}
+    """Return the messages that the viewer sees, in the same order."""
+    users = {user for _, message in messages for user in (message.sender, *message.about)}
     shown = _shown(node, rows, viewer, users)
     return [
         _view_message(node, rows, viewer, conversation, message_id, message, shown)
-        for message_id, message in found
+        for message_id, message in messages
     ]
 
 
@@ -191,11 +191,12 @@ def _view_message(
 def view_photos(
     node: ReadNode, rows: Reader, viewer: int, message_id: int, message: Message
 ) -> tuple[MessagePhoto, ...]:
-    """The photos of a message, with URLs that are signed for the viewer. Forbidden pictures are left out."""
+    """Return the photos of a message, with URLs that are signed for the viewer. Forbidden pictures are left
+    out."""
     if not message.photos:
         return ()
-    found = MEDIA.get_many(rows, [MediaKey(message.sender, photo) for photo in message.photos])
-    media = {key.media: medium for key, medium in found.items()}
+    uploads = MEDIA.get_many(rows, [MediaKey(message.sender, photo) for photo in message.photos])
+    media = {key.media: medium for key, medium in uploads.items()}
     return tuple(
         _view_photo(node, viewer, photo, media[photo])
         for photo in message.photos
@@ -248,5 +249,5 @@ def read_message(
 
 def read_conversation(node: ReadNode, rows: Reader, viewer: int, conversation_id: int) -> ConversationView:
     """Raises Refused `not_found`."""
-    found = find_conversation(rows, conversation_id, viewer)
-    return view_conversations(node, rows, viewer, [found])[0]
+    listed = find_conversation(rows, conversation_id, viewer)
+    return view_conversations(node, rows, viewer, [listed])[0]

@@ -106,14 +106,14 @@ def note_sign_up(apply: Apply, command: NoteSignUp) -> bool:
             RECENT_SIGN_UPS.delete(apply, key)
     # The time in the id is the same if the node repeats this command.
     RECENT_SIGN_UPS.put(apply, RecentSignUpKey(partition, time_of(command.user), command.user), PRESENT)
-    most = min(command.accounts_max * (RELEASED_FACTOR if is_released else 1), FLOOD_MAX)
-    newest = list(islice(RECENT_SIGN_UPS.scan(apply, partition, reverse=True), most + 1))
-    if len(newest) <= most or newest[-1][0].at_ms < since_ms:
+    limit = min(command.accounts_max * (RELEASED_FACTOR if is_released else 1), FLOOD_MAX)
+    newest = list(islice(RECENT_SIGN_UPS.scan(apply, partition, reverse=True), limit + 1))
+    if len(newest) <= limit or newest[-1][0].at_ms < since_ms:
         return False
     case_id, case = _flood_case(apply, flood)
     joining = [
         user
-        for user in _of_flood([key for key, _ in newest], GAP * command.window_ms // most)
+        for user in _of_flood([key for key, _ in newest], GAP * command.window_ms // limit)
         if not CASE_MEMBERS.has(apply, CaseMemberKey(case_id, user))
     ]
     for user in joining:
@@ -126,26 +126,26 @@ def note_sign_up(apply: Apply, command: NoteSignUp) -> bool:
 
 
 def _of_flood(newest: list[RecentSignUpKey], gap_ms: int) -> list[int]:
-    """The accounts of the flood that has just been noticed: those before a longer pause do not belong to
-    it."""
-    found: list[int] = []
+    """Return the accounts of the flood that has just been noticed: those before a longer pause do not belong
+    to it."""
+    accounts: list[int] = []
     after_ms = newest[0].at_ms
     for key in newest:
         if after_ms - key.at_ms > gap_ms:
             break
-        found.append(key.user)
+        accounts.append(key.user)
         after_ms = key.at_ms
-    return found
+    return accounts
 
 
 def _flood_case(apply: Apply, flood: Flood) -> tuple[int, Case]:
-    """The open case of the present flood, or a new one."""
+    """Return the open case of the present flood, or a new one."""
     case = cases.find(apply, flood.case)
     if case is not None and case.state == OPEN and case.members < GROUP_MAX:
         return flood.case, case
-    made, case = _open(apply, FLOOD, 0)
-    FLOODS.put(apply, FloodKey(apply.partition), cases.replace(flood, case=made))
-    return made, case
+    new_case_id, case = _open(apply, FLOOD, 0)
+    FLOODS.put(apply, FloodKey(apply.partition), cases.replace(flood, case=new_case_id))
+    return new_case_id, case
 
 
 def _open(apply: Apply, kind: str, account: int) -> tuple[int, Case]:
@@ -175,7 +175,11 @@ def make_group(apply: Apply, command: MakeGroup) -> int:
             raise Refused("not_found", f"there is no open group {command.case}")
     else:
         case_id, case = _open(apply, command.kind, command.account)
-    new = [one for one in command.accounts if not CASE_MEMBERS.has(apply, CaseMemberKey(case_id, one))]
+    new = [
+        account
+        for account in command.accounts
+        if not CASE_MEMBERS.has(apply, CaseMemberKey(case_id, account))
+    ]
     new = new[: GROUP_MAX - case.members]
     for account in new:
         CASE_MEMBERS.put(apply, CaseMemberKey(case_id, account), PRESENT)
@@ -184,7 +188,7 @@ def make_group(apply: Apply, command: MakeGroup) -> int:
 
 
 def recent_sign_ups(rows: Reader) -> int:
-    """The number of sign-ups without an invitation that are remembered."""
+    """Return the number of sign-ups without an invitation that are remembered."""
     return sum(1 for _ in RECENT_SIGN_UPS.scan(rows, SITE_PARTITION))
 
 

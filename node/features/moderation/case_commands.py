@@ -246,11 +246,11 @@ def add_finding(apply: Apply, _: int, finding: Finding) -> None:
     weight = reporter_weight(apply, finding.by) if finding.by and finding.source == REPORT else source.weight
     due_ms = apply.now + patience_ms * 100 // weight
     alone = finding.kind in _NEVER_IN_GROUP
-    found = _open_case(apply, finding.author, due_ms, alone=alone, is_acknowledged=bool(finding.by))
-    if found is None:
+    opened = _open_case(apply, finding.author, due_ms, alone=alone, is_acknowledged=bool(finding.by))
+    if opened is None:
         _forget_message(apply, finding.kind, finding.subject)
         return
-    case_id, case = found
+    case_id, case = opened
     key = CaseReportKey(case_id, finding.by, source.number, finding.subject)
     item = CASE_ITEMS.get(apply, CaseItemKey(case_id, finding.subject))
     is_known = CASE_REPORTS.has(apply, key)
@@ -310,12 +310,12 @@ def _due_ms(item: CaseItem) -> int:
 
 
 def _with_category(known: tuple[str, ...], new: str) -> tuple[str, ...]:
-    return tuple(one for one in CATEGORIES if one in known or one == new)
+    return tuple(category for category in CATEGORIES if category in known or category == new)
 
 
 def reporter_weight(rows: Reader, user: int) -> int:
-    """How much a report of the user counts, in percent of one by a new reporter. The accounts of a flood
-    count least, because they could report somebody together."""
+    """Return how much a report of the user counts, in percent of one by a new reporter. The accounts of a
+    flood count least, because they could report somebody together."""
     accused = ACCUSED.get(rows, AccusedKey(SITE_PARTITION, user))
     group = CASES.get(rows, CaseKey(accused.case)) if accused else None
     if group is not None and group.kind == FLOOD and group.state == OPEN:
@@ -328,8 +328,8 @@ def reporter_weight(rows: Reader, user: int) -> int:
 def _open_case(
     apply: Apply, account: int, due_ms: int, *, alone: bool, is_acknowledged: bool
 ) -> tuple[int, Case] | None:
-    """The case of an account, which is opened; None if too many more urgent cases are open. `alone`: not that
-    of its group."""
+    """Return the case of an account, which is opened; None if too many more urgent cases are open. `alone`:
+    not that of its group."""
     accused = ACCUSED.get(apply, AccusedKey(apply.partition, account))
     known = CASES.get(apply, CaseKey(accused.case)) if accused else None
     if accused and known and known.state == OPEN and not (alone and known.kind != ACCOUNT):
@@ -374,14 +374,14 @@ def make_room(apply: Apply, due_ms: int) -> bool:
 # --- writing cases -------------------------------------------------------------------------------------
 def put(apply: Apply, case_id: int, before: Case | None, after: Case | None) -> None:
     """Write a case and its place in the queue; None: it does not exist."""
-    old, new = (_place(apply.partition, case_id, one) if one else None for one in (before, after))
+    old, new = (_place(apply.partition, case_id, version) if version else None for version in (before, after))
     if old != new:
         if old is not None:
             QUEUE.delete(apply, old)
         if new is not None:
             QUEUE.put(apply, new, PRESENT)
         known = counts(apply)
-        states = [one.state if one else "" for one in (before, after)]
+        states = [version.state if version else "" for version in (before, after)]
         if states[0] != states[1]:
             change = {state: (states[1] == state) - (states[0] == state) for state in _STATES}
             changed = replace(known, open=known.open + change[OPEN], decided=known.decided + change[DECIDED])
@@ -394,7 +394,7 @@ def put_counts(apply: Apply, after: CaseCounts) -> None:
     CASE_COUNTS.put(apply, CaseCountsKey(apply.partition), after)
 
 
-def answer(apply: Apply, case_id: int, wanted: Collection[int] | None, decision: int) -> None:
+def answer(apply: Apply, case_id: int, item_ids: Collection[int] | None, decision: int) -> None:
     """Close these items of a case; None: all, because the whole group was decided. The case of an account is
     decided when none of its items is open."""
     case = CASES.get(apply, CaseKey(case_id))
@@ -404,11 +404,11 @@ def answer(apply: Apply, case_id: int, wanted: Collection[int] | None, decision:
     for item_id, item in list(items(apply, case_id)):
         if item.decision:
             continue
-        if wanted is None or item_id in wanted:
+        if item_ids is None or item_id in item_ids:
             CASE_ITEMS.put(apply, CaseItemKey(case_id, item_id), replace(item, decision=decision))
         else:
             rest.append(_due_ms(item))
-    if rest or (wanted is not None and case.kind != ACCOUNT):
+    if rest or (item_ids is not None and case.kind != ACCOUNT):
         due_ms = min(rest) if case.kind == ACCOUNT else case.due_ms
         put(apply, case_id, case, replace(case, open_items=len(rest), due_ms=due_ms))
         return
@@ -477,32 +477,32 @@ def forget_piece(apply: Apply, work: ForgetCase) -> ForgetCase | None:
     if reported:
         return work
     start = CaseKey(work.case).encode()[:-1]  # without the kind: all rows of the case
-    found = [key for key, _ in islice(apply.scan(start, after(start)), ROWS_PER_PIECE)]
-    for raw in found:
+    raw_keys = [key for key, _ in islice(apply.scan(start, after(start)), ROWS_PER_PIECE)]
+    for raw in raw_keys:
         apply.delete(raw)
-    return work if len(found) == ROWS_PER_PIECE else None
+    return work if len(raw_keys) == ROWS_PER_PIECE else None
 
 
 def _after_checks(case_id: int) -> CaseReportKey:
-    """The place after all findings of checks, which have no reporter."""
+    """Return the place after all findings of checks, which have no reporter."""
     return CaseReportKey(case_id, 0, SOURCE_MAX, ID_MAX)
 
 
 def account_gone(apply: Apply, _: int, message: AccountGone) -> None:
     REPORTERS.delete(apply, ReporterKey(apply.partition, message.account))
     accused = AccusedKey(apply.partition, message.account)
-    found = ACCUSED.get(apply, accused)
-    if found is None:
+    accusation = ACCUSED.get(apply, accused)
+    if accusation is None:
         return
     ACCUSED.delete(apply, accused)
-    case = CASES.get(apply, CaseKey(found.case))
+    case = CASES.get(apply, CaseKey(accusation.case))
     if case is None:
         return
     if case.kind != ACCOUNT and case.members > 1:
-        CASE_MEMBERS.delete(apply, CaseMemberKey(found.case, message.account))
-        put(apply, found.case, case, replace(case, members=case.members - 1))
+        CASE_MEMBERS.delete(apply, CaseMemberKey(accusation.case, message.account))
+        put(apply, accusation.case, case, replace(case, members=case.members - 1))
     else:
-        forget(apply, found.case, message.account)
+        forget(apply, accusation.case, message.account)
 
 
 # --- reads ---------------------------------------------------------------------------------------------
@@ -511,14 +511,14 @@ def counts(rows: Reader) -> CaseCounts:
 
 
 def find(rows: Reader, case_id: int) -> Case | None:
-    """The case with this id, which may be any number."""
+    """Return the case with this id, which may be any number."""
     return CASES.get(rows, CaseKey(case_id)) if partition_of(case_id) == SITE_PARTITION else None
 
 
 def case_of(rows: Reader, account: int) -> int | None:
-    """The id of the case about an account, or about its group, whatever its state."""
-    found = ACCUSED.get(rows, AccusedKey(SITE_PARTITION, account))
-    return found.case if found else None
+    """Return the id of the case about an account, or about its group, whatever its state."""
+    accused = ACCUSED.get(rows, AccusedKey(SITE_PARTITION, account))
+    return accused.case if accused else None
 
 
 def is_about(rows: Reader, case_id: int, case: Case, user: int) -> bool:
@@ -529,7 +529,7 @@ def is_about(rows: Reader, case_id: int, case: Case, user: int) -> bool:
 
 
 def count_open(rows: Reader, moderator: int) -> int:
-    """The number of open cases, without the one about the moderator."""
+    """Return the number of open cases, without the one about the moderator."""
     case_id = case_of(rows, moderator)
     own = find(rows, case_id) if case_id else None
     return counts(rows).open - (own is not None and own.state == OPEN)
@@ -541,8 +541,8 @@ def queue(rows: Reader, state: str, beyond: tuple[int, int] | None, limit: int) 
     key = None if beyond is None else QueueKey(SITE_PARTITION, _STATES[state], *beyond)
     scan = QUEUE.scan(rows, SITE_PARTITION, _STATES[state], beyond=key, reverse=state == DECIDED)
     places = [place.case for place, _ in islice(scan, limit)]
-    found = CASES.get_many(rows, [CaseKey(case_id) for case_id in places])
-    return [(case_id, found[CaseKey(case_id)]) for case_id in places if CaseKey(case_id) in found]
+    cases = CASES.get_many(rows, [CaseKey(case_id) for case_id in places])
+    return [(case_id, cases[CaseKey(case_id)]) for case_id in places if CaseKey(case_id) in cases]
 
 
 def decided_before(rows: Reader, at_ms: int) -> Iterator[int]:

@@ -35,13 +35,19 @@ from node.features.moderation.decision_messages import (
     check,
 )
 from node.features.moderation.message_report_commands import ModerateMessage
-from node.features.moderation.notices import MARKED, SUSPENDED, Notice, NoticeItem, Standing, hidden_by
+from node.features.moderation.notices import (
+    MARKED,
+    SUSPENDED,
+    DecisionsInForce,
+    Notice,
+    NoticeItem,
+    hidden_by,
+)
 from node.features.posts.commands import begin_deletion
 from node.features.posts.held_comment_commands import CommentHeld, DropComment, HoldComment, ShowComment
 from node.features.topics.state.rows import OWN_TOPICS, OwnTopicKey
 from node.features.topics.state.topics import EndTopic
-from node.social import changes, guest_photos, media, story_rows
-from node.social import hiding as standing
+from node.social import changes, guest_photos, hiding, media, story_rows
 from node.social.conversation_rows import DELETED as MESSAGE_DELETED
 from node.social.feature_levels import Level
 from node.social.findings import (
@@ -229,7 +235,7 @@ def _begin(apply: Apply, decision: int, user: int, account: User, content: Decis
             delete_at_ms, until_ms, "", 0, "", 0,
         )  # fmt: skip
         _keep(apply, user, decision, notice)
-    after = standing.limited(account, True) if LIMIT in actions else account
+    after = hiding.limited(account, True) if LIMIT in actions else account
     if SUSPEND in actions:
         sessions.end_all(apply, user)
         after = replace(after, state="suspended")
@@ -249,7 +255,7 @@ def _keep(apply: Apply, user: int, decision: int, notice: Notice) -> None:
     known = list(NOTICES.scan(apply, user))
     for key, old in known[NOTICES_MAX - 1 :]:
         if old.delete_at_ms:
-            apply.add_work(encode(DeleteItems(user, tuple(Item(one.kind, one.id) for one in old.items))))
+            apply.add_work(encode(DeleteItems(user, tuple(Item(item.kind, item.id) for item in old.items))))
         _put(apply, user, key.decision, old, None)
     _put(apply, user, decision, None, notice)
     changes.announce(apply, changes.Notified(user, decision))
@@ -257,7 +263,7 @@ def _keep(apply: Apply, user: int, decision: int, notice: Notice) -> None:
 
 def _put(apply: Apply, user: int, decision: int, before: Notice | None, after: Notice | None) -> None:
     """Write a notice, and when its removed posts are deleted; None: it does not exist."""
-    old, new = (one.delete_at_ms if one else 0 for one in (before, after))
+    old, new = (notice.delete_at_ms if notice else 0 for notice in (before, after))
     if old != new:
         if old:
             REMOVED_DUE.delete(apply, RemovedDueKey(apply.partition, old, user, decision))
@@ -276,12 +282,14 @@ def carry_out(apply: Apply, work: CarryOut) -> CarryOut | None:
         if not has_room(apply):
             rest = replace(work, start=number)
             break
-        if (one := _act(apply, work, items[number])) is not None:
-            done.append(one)
+        if (acted := _act(apply, work, items[number])) is not None:
+            done.append(acted)
     notice = NOTICES.get(apply, NoticeKey(work.user, work.decision))
     if notice is not None and done:
         texts = max(0, TEXTS_MAX - len(notice.items))
-        kept = [one if n < texts or one.kind == USER else replace(one, text="") for n, one in enumerate(done)]
+        kept = [
+            item if n < texts or item.kind == USER else replace(item, text="") for n, item in enumerate(done)
+        ]
         _put(apply, work.user, work.decision, notice, replace(notice, items=(*notice.items, *kept)))
     return rest
 
@@ -337,14 +345,14 @@ def _change_post(apply: Apply, post_id: int, post: Post, actions: tuple[str, ...
     if DELETE in actions or (DISMISS in actions and story is not None and story.is_evidence):
         begin_deletion(apply, post_id, post)
     elif SENSITIVE in actions:
-        marked = standing.mark_sensitive(apply, post_id, post, True)
+        marked = hiding.mark_sensitive(apply, post_id, post, True)
         if before == REVIEW:
-            standing.show_post(apply, post_id, marked)
+            hiding.show_post(apply, post_id, marked)
         return MARKED if marked == post else before
     elif before == REVIEW and DISMISS in actions:
-        standing.show_post(apply, post_id, post)
+        hiding.show_post(apply, post_id, post)
     elif (why := hidden_by(actions, before)) and before != REMOVED:
-        standing.hide_post(apply, post_id, post, why)
+        hiding.hide_post(apply, post_id, post, why)
     return before
 
 
@@ -413,7 +421,7 @@ def restore(apply: Apply, work: Restore) -> Restore | None:
     notice = NOTICES.get(apply, NoticeKey(user, work.decision))
     if notice is None or (notice.undone_ms and not work.start):  # an appeal may have been granted before
         return None
-    others = Standing((id, one) for id, one in notices(apply, user) if id != work.decision)
+    others = DecisionsInForce((id, other) for id, other in notices(apply, user) if id != work.decision)
     rest = None
     if not work.start:
         undone = replace(notice, undone_ms=apply.now, delete_at_ms=0)
@@ -429,7 +437,7 @@ def restore(apply: Apply, work: Restore) -> Restore | None:
     return rest
 
 
-def _restore_account(apply: Apply, user: int, notice: Notice, others: Standing, grants: bool) -> None:
+def _restore_account(apply: Apply, user: int, notice: Notice, others: DecisionsInForce, grants: bool) -> None:
     """End what the decision did to the account, unless another one stands that did the same. Whoever wins an
     appeal is no part of a flood either."""
     account = USERS.get(apply, UserKey(user))
@@ -439,7 +447,7 @@ def _restore_account(apply: Apply, user: int, notice: Notice, others: Standing, 
     if LIMIT in notice.actions or grants:
         was_limited = notice.limited_before and not grants
         if not others.limits(was_limited):
-            after = standing.limited(after, was_limited)
+            after = hiding.limited(after, was_limited)
     if SUSPEND in notice.actions and notice.state_before:
         stays = others.suspends(notice.state_before) or notice.state_before == SUSPENDED
         if account.state == SUSPENDED and not stays:
@@ -448,19 +456,24 @@ def _restore_account(apply: Apply, user: int, notice: Notice, others: Standing, 
 
 
 def _restore_item(
-    apply: Apply, user: int, actions: tuple[str, ...], item: NoticeItem, others: Standing, grants: bool
+    apply: Apply,
+    user: int,
+    actions: tuple[str, ...],
+    item: NoticeItem,
+    others: DecisionsInForce,
+    grants: bool,
 ) -> None:
     if item.kind == POST:
         post = POSTS.get(apply, PostKey(item.id))
         if post is None or post.author != user or post.deleting:
             return
         if SENSITIVE in actions and item.before != MARKED and not others.marks(item.id):
-            post = standing.mark_sensitive(apply, item.id, post, False)
+            post = hiding.mark_sensitive(apply, item.id, post, False)
         why = others.why_hidden(actions, item, grants=grants)
         if why:
-            standing.hide_post(apply, item.id, post, why)
+            hiding.hide_post(apply, item.id, post, why)
         elif why is not None:
-            standing.show_post(apply, item.id, post)
+            hiding.show_post(apply, item.id, post)
     elif item.kind == COMMENT:
         _restore_comment(apply, user, item.id, others.why_hidden(actions, item, grants=grants), grants)
     elif item.kind == MESSAGE and others.why_hidden(actions, item, grants=grants) == "":
@@ -542,7 +555,7 @@ def delete_removed(apply: Apply, _: DeleteRemoved) -> None:
         after = replace(notice, delete_at_ms=apply.now + WAITS_MS if is_open else 0)
         _put(apply, key.user, key.decision, notice, after)
         if not is_open:
-            items = tuple(Item(one.kind, one.id) for one in notice.items)
+            items = tuple(Item(item.kind, item.id) for item in notice.items)
             apply.add_work(encode(DeleteItems(key.user, items)))
 
 
@@ -553,7 +566,7 @@ def removed_due(rows: Reader, partition: int, now: int) -> list[RemovedDueKey]:
 
 
 def next_removed_ms(rows: Reader, partition: int) -> int | None:
-    """The time at which `removed_due` finds the next decision; None if no removed content waits."""
+    """Return the time at which `removed_due` finds the next decision; None if no removed content waits."""
     return next((key.at_ms for key, _ in REMOVED_DUE.scan(rows, partition)), None)
 
 
@@ -604,7 +617,7 @@ def item_released(apply: Apply, _: int, message: ItemReleased) -> None:
         accounts.show_held(apply, message.id)
     post = POSTS.get(apply, PostKey(message.id)) if message.kind == POST else None
     if post is not None and not post.deleting and post.more and post.more.hidden == REVIEW:
-        standing.show_post(apply, message.id, post)
+        hiding.show_post(apply, message.id, post)
 
 
 def unsentenced(apply: Apply, _: int, message: Unsentenced) -> None:
@@ -623,11 +636,13 @@ def limit_account(apply: Apply, work: Limiting) -> None:
     if account is None or account.state == "deleted" or account.role != "user":
         return
     is_limited = work.message.limited
-    limiting = [(id, one) for id, one in notices(apply, user) if LIMIT in one.actions and not one.undone_ms]
+    limiting = [
+        (id, other) for id, other in notices(apply, user) if LIMIT in other.actions and not other.undone_ms
+    ]
     for decision, notice in limiting:
         _put(apply, user, decision, notice, replace(notice, limited_before=is_limited))
     if is_limited or not limiting:
-        accounts.put(apply, user, account, standing.limited(account, is_limited))
+        accounts.put(apply, user, account, hiding.limited(account, is_limited))
 
 
 # --- reads, and the end of an account ------------------------------------------------------------------
@@ -642,7 +657,7 @@ def find_notice(rows: Reader, user: int, decision: int) -> Notice | None:
 
 
 def removal_of(rows: Reader, author: int, subject: int) -> Notice | None:
-    """The decision that removed the author's post or comment, if it stands."""
+    """Return the decision that removed the author's post or comment, if it stands."""
     for _, notice in notices(rows, author):
         removes = not notice.undone_ms and {REMOVE, DELETE} & set(notice.actions)
         if removes and any(item.id == subject for item in notice.items):

@@ -138,9 +138,9 @@ def _log(apply: Apply, decision: int, case: int, user: int, accounts: int, conte
 
 
 def _answer(
-    apply: Apply, case: int, decision: int, content: Decision, wanted: Collection[int] | None
+    apply: Apply, case: int, decision: int, content: Decision, item_ids: Collection[int] | None
 ) -> None:
-    cases.answer(apply, case, wanted, decision)
+    cases.answer(apply, case, item_ids, decision)
     if RESTORE not in content.actions:
         apply.add_work(encode(TellReporters(case, decision, DISMISS not in content.actions, 0)))
 
@@ -149,8 +149,10 @@ def tell_reporters(apply: Apply, work: TellReporters) -> TellReporters | None:
     answered = {item_id for item_id, item in cases.items(apply, work.case) if item.decision == work.decision}
     after = CaseReportKey(work.case, work.beyond, SOURCE_MAX, ID_MAX)
     source = SOURCES[REPORT].number
-    found = [key for key, _ in CASE_REPORTS.scan(apply, work.case, beyond=after) if key.source == source]
-    for by, keys in groupby(found, key=lambda key: key.by):
+    report_keys = [
+        key for key, _ in CASE_REPORTS.scan(apply, work.case, beyond=after) if key.source == source
+    ]
+    for by, keys in groupby(report_keys, key=lambda key: key.by):
         subjects = tuple(key.item for key in keys if key.item in answered)
         if not subjects:
             continue
@@ -237,8 +239,8 @@ def release_items(apply: Apply, work: ReleaseItems) -> None:
 def log(rows: Reader, after: int | None, limit: int) -> list[tuple[int, Logged]]:
     """Pairs (id, decision), newest first, after the decision `after`."""
     beyond = None if after is None else LoggedKey(SITE_PARTITION, after)
-    found = islice(LOGGED.scan(rows, SITE_PARTITION, beyond=beyond), limit)
-    return [(key.decision, logged) for key, logged in found]
+    entries = islice(LOGGED.scan(rows, SITE_PARTITION, beyond=beyond), limit)
+    return [(key.decision, logged) for key, logged in entries]
 
 
 def find(rows: Reader, decision: int) -> Logged | None:

@@ -54,7 +54,7 @@ def check(decision: Decision, level: int) -> None:
     """Raises Refused `invalid_field`."""
     actions = decision.actions
     kinds = _KINDS + _LATER_KINDS if level >= Level.TOPICS else _KINDS
-    known = [[one for one in actions if one in some] for some in (OF_CONTENT, OF_ACCOUNT, ALONE)]
+    known = [[action for action in actions if action in some] for some in (OF_CONTENT, OF_ACCOUNT, ALONE)]
     if not actions or sum(map(len, known)) != len(actions) or any(len(some) > 1 for some in known):
         raise Refused("invalid_field", "actions: want one about content, one about the account, or both")
     if known[2] and len(actions) > 1:

@@ -78,13 +78,13 @@ class Package(NamedTuple):
 
 
 def public_pem(key: bytes) -> str:
-    """The public key of signatures, as OpenSSL reads it."""
+    """Return the public key of signatures, as OpenSSL reads it."""
     public = Ed25519PrivateKey.from_private_bytes(key).public_key()
     return public.public_bytes(Encoding.PEM, PublicFormat.SubjectPublicKeyInfo).decode()
 
 
 def fingerprint(key: bytes) -> str:
-    """The SHA-256 hash of the public key in DER form."""
+    """Return the SHA-256 hash of the public key in DER form."""
     public = Ed25519PrivateKey.from_private_bytes(key).public_key()
     return sha256(public.public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo)).hexdigest()
 
@@ -128,19 +128,22 @@ def pack(path: str, data: bytes) -> Document:
 async def send_package(
     package: Package, site: Site, key: bytes, open_file: OpenFile
 ) -> AsyncGenerator[bytes, None]:
-    """The bytes of the ZIP file. `open_file` opens a blob, from another node if necessary; it raises
+    """Yield the bytes of the ZIP file. `open_file` opens a blob, from another node if necessary; it raises
     FileMissing. A file that no node has is named in `missing.txt`."""
     writer, at = ZipWriter(), datetime.fromisoformat(rfc3339(now_ms()))
     sums: list[str] = []
     missing: list[str] = []
 
-    def document(one: Document) -> bytes:
-        if one.path not in (SUMS, SIGNATURE):
-            sums.append(f"{one.digest}  {one.path}\n")
-        return writer.header(one.path, at, one.crc, one.size, len(one.deflated)) + one.deflated
+    def document(content: Document) -> bytes:
+        if content.path not in (SUMS, SIGNATURE):
+            sums.append(f"{content.digest}  {content.path}\n")
+        return (
+            writer.header(content.path, at, content.crc, content.size, len(content.deflated))
+            + content.deflated
+        )
 
-    for one in package.documents:
-        yield document(one)
+    for entry in package.documents:
+        yield document(entry)
     for file in package.files:
         try:
             opened = [await open_file(file.parts[0].hash)]

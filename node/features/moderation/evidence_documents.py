@@ -88,19 +88,19 @@ class EvidenceDocuments:
         yield "sessions", sessions(self._rows, author)
 
     def skipped(self) -> int:
-        """How many copies and files the hold did not keep, because there were too many."""
+        """Return how many copies and files the hold did not keep, because there were too many."""
         homes = legal_holds.homes(self._hold)
-        found = (HOLD_USES.get(self._rows, HoldUseKey(home, self._hold_id)) for home in homes)
-        return sum(use.skipped for use in found if use)
+        uses = (HOLD_USES.get(self._rows, HoldUseKey(home, self._hold_id)) for home in homes)
+        return sum(use.skipped for use in uses if use)
 
     # --- content ---------------------------------------------------------------------------------------
     def _entry(self, kept: Kept) -> Entry:
         files = []
-        for one in kept.files:
-            name = one.blob.hex()[:NAME_DIGITS]
-            path = f"files/{name}.{EXTENSIONS.get(one.type, 'bin')}"
-            self.files[path] = OriginalFile(path, one.blob)
-            files.append(EvidenceFile(path, one.type, one.alt))
+        for kept_file in kept.files:
+            name = kept_file.blob.hex()[:NAME_DIGITS]
+            path = f"files/{name}.{EXTENSIONS.get(kept_file.type, 'bin')}"
+            self.files[path] = OriginalFile(path, kept_file.blob)
+            files.append(EvidenceFile(path, kept_file.type, kept_file.alt))
         return Entry(
             kind=kept.kind,
             id=str(kept.subject),
@@ -137,7 +137,7 @@ class EvidenceDocuments:
         yield from self._kept(USER)
 
     def _post_ids(self) -> Iterator[int]:
-        """The posts that exist."""
+        """Yield the posts that exist."""
         if self._hold.kind == POST:
             yield self._hold.subject
         elif self._hold.kind == USER:
@@ -171,32 +171,32 @@ class EvidenceDocuments:
             for held_key, held in HELD_COMMENTS.scan(rows, post):
                 seen.add(held_key.comment)
                 yield self._comment(post, held_key.comment, held.comment)
-        wanted: Iterator[int] = iter(())
+        comment_ids: Iterator[int] = iter(())
         if self._hold.kind == USER:
-            wanted = (key.comment for key, _ in COMMENTS_MADE.scan(rows, self._hold.author))
+            comment_ids = (key.comment for key, _ in COMMENTS_MADE.scan(rows, self._hold.author))
         elif self._hold.kind == COMMENT:
-            wanted = iter((self._hold.subject,))
-        for comment_id in wanted:
+            comment_ids = iter((self._hold.subject,))
+        for comment_id in comment_ids:
             of = COMMENT_POSTS.get(rows, CommentPostKey(comment_id))
             if of is None or comment_id in seen:
                 continue
             hidden = HELD_COMMENTS.get(rows, HeldCommentKey(of.post, comment_id))
-            found = hidden.comment if hidden else COMMENTS.get(rows, CommentKey(of.post, comment_id))
-            if found is not None:
-                yield self._comment(of.post, comment_id, found)
+            stored = hidden.comment if hidden else COMMENTS.get(rows, CommentKey(of.post, comment_id))
+            if stored is not None:
+                yield self._comment(of.post, comment_id, stored)
         yield from self._kept(COMMENT)
 
     def _comment(self, post: int, comment_id: int, comment: Comment) -> Entry:
         return self._entry(legal_copies.copy_of_comment(post, comment_id, comment, PRESENT_STATE, self._now))
 
     def _messages(self) -> Iterator[Entry]:
-        """The messages that a held account wrote."""
+        """Yield the messages that a held account wrote."""
         author = self._hold.author if self._hold.kind == USER else 0
         for key, _ in MEMBERSHIPS.scan(self._rows, author) if author else ():
-            for message_key, one in MESSAGES_SENT.scan(self._rows, key.conversation):
-                if one.sender == author and one.text and not one.event:
+            for message_key, message in MESSAGES_SENT.scan(self._rows, key.conversation):
+                if message.sender == author and message.text and not message.event:
                     copy = legal_copies.copy_of_message(
-                        key.conversation, message_key.message, author, one.text, PRESENT_STATE, self._now
+                        key.conversation, message_key.message, author, message.text, PRESENT_STATE, self._now
                     )
                     yield self._entry(copy)
         yield from self._kept(MESSAGE)
@@ -205,10 +205,10 @@ class EvidenceDocuments:
     def _reports(self) -> Iterator[Any]:
         case = cases.case_of(self._rows, self._hold.author)
         present = cases.reports(self._rows, case) if case else []
-        found = [(key.item, key.source, report) for key, report in present]
+        reports = [(key.item, key.source, report) for key, report in present]
         kept = legal_holds.kept_reports(self._rows, self._hold_id)
-        found += [(key.item, key.source, report) for key, report in kept]
-        for item, source, report in found:
+        reports += [(key.item, key.source, report) for key, report in kept]
+        for item, source, report in reports:
             if self._hold.kind == USER or item == self._hold.subject:
                 yield {
                     "subject": str(item),
@@ -220,14 +220,14 @@ class EvidenceDocuments:
 
     def _decisions(self) -> Iterator[Any]:
         """Decisions about the author, without the moderators' names."""
-        for key, one in LOGGED.scan(self._rows, SITE_PARTITION):
-            if one.user == self._hold.author:
+        for key, logged in LOGGED.scan(self._rows, SITE_PARTITION):
+            if logged.user == self._hold.author:
                 yield {
                     "id": str(key.decision),
-                    "actions": one.actions,
-                    "reason": one.reason,
-                    "at": rfc3339(one.at_ms),
-                    "undone_at": rfc3339(one.undone_ms) if one.undone_ms else None,
+                    "actions": logged.actions,
+                    "reason": logged.reason,
+                    "at": rfc3339(logged.at_ms),
+                    "undone_at": rfc3339(logged.undone_ms) if logged.undone_ms else None,
                 }
 
     def _log(self) -> Iterator[Any]:

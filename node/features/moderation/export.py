@@ -23,31 +23,36 @@ from storage.rows import Reader
 @section("removed", removals.REMOVALS, own=True)
 def removed(rows: Reader, user: int) -> Iterator[Any]:
     """Posts and comments that moderators removed, with the reasons."""
-    for _, one in removals.REMOVALS.scan(rows, user):
-        yield {"kind": one.kind, "text": one.text, "reason": one.reason, "at": rfc3339(one.at_ms)}
+    for _, removal in removals.REMOVALS.scan(rows, user):
+        yield {
+            "kind": removal.kind,
+            "text": removal.text,
+            "reason": removal.reason,
+            "at": rfc3339(removal.at_ms),
+        }
 
 
 @section("decisions", decisions.NOTICES, own=True)
 def decisions_about(rows: Reader, user: int) -> Iterator[Any]:
     """Decisions of moderators about the person, without the moderators' names."""
-    for _, one in decisions.NOTICES.scan(rows, user):
+    for _, notice in decisions.NOTICES.scan(rows, user):
         yield {
-            "actions": one.actions,
-            "reason": one.reason,
-            "texts": [item.text for item in one.items if item.text],
-            "at": rfc3339(one.at_ms),
-            "appeal": one.appeal,
-            "answer": one.answer,
-            "undone_at": rfc3339(one.undone_ms) if one.undone_ms else None,
+            "actions": notice.actions,
+            "reason": notice.reason,
+            "texts": [item.text for item in notice.items if item.text],
+            "at": rfc3339(notice.at_ms),
+            "appeal": notice.appeal,
+            "answer": notice.answer,
+            "undone_at": rfc3339(notice.undone_ms) if notice.undone_ms else None,
         }
 
 
 @section("reports_made", made_reports.REPORTS, made_reports.ANSWERS, own=True)
 def reports_made(rows: Reader, user: int) -> Iterator[Any]:
-    for key, one in made_reports.REPORTS.scan(rows, user):
-        answer = one.answer or "open"
-        subject = {"kind": one.kind, "subject": str(key.subject), "category": one.category}
-        yield {**subject, "answer": answer, "at": rfc3339(one.at_ms)}
+    for key, report in made_reports.REPORTS.scan(rows, user):
+        answer = report.answer or "open"
+        subject = {"kind": report.kind, "subject": str(key.subject), "category": report.category}
+        yield {**subject, "answer": answer, "at": rfc3339(report.at_ms)}
 
 
 @section("reports", cases.CASES, cases.CASE_ITEMS, cases.CASE_REPORTS)

@@ -18,17 +18,19 @@ PREFIXES: Final = {4: 24, 6: 48}  # what counts as one network: usually one cust
 
 
 def members_of(rows: Reader, kind: str, account: int) -> list[int]:
-    """The accounts of a group that still exist, without moderators and admins. Raises Refused not_found,
-    Problem not_found."""
+    """Return the accounts of a group that still exist, without moderators and admins. Raises Refused
+    not_found, Problem not_found."""
     if not USERS.has(rows, UserKey(account)):
         raise user_not_found(account)
-    found = (
+    users = (
         _signed_up_near(rows, account)
         if kind == groups.NETWORK
         else invitations.people_invited_by(rows, account)
     )
-    accounts = USERS.get_many(rows, [UserKey(user) for user in found])
-    kept = {key.user for key, one in accounts.items() if one.state != "deleted" and one.role == "user"}
+    accounts = USERS.get_many(rows, [UserKey(user) for user in users])
+    kept = {
+        key.user for key, member in accounts.items() if member.state != "deleted" and member.role == "user"
+    }
     return sorted(kept)[: groups.GROUP_MAX]
 
 
@@ -50,8 +52,8 @@ def _signed_up_near(rows: Reader, account: int) -> list[int]:
 
 def _network(address: str) -> IPv4Network | IPv6Network | None:
     try:
-        found = ip_network(address, strict=False)
+        network = ip_network(address, strict=False)
     except ValueError:
         return None
-    prefix = PREFIXES[found.version]
-    return found if found.prefixlen <= prefix else found.supernet(new_prefix=prefix)
+    prefix = PREFIXES[network.version]
+    return network if network.prefixlen <= prefix else network.supernet(new_prefix=prefix)

@@ -160,12 +160,12 @@ def keep_entries(apply: Apply, work: KeepEntries) -> KeepEntries | None:
         return None
     stream = STREAMS[LOGGED_STREAMS[work.stream]]
     beyond = AuditKey(apply.partition, stream, work.beyond) if work.beyond else None
-    found = list(islice(AUDIT.scan(apply, apply.partition, stream, beyond=beyond), SCANNED_PER_PIECE))
-    for key, entry in found:
+    scanned = list(islice(AUDIT.scan(apply, apply.partition, stream, beyond=beyond), SCANNED_PER_PIECE))
+    for key, entry in scanned:
         if is_about(entry, hold):
             KEPT_ENTRIES.put(apply, KeptEntryKey(apply.partition, work.hold, key.entry), entry)
-    if len(found) == SCANNED_PER_PIECE:
-        return replace(work, beyond=found[-1][0].entry)
+    if len(scanned) == SCANNED_PER_PIECE:
+        return replace(work, beyond=scanned[-1][0].entry)
     is_last = work.stream == len(LOGGED_STREAMS) - 1
     return None if is_last else KeepEntries(work.hold, work.stream + 1, 0)
 
@@ -214,7 +214,7 @@ def is_due(rows: Reader, now: int) -> bool:
 
 
 def homes(hold: Hold) -> range:
-    """The partitions that keep copies."""
+    """Return the partitions that keep copies."""
     first = partition_of(hold.subject)
     return range(hold.partitions) if hold.partitions else range(first, first + 1)
 

@@ -33,11 +33,11 @@ def show_legal(node: Node, web: Web, request: Request) -> Response:
 def legal_page(node: Node, web: Web, request: Request, fields: dict[str, str], error: str = "") -> Response:
     """`fields`: of the form that was sent, if it was wrong."""
     with node.database.read() as rows:
-        found = view_holds(rows)
+        holds = view_holds(rows)
     site = node.site.view()
     present = {name: getattr(site, name) for name in PERIODS}
     return admin_page(
-        web, request, "admin_legal.html", error, holds=found, fields={**present, **fields}, periods=PERIODS,
+        web, request, "admin_legal.html", error, holds=holds, fields={**present, **fields}, periods=PERIODS,
         days_max=KEPT_DAYS_MAX,
     )  # fmt: skip
 

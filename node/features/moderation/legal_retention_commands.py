@@ -91,7 +91,7 @@ def is_due(rows: Reader, periods: Periods, now: int) -> bool:
         return False
     before_ms = now - periods.decisions
     firsts = _due_decisions(rows, before_ms), cases.decided_before(rows, before_ms)
-    return any(next(found, None) is not None for found in firsts)
+    return any(next(scan, None) is not None for scan in firsts)
 
 
 _Functions = dict[type, Callable[..., Any]]

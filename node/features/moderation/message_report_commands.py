@@ -112,13 +112,15 @@ def message_reported(apply: Apply, _: int, report: MessageReported) -> None:
 def _around(
     rows: Reader, conversation: int, message_id: int, message: Message, hidden: int
 ) -> tuple[tuple[int, Message], ...]:
-    """The message with those around it that the reporter sees, the oldest first."""
+    """Return the message with those around it that the reporter sees, the oldest first."""
     place = MessageKey(conversation, message_id)
     before = list(islice(MESSAGES_SENT.scan(rows, conversation, beyond=place), AROUND))
     after = list(islice(MESSAGES_SENT.scan(rows, conversation, beyond=place, reverse=True), AROUND))
-    found = [(key.message, _shortened(one)) for key, one in reversed(before) if one.number > hidden]
-    found.append((message_id, message))
-    return (*found, *((key.message, _shortened(one)) for key, one in after))
+    messages = [
+        (key.message, _shortened(earlier)) for key, earlier in reversed(before) if earlier.number > hidden
+    ]
+    messages.append((message_id, message))
+    return (*messages, *((key.message, _shortened(later)) for key, later in after))
 
 
 def _shortened(message: Message) -> Message:
@@ -130,20 +132,20 @@ def moderate_message(apply: Apply, _: int, message: ModerateMessage) -> None:
     if reported is None or reported.sender != message.sender:
         return
     key = MessageKey(reported.conversation, message.message)
-    found = MESSAGES_SENT.get(apply, key)
-    copy = next(one for message_id, one in reported.messages if message_id == message.message)
+    stored = MESSAGES_SENT.get(apply, key)
+    copy = next(seen for message_id, seen in reported.messages if message_id == message.message)
     if message.decision:  # the notice about the decision shows its author what it is about
-        before = found.gone if found else DELETED
+        before = stored.gone if stored else DELETED
         held = CommentHeld(message.sender, message.decision, message.message, copy.text[:TEXT_KEPT], before)
         apply.send(partition_of(message.sender), encode(held))
-    if found is None or found.gone in (DELETED, message.gone):
+    if stored is None or stored.gone in (DELETED, message.gone):
         return
     if message.gone == DELETED:
-        if not message.decision and found.gone != REMOVED:
+        if not message.decision and stored.gone != REMOVED:
             return  # the decision was undone before the time for an appeal was over
-        erase(apply, reported.conversation, message.message, found)
+        erase(apply, reported.conversation, message.message, stored)
         return
-    MESSAGES_SENT.put(apply, key, replace(found, gone=message.gone))
+    MESSAGES_SENT.put(apply, key, replace(stored, gone=message.gone))
     changes.announce(apply, changes.MessageWithdrawn(reported.conversation, message.message))
 
 
@@ -154,9 +156,9 @@ def forget_reported_message(apply: Apply, _: int, message: ForgetReportedMessage
     if reported is None:
         return
     REPORTED_MESSAGES.delete(apply, key)
-    found = MESSAGES_SENT.get(apply, MessageKey(reported.conversation, message.message))
-    if found is None or found.gone == DELETED:
-        copy = next(one for message_id, one in reported.messages if message_id == message.message)
+    stored = MESSAGES_SENT.get(apply, MessageKey(reported.conversation, message.message))
+    if stored is None or stored.gone == DELETED:
+        copy = next(seen for message_id, seen in reported.messages if message_id == message.message)
         message_photos.drop_photos(apply, reported.sender, message.message, copy.photos)
 
 

@@ -1,8 +1,8 @@
 """Notices of decisions: what the person reads, and what undoing a decision needs.
 
 Several decisions can hide the same post, or limit the same account. Each notice knows how that was before its
-decision. When a decision is undone while others stand, `Standing` passes this on to them. So decisions can be
-undone in any order.
+decision. When a decision is undone while others stand, `DecisionsInForce` passes this on to them. So
+decisions can be undone in any order.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -46,8 +46,8 @@ class Notice(msgspec.Struct, array_like=True, frozen=True):
 
 
 def hidden_by(actions: Sequence[str], before: str) -> str:
-    """Why a decision hides a post or comment; empty if it does not. `before`: why it was hidden already. What
-    a check has held back stays hidden if the decision is only about the account."""
+    """Return why a decision hides a post or comment; empty if it does not. `before`: why it was hidden
+    already. What a check has held back stays hidden if the decision is only about the account."""
     for action in actions:
         if action in _HIDDEN_BY:
             return _HIDDEN_BY[action]
@@ -55,7 +55,7 @@ def hidden_by(actions: Sequence[str], before: str) -> str:
     return MODERATION if answers_finding else ""
 
 
-class Standing:
+class DecisionsInForce:
     """The decisions about an account that stand while another one is undone."""
 
     def __init__(self, notices: Iterable[tuple[int, Notice]]) -> None:
@@ -64,38 +64,42 @@ class Standing:
         self._places: dict[int, list[tuple[int, int]]] | None = None
 
     def changed(self) -> Iterator[tuple[int, Notice, Notice]]:
-        """The decisions with other notices than before: (id, before, after)."""
+        """Yield the decisions with other notices than before: (id, before, after)."""
         for decision, before in self._before.items():
             if self._after[decision] != before:
                 yield decision, before, self._after[decision]
 
     def limits(self, was_limited: bool) -> bool:
         """Return whether one of them limits the account. `was_limited`: before the one that is undone."""
-        found = [decision for decision, one in self._after.items() if LIMIT in one.actions]
+        limiting = [decision for decision, notice in self._after.items() if LIMIT in notice.actions]
         if not was_limited:
-            for decision in found:
+            for decision in limiting:
                 self._after[decision] = replace(self._after[decision], limited_before=False)
-        return bool(found)
+        return bool(limiting)
 
     def suspends(self, state_before: str) -> bool:
         """Return whether one of them suspends the account."""
-        found = [id for id, one in self._after.items() if SUSPEND in one.actions and one.state_before]
+        suspending = [
+            id for id, notice in self._after.items() if SUSPEND in notice.actions and notice.state_before
+        ]
         if state_before != SUSPENDED:
-            for decision in found:
+            for decision in suspending:
                 self._after[decision] = replace(self._after[decision], state_before=state_before)
-        return bool(found)
+        return bool(suspending)
 
     def marks(self, post: int) -> bool:
         """Return whether one of them marks the post as sensitive, which it was not before."""
-        found = [one for one in self._items(post) if SENSITIVE in self._after[one[0]].actions]
-        for place in found:
+        positions = [
+            position for position in self._items(post) if SENSITIVE in self._after[position[0]].actions
+        ]
+        for place in positions:
             self._set_before(place, "")
-        return bool(found)
+        return bool(positions)
 
     def why_hidden(self, actions: Sequence[str], item: NoticeItem, *, grants: bool) -> str | None:
-        """Why a post or comment is hidden after a decision with these actions was undone; empty if it is not,
-        None if the decision did not hide it. `grants`: an appeal, which also publishes what a check held
-        back."""
+        """Return why a post or comment is hidden after a decision with these actions was undone; empty if it
+        is not, None if the decision did not hide it. `grants`: an appeal, which also publishes what a check
+        held back."""
         if not hidden_by(actions, item.before):
             return None
         before, reasons = "" if grants else item.before, []
@@ -109,7 +113,7 @@ class Standing:
         return max(reasons, key=(MODERATION, REMOVED).index, default=before)
 
     def _items(self, item_id: int) -> list[tuple[int, int]]:
-        """The places of a post or comment in the notices: (decision, number)."""
+        """Return the places of a post or comment in the notices: (decision, number)."""
         if self._places is None:
             self._places = {}
             for decision, notice in self._before.items():

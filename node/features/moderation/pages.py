@@ -66,7 +66,7 @@ def queue_page(
     with caller.node.database.read() as rows:
         queue = Moderated(caller, rows).queue(state, request.query.get("after", ""), PAGE)
     return admin_page(
-        web, request, "moderation_queue.html", error, found=queue, state=state, states=STATES,
+        web, request, "moderation_queue.html", error, queue=queue, state=state, states=STATES,
         choices=CHOICES, reason_max=REASON_MAX, fields=fields,
     )  # fmt: skip
 
@@ -107,7 +107,7 @@ def case_page(
         view = Moderated(caller, rows).case(case_id, request.query.get("after", ""), ITEMS_SHOWN)
     open_items = [item for item in view.items if item.decision_id is None]
     return admin_page(
-        web, request, "moderation_case.html", error, found=view, case=view.case,
+        web, request, "moderation_case.html", error, view=view, case=view.case,
         shown=[item.id for item in open_items], fields=fields, choices=CHOICES, reason_max=REASON_MAX,
         groups=groups_of(node, view.case), keepable=hold_choices(view) if is_admin else [],
         hold_days=HOLD_DAYS, holds=holds_of(node, view) if is_admin else [],
@@ -164,7 +164,7 @@ async def decide_case(caller: Caller, web: Web, request: Request, case_id: int) 
 
 
 def what_is_missing(fields: dict[str, str]) -> str:
-    """The key of the text that explains why a decision is not valid."""
+    """Return the key of the text that explains why a decision is not valid."""
     if not actions_of(fields):
         return "decide_choose"
     return "decide_not_group" if fields.get("reason", "").strip() else "decide_reason_missing"
@@ -214,7 +214,7 @@ def chosen_items(fields: dict[str, str]) -> list[int] | None:
 def show_decisions(caller: Caller, web: Web, request: Request) -> Response:
     with caller.node.database.read() as rows:
         decisions = Moderated(caller, rows).log(request.query.get("after", ""), PAGE)
-    return admin_page(web, request, "moderation_decisions.html", found=decisions)
+    return admin_page(web, request, "moderation_decisions.html", decisions=decisions)
 
 
 @routes.add("POST", f"{DECISIONS}/<id:decision_id>/undo", "Undo a decision", moderators_only=True)
@@ -259,20 +259,20 @@ async def remove_event(caller: Caller, web: Web, request: Request, event_id: int
     return web.message(request, t("admin_removed"), t("admin_removed_more"), back="/events")
 
 
-def hold_choices(found: CaseView) -> list[tuple[str, str]]:
-    """What the page of a case offers to keep: pairs (text, value of the field)."""
-    if found.case.account is None:
+def hold_choices(view: CaseView) -> list[tuple[str, str]]:
+    """Return what the page of a case offers to keep: pairs (text, value of the field)."""
+    if view.case.account is None:
         return []
-    choices = [("hold_account", f"{USER}-{found.case.account.id}")]
-    items = [one for one in found.items if one.post and one.kind in (POST, COMMENT)]
-    if 0 < len(items) <= HELD_ITEMS_MAX and found.next is None:
-        choices.insert(0, ("hold_reported", ",".join(f"{one.kind}-{one.id}" for one in items)))
+    choices = [("hold_account", f"{USER}-{view.case.account.id}")]
+    items = [item for item in view.items if item.post and item.kind in (POST, COMMENT)]
+    if 0 < len(items) <= HELD_ITEMS_MAX and view.next is None:
+        choices.insert(0, ("hold_reported", ",".join(f"{item.kind}-{item.id}" for item in items)))
     return choices
 
 
-def holds_of(node: Node, found: CaseView) -> list[HoldView]:
-    """The holds of the content of the account that a case is about."""
-    if found.case.account is None:
+def holds_of(node: Node, view: CaseView) -> list[HoldView]:
+    """Return the holds of the content of the account that a case is about."""
+    if view.case.account is None:
         return []
     with node.database.read() as rows:
-        return view_holds(rows, int(found.case.account.id))
+        return view_holds(rows, int(view.case.account.id))

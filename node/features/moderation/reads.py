@@ -14,7 +14,7 @@ from storage.rows import Reader
 
 
 def author_name(rows: Reader, kind: str, subject: int) -> str:
-    """The username of the author of a post or comment; empty if it does not exist."""
+    """Return the username of the author of a post or comment; empty if it does not exist."""
     author = 0
     if kind == removals.POST:
         post = POSTS.get(rows, PostKey(subject))
@@ -26,7 +26,7 @@ def author_name(rows: Reader, kind: str, subject: int) -> str:
 
 
 def author_of(rows: Reader, kind: str, subject: int) -> int:
-    """The account that a post, a comment, an event or an account's id belongs to. Raises Refused
+    """Return the account that a post, a comment, an event or an account's id belongs to. Raises Refused
     not_found."""
     author = subject if kind == USER else 0
     if kind == POST:
@@ -57,7 +57,7 @@ def visible_text(rows: Reader, viewer: int, kind: str, subject: int) -> str:
 
 
 def find_comment(rows: Reader, comment: int) -> tuple[int, Comment | None]:
-    """The post of a comment, and the comment, even if it is hidden; (0, None) if it does not exist."""
+    """Return the post of a comment, and the comment, even if it is hidden; (0, None) if it does not exist."""
     of = COMMENT_POSTS.get(rows, CommentPostKey(comment))
     if of is None:
         return 0, None

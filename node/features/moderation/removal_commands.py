@@ -130,7 +130,7 @@ def clear(apply: Apply, author: int) -> None:
 
 
 def removal_of(rows: Reader, author: int, subject: int) -> Removal | None:
-    """The removal of the author's post or comment, if an admin removed it. NOBODY has none."""
+    """Return the removal of the author's post or comment, if an admin removed it. NOBODY has none."""
     for _, removal in islice(REMOVALS.scan(rows, author), REMOVALS_MAX):
         if removal.subject == subject:
             return removal

@@ -159,8 +159,8 @@ def reported(apply: Apply, _: int, message: Reported) -> None:
 
 
 def reportable_author(rows: Reader, kind: str, subject: int, by: int) -> int | None:
-    """The author of what a user may report; None if it does not exist for this user. Reads only rows in the
-    partition of the subject."""
+    """Return the author of what a user may report; None if it does not exist for this user. Reads only rows
+    in the partition of the subject."""
     if kind == USER:
         return subject if subject != by and _may_report(rows, subject, by) else None
     if kind == EVENT:
@@ -186,8 +186,8 @@ def reportable_author(rows: Reader, kind: str, subject: int, by: int) -> int | N
     else:
         post = POSTS.get(rows, PostKey(post_id))
         author = post.author if post else 0
-    found = comment_author or author
-    return found if found != by else None
+    accused = comment_author or author
+    return accused if accused != by else None
 
 
 def _may_report(rows: Reader, owner: int, by: int) -> bool:

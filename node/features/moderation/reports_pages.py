@@ -79,7 +79,7 @@ def report_page(
     web: Web, request: Request, back: str, fields: dict[str, str] | None = None, error: str = ""
 ) -> Response:
     pages = {"/@": "user", "/messages/": "message", "/events/": "event"}
-    kind = next((one for start, one in pages.items() if back.startswith(start)), "post")
+    kind = next((page_kind for start, page_kind in pages.items() if back.startswith(start)), "post")
     query = f"?message={request.query.get('message', '')}" if kind == "message" else ""
     if kind == "post" and "comment" in request.query:
         kind, query = "comment", f"?comment={request.query['comment']}"
@@ -116,9 +116,9 @@ def own_decisions_page(node: Node, web: Web, request: Request, rows: Reader, err
     """`access` in the query is for people who are suspended and cannot sign in."""
     access = request.query.get("access", "")
     user = actions.appellant(node, request.viewer, access)
-    found = view_own_decisions(node, rows, user)
+    decisions = view_own_decisions(node, rows, user)
     return web.page(
-        request, "own_decisions.html", 422 if error else 200, rows=rows, decisions=found, access=access,
+        request, "own_decisions.html", 422 if error else 200, rows=rows, decisions=decisions, access=access,
         reports=view_reports(rows, user), appeal_max=APPEAL_MAX,
         done=DONE in request.query, error=error,
     )  # fmt: skip

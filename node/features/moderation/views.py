@@ -276,25 +276,25 @@ class Moderated:
 
     # --- accounts and cases ----------------------------------------------------------------------------
     def accused(self, user: int) -> Accused | None:
-        found = USERS.get(self._rows, UserKey(user))
-        if found is None or found.state == "deleted":
+        account = USERS.get(self._rows, UserKey(user))
+        if account is None or account.state == "deleted":
             return None
         numbers = people.counts(self._rows, user)
         head = TIMELINE_HEADS.get(self._rows, TimelineHeadKey(user))
         return Accused(
             id=str(user),
-            username=found.username,
-            display_name=found.display_name,
-            bio=found.bio,
-            avatar_url=self._node.avatar_url(user, found.avatar) if found.avatar else None,
-            role=found.role,
-            state=found.state,
-            limited=is_limited(found),
-            private=found.private,
-            created_at=rfc3339(found.created_ms),
+            username=account.username,
+            display_name=account.display_name,
+            bio=account.bio,
+            avatar_url=self._node.avatar_url(user, account.avatar) if account.avatar else None,
+            role=account.role,
+            state=account.state,
+            limited=is_limited(account),
+            private=account.private,
+            created_at=rfc3339(account.created_ms),
             posts=people.post_count(head, numbers),
             followers=numbers.followers,
-            invited_by=username(self._rows, found.more.invited_by if found.more else 0),
+            invited_by=username(self._rows, account.more.invited_by if account.more else 0),
         )
 
     def summary(self, case_id: int, case: Case) -> CaseSummary:
@@ -323,7 +323,9 @@ class Moderated:
         if cases.is_about(self._rows, case_id, case, self._viewer):
             raise Refused("not_found", f"there is no case {case_id}")
         after_id = checked_id("after", after) if after else 0
-        items = sorted(cases.items(self._rows, case_id), key=lambda one: (bool(one[1].decision), one[0]))
+        items = sorted(
+            cases.items(self._rows, case_id), key=lambda entry: (bool(entry[1].decision), entry[0])
+        )
         start = next((at + 1 for at, (item_id, _) in enumerate(items) if item_id == after_id), 0)
         page = items[start : start + limit]
         by_item = self._reports(case_id, {item_id for item_id, _ in page})
@@ -333,25 +335,25 @@ class Moderated:
             case=self.summary(case_id, case),
             items=tuple(self._item(case, id, item, by_item.get(id, [])) for id, item in page),
             next=str(page[-1][0]) if start + limit < len(items) else None,
-            accounts=tuple(found for user in members if (found := self.accused(user)) is not None),
+            accounts=tuple(accused for user in members if (accused := self.accused(user)) is not None),
             decisions=tuple(self.notice(case.account, id, notice) for id, notice in history),
             latest=self._latest(case.account) if any(item.kind == USER for _, item in page) else (),
         )
 
-    def _reports(self, case_id: int, wanted: set[int]) -> dict[int, list[tuple[int, CaseReport]]]:
-        """The reports of these items, each with its reporter."""
-        found: dict[int, list[tuple[int, CaseReport]]] = {}
+    def _reports(self, case_id: int, item_ids: set[int]) -> dict[int, list[tuple[int, CaseReport]]]:
+        """Return the reports of these items, each with its reporter."""
+        by_item: dict[int, list[tuple[int, CaseReport]]] = {}
         for key, report in cases.reports(self._rows, case_id):
-            if key.item in wanted:
+            if key.item in item_ids:
                 source, at = cases.SOURCE_NAMES[key.source], rfc3339(report.at_ms)
                 view = CaseReport(username(self._rows, key.by), source, report.category, report.text, at)
-                found.setdefault(key.item, []).append((key.by, view))
-        return found
+                by_item.setdefault(key.item, []).append((key.by, view))
+        return by_item
 
     def _item(
-        self, case: Case, item_id: int, item: CaseItem, made: list[tuple[int, CaseReport]]
+        self, case: Case, item_id: int, item: CaseItem, attributed: list[tuple[int, CaseReport]]
     ) -> ReportedItem:
-        reporters, reports = [by for by, _ in made], [report for _, report in made]
+        reporters, reports = [by for by, _ in attributed], [report for _, report in attributed]
         post = comment = appeal = waiting = event = None
         guest_photos: tuple[GuestPhotoView, ...] = ()
         if item.kind == POST:
@@ -360,13 +362,13 @@ class Moderated:
             medium = MEDIA.get(self._rows, MediaKey(case.account, item_id))
             post_id = album_of(medium) if medium else 0
             post = self._related_post(post_id, reporters)
-            guest_photos = tuple(one for one in self._guest_photos(post_id) if one.id == str(item_id))
+            guest_photos = tuple(photo for photo in self._guest_photos(post_id) if photo.id == str(item_id))
         elif item.kind == USER:
             held = HELD_PROFILES.get(self._rows, HeldProfileKey(item_id))
             waiting = WaitingTexts(held.display_name, held.bio) if held else None
         elif item.kind == COMMENT:
-            post_id, found = find_comment(self._rows, item_id)
-            post, comment = self._related_post(post_id, reporters), found.text if found else None
+            post_id, stored = find_comment(self._rows, item_id)
+            post, comment = self._related_post(post_id, reporters), stored.text if stored else None
         elif item.kind == EVENT:
             booked = BOOKING_EVENTS.get(self._rows, EventKey(item_id))
             if booked is not None:
@@ -377,8 +379,12 @@ class Moderated:
             notice = decisions.find_notice(self._rows, case.account, item_id)
             if notice is not None:
                 appeal = self.notice(case.account, item_id, notice)
-                posts = (one for one in notice.items if one.kind == POST and self._shows(item_id, one))
-                post = next((self.post(one.id) for one in posts), None)
+                posts = (
+                    decided
+                    for decided in notice.items
+                    if decided.kind == POST and self._shows(item_id, decided)
+                )
+                post = next((self.post(decided.id) for decided in posts), None)
         return ReportedItem(
             kind=item.kind,
             id=str(item_id),
@@ -398,19 +404,20 @@ class Moderated:
         return tuple(
             SeenMessage(
                 str(one_id),
-                username(self._rows, one.sender),
-                one.text,
-                view_photos(self._node, self._rows, MODERATORS, one_id, one),
+                username(self._rows, message.sender),
+                message.text,
+                view_photos(self._node, self._rows, MODERATORS, one_id, message),
                 rfc3339(time_of(one_id)),
                 one_id == message_id,
             )
-            for one_id, one in (reported.messages if reported else ())
-            if not one.event
+            for one_id, message in (reported.messages if reported else ())
+            if not message.event
         )
 
     # --- posts -----------------------------------------------------------------------------------------
     def post(self, post_id: int) -> PostView | None:
-        """The post with signed URLs of the files that exist, whoever may see it; None if it is deleted."""
+        """Return the post with signed URLs of the files that exist, whoever may see it; None if it is
+        deleted."""
         post = POSTS.get(self._rows, PostKey(post_id))
         user = USERS.get(self._rows, UserKey(post.author)) if post else None
         if post is None or user is None or post.deleting:
@@ -419,7 +426,7 @@ class Moderated:
         return msgspec.structs.replace(view, media=tuple(_existing(medium) for medium in view.media))
 
     def _related_post(self, post_id: int, reporters: list[int]) -> PostView | None:
-        """The post that belongs to something reported, if the moderator or a reporter may see it."""
+        """Return the post that belongs to something reported, if the moderator or a reporter may see it."""
         return self.post(post_id) if self._is_for(post_id, [self._viewer, *reporters]) else None
 
     def _is_for(self, post_id: int, viewers: list[int]) -> bool:
@@ -439,8 +446,8 @@ class Moderated:
         """Without those for close friends or the author alone, which nobody has reported."""
         ids = [entry.post for _, entry in islice(TIMELINES.scan(self._rows, user), LATEST_MAX)]
         posts = POSTS.get_many(self._rows, [PostKey(post) for post in ids])
-        shown = [key.post for key, one in posts.items() if audience_of(one) not in (CLOSE, ME)]
-        return tuple(found for post in sorted(shown, key=ids.index) if (found := self.post(post)) is not None)
+        shown = [key.post for key, post in posts.items() if audience_of(post) not in (CLOSE, ME)]
+        return tuple(view for post in sorted(shown, key=ids.index) if (view := self.post(post)) is not None)
 
     def _guest_photos(self, post_id: int) -> tuple[GuestPhotoView, ...]:
         post = POSTS.get(self._rows, PostKey(post_id))
@@ -521,7 +528,7 @@ def _actions(names: tuple[str, ...]) -> tuple[Action, ...]:
 
 
 def _closed(user: User) -> User:
-    """The account as if it were private: then all URLs are signed."""
+    """Return the account as if it were private: then all URLs are signed."""
     return msgspec.structs.replace(user, private=True)
 
 

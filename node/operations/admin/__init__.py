@@ -1,0 +1,1 @@
+"""What operators see and change: status, metrics, members, the layout and dead letters."""

@@ -54,8 +54,8 @@ class PhotoRestore(Body, frozen=True):
 
 @routes.add("GET", "/metrics", "Metrics in Prometheus's text format", answers={200: "text/plain"})
 def metrics(node: Node) -> Response:
-    found = node.metrics
-    return Response(200, found.expose(), [("Content-Type", found.content_type)])
+    registry = node.metrics
+    return Response(200, registry.expose(), [("Content-Type", registry.content_type)])
 
 
 @routes.add(
@@ -70,7 +70,7 @@ async def make_backup(node: Node, body: NewBackup) -> Response:
 
 
 async def backup_lines(node: Node, destination: Path, passphrase: str) -> AsyncGenerator[bytes, None]:
-    """The progress of a backup, which stops when the client disconnects."""
+    """Yield the progress of a backup, which stops when the client disconnects."""
     try:
         with node.database.read() as rows:
             secret = cluster_secret.load(node.directory, rows)
@@ -117,7 +117,7 @@ async def restore_photos_of_backup(node: Node, body: PhotoRestore) -> Response:
 
 
 async def photo_lines(node: Node, backup: Path, passphrase: str) -> AsyncGenerator[bytes, None]:
-    """The progress of restoring photos, which stops when the client disconnects."""
+    """Yield the progress of restoring photos, which stops when the client disconnects."""
     target = RestoreTarget(
         node.directory.node_id,
         node.engine,

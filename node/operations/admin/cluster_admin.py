@@ -169,7 +169,7 @@ class ClusterAdmin:
         self._public_urls[self.me.hex()] = public_url
 
     async def other_urls(self) -> tuple[str, ...]:
-        """The URLs at which clients may continue if this node stops answering."""
+        """Return the URLs at which clients may continue if this node stops answering."""
         now = trio.current_time()
         if now >= self._urls_until:
             self._urls_until = now + URLS_KEPT_S
@@ -263,7 +263,7 @@ class ClusterAdmin:
         cluster_id = row.id.hex() if row is not None else self._joined_cluster()
         engine = self._engine
         voters = {number: engine.configuration(number).voters for number in engine.partitions}
-        joined = sorted(members.items(), key=lambda found: (found[1].joined_ms, found[0]))
+        joined = sorted(members.items(), key=lambda entry: (entry[1].joined_ms, entry[0]))
         zones = {node.hex(): member.zone for node, member in joined} or {self.me.hex(): ""}
         owners, copies = _blob_owners(state, engine.partitions)
         return Overview(
@@ -288,7 +288,7 @@ class ClusterAdmin:
             zones=zones,
             serves=dict(self._urls),
             unreachable_s={node: since for node in unreachable if (since := self._unreachable_s(node))},
-            voters={number: tuple(node.hex() for node in found) for number, found in voters.items()},
+            voters={number: tuple(node.hex() for node in nodes) for number, nodes in voters.items()},
             layout_version=state.version,
         )
 
@@ -325,7 +325,7 @@ class ClusterAdmin:
         with self._router.read() as rows:
             if meta_rows.cluster(rows) is None:
                 return ()
-            found, edges = meta_rows.members(rows), meta_rows.edges(rows)
+            members, edges = meta_rows.members(rows), meta_rows.edges(rows)
         return tuple(
             Member(
                 node_id=node.hex(),
@@ -338,7 +338,7 @@ class ClusterAdmin:
                 state=self._state(node),
                 edge=node in edges,
             )
-            for node, member in sorted(found.items())
+            for node, member in sorted(members.items())
         )
 
     def _state(self, node: bytes) -> str:
@@ -453,7 +453,7 @@ class ClusterAdmin:
         elif order.what == LEAVE:
             self._rebalancer.leaves(sender)
         elif order.what == TRANSFER:
-            return Ordered(tuple([one async for one in self._transfer(order)]))
+            return Ordered(tuple([result async for result in self._transfer(order)]))
         elif order.what == CHECK:
             if finding := await self._shard_watch.check():
                 raise PeerRefused("damaged", finding)

@@ -63,8 +63,8 @@ async def _page(
 ) -> Response:
     """`refusal`: why the last change of the layout was not possible. `is_planned`: show what the next layout
     would move, for which this node reads the rows of all photographs."""
-    found = await node.get(ClusterAdmin).overview()
-    view = view_cluster(node, found)
+    overview = await node.get(ClusterAdmin).overview()
+    view = view_cluster(node, overview)
     layout = plan = None
     past: tuple[PastRow, ...] = ()
     if not view.alone:
@@ -72,10 +72,10 @@ async def _page(
             with node.database.read() as rows:
                 factor = meta_rows.replication_factor(rows)
             members = node.get(ClusterAdmin).members()
-            layout = layout_part(await node.get(LayoutAdmin).show(), members, found, factor)
-            past = past_rows(node.get(LayoutAdmin).history(), found)
+            layout = layout_part(await node.get(LayoutAdmin).show(), members, overview, factor)
+            past = past_rows(node.get(LayoutAdmin).history(), overview)
             if is_planned:
-                plan = plan_part(await node.get(LayoutAdmin).plan(), found)
+                plan = plan_part(await node.get(LayoutAdmin).plan(), overview)
         except NotAllowed as error:
             refusal = refusal or error
     count = len(view.ring)
@@ -141,7 +141,8 @@ async def change_moves(node: Node, caller: Caller, web: Web, request: Request) -
 
 
 def read_change(fields: Mapping[str, str]) -> tuple[bytes, StagedRole]:
-    """The node and its change in the form. Empty fields change nothing. Raises UnknownNode, NotAllowed."""
+    """Return the node and its change in the form. Empty fields change nothing. Raises UnknownNode,
+    NotAllowed."""
     zone, role = (fields.get(name, "").strip() for name in ("zone", "role"))
     if len(zone.encode()) > ZONE_BYTES_MAX:
         raise NotAllowed(f"a zone's name has at most {ZONE_BYTES_MAX} bytes", "zone")
@@ -161,7 +162,7 @@ def read_change(fields: Mapping[str, str]) -> tuple[bytes, StagedRole]:
 
 
 def _number(fields: Mapping[str, str], name: str, lowest: int, highest: int) -> int | None:
-    """The number in this field; None if it is empty. Raises NotAllowed."""
+    """Return the number in this field; None if it is empty. Raises NotAllowed."""
     text = fields.get(name, "").strip()
     if not text:
         return None

@@ -183,35 +183,35 @@ def verdict(picture: Picture, away: Sequence[str], since: str) -> tuple[str, Lin
 
 
 def _notes(overview: Overview, letter_of: Mapping[str, str]) -> tuple[Line, ...]:
-    picture, found = overview.picture, []
+    picture, lines = overview.picture, []
     if picture.replicas_behind:
-        found.append(Line("cluster_behind", {"count": picture.replicas_behind}))
+        lines.append(Line("cluster_behind", {"count": picture.replicas_behind}))
     if picture.changing:
-        found.append(Line("cluster_changing", {"count": picture.changing}))
+        lines.append(Line("cluster_changing", {"count": picture.changing}))
     copies = picture.copies
     if copies.partitions_unavailable:
-        found.append(Line("cluster_no_copies", {"count": copies.partitions_unavailable}))
+        lines.append(Line("cluster_no_copies", {"count": copies.partitions_unavailable}))
     elif copies.partitions_lacking:
         lacking: Values = {"count": copies.partitions_lacking, "least": copies.least, "wanted": copies.wanted}
-        found.append(Line("cluster_few_copies", lacking))
+        lines.append(Line("cluster_few_copies", lacking))
     for pair, through in broken_links(overview.reports).items():
         ends: Values = {"nodes": _listed(sorted(letter_of.get(node, "?") for node in pair))}
         key = "cluster_note_tunnel" if through else "cluster_note_cut"
-        found.append(Line(key, {**ends, "node": letter_of.get(through, "?")} if through else ends))
+        lines.append(Line(key, {**ends, "node": letter_of.get(through, "?")} if through else ends))
     if len({(seen.version, seen.level) for seen in picture.members if seen.heard}) > 1:
-        found.append(Line("cluster_note_versions"))
+        lines.append(Line("cluster_note_versions"))
     for seen in sorted_by(picture.members, letter_of):
         values: Values = {"node": letter_of[seen.node_id]}
         if seen.full:
-            found.append(Line("cluster_note_full", {**values, "why": seen.full}))
+            lines.append(Line("cluster_note_full", {**values, "why": seen.full}))
         if abs(seen.clock_off_ms) > CLOCK_OFF_MS_MAX:
-            found.append(Line("cluster_note_clock", {**values, "off": f"{seen.clock_off_ms:+d}"}))
+            lines.append(Line("cluster_note_clock", {**values, "off": f"{seen.clock_off_ms:+d}"}))
         if report := overview.reports.get(seen.node_id):
             if report.paused_percent >= STARVED_PERCENT:
-                found.append(Line("cluster_note_starved", values))
+                lines.append(Line("cluster_note_starved", values))
             if report.is_drained:
-                found.append(Line("cluster_note_drained", values))
-            found += [
+                lines.append(Line("cluster_note_drained", values))
+            lines += [
                 Line(f"cluster_note_{name}", {**values, "why": why})
                 for name, why in (
                     ("rebuilding", report.rebuilding),
@@ -220,33 +220,33 @@ def _notes(overview: Overview, letter_of: Mapping[str, str]) -> tuple[Line, ...]
                 )
                 if why
             ]
-            found += [
+            lines += [
                 Line(f"cluster_note_{name}", {**values, "count": count})
                 for name, count in (("repaired", report.shards_repaired), ("journal", report.journal_damage))
                 if count
             ]
     differences = {difference for report in overview.reports.values() for difference in report.differences}
-    found += [Line("cluster_note_difference", {"what": difference}) for difference in sorted(differences)]
-    return tuple(found)
+    lines += [Line("cluster_note_difference", {"what": difference}) for difference in sorted(differences)]
+    return tuple(lines)
 
 
 def _moving(overview: Overview, progress: MoveProgress) -> tuple[Line, ...]:
-    found = []
+    lines = []
     if count := progress.blobs_left:
         values: Values = {"count": count, "size": size_text(progress.bytes_left)}
         if seconds := progress.seconds_left:
-            found.append(Line("cluster_copying_for", {**values, "time": age_text(seconds)}))
+            lines.append(Line("cluster_copying_for", {**values, "time": age_text(seconds)}))
         else:
-            found.append(Line("cluster_copying", values))
+            lines.append(Line("cluster_copying", values))
     elif any(node.is_counting for node in progress.nodes):
-        found.append(Line("cluster_checking"))
+        lines.append(Line("cluster_checking"))
     if surplus := sum(report.blobs_surplus for report in overview.reports.values()):
-        found.append(Line("cluster_surplus", {"count": surplus}))
+        lines.append(Line("cluster_surplus", {"count": surplus}))
     if progress.is_paused:
-        found.append(Line("cluster_paused"))
+        lines.append(Line("cluster_paused"))
     if progress.rate_mb_s:
-        found.append(Line("cluster_limited", {"rate": progress.rate_mb_s}))
-    return tuple(found)
+        lines.append(Line("cluster_limited", {"rate": progress.rate_mb_s}))
+    return tuple(lines)
 
 
 def _listed(names: Sequence[str]) -> str:
@@ -339,17 +339,17 @@ def _round(is_running: bool, ended_ms: int, now_ms: int) -> Line:
 
 # --- the ring --------------------------------------------------------------------------------------------
 def segments(overview: Overview, letter_of: Mapping[str, str]) -> tuple[tuple[Segment, ...], Segment]:
-    """The segments of the partitions in order, and that of the meta group."""
+    """Return the segments of the partitions in order, and that of the meta group."""
     led, behind = leaders(overview.reports), lagging(overview.reports)
     partitions = sorted(number for number in overview.voters if number != META_PARTITION)
     each = -(-len(partitions) // SEGMENTS_MAX)
 
     def of(label: str, numbers: Sequence[int]) -> Segment:
         leading = [led[number] for number in numbers if number in led]
-        most = max(leading, key=leading.count) if len(leading) == len(numbers) else ""
+        main_leader = max(leading, key=leading.count) if len(leading) == len(numbers) else ""
         return Segment(
             label,
-            list(letter_of).index(most) if most in letter_of else -1,
+            list(letter_of).index(main_leader) if main_leader in letter_of else -1,
             _joined(leading, letter_of),
             _joined((node for number in numbers for node in overview.voters[number]), letter_of),
             _joined((node for number in numbers for node in behind.get(number, ())), letter_of),
@@ -371,7 +371,7 @@ def _joined(nodes: Iterable[str], letter_of: Mapping[str, str]) -> str:
 
 
 def _says(overview: Overview, letter_of: Mapping[str, str], ring: Sequence[Segment]) -> Line:
-    """The ring as text, without the meta group."""
+    """Return the ring as text, without the meta group."""
     reports = overview.reports
     partitions = [number for number in overview.voters if number != META_PARTITION]
     has_leader = leaders(reports)
@@ -404,7 +404,7 @@ def size_text(count: int) -> str:
 
 
 def age_text(seconds: float) -> str:
-    for most, unit_s, unit in AGES:
-        if seconds < most:
+    for limit_s, unit_s, unit in AGES:
+        if seconds < limit_s:
             return f"{max(0, int(seconds // unit_s))} {unit}"
     return f"{int(seconds // DAY_S)} d"

@@ -56,7 +56,7 @@ def diagnose(node: Node, rows: Reader) -> Response:
     setup = node.get(SiteInvitations).first_admin_invitation()
     search = node.get(DiscoveryIndex).statistics()
     is_public = http.host not in LOCAL_HOSTS or bool(http.trusted_proxies or node.proxies.unlisted)
-    found = [
+    results = [
         diagnosis.check_admin(setup_url(node, setup) if setup else ""),
         diagnosis.check_public_url(http.public_url, is_public=is_public),
         diagnosis.check_proxy(node.proxies.unlisted, http.trusted_proxies),
@@ -79,10 +79,10 @@ def diagnose(node: Node, rows: Reader) -> Response:
     if http.tls_cert:
         host = urlsplit(http.public_url).hostname or ""
         try:
-            found.append(diagnosis.check_certificate(Path(http.tls_cert).read_bytes(), host, now))
+            results.append(diagnosis.check_certificate(Path(http.tls_cert).read_bytes(), host, now))
         except OSError as error:
-            found.append(diagnosis.unreadable_certificate(http.tls_cert, error.strerror or str(error)))
-    findings = tuple(one for one in found if one is not None)
+            results.append(diagnosis.unreadable_certificate(http.tls_cert, error.strerror or str(error)))
+    findings = tuple(finding for finding in results if finding is not None)
     return render(Diagnosis(findings, http.public_url, node.settings.media.photo_bytes_max))
 
 

@@ -206,7 +206,7 @@ class NodeCollector:
         yield CounterMetricFamily("heliograph_blobs_damaged", "Blobs found damaged", blobs.damaged)
 
     def _shards(self) -> Iterator[Metric]:
-        """The results of checking the shards, the journal and the replicas."""
+        """Yield the results of checking the shards, the journal and the replicas."""
         shards = self._node.get(ShardWatch).statistics()
         yield GaugeMetricFamily(
             "heliograph_shards_damaged",
@@ -244,7 +244,7 @@ class NodeCollector:
         yield letters
 
     def _failed_media(self) -> int:
-        """The number of failed media jobs, without those in partitions with damaged rows, which
+        """Return the number of failed media jobs, without those in partitions with damaged rows, which
         `heliograph_records_damaged` reports."""
         count = 0
         with self._node.database.read() as rows:
@@ -329,14 +329,18 @@ class NodeCollector:
         )
 
     def _events(self) -> Iterator[Metric]:
-        found = self._node.get(LiveEvents).statistics()
-        yield GaugeMetricFamily("heliograph_event_streams", "Clients that get live events", found.streams)
-        yield CounterMetricFamily("heliograph_events_sent", "Live events sent to clients", found.sent_total)
+        statistics = self._node.get(LiveEvents).statistics()
+        yield GaugeMetricFamily(
+            "heliograph_event_streams", "Clients that get live events", statistics.streams
+        )
+        yield CounterMetricFamily(
+            "heliograph_events_sent", "Live events sent to clients", statistics.sent_total
+        )
         ended = CounterMetricFamily(
             "heliograph_event_streams_failed", "Clients that missed live events", labels=["reason"]
         )
-        ended.add_metric(["slow"], found.slow_total)
-        ended.add_metric(["reload"], found.reloads_total)
+        ended.add_metric(["slow"], statistics.slow_total)
+        ended.add_metric(["reload"], statistics.reloads_total)
         yield ended
         streams, appends = self._node.get(TopicStreams), self._node.get(BackgroundAppends)
         yield GaugeMetricFamily("heliograph_topic_streams", "Clients that read topics live", streams.count)
@@ -366,13 +370,13 @@ class NodeCollector:
         """Checks of what people publish."""
         texts, lists, classifier = self._node.get(SiteChecks)
         pictures, classified = lists.statistics(), classifier.statistics()
-        found = CounterMetricFamily(
+        findings = CounterMetricFamily(
             "heliograph_check_findings", "What checks have found, by check", labels=["check"]
         )
-        found.add_metric(["pictures"], pictures.matches)
-        found.add_metric(["words"], texts.held + texts.rejected)
-        found.add_metric(["classifier"], classified.findings)
-        yield found
+        findings.add_metric(["pictures"], pictures.matches)
+        findings.add_metric(["words"], texts.held + texts.rejected)
+        findings.add_metric(["classifier"], classified.findings)
+        yield findings
         skipped = CounterMetricFamily(
             "heliograph_checks_skipped",
             "Photos and videos that were published without a complete check, by check",
@@ -472,12 +476,12 @@ def _forwarding(router: RouterStatistics) -> Iterator[Metric]:
     yield GaugeMetricFamily(
         "heliograph_commands_waiting", "Commands that wait for a leader's response", router.waiting
     )
-    asked = CounterMetricFamily(
+    forwarded = CounterMetricFamily(
         "heliograph_commands_forwarded", "Commands forwarded between nodes, by sender", labels=["by"]
     )
-    asked.add_metric(["this"], router.forwarded)
-    asked.add_metric(["others"], router.served)
-    yield asked
+    forwarded.add_metric(["this"], router.forwarded)
+    forwarded.add_metric(["others"], router.served)
+    yield forwarded
     yield CounterMetricFamily(
         "heliograph_commands_repeated", "Retries of forwarded commands", router.repeated
     )
@@ -499,7 +503,7 @@ def _forwarding(router: RouterStatistics) -> Iterator[Metric]:
 
 
 def resident_bytes(process: int) -> int:
-    """The resident memory of a process; 0 if it has ended."""
+    """Return the resident memory of a process; 0 if it has ended."""
     try:
         pages = Path(f"/proc/{process}/statm").read_text().split()[1]
     except (OSError, IndexError):

@@ -27,8 +27,8 @@ class GroupCollector:
             labels=["kind"],
         )
         with self._node.database.read() as rows:
-            for kind, found in measure_kinds(rows, self._node.partitions).items():
-                groups.add_metric([kind], found.groups)
-                lag.add_metric([kind], found.lag_max)
+            for kind, measured in measure_kinds(rows, self._node.partitions).items():
+                groups.add_metric([kind], measured.groups)
+                lag.add_metric([kind], measured.lag_max)
         yield groups
         yield lag

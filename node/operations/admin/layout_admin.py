@@ -193,9 +193,9 @@ class LayoutAdmin:
         sizes = [0] * self._partitions
         for partition in range(self._references.partitions):
             beyond = b""
-            while found := self._references.referenced(partition, beyond, ROWS_AT_ONCE):
-                sizes[partition] += sum(blob.size for blob in found)
-                beyond = found[-1].digest
+            while references := self._references.referenced(partition, beyond, ROWS_AT_ONCE):
+                sizes[partition] += sum(blob.size for blob in references)
+                beyond = references[-1].digest
                 await trio.lowlevel.checkpoint()
         return sizes
 
@@ -243,7 +243,7 @@ def _node_of(
         weight=(role or member).weight,
         leaving=role.leaving if role is not None else "",
         votes=sum(node in layout.of(partition).voters for partition in owners),
-        stores=sum(node in found for found in owners.values()),
+        stores=sum(node in nodes for nodes in owners.values()),
         edge=member.is_edge,
         staged=_staged_change(change) if change is not None else None,
     )

@@ -173,24 +173,24 @@ def _row(
 
 
 def _staged(change: StagedChange, names: Names) -> list[Line]:
-    found = []
+    lines = []
     if change.follows:
-        found.append(Line("cluster_staged_own"))
+        lines.append(Line("cluster_staged_own"))
     if change.zone is not None:
-        found.append(Line("cluster_staged_zone", {"zone": change.zone or "–"}))
+        lines.append(Line("cluster_staged_zone", {"zone": change.zone or "–"}))
     if change.weight is not None:
-        found.append(Line("cluster_staged_weight", {"weight": change.weight}))
+        lines.append(Line("cluster_staged_weight", {"weight": change.weight}))
     if change.successor:
-        found.append(Line("cluster_staged_replace", {"node": names.letter(change.successor)}))
+        lines.append(Line("cluster_staged_replace", {"node": names.letter(change.successor)}))
     elif change.leaving is not None:
-        found.append(Line(STAGED[change.leaving]))
-    return found
+        lines.append(Line(STAGED[change.leaving]))
+    return lines
 
 
 # --- the plan ------------------------------------------------------------------------------------------
 def plan_part(planned: PlannedLayout, overview: Overview) -> PlanPart:
     plan, names = planned.plan, Names(overview)
-    found = [(finding.kind == "lacks_space", _finding(finding, names)) for finding in plan.findings]
+    findings = [(finding.kind == "lacks_space", _finding(finding, names)) for finding in plan.findings]
     return PlanPart(
         version=planned.version,
         facts=_facts(plan),
@@ -217,8 +217,8 @@ def plan_part(planned: PlannedLayout, overview: Overview) -> PlanPart:
             )
             for move in plan.moves
         ),
-        problems=tuple(line for is_problem, line in found if is_problem),
-        notes=tuple(line for is_problem, line in found if not is_problem),
+        problems=tuple(line for is_problem, line in findings if is_problem),
+        notes=tuple(line for is_problem, line in findings if not is_problem),
     )
 
 

@@ -69,35 +69,35 @@ class Letters(msgspec.Struct, frozen=True):
 def list_failed(node: Node, cursor: str, limit: int) -> FailedMedia:
     after = _number(cursor) if cursor else None
     with node.database.read() as rows:
-        found = _failed_after(rows, node.partitions, after, limit + 1)
-    following = found[limit - 1].media_id if len(found) > limit else None
-    return FailedMedia(found[:limit], following)
+        failed = _failed_after(rows, node.partitions, after, limit + 1)
+    following = failed[limit - 1].media_id if len(failed) > limit else None
+    return FailedMedia(failed[:limit], following)
 
 
 def list_letters(node: Node, cursor: str, limit: int) -> Letters:
     after = _after(cursor)
     partitions = [number for number in sorted(node.engine.dead_letters()) if number >= after[0]]
-    found: list[Letter] = []
+    letters: list[Letter] = []
     with node.database.read() as rows:
         for partition in partitions:
             beyond = DeadLetterKey(partition, after[1]) if partition == after[0] else None
             scan = DEAD_LETTERS.scan(rows, partition, beyond=beyond)
-            found += [_letter(key, row) for key, row in islice(scan, limit + 1 - len(found))]
-    following = found[limit - 1].id if len(found) > limit else None
-    return Letters(found[:limit], following)
+            letters += [_letter(key, row) for key, row in islice(scan, limit + 1 - len(letters))]
+    following = letters[limit - 1].id if len(letters) > limit else None
+    return Letters(letters[:limit], following)
 
 
-def _failed_after(rows: Reader, partitions: int, after: int | None, most: int) -> list[FailedMedium]:
+def _failed_after(rows: Reader, partitions: int, after: int | None, limit: int) -> list[FailedMedium]:
     """In the order of partitions and media, beyond `after`."""
     start = 0 if after is None else partition_of(after)
-    found: list[FailedMedium] = []
+    failed: list[FailedMedium] = []
     for partition in range(start, partitions):
         beyond = after if after is not None and partition == start else 0
-        for media_id, letter in jobs.failed_jobs(rows, partition, beyond, most - len(found)):
-            found.append(view_failed_medium(rows, media_id, letter))
-        if len(found) >= most:
+        for media_id, letter in jobs.failed_jobs(rows, partition, beyond, limit - len(failed)):
+            failed.append(view_failed_medium(rows, media_id, letter))
+        if len(failed) >= limit:
             break
-    return found
+    return failed
 
 
 def view_failed_medium(rows: Reader, media_id: int, letter: FailedJob) -> FailedMedium:
@@ -130,8 +130,8 @@ def view_whole_letter(key: DeadLetterKey, row: DeadLetter) -> LetterWhole:
 
 
 def _decoded(row: DeadLetter) -> tuple[str, str]:
-    """The name and fields of a message, as text. The name of an unknown message, from the meta group or a
-    later version, is `unknown`."""
+    """Return the name and fields of a message, as text. The name of an unknown message, from the meta group
+    or a later version, is `unknown`."""
     fields: Any = msgspec.msgpack.decode(row.body)
     table = "WORK" if row.sequence == mailbox.WORK_SEQUENCE else "MESSAGES"
     kind = _KINDS.get((table, fields[0])) if isinstance(fields, list) and fields else None
@@ -146,7 +146,7 @@ def _shown(value: Any) -> str:
 
 
 def parse_letter_id(name: str) -> tuple[int, int]:
-    """The partition and number in a name. Raises Problem not_found."""
+    """Return the partition and number in a name. Raises Problem not_found."""
     partition, colon, number = name.partition(":")
     if not colon or not all(
         part.isascii() and part.isdecimal() and len(part) < 20 for part in (partition, number)
@@ -158,7 +158,7 @@ def parse_letter_id(name: str) -> tuple[int, int]:
 
 
 def _after(name: str) -> tuple[int, int]:
-    """The position in the list that `after` names; before the first letter if it is empty."""
+    """Return the position in the list that `after` names; before the first letter if it is empty."""
     try:
         return parse_letter_id(name) if name else (-1, 0)
     except Problem as problem:
@@ -171,13 +171,13 @@ def _number(text: str) -> int:
     return int(text)
 
 
-def view_cluster(node: Node, found: Overview) -> ClusterView:
-    """The cluster as this node sees it, with its dead letters."""
+def view_cluster(node: Node, overview: Overview) -> ClusterView:
+    """Return the cluster as this node sees it, with its dead letters."""
     failed = list_failed(node, "", LETTERS_SHOWN)
     rejected = list_letters(node, "", LETTERS_SHOWN)
     letters = [*map(_of_medium, failed.failed), *map(_of_message, rejected.letters)]
-    progress = node.get(MoveAdmin).progress_of(found) if not found.picture.alone else None
-    return cluster_view(found, letters, bool(failed.next or rejected.next), now_ms(), progress)
+    progress = node.get(MoveAdmin).progress_of(overview) if not overview.picture.alone else None
+    return cluster_view(overview, letters, bool(failed.next or rejected.next), now_ms(), progress)
 
 
 def _of_medium(failed: FailedMedium) -> LetterView:

@@ -149,7 +149,9 @@ class MajorityRecovery:
         if self._links is None or (node != self._me and not self._links.reachable(node)):
             return
         overview = await self._cluster_admin.overview()
-        is_copying = any(one.blobs_wanted or one.blobs_unchecked for one in overview.reports.values())
+        is_copying = any(
+            report.blobs_wanted or report.blobs_unchecked for report in overview.reports.values()
+        )
         if node.hex() not in overview.reports or not (is_copying or overview.picture.words):
             return  # every file has several copies
         others = [bytes.fromhex(other) for other in overview.reports if other != node.hex()]
@@ -187,8 +189,8 @@ class MajorityRecovery:
         for node in survivors:
             for summary in (await self._call(node, SummarizeLogs())).logs:
                 logs[summary.group][node] = summary
-        chosen = {number: one for number in logs if (one := takeover(logs[number], edges)) is not None}
-        newest = [logs[number][one.node] for number, one in chosen.items()]
+        chosen = {number: choice for number in logs if (choice := takeover(logs[number], edges)) is not None}
+        newest = [logs[number][choice.node] for number, choice in chosen.items()]
         if not all(summary.last for summary in newest):
             raise NotAllowed("no reachable node has received all partitions: restore a backup")
         return chosen, sum(summary.last - summary.commit for summary in newest)
@@ -236,7 +238,9 @@ class MajorityRecovery:
 
     async def _take_over(self, takeovers: Mapping[int, Takeover], survivors: tuple[bytes, ...]) -> None:
         for node in survivors:
-            if terms := tuple((number, one.term) for number, one in takeovers.items() if one.node == node):
+            if terms := tuple(
+                (number, choice.term) for number, choice in takeovers.items() if choice.node == node
+            ):
                 await self._call(node, TakeOver(terms, survivors))
 
     async def _skip_lost_messages(self) -> int:

@@ -112,36 +112,36 @@ class PostTracer:
         with self._read() as rows:
             members = meta_rows.addresses(rows)
         members.setdefault(self._me, "")
-        found: dict[bytes, tuple[Traced, Arrival]] = {}
+        answers: dict[bytes, tuple[Traced, Arrival]] = {}
         errors: dict[bytes, str] = {}
 
         async def ask(node: bytes) -> None:
-            asked = now_ms()
+            sent_ms = now_ms()
             try:
                 traced = await self._ask(node, Trace(post_id))
             except (PeerUnreachable, PeerSilent, PeerRefused) as error:
                 is_old = isinstance(error, PeerRefused) and error.code == UNKNOWN_REQUEST
                 errors[node] = UNKNOWN if is_old else str(error)
             else:
-                found[node] = (traced, Arrival(traced.visible_ms, traced.now_ms, asked, now_ms()))
+                answers[node] = (traced, Arrival(traced.visible_ms, traced.now_ms, sent_ms, now_ms()))
 
         async with trio.open_nursery() as nursery:
             for node in members:
                 nursery.start_soon(ask, node)
         post = self._find(post_id)
-        published = max(traced.published for traced, _ in found.values())
+        published = max(traced.published for traced, _ in answers.values())
         if post is None and not published:
             raise UnknownPost(f"no reachable node has a post {post_id}")
         published_ms = time_of(published) if published else 0
-        took = delays(published_ms, {node: arrival for node, (_, arrival) in found.items()})
+        took = delays(published_ms, {node: arrival for node, (_, arrival) in answers.items()})
         nodes = []
         for node, address in sorted(members.items()):
-            if node not in found:
+            if node not in answers:
                 is_old = errors[node] == UNKNOWN
                 state, why = (UNKNOWN, "") if is_old else (UNREACHABLE, errors[node])
                 nodes.append(NodeTrace(node.hex(), address, state, why))
                 continue
-            traced = found[node][0]
+            traced = answers[node][0]
             delay = took.get(node)
             nodes.append(
                 NodeTrace(
@@ -159,17 +159,17 @@ class PostTracer:
 
     def _parts_of(self, files: Sequence[tuple[int, str, bytes]]) -> list[tuple[int, str, bytes]]:
         """Replace files that are stored as parts by these."""
-        found = []
+        parts_of_files = []
         with self._read() as rows:
             for photo, name, digest in files:
                 blob = served(rows, digest)
                 parts = part_list(rows, digest, blob) if blob else None
                 if parts is None:
-                    found.append((photo, name, digest))
+                    parts_of_files.append((photo, name, digest))
                     continue
                 for number, part in enumerate(parts.parts, 1):
-                    found.append((photo, f"{name}, part {number}", part.hash))
-        return found
+                    parts_of_files.append((photo, f"{name}, part {number}", part.hash))
+        return parts_of_files
 
     async def _ask(self, node: bytes, request: Trace | HaveBlobs) -> Any:
         """Raises PeerUnreachable, PeerSilent, PeerRefused."""
@@ -182,10 +182,10 @@ class PostTracer:
     async def _trace_files(self, files: Sequence[tuple[int, str, bytes]]) -> tuple[FileTrace, ...]:
         """Ask the owners of the files whether they have them."""
         owners = {digest: self._owners.of(blob_partition(digest)).nodes for _, _, digest in files}
-        wanted: dict[bytes, list[bytes]] = {}
+        digests_by_node: dict[bytes, list[bytes]] = {}
         for digest, nodes in sorted(owners.items()):
             for node in nodes:
-                wanted.setdefault(node, []).append(digest)
+                digests_by_node.setdefault(node, []).append(digest)
         stored: dict[bytes, Mapping[bytes, int]] = {}  # node → digest → index of its file, or 0
 
         async def ask(node: bytes, digests: list[bytes]) -> None:
@@ -199,13 +199,13 @@ class PostTracer:
             stored[node] = dict(zip(digests, indexes, strict=False))
 
         async with trio.open_nursery() as nursery:
-            for node, digests in wanted.items():
+            for node, digests in digests_by_node.items():
                 nursery.start_soon(ask, node, digests)
-        found = []
+        traced_files = []
         for photo, name, digest in files:
             nodes = owners[digest]
             answered = [node for node in nodes if digest in stored.get(node, ())]
-            found.append(
+            traced_files.append(
                 FileTrace(
                     photo,
                     name,
@@ -215,19 +215,19 @@ class PostTracer:
                     tuple(node.hex() for node in nodes if node not in answered),
                 )
             )
-        return tuple(found)
+        return tuple(traced_files)
 
 
 def files_of(post: Post) -> list[tuple[int, str, bytes]]:
     """Return the files of a post's photographs that exist so far: number of the photo, name, hash."""
-    found = []
+    post_files = []
     for number, medium in enumerate(post.media, 1):
         if medium.original:
-            found.append((number, "original", medium.original))
+            post_files.append((number, "original", medium.original))
         for size, pair in zip(VARIANTS, medium.variants, strict=False):
-            found += [(number, f"{size}.webp", pair.webp), (number, f"{size}.jpeg", pair.jpeg)]
+            post_files += [(number, f"{size}.webp", pair.webp), (number, f"{size}.jpeg", pair.jpeg)]
     for number, more in enumerate(post.more.media if post.more else (), 1):
-        found += [(number, one.name, one.blob) for one in more.derived]
+        post_files += [(number, derived.name, derived.blob) for derived in more.derived]
         if more.video is not None:
-            found += [(number, name, blob) for name, blob in video_files(more.video)]
-    return found
+            post_files += [(number, name, blob) for name, blob in video_files(more.video)]
+    return post_files

@@ -65,10 +65,12 @@ def delays(published_ms: int, arrivals: Mapping[bytes, Arrival]) -> dict[bytes, 
     if not known:
         return {}
     clocks = [arrival.clock_ms for arrival in arrivals.values()]
-    first = min(one.visible_ms - one.clock_ms + one.error_ms for one in known.values())
+    first = min(arrival.visible_ms - arrival.clock_ms + arrival.error_ms for arrival in known.values())
     earliest, latest = published_ms - max(clocks), min(published_ms - min(clocks), first)
     middle, spread = (earliest + latest) / 2, abs(latest - earliest) / 2
     return {
-        node: Delay(max(0, round(one.visible_ms - one.clock_ms - middle)), ceil(one.error_ms + spread))
-        for node, one in known.items()
+        node: Delay(
+            max(0, round(arrival.visible_ms - arrival.clock_ms - middle)), ceil(arrival.error_ms + spread)
+        )
+        for node, arrival in known.items()
     }

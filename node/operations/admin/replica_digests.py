@@ -160,9 +160,9 @@ class ReplicaDigests:
     async def _serve(self, _: bytes, request: GetDigests) -> Digests:
         if request.of_state:
             digests = map(msgspec.structs.astuple, self._shard_watch.digests())
-            return Digests(tuple(one for one in digests if one[0] in request.partitions), of_state=True)
-        found = ((number, self._engine.digested(number)) for number in request.partitions)
-        return Digests(tuple((number, *last) for number, last in found if last is not None))
+            return Digests(tuple(entry for entry in digests if entry[0] in request.partitions), of_state=True)
+        latest = ((number, self._engine.digested(number)) for number in request.partitions)
+        return Digests(tuple((number, *last) for number, last in latest if last is not None))
 
 
 class Comparison:
@@ -200,8 +200,8 @@ class Comparison:
             self.pending.discard(number)
             self._compared += 1
             if len({digest for _, digest in received.values()}) > 1:
-                found = {node.hex(): digest.hex() for node, (_, digest) in received.items()}
-                self._different.append(Difference(number, next(iter(received.values()))[0], found))
+                digests_by_node = {node.hex(): digest.hex() for node, (_, digest) in received.items()}
+                self._different.append(Difference(number, next(iter(received.values()))[0], digests_by_node))
 
     def result(self, seconds: float) -> ComparisonResult:
         silent = [f"node {node.hex()[:NAME_LETTERS]}: {why}" for node, why in sorted(self.silent.items())]

@@ -34,12 +34,12 @@ class Track(msgspec.Struct, frozen=True):
 
 
 def name(lane: int, is_behind: bool) -> str:
-    """The name of a segment's shape; a negative lane means no leader. `cluster.js` must agree."""
+    """Return the name of a segment's shape; a negative lane means no leader. `cluster.js` must agree."""
     return ("lane-none" if lane < 0 else f"lane-{lane}") + ("-behind" if is_behind else "")
 
 
 def shapes(lanes: int, segments: int) -> tuple[Shape, ...]:
-    """All shapes of a segment, drawn at the top of the ring; `lanes` and `segments` are at least 1."""
+    """Return all shapes of a segment, drawn at the top of the ring; `lanes` and `segments` are at least 1."""
     width = (360 - OPENING) / segments * FILLED
     mark = _arc(MARK_INSIDE, MARK_OUTSIDE, width)
     paths = {-1: _arc(INSIDE + BETWEEN, OUTSIDE - BETWEEN, width)}
@@ -66,7 +66,7 @@ def turn(segment: int, segments: int) -> float:
 
 
 def _arc(inner: float, outer: float, width: float) -> str:
-    """A section of a ring around the origin, `width` degrees wide, centred at the top."""
+    """Return a section of a ring around the origin, `width` degrees wide, centred at the top."""
     is_large = int(width > 180)
     left, right = radians(-90 - width / 2), radians(-90 + width / 2)
     return (

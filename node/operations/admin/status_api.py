@@ -70,7 +70,7 @@ class EndedKeys(Body, frozen=True):
 def status(node: Node) -> Response:
     statistics, jobs = node.engine.statistics(), node.get(JobRunner).statistics()
     shards, cache = node.get(ShardWatch).statistics(), node.blob_cache.statistics()
-    found = Status(
+    node_status = Status(
         node_id=node.directory.identity.node_id,
         boots=node.directory.boots,
         partitions=node.partitions,
@@ -96,7 +96,7 @@ def status(node: Node) -> Response:
         cache_hit_percent=100 * cache.hits // max(1, cache.hits + cache.misses),
         search_index=node.get(DiscoveryIndex).statistics().describe(),
     )
-    return render(found)
+    return render(node_status)
 
 
 @routes.add(

@@ -1,0 +1,1 @@
+"""Encrypted backups, and restoring a node or its photos from them."""

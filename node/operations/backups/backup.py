@@ -207,7 +207,7 @@ def _remove_tree(folder: Path) -> None:
 
 
 def _unreachable_owners(fetching: Fetching, blobs: Sequence[bytes]) -> list[bytes]:
-    """The unreachable nodes that should store at least one of these blobs."""
+    """Return the unreachable nodes that should store at least one of these blobs."""
     links = fetching.links
     if links is None:
         return []
@@ -265,7 +265,7 @@ def check_intact(frozen: Sequence[FrozenShard]) -> None:
 
 
 def _applied(frozen: Sequence[FrozenShard]) -> dict[int, int]:
-    """The index of each partition's last command in the cut."""
+    """Return the index of each partition's last command in the cut."""
     prefix = HEADS.key.prefix(HEADS_PARTITION)
     return {
         HEADS.key.decode(key).of: HEADS.codec.decode(key, value).applied
@@ -294,7 +294,7 @@ def _list_blobs(key: BackupKey, frozen: Sequence[FrozenShard], folder: Path) -> 
 
 
 def _is_list(shard: FrozenShard, partition: int, digest: bytes) -> bool:
-    """Whether the blob is a list of parts, which are listed themselves."""
+    """Return whether the blob is a list of parts, which are listed themselves."""
     key = PART_LISTS.key(partition, digest).encode()
     return next(shard.scan(key, after(key)), None) is not None
 

@@ -47,7 +47,7 @@ class BackupError(Exception):
 
 
 def lack_of_space(folder: Path) -> BackupError:
-    """The error for a full disk. The operating system's message does not say which one is full."""
+    """Return the error for a full disk. The operating system's message does not say which one is full."""
     return BackupError(f"there is not enough space in {folder}: free some, or choose another disk")
 
 
@@ -101,11 +101,11 @@ class Backup(Protocol):
     secret: bytes
 
     def file(self, name: str) -> Iterator[bytes]:
-        """The bytes of a file in the backup's folder. Raises FileRejected, OSError."""
+        """Return the bytes of a file in the backup's folder. Raises FileRejected, OSError."""
         ...
 
     def blob(self, digest: bytes) -> Iterator[bytes]:
-        """The bytes of a blob. Raises FileRejected, OSError."""
+        """Return the bytes of a blob. Raises FileRejected, OSError."""
         ...
 
 
@@ -177,7 +177,7 @@ def open_backup(folder: Path, passphrase: str | None) -> Backup:
 
 
 def read_secret(folder: Path, passphrase: str) -> bytes:
-    """The cluster's secret. Raises BackupError."""
+    """Return the cluster's secret. Raises BackupError."""
     return open_backup(folder, passphrase).secret
 
 
@@ -199,7 +199,7 @@ def summary_of(manifest: Manifest) -> Summary:
 
 
 def backups_in(destination: Path) -> list[Path]:
-    """The folders of all complete backups in a destination, oldest first."""
+    """Return the folders of all complete backups in a destination, oldest first."""
     return sorted(entry for entry in destination.iterdir() if (entry / MANIFEST).is_file())
 
 
@@ -245,7 +245,7 @@ def blob_path(blobs: Path, name: str) -> Path:
 
 
 def label_of(backup: str, name: str) -> str:
-    """The label of an encrypted file. `backup` is empty for blobs, which all backups share."""
+    """Return the label of an encrypted file. `backup` is empty for blobs, which all backups share."""
     return f"{backup}/{name}"
 
 
@@ -270,7 +270,7 @@ def _plain(path: Path) -> Iterator[bytes]:
 
 
 def decrypted_file(path: Path, key: BackupKey, label: str) -> Iterator[bytes]:
-    """The plain text of a file, as from `encrypted_files.decrypted`."""
+    """Yield the plain text of a file, as from `encrypted_files.decrypted`."""
     with FileIO(path) as file:
         yield from decrypted(file, key.key, label)
 

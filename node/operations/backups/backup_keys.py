@@ -40,7 +40,7 @@ class BackupKey:
         self._names = derive_key(key, _NAMES)
 
     def name_of(self, digest: bytes) -> str:
-        """The file name of a blob: a keyed hash, which reveals nothing about the content."""
+        """Return the file name of a blob: a keyed hash, which reveals nothing about the content."""
         return blake3(digest, key=self._names).hexdigest()
 
 
@@ -67,7 +67,7 @@ def change_passphrase(destination: Path, current: str, new: str, *, keep: bool) 
     too many.
     """
     key, sealed, opened = _find(destination, current)
-    kept = sealed if keep else tuple(one for one in sealed if one != opened)
+    kept = sealed if keep else tuple(entry for entry in sealed if entry != opened)
     if len(kept) >= PASSPHRASES_MAX:
         raise ValueError(f"there are already {PASSPHRASES_MAX} passphrases: replace one of them")
     _write(destination, (*kept, seal(key, new, _PURPOSE)))
@@ -75,34 +75,35 @@ def change_passphrase(destination: Path, current: str, new: str, *, keep: bool) 
 
 
 def _find(destination: Path, passphrase: str) -> tuple[bytes, tuple[Sealed, ...], Sealed]:
-    """The decrypted key, all encrypted keys of the same file, and the one that the passphrase decrypted."""
+    """Return the decrypted key, all encrypted keys of the same file, and the one that the passphrase
+    decrypted."""
     tried: set[Sealed] = set()
     for sealed in _read(destination):
-        for one in sealed[:PASSPHRASES_MAX]:
-            if one in tried:
+        for entry in sealed[:PASSPHRASES_MAX]:
+            if entry in tried:
                 continue
-            tried.add(one)
+            tried.add(entry)
             try:
-                return unseal(one, passphrase, _PURPOSE), sealed, one
+                return unseal(entry, passphrase, _PURPOSE), sealed, entry
             except (WrongPassphrase, ValueError):
                 continue
     raise WrongPassphrase("the passphrase does not open these backups")
 
 
 def _read(destination: Path) -> list[tuple[Sealed, ...]]:
-    """The encrypted keys in each copy of the key file. Raises KeyLost if no copy can be read."""
-    found, why = [], ""
+    """Return the encrypted keys in each copy of the key file. Raises KeyLost if no copy can be read."""
+    sealed_keys, why = [], ""
     for name in KEY_FILES:
         try:
-            found.append(msgspec.json.decode((destination / name).read_bytes(), type=_KeyFile).sealed)
+            sealed_keys.append(msgspec.json.decode((destination / name).read_bytes(), type=_KeyFile).sealed)
         except (OSError, msgspec.DecodeError) as error:
             why = why or str(error)
-    if not found:
+    if not sealed_keys:
         raise KeyLost(
             f"{destination / KEY_FILES[0]} cannot be read, nor its copy: {why}. "
             "Without it, no backup in this folder can be read: restore the file from a copy of the folder"
         )
-    return found
+    return sealed_keys
 
 
 def _write(destination: Path, sealed: tuple[Sealed, ...]) -> None:

@@ -224,8 +224,8 @@ def read_chunks(file: FileIO) -> Iterator[bytes]:
 
 
 def _is_copied(path: Path, size: int) -> bool:
-    """Whether an earlier backup has copied the blob. A blob gets its final name only after its bytes are
-    synced. `restore.verify` detects later damage."""
+    """Return whether an earlier backup has copied the blob. A blob gets its final name only after its bytes
+    are synced. `restore.verify` detects later damage."""
     try:
         return path.stat().st_size == size
     except FileNotFoundError:

@@ -63,14 +63,14 @@ class Destination:
         self.path = path
         self.blobs = path / "encrypted"
         self.key = key
-        self.unencrypted = sum(read_summary(one).format == PLAIN_FORMAT for one in backups_in(path))
+        self.unencrypted = sum(read_summary(backup).format == PLAIN_FORMAT for backup in backups_in(path))
         self._lock = lock
 
     def close(self) -> None:
         os.close(self._lock)
 
     def path_of(self, digest: bytes) -> Path:
-        """The file of a blob."""
+        """Return the file of a blob."""
         return blob_path(self.blobs, self.key.name_of(digest))
 
     def begin(self, node_id: str, now: float) -> Path:
@@ -129,7 +129,7 @@ def open_destination(path: Path, directory: DataDirectory, passphrase: str) -> D
 
 
 def _destination_key(path: Path, passphrase: str) -> BackupKey:
-    """The destination's key, which the first encrypted backup creates. Raises BackupError, OSError."""
+    """Return the destination's key, which the first encrypted backup creates. Raises BackupError, OSError."""
     try:
         if has_key(path) or (path / "encrypted").exists():
             return open_key(path, passphrase)

@@ -45,7 +45,7 @@ def derive_key(key: bytes, purpose: bytes, salt: bytes | None = None) -> bytes:
 
 
 def encrypted_size(size: int) -> int:
-    """The size of the encrypted file for `size` bytes of plain text."""
+    """Return the size of the encrypted file for `size` bytes of plain text."""
     chunks = max(1, -(-size // CHUNK_BYTES))
     return HEADER_BYTES + size + chunks * TAG_BYTES + CHECKSUM_BYTES
 
@@ -85,8 +85,8 @@ class Encryptor:
 
 
 def decrypted(file: FileIO, key: bytes, label: str) -> Iterator[bytes]:
-    """The plain text in chunks. Raises OSError, and FileRejected, possibly only after the last chunk: do not
-    use the data before the iteration has ended."""
+    """Yield the plain text in chunks. Raises OSError, and FileRejected, possibly only after the last chunk:
+    do not use the data before the iteration has ended."""
     left = os.fstat(file.fileno()).st_size - HEADER_BYTES - CHECKSUM_BYTES
     header = read_exactly(file, HEADER_BYTES)
     if left < TAG_BYTES or not header.startswith(MAGIC):

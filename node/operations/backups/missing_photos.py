@@ -23,17 +23,17 @@ class MissingPhoto(msgspec.Struct, frozen=True):
 
 def photos_of(rows: Reader, blobs: Iterable[bytes]) -> tuple[MissingPhoto, ...]:
     """Return up to LISTED_MAX photos that these blobs belong to. Photos that were deleted are left out."""
-    found: dict[int, MissingPhoto] = {}
+    photos: dict[int, MissingPhoto] = {}
     for digest in blobs:
         for media, owner in _media_of(rows, digest):
-            if len(found) == LISTED_MAX:
-                return tuple(found.values())
+            if len(photos) == LISTED_MAX:
+                return tuple(photos.values())
             medium = MEDIA.get(rows, MediaKey(owner, media))
             user = USERS.get(rows, UserKey(owner))
-            if medium is not None and user is not None and media not in found:
+            if medium is not None and user is not None and media not in photos:
                 posts = tuple(str(post) for post in medium.posts)
-                found[media] = MissingPhoto(user.username, posts, digest.hex())
-    return tuple(found.values())
+                photos[media] = MissingPhoto(user.username, posts, digest.hex())
+    return tuple(photos.values())
 
 
 def _media_of(rows: Reader, digest: bytes) -> Iterator[tuple[int, int]]:

@@ -215,18 +215,18 @@ class _PhotoRestore:
     async def _lacking(self, page: _Page) -> list[_Lacking]:
         """Return the blobs that are not on all reachable nodes that should store them."""
         held = await self._held(*page)
-        found = []
+        lacking = []
         for number, reference in enumerate(page.references):
             nodes = [node for node, indexes in held.items() if not indexes[number]]
             if nodes:
-                found.append(_Lacking(reference, nodes))
+                lacking.append(_Lacking(reference, nodes))
                 continue
             self._note_checked(reference)
             if held:
                 self._present += 1
             else:
                 self._failed += 1
-        return found
+        return lacking
 
     def _note_checked(self, reference: BlobReference) -> None:
         self._checked += 1

@@ -76,15 +76,16 @@ class _Problems:
 
 
 def find_backup(path: Path) -> Path:
-    """The backup at a path: the path itself, or the newest backup in a destination. Raises BackupError."""
+    """Return the backup at a path: the path itself, or the newest backup in a destination. Raises
+    BackupError."""
     if (path / "manifest.json").is_file():
         return path
     if not path.is_dir():
         raise BackupError(f"{path} does not exist")
-    found = backups_in(path)
-    if not found:
+    backups = backups_in(path)
+    if not backups:
         raise BackupError(f"{path} contains no backups")
-    return found[-1]
+    return backups[-1]
 
 
 def verify(backup: Path, on_progress: OnProgress, passphrase: str | None = None) -> Verified:
@@ -150,7 +151,7 @@ def _verify_without_key(backup: Path, on_progress: OnProgress) -> Verified:
 
 
 def _blob_entries(backup: Backup, problems: _Problems) -> Iterator[tuple[bytes, int]]:
-    """The blobs in the backup's list. If the list is damaged, ends early and adds a problem."""
+    """Yield the blobs in the backup's list. If the list is damaged, ends early and adds a problem."""
     try:
         yield from blob_entries(backup)
     except (BackupError, FileRejected, OSError) as error:

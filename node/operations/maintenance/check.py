@@ -99,8 +99,8 @@ def check(data: Path, progress: Progress) -> Report:
                 this.add(iter([f"{path}: the shard is missing"]))
                 continue
             try:
-                if found := shard_check.check(path).structure:  # reading it could kill this process
-                    this.add(iter([f"{path / 'data.mdb'}: {found}"]))
+                if damage := shard_check.check(path).structure:  # reading it could kill this process
+                    this.add(iter([f"{path / 'data.mdb'}: {damage}"]))
                     continue
                 shards.append(opened.enter_context(closing(Shard(path))))
             except (ShardDamaged, CheckFailed) as error:
@@ -134,8 +134,8 @@ def _stores(this: _Check, shards: Sequence[Shard]) -> None:
         this.add(_guarded("installs", _installs(this, shards, installs)))
         this.add(_guarded("shards", _rows(this, rows, shards, partitions, installs)))
         applied: dict[int, int] = {}
-        found = dict.fromkeys(partitions, 0)
-        this.add(_guarded("heads", _heads(this, rows, shards, installs, found, applied)))
+        head_indexes = dict.fromkeys(partitions, 0)
+        this.add(_guarded("heads", _heads(this, rows, shards, installs, head_indexes, applied)))
         if applied:
             this.add(_guarded("journal", _journal(this, applied)))
         else:
@@ -160,14 +160,14 @@ def _guarded(what: str, findings: Iterator[Finding]) -> Iterator[Finding]:
 
 
 # --- rows ----------------------------------------------------------------------------------------------
-def _installs(this: _Check, shards: Sequence[Shard], found: dict[int, InstallRow]) -> Iterator[Finding]:
+def _installs(this: _Check, shards: Sequence[Shard], installs: dict[int, InstallRow]) -> Iterator[Finding]:
     """Check partitions whose rows were being replaced by a snapshot. The next start completes that, which
     needs the snapshot."""
     for shard in shards:
         with shard.reading() as rows:
-            found.update(unfinished_installs(rows))
-    this.at_rest = not found
-    for partition, row in found.items():
+            installs.update(unfinished_installs(rows))
+    this.at_rest = not installs
+    for partition, row in installs.items():
         try:
             check_same_state(SpooledState.open(this.directory.staging / FOLDER / row.spool, partition), row)
         except (FileNotFoundError, StateDamaged) as error:
@@ -203,22 +203,22 @@ def _heads(
     all_rows: Snapshot,
     shards: Sequence[Shard],
     installs: Mapping[int, InstallRow],
-    found: dict[int, int],
+    head_indexes: dict[int, int],
     applied: dict[int, int],
 ) -> Iterator[Finding]:
     """Check the heads of all partitions. If all of them are readable, put the last applied index of each
-    partition into `applied`. `found` has the default of partitions without a head."""
+    partition into `applied`. `head_indexes` has the default of partitions without a head."""
     for shard in shards:
         with shard.reading() as rows:
             for partition, head in check_rows.heads(rows).items():
-                found[partition] = head.applied
+                head_indexes[partition] = head.applied
                 if partition in installs:
                     continue
                 if head.work_rows or (head.outbox_rows and check_rows.under_way(all_rows, partition)):
                     this.at_rest = False
                 yield from check_rows.undamaged(check_rows.check_head(rows, partition, head))
-    found.update({partition: row.index for partition, row in installs.items()})
-    applied.update(found)
+    head_indexes.update({partition: row.index for partition, row in installs.items()})
+    applied.update(head_indexes)
 
 
 def _ends(this: _Check, rows: Snapshot, partitions: Sequence[int]) -> Iterator[Finding]:
@@ -312,8 +312,8 @@ class _Segment:
 def _keys(this: _Check, rows: Snapshot) -> Iterator[Finding]:
     """Check the cluster's secret, without which no username is found. A start can restore all other files in
     keys/."""
-    if found := cluster_secret.find_problem(this.directory, rows):
-        yield found
+    if problem := cluster_secret.find_problem(this.directory, rows):
+        yield problem
 
 
 # --- blobs ---------------------------------------------------------------------------------------------
@@ -342,10 +342,10 @@ def _blobs(this: _Check, rows: Snapshot) -> Iterator[Finding]:
 
 def _owned_partitions(rows: Snapshot, node: bytes) -> set[int] | None:
     """Return the partitions whose blobs the node should store; None if it should store all."""
-    found = layout_rows.applied(rows)
-    if found is None:
+    applied = layout_rows.applied(rows)
+    if applied is None:
         return None
-    _, layout = found
+    _, layout = applied
     return {partition for partition, owners in enumerate(layout.owners) if node in layout.named(owners)}
 
 

@@ -148,13 +148,13 @@ def check_partition(rows: Reader, kinds: Kinds, partition: int, seen: Counter[st
             continue
         seen[kinds.names[id(table)].lower()] += 1
         try:
-            found = table.key.decode(key), table.codec.decode(key, value)
+            row = table.key.decode(key), table.codec.decode(key, value)
         except (KeyDamaged, RecordDamaged, RecordTooNew) as error:
             yield str(error)
             continue
         check = CHECKS.get(id(table))
         if check is not None:
-            yield from undamaged(check(rows, *found))
+            yield from undamaged(check(rows, *row))
 
 
 def undamaged(findings: Iterator[Finding]) -> Iterator[Finding]:
@@ -248,7 +248,7 @@ def check_counts(rows: Reader, owner: int) -> Iterator[Finding]:
 
 
 def _published(rows: Reader, owner: int) -> Iterator[Post]:
-    """The published posts of a user, imported ones among them."""
+    """Yield the published posts of a user, imported ones among them."""
     ids = [entry.post for _, entry in TIMELINES.scan(rows, owner)]
     ids += [of.post for _, of in IMPORTS.scan(rows, owner)]
     for post_id in ids:
@@ -258,9 +258,9 @@ def _published(rows: Reader, owner: int) -> Iterator[Post]:
 
 
 def _imported(rows: Reader, owner: int) -> int:
-    """The number of published posts that were imported."""
-    found = (POSTS.get(rows, PostKey(of.post)) for _, of in IMPORTS.scan(rows, owner))
-    return sum(bool(post and post.published and is_imported(post)) for post in found)
+    """Return the number of published posts that were imported."""
+    posts = (POSTS.get(rows, PostKey(of.post)) for _, of in IMPORTS.scan(rows, owner))
+    return sum(bool(post and post.published and is_imported(post)) for post in posts)
 
 
 def _timeline(rows: Reader, owner: int) -> Iterator[Finding]:
@@ -299,12 +299,12 @@ def _in_grid(rows: Reader, key: GridKey, listed: InGrid) -> Iterator[Finding]:
 
 def check_counts_of_post(rows: Reader, post: int) -> Iterator[Finding]:
     """Compare the counts and the list of likes of a post with the rows. A deleted post has none of them."""
-    found = POSTS.get(rows, PostKey(post))
+    stored = POSTS.get(rows, PostKey(post))
     likes = _count(LIKES.scan(rows, post))
     counted = {
-        "likes": (likes, found.likes if found else 0),
+        "likes": (likes, stored.likes if stored else 0),
         "like list": (likes, _count(LIKE_LIST.scan(rows, post))),
-        "comments": (_count(COMMENTS.scan(rows, post)), found.comments if found else 0),
+        "comments": (_count(COMMENTS.scan(rows, post)), stored.comments if stored else 0),
     }
     yield from _compared(f"post {post}", counted)
 
@@ -359,10 +359,10 @@ def check_ends(rows: Reader, owner: int) -> Iterator[Finding]:
         like = LIKES.get(rows, LikeKey(given.post, owner))
         if like is None or like.version != mine.version:
             yield f"user {owner} likes post {given.post}, which has no record of it"
-    for made, on in COMMENTS_MADE.scan(rows, owner):
-        keys = CommentKey(on.post, made.comment), HeldCommentKey(on.post, made.comment)
+    for comment_key, on in COMMENTS_MADE.scan(rows, owner):
+        keys = CommentKey(on.post, comment_key.comment), HeldCommentKey(on.post, comment_key.comment)
         if not (COMMENTS.has(rows, keys[0]) or HELD_COMMENTS.has(rows, keys[1])):
-            yield f"user {owner} wrote comment {made.comment}, but post {on.post} has no record of it"
+            yield f"user {owner} wrote comment {comment_key.comment}, but post {on.post} has no record of it"
     for medium_key, medium in records.MEDIA.scan(rows, owner):
         for digest in blob_visibility(medium):
             reference = BlobReferenceKey(blob_partition(digest), digest, medium_key.media)

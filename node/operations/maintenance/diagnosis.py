@@ -54,12 +54,12 @@ class Diagnosis(msgspec.Struct, frozen=True):
     photo_bytes_max: int
 
 
-def fine(check: str, found: str) -> Finding:
-    return Finding(check, True, found)
+def fine(check: str, observation: str) -> Finding:
+    return Finding(check, True, observation)
 
 
-def problem(check: str, found: str, advice: str) -> Finding:
-    return Finding(check, False, found, advice)
+def problem(check: str, observation: str, advice: str) -> Finding:
+    return Finding(check, False, observation, advice)
 
 
 def check_proxy(unlisted: str, trusted: Iterable[str]) -> Finding | None:
@@ -124,7 +124,7 @@ def check_disk(full: str, warning: str, free_bytes: int) -> Finding:
 
 
 def check_free_space(free_bytes: int) -> Finding:
-    """The same for a node that is stopped."""
+    """Check the disk of a node that is stopped."""
     few = free_bytes < FREE_BYTES_MIN
     return check_disk("", f"{free_bytes >> 20} MiB are free" if few else "", free_bytes)
 
@@ -164,12 +164,14 @@ def check_backup(last_ms: int, created_ms: int, now_ms: int, *, has_posts: bool)
     days = (now_ms - (last_ms or created_ms)) // DAY_MS
     if days <= BACKUP_DAYS_MAX:
         return fine("backup", f"{days} days old") if last_ms else None
-    found = f"the last backup is {days} days old" if last_ms else f"no backup was made in {days} days"
-    return problem("backup", found, "run `heliograph backup create FOLDER` from a timer, on another disk")
+    observation = f"the last backup is {days} days old" if last_ms else f"no backup was made in {days} days"
+    return problem(
+        "backup", observation, "run `heliograph backup create FOLDER` from a timer, on another disk"
+    )
 
 
 def check_certificate(pem: bytes, host: str, now_ms: int) -> Finding:
-    """The certificate of `http.tls_cert`. `host`: that of the public URL; empty if there is none."""
+    """Check the certificate of `http.tls_cert`. `host`: that of the public URL; empty if there is none."""
     try:
         certificate = x509.load_pem_x509_certificate(pem)
     except ValueError as error:
@@ -182,15 +184,17 @@ def check_certificate(pem: bytes, host: str, now_ms: int) -> Finding:
 
 def unreadable_certificate(path: str, reason: str) -> Finding:
     """`path`: http.tls_cert. The node has read it at its start, and fails at the next one."""
-    found = f"http.tls_cert, {path}, cannot be read any more: {reason}"
-    return problem("certificate", found, "restore the file, or let the node's user read it")
+    observation = f"http.tls_cert, {path}, cannot be read any more: {reason}"
+    return problem("certificate", observation, "restore the file, or let the node's user read it")
 
 
 def certificate_age(days: int) -> Finding:
     """`days` until the certificate expires."""
     if days < CERTIFICATE_DAYS_MIN:
-        found = f"it expires in {days} days" if days >= 0 else "it has expired, so browsers warn people"
-        return problem("certificate", found, "renew it, and find out why that does not happen by itself")
+        observation = f"it expires in {days} days" if days >= 0 else "it has expired, so browsers warn people"
+        return problem(
+            "certificate", observation, "renew it, and find out why that does not happen by itself"
+        )
     return fine("certificate", f"valid for {days} days")
 
 

@@ -25,7 +25,9 @@ def open_journal(directory: DataDirectory, shards: Sequence[Shard], segment_byte
         with shard.reading() as rows:
             applied |= {key.of: head.applied for key, head in HEADS.scan(rows, HEADS_PARTITION)}
     state = journal_state.load(directory.path)
-    is_applied = state is not None and all(applied.get(one.partition, 0) >= one.last for one in state.logs)
+    is_applied = state is not None and all(
+        applied.get(group_log.partition, 0) >= group_log.last for group_log in state.logs
+    )
     is_dispensable = state is not None and state.is_closed and is_applied
     if applied and not is_dispensable and join_state.has_cluster(directory):
         _check_exists(directory)

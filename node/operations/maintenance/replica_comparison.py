@@ -48,20 +48,20 @@ class Links(Protocol):
 
 def find_differences(states: Mapping[bytes, PartitionStates]) -> list[Difference]:
     """Return the newest difference between the nodes' replicas of each partition. Pure."""
-    found: dict[int, Difference] = {}
+    differences: dict[int, Difference] = {}
     for partition, index in sorted({place for state in states.values() for place in state}):
         digests = {
             node: state[partition, index] for node, state in states.items() if (partition, index) in state
         }
         if len(digests) < 2:
             continue
-        found.pop(partition, None)
+        differences.pop(partition, None)
         (common, votes), *others = Counter(digests.values()).most_common()
         if others:
             has_majority = votes > len(digests) / 2
             wrong = {node for node, digest in digests.items() if not has_majority or digest != common}
-            found[partition] = Difference(partition, index, frozenset(wrong), has_majority)
-    return list(found.values())
+            differences[partition] = Difference(partition, index, frozenset(wrong), has_majority)
+    return list(differences.values())
 
 
 def _describe(difference: Difference) -> str:
@@ -105,7 +105,7 @@ class ReplicaComparison:
                 await self._compare()
 
     async def _compare(self) -> None:
-        own = {(one.partition, one.index): one.digest for one in self._watch.digests()}
+        own = {(entry.partition, entry.index): entry.digest for entry in self._watch.digests()}
         states: dict[bytes, PartitionStates] = {self._me: own}
         request = GetDigests(tuple({partition for partition, _ in own}), of_state=True)
         async with trio.open_nursery() as nursery:
@@ -132,7 +132,11 @@ class ReplicaComparison:
 
     def _stop_if_wrong(self) -> None:
         """Rebuild each shard only once. If it differs again after that, the disk is not the cause."""
-        mine = [one for one in self.differences if one.has_majority and self._me in one.wrong]
+        mine = [
+            difference
+            for difference in self.differences
+            if difference.has_majority and self._me in difference.wrong
+        ]
         rebuilt = {repair.shard for repair in self._watch.statistics().repairs if REASON in repair.finding}
         by_shard: dict[int, list[int]] = {}
         for difference in mine:

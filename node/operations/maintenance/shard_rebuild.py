@@ -192,8 +192,8 @@ class _Rebuild:
             path = _path(self._directory, number) / REBUILT
             shard = self._shards[number] = Shard(path, map_bytes=self._map_bytes)
             with shard.reading() as rows:
-                found = {key.of for key, _ in HEADS.scan(rows, HEADS_PARTITION)}
-                complete |= found - set(unfinished_installs(rows))
+                with_heads = {key.of for key, _ in HEADS.scan(rows, HEADS_PARTITION)}
+                complete |= with_heads - set(unfinished_installs(rows))
         self._done = len(complete & set(self._partitions))
         self._report_progress(self._progress())
         async with trio.open_nursery() as nursery:

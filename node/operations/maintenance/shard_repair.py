@@ -79,17 +79,17 @@ async def check_and_repair(
                 nursery.start_soon(_check, number, paths[number], checked)
     repairs: list[ShardRepair] = []
     damaged: dict[int, CheckResult] = {}
-    for number, found in checked.items():
-        if not found.finding:
+    for number, result in checked.items():
+        if not result.finding:
             continue
-        log.error("shard_damaged", shard=number, finding=found.finding)
-        report(f"shard {number:02}: {found.finding}")
-        if source := await trio.to_thread.run_sync(_repair_locally, paths[number], found):
-            repairs.append(ShardRepair(number, found.finding, source))
+        log.error("shard_damaged", shard=number, finding=result.finding)
+        report(f"shard {number:02}: {result.finding}")
+        if source := await trio.to_thread.run_sync(_repair_locally, paths[number], result):
+            repairs.append(ShardRepair(number, result.finding, source))
         else:
-            damaged[number] = found
+            damaged[number] = result
     if lost or damaged:
-        lost |= {number: found.finding for number, found in damaged.items()}
+        lost |= {number: result.finding for number, result in damaged.items()}
         if await shard_rebuild.rebuild(directory, settings, lost, report):
             repairs += [ShardRepair(number, finding, OTHERS) for number, finding in lost.items()]
             damaged = {}
@@ -122,13 +122,13 @@ async def check(path: Path) -> tuple[CheckResult, list[PartitionDigest]]:
     return shard_check.parse_result(done.returncode, done.stdout, done.stderr), parse_digests(done.stdout)
 
 
-def _repair_locally(path: Path, found: CheckResult) -> str:
+def _repair_locally(path: Path, result: CheckResult) -> str:
     """Repair a shard from its own file. Return the source of the repair; empty if that is impossible.
     Blocking."""
-    if found.is_complete:
+    if result.is_complete:
         rewrite(path)
         return ITSELF
-    if not found.is_usable and replace_meta_page(path, lambda: _is_intact(path)):
+    if not result.is_usable and replace_meta_page(path, lambda: _is_intact(path)):
         return META_PAGE
     return ""
 
@@ -141,9 +141,9 @@ def _is_intact(path: Path) -> bool:
 
 
 def _check_usable(paths: Mapping[int, Path], damaged: Mapping[int, CheckResult]) -> None:
-    for number, found in damaged.items():
-        if not found.is_usable:
-            raise ShardDamaged(f"{paths[number]}: {found.finding}")
+    for number, result in damaged.items():
+        if not result.is_usable:
+            raise ShardDamaged(f"{paths[number]}: {result.finding}")
 
 
 def rewrite(path: Path) -> None:

@@ -106,23 +106,23 @@ class ShardWatch:
 
     async def _check_shard(self, number: int, path: Path) -> None:
         try:
-            found, digests = await check(path)
+            result, digests = await check(path)
         except CheckFailed as error:
             log.warning("shard_not_checked", shard=number, reason=str(error))
             return
         before = self._damaged.pop(number, CheckResult())
-        if found.finding:
-            self._damaged[number] = found
-            if found.finding != before.finding:
-                log.error("shard_damaged", shard=number, finding=found.finding)
+        if result.finding:
+            self._damaged[number] = result
+            if result.finding != before.finding:
+                log.error("shard_damaged", shard=number, finding=result.finding)
         self._keep(digests)
 
     def _must_repair(self) -> str:
         """Return why the node must be restarted; empty if it need not be, or if that would not help."""
         return "; ".join(
-            f"{self._paths[number]}: {found.finding}"
-            for number, found in self._damaged.items()
-            if self._has_replicas() or found.is_complete or not found.is_usable
+            f"{self._paths[number]}: {result.finding}"
+            for number, result in self._damaged.items()
+            if self._has_replicas() or result.is_complete or not result.is_usable
         )
 
     def _keep(self, digests: Iterable[PartitionDigest]) -> None:
@@ -145,7 +145,7 @@ class ShardWatch:
         return WatchStatistics(
             checks=self._checks,
             last_check_s=self._last_check_s,
-            damage={number: found.finding for number, found in self._damaged.items()},
-            records_damaged=sum(found.records_damaged for found in self._damaged.values()),
+            damage={number: result.finding for number, result in self._damaged.items()},
+            records_damaged=sum(result.records_damaged for result in self._damaged.values()),
             repairs=self._start.repairs,
         )

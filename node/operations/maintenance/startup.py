@@ -26,16 +26,16 @@ async def prepare(directory: DataDirectory, settings: Settings, stop: trio.Event
     """Check and repair the data until `stop` is set. Raises StoppedEarly, and the exceptions of
     `check_and_repair`."""
     warn_of_network_file_system(directory)
-    found: StartCheck | None = None
+    start_check: StartCheck | None = None
     async with trio.open_nursery() as nursery:
         nursery.start_soon(_cancel_after, stop, nursery.cancel_scope)
         async with repair_notice(settings, admin_token(directory.keys)) as report:
             is_suspect = has_crashed(directory.path)
-            found = await check_and_repair(directory, settings, is_suspect=is_suspect, report=report)
+            start_check = await check_and_repair(directory, settings, is_suspect=is_suspect, report=report)
         nursery.cancel_scope.cancel()
-    if found is None:
+    if start_check is None:
         raise StoppedEarly("the node was stopped while it repaired its data; the next start continues")
-    return found
+    return start_check
 
 
 def warn_of_network_file_system(directory: DataDirectory) -> None:

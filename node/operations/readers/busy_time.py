@@ -18,7 +18,7 @@ class BusyTime:
         self._times = _times()
 
     def share(self) -> float:
-        """The share of the time since the last call in which the thread ran or waited for a core."""
+        """Return the share of the time since the last call in which the thread ran or waited for a core."""
         at, times = time.monotonic(), _times()
         running, waiting = (after - before for before, after in zip(self._times, times, strict=True))
         share = busy(running, waiting) / max(at - self._at, 1e-6)
@@ -27,7 +27,7 @@ class BusyTime:
 
 
 def busy(running: float, waiting: float) -> float:
-    """The time that counts, of the time on a core and the time of waiting for one."""
+    """Return the time that counts, of the time on a core and the time of waiting for one."""
     return running + min(waiting, WAITING_MAX * running)
 
 

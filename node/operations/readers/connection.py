@@ -92,11 +92,11 @@ class ReaderConnection:
                             return False
                         await trio.sleep(REJECTED_PAUSE_S)
                         continue
-                found = self._reads.find(head) if head is not None else None
-                if head is None or found is None:
+                matched = self._reads.find(head) if head is not None else None
+                if head is None or matched is None:
                     return True
                 try:
-                    response = await self._reads.respond(found, head, "http", self._peer)
+                    response = await self._reads.respond(matched, head, "http", self._peer)
                 except ForMainProcess:
                     return True
                 status = 499  # the client left before the response
@@ -108,7 +108,7 @@ class ReaderConnection:
                     self._set_answering(False)
                     status = response.status
                 finally:
-                    self._reads.end(found, status)
+                    self._reads.end(matched, status)
                     response.close()
                 if not keeps_open:
                     await self._stream.linger()
@@ -116,7 +116,8 @@ class ReaderConnection:
         return False  # the client has left, or does not receive its response
 
     async def _next_request(self) -> tuple[bytes, RequestHead | None] | None:
-        """The bytes of the next request, and its head if it may be a read; None if there is no request."""
+        """Return the bytes of the next request, and its head if it may be a read; None if there is no
+        request."""
         if self._must_leave:
             return None
         self._is_idle = True

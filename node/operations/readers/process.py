@@ -212,8 +212,8 @@ class Reader:
 
     def _send_seen(self, busy: float) -> None:
         observed, self._observed = self._observed, []
-        found = self._feeds.statistics()
-        totals = found.pages, found.cached_pages, found.hot.hits, found.hot.misses
+        statistics = self._feeds.statistics()
+        totals = statistics.pages, statistics.cached_pages, statistics.hot.hits, statistics.hot.misses
         before, self._feed_totals = self._feed_totals, totals
         if self._channel.is_full:  # the main process hangs, and there is no place for what it misses
             return

@@ -147,13 +147,19 @@ class ReaderDatabase:
             return True
         if not memory.is_fresh:
             return False
-        return memory.is_current if partitions is None else all(memory.currency[one] for one in partitions)
+        return (
+            memory.is_current
+            if partitions is None
+            else all(memory.currency[partition] for partition in partitions)
+        )
 
     async def catch_up(self, token: str | None, own: Sequence[int] = ()) -> bool:
         """As `Database.catch_up`."""
         memory = self._memory
         timeout_s = TIMEOUT_S + 2 * memory.transit_s  # for the leader's confirmation, and for the token
-        if not own or (memory.is_single and not any(memory.uncommitted[one & self._mask] for one in own)):
+        if not own or (
+            memory.is_single and not any(memory.uncommitted[partition & self._mask] for partition in own)
+        ):
             if token is None or self._shows(token):
                 return True
         elif token is None:
@@ -226,7 +232,7 @@ class ReaderFeeds(Feeds):
         """Process the changes of a commit."""
         self.hot.changed(message.keys)
         if message.records:
-            self.changed([StreamRecord(*one) for one in message.records], now_ms)
+            self.changed([StreamRecord(*record) for record in message.records], now_ms)
         self._commits[message.shard] = message.commit
 
     def restart(self, commits: Iterable[int]) -> None:

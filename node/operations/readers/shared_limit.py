@@ -26,7 +26,7 @@ LOCK_TRIES: Final = 50  # about 50 µs on an idle core; the lock is held for les
 
 
 def table_bytes(entries: int) -> int:
-    """The size of a table with room for at least `entries` keys."""
+    """Return the size of a table with room for at least `entries` keys."""
     return (entries // SLOTS + 1) * SLOTS * ENTRY_BYTES
 
 
@@ -51,21 +51,21 @@ class SharedLimit(Limit):
         return self._times[at] if is_known else now
 
     def take(self, key: str, now: float) -> Verdict:
-        wanted = self._hash(key)
-        with self._locked(wanted % self._groups):
-            at, is_known = self._find(wanted)
+        key_hash = self._hash(key)
+        with self._locked(key_hash % self._groups):
+            at, is_known = self._find(key_hash)
             due = self._due_time(self._times[at] if is_known else now, now)
             is_allowed = due + self._spacing - now <= self.window_s * (1 + 1e-9)
             if is_allowed:
                 due += self._spacing
-            self._hashes[at] = wanted
+            self._hashes[at] = key_hash
             self._times[at] = due
         return self._verdict(due, now, allowed=is_allowed)
 
     def forgive(self, key: str) -> None:
-        wanted = self._hash(key)
-        with self._locked(wanted % self._groups):
-            at, is_known = self._find(wanted)
+        key_hash = self._hash(key)
+        with self._locked(key_hash % self._groups):
+            at, is_known = self._find(key_hash)
             if is_known:
                 self._times[at] -= self._spacing
 
@@ -87,17 +87,17 @@ class SharedLimit(Limit):
         finally:
             fcntl.lockf(self._descriptor, fcntl.LOCK_UN, 1, group)
 
-    def _find(self, wanted: int) -> tuple[int, bool]:
-        """The place of a key, or the one that it would get, and whether it is there."""
-        first = wanted % self._groups * SLOTS
+    def _find(self, key_hash: int) -> tuple[int, bool]:
+        """Return the place of a key, or the one that it would get, and whether it is there."""
+        first = key_hash % self._groups * SLOTS
         for at in range(first, first + SLOTS):
-            if self._hashes[at] == wanted:
+            if self._hashes[at] == key_hash:
                 return at, True
         return min(range(first, first + SLOTS), key=self._times.__getitem__), False
 
 
 def shared_reads(settings: LimitSettings, memory: SharedMemory, secret: bytes) -> SharedLimit:
-    """The limit of reads. `secret` is that of the cluster."""
+    """Return the limit of reads. `secret` is that of the cluster."""
     return SharedLimit(
         settings.reads_count,
         settings.reads_window_s,

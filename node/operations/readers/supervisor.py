@@ -125,8 +125,8 @@ class Readers:
         self._database = database
         self._observe = observe
         # With TLS only the main process can serve, because a connection cannot be passed on with its keys.
-        wanted = settings.http.processes or cores()
-        self.processes_max = 1 if settings.http.tls_cert else wanted
+        processes = settings.http.processes or cores()
+        self.processes_max = 1 if settings.http.tls_cert else processes
         self._scaling = Scaling(self.processes_max)
         self._memory = SharedMemory.create(table_bytes(settings.limits.entries_max))
         with database.read() as rows:
@@ -164,20 +164,20 @@ class Readers:
 
     # --- connections -----------------------------------------------------------------------------------
     def has_room(self, own: int) -> bool:
-        """Whether a reader has fewer connections than `own`, and can get another one."""
+        """Return whether a reader has fewer connections than `own`, and can get another one."""
         return self._reader_with_room(own) is not None
 
     def _reader_with_room(self, own: int) -> ReaderProcess | None:
         ready = [
-            one
-            for one in self._readers
-            if one.is_ready
-            and not one.is_leaving
-            and one.silent <= RESPONSIVE_MAX
-            and len(one.held) < own
-            and not one.channel.is_full
+            reader
+            for reader in self._readers
+            if reader.is_ready
+            and not reader.is_leaving
+            and reader.silent <= RESPONSIVE_MAX
+            and len(reader.held) < own
+            and not reader.channel.is_full
         ]
-        return min(ready, key=lambda one: len(one.held), default=None)
+        return min(ready, key=lambda reader: len(reader.held), default=None)
 
     def give(self, sock: socket.socket, own: int, ended: WhenEnded) -> bool:
         """Let a reader serve a connection that has no unread data here, if one has fewer than `own`. Calls
@@ -227,14 +227,14 @@ class Readers:
                 reader.is_ready, reader.silent = True, 0
 
     async def _catch_up(self, reader: ReaderProcess, question: CatchUp) -> None:
-        found: dict[int, bool] = {}
+        caught_up: dict[int, bool] = {}
 
         async def check(partition: int) -> None:
-            found[partition] = await self._database.catch_up(None, (partition,))
+            caught_up[partition] = await self._database.catch_up(None, (partition,))
             await trio.lowlevel.checkpoint()  # answers that are found at the same time are sent together
-            if found:
-                reader.channel.send(CaughtUp(question.number, found))
-                found.clear()
+            if caught_up:
+                reader.channel.send(CaughtUp(question.number, caught_up))
+                caught_up.clear()
 
         async with trio.open_nursery() as nursery:
             for partition in question.partitions:
@@ -274,7 +274,7 @@ class Readers:
                     shard,
                     report.commit,
                     keys,
-                    [(one.partition, one.offset, one.body) for one in report.changes],
+                    [(change.partition, change.offset, change.body) for change in report.changes],
                 )
             try:
                 reader.channel.send(message)
