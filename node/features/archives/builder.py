@@ -44,7 +44,6 @@ from node.runtime.database import Database
 from node.runtime.leader_tasks import LeaderTask
 from node.runtime.logs import get_logger
 from node.social import blob_references as blobs
-from node.social.feature_levels import Level
 from node.social.keys import UserKey
 from node.social.people import rfc3339
 from node.social.records import USERS
@@ -125,8 +124,6 @@ class ArchiveBuilder(LeaderTask):
             with trio.move_on_after(CHECK_INTERVAL_S):
                 await self._woken.wait()
             self._woken = trio.Event()
-            if self.database.level < Level.MODERATION:
-                continue
             for due in self._due(partitions):
                 try:
                     if due.archive.state == WAITING:
@@ -142,17 +139,17 @@ class ArchiveBuilder(LeaderTask):
                     self._woken.set()
 
     def _due(self, partitions: Sequence[int]) -> list[Due]:
-        """What this node has to do; first, what takes no time."""
+        """Return what this node has to do; first, what takes no time."""
         leads, now = self.database.router.engine.leads, now_ms()
-        found: list[Due] = []
+        pending: list[Due] = []
         with self.database.read() as rows:
             for partition in partitions:
                 if leads(partition):
                     try:
-                        found += archives.due_archives(rows, partition, now)
+                        pending += archives.due_archives(rows, partition, now)
                     except DAMAGE as damage:  # `shard_watch` reports it, and has it repaired
                         log.debug("archives_unreadable", partition=partition, reason=str(damage))
-        return sorted(found, key=lambda due: (due.archive.state == WAITING, due.archive.due_ms))
+        return sorted(pending, key=lambda due: (due.archive.state == WAITING, due.archive.due_ms))
 
     async def _do(self, due: Due, command: msgspec.Struct) -> None:
         await self.database.do(partition_of(due.owner), command, grows=False)
@@ -214,7 +211,7 @@ class _Building:
         self._at = datetime.fromisoformat(rfc3339(now_ms()))
 
     async def chunks(self) -> AsyncGenerator[bytes, None]:
-        """The bytes of the plan."""
+        """Yield the bytes of the plan."""
         for piece in await self._read(archives.checksums_of, self._due.id):
             self._checksums.update(_CHECKSUM.iter_unpack(piece))
             self._pieces += 1
@@ -292,7 +289,7 @@ class _Building:
 
     # --- originals -------------------------------------------------------------------------------------
     async def _originals(self, files: Sequence[SizedFile]) -> AsyncIterator[bytes]:
-        """The headers of these files. The table gets their places."""
+        """Yield the headers of these files. The table gets their places."""
         new = [file for file in files if file.path not in self._paths]
         self._paths.update(file.path for file in new)
         unknown = {file.blob: file for file in new if file.blob not in self._checksums}
@@ -371,16 +368,16 @@ def _read_sent_photos(rows: Reader, owner: int, beyond: int) -> tuple[list[Sized
 
 
 def sized_files(rows: Reader, files: Iterable[OriginalFile]) -> list[SizedFile]:
-    """The files with their sizes and parts. One whose rows are missing here is left out, and so is missing in
-    the archive."""
-    found = []
+    """Return the files with their sizes and parts. One whose rows are missing here is left out, and so is
+    missing in the archive."""
+    sized = []
     for path, digest in files:
         blob = blobs.served(rows, digest)
         if blob is not None:
             listed = blobs.part_list(rows, digest, blob)
             parts = listed.parts if listed else (Part(digest, blob.size),)
-            found.append(SizedFile(path, digest, blob.size, parts))
-    return found
+            sized.append(SizedFile(path, digest, blob.size, parts))
+    return sized
 
 
 def _json(value: Any) -> bytes:
@@ -397,12 +394,12 @@ def _pack_section(rows: Reader, owner: int, section: Section) -> Packed:
 
 
 def _pack_comments(rows: Reader, owner: int, post_id: int) -> Packed:
-    """All comments of a post, the newest first."""
+    """Return all comments of a post, the newest first."""
     return _pack_list(documents.comments_of(rows, post_id, owner))
 
 
 def _pack_list(values: Iterable[Any]) -> Packed:
-    """A JSON array, deflated while its values are read."""
+    """Return a JSON array, deflated while its values are read."""
     deflate = zlib.compressobj(wbits=-zlib.MAX_WBITS)
     packed, crc, size = bytearray(), 0, 0
     before = b"[\n"

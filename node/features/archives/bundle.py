@@ -68,7 +68,8 @@ class Bundle:
             number += 1
 
     def checksummed(self, start: int, length: int) -> tuple[BundledFile, ...]:
-        """The files whose checksums are in these bytes of the ZIP file: those of all are at its end."""
+        """Return the files whose checksums are in these bytes of the ZIP file: those of all are at its
+        end."""
         end = start + length
         if end > self._starts[-1]:
             return self.files
@@ -78,12 +79,12 @@ class Bundle:
         return self.files[number : bisect_left(self._starts, end)]
 
     def header(self, number: int, crc: int) -> bytes:
-        """The bytes before the contents of a file."""
+        """Return the bytes before the contents of a file."""
         file = self.files[number]
         return ZipWriter().header(file.name, file.at, crc, file.size)
 
     def directory(self, crcs: Sequence[int]) -> bytes:
-        """The end of the ZIP file. `crcs`: the checksums of all files."""
+        """Return the end of the ZIP file. `crcs`: the checksums of all files."""
         writer = ZipWriter()
         for file, crc in zip(self.files, crcs, strict=True):
             writer.header(file.name, file.at, crc, file.size)

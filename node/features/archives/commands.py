@@ -150,12 +150,12 @@ def request_archive(apply: Apply, command: RequestArchive) -> int:
     account = USERS.get(apply, UserKey(owner))
     if account is None or account.state == "deleted":
         raise Refused("not_found", f"there is no user {owner}")
-    same = [(key.archive, one) for key, one in ARCHIVES.scan(apply, owner) if one.kind == command.kind]
-    for archive, one in same:
-        if one.state == WAITING:
+    same = [(key.archive, row) for key, row in ARCHIVES.scan(apply, owner) if row.kind == command.kind]
+    for archive, earlier in same:
+        if earlier.state == WAITING:
             return archive
-    for archive, one in same[ARCHIVES_MAX - 1 :]:
-        _delete(apply, owner, archive, one)
+    for archive, earlier in same[ARCHIVES_MAX - 1 :]:
+        _delete(apply, owner, archive, earlier)
     archive = apply.mint()
     new = Archive(WAITING, command.kind, command.language[:20], apply.now, apply.now, 0)
     ARCHIVES.put(apply, ArchiveKey(owner, archive), new)
@@ -218,10 +218,10 @@ def delete_archives_piece(apply: Apply, owner: int) -> bool:
 
 
 def _waiting(apply: Apply, owner: int, archive: int) -> Archive:
-    found = ARCHIVES.get(apply, ArchiveKey(owner, archive))
-    if found is None or found.state != WAITING:
+    row = ARCHIVES.get(apply, ArchiveKey(owner, archive))
+    if row is None or row.state != WAITING:
         raise Refused("not_found", f"archive {archive} is not being made")
-    return found
+    return row
 
 
 def _end_waiting(apply: Apply, owner: int, archive: int, before: Archive, after: Archive) -> None:
@@ -268,20 +268,20 @@ def due_archives(rows: Reader, partition: int, now: int) -> Iterator[Due]:
 
 
 def archives_of(rows: Reader, owner: int, kind: Kind) -> list[tuple[int, Archive]]:
-    """The account's archives of this kind with their ids, newest first."""
-    return [(key.archive, one) for key, one in ARCHIVES.scan(rows, owner) if one.kind == kind]
+    """Return the account's archives of this kind with their ids, newest first."""
+    return [(key.archive, row) for key, row in ARCHIVES.scan(rows, owner) if row.kind == kind]
 
 
 def find_archive(rows: Reader, owner: int, archive: int, kind: Kind) -> Archive:
     """Raises Refused `not_found`."""
-    found = ARCHIVES.get(rows, ArchiveKey(owner, archive))
-    if found is None or found.kind != kind:
+    row = ARCHIVES.get(rows, ArchiveKey(owner, archive))
+    if row is None or row.kind != kind:
         raise Refused("not_found", "this archive does not exist, or has expired")
-    return found
+    return row
 
 
 def checksums_of(rows: Reader, owner: int, archive: int) -> list[bytes]:
-    """All pieces that were recorded, in order."""
+    """Return all pieces that were recorded, in order."""
     return [row for _, row in CHECKSUMS.scan(rows, owner, archive)]
 
 

@@ -148,7 +148,8 @@ class OriginalFile(NamedTuple):
 
 
 def mark_of(source: str, identity: str) -> bytes:
-    """The mark of a post, by the network that it comes from and its id there (`imports/commands.py`)."""
+    """Return the mark of a post, by the network that it comes from and its id there
+    (`imports/commands.py`)."""
     return blake3(f"{source}\0{identity}".encode()).digest(length=IMPORT_MARK_BYTES)
 
 
@@ -158,24 +159,24 @@ def key_of(post_id: int, post: Post) -> str:
 
 
 # --- reading rows --------------------------------------------------------------------------------------
-def next_posts(rows: Reader, owner: int, place: PostPlace, most: int) -> tuple[list[int], PostPlace | None]:
-    """Ids of up to `most` posts, in the order of the profile, then drafts and stories; and where the next
+def next_posts(rows: Reader, owner: int, place: PostPlace, limit: int) -> tuple[list[int], PostPlace | None]:
+    """Ids of up to `limit` posts, in the order of the profile, then drafts and stories; and where the next
     ones begin."""
     if place.grid is not None:
-        found = list(islice(grids.places(rows, owner, place.grid, own=True), most))
-        ids = [post for _, post in found]
-        if len(found) == most:
-            return ids, PostPlace(found[-1][0], None)
+        entries = list(islice(grids.places(rows, owner, place.grid, own=True), limit))
+        ids = [post for _, post in entries]
+        if len(entries) == limit:
+            return ids, PostPlace(entries[-1][0], None)
         return ids, PostPlace(None, None)
     if place.story is None:
-        ids = drafts(rows, owner, place.draft, most)
-        return ids, PostPlace(None, ids[-1]) if len(ids) == most else PostPlace(None, None, 0)
-    ids = [story for story in every_story(rows, owner) if story > place.story][:most]
-    return ids, PostPlace(None, None, ids[-1]) if len(ids) == most else None
+        ids = drafts(rows, owner, place.draft, limit)
+        return ids, PostPlace(None, ids[-1]) if len(ids) == limit else PostPlace(None, None, 0)
+    ids = [story for story in every_story(rows, owner) if story > place.story][:limit]
+    return ids, PostPlace(None, None, ids[-1]) if len(ids) == limit else None
 
 
 def skip_to_post(rows: Reader, owner: int, place: PostPlace | None) -> PostPlace | None:
-    """The place if posts follow, or that of the drafts; None if there is nothing more."""
+    """Return the place if posts follow, or that of the drafts; None if there is nothing more."""
     while place is not None:
         ids, following = next_posts(rows, owner, place, 1)
         if ids:
@@ -185,10 +186,10 @@ def skip_to_post(rows: Reader, owner: int, place: PostPlace | None) -> PostPlace
 
 
 def read_posts(rows: Reader, ids: list[int]) -> Iterator[tuple[ArchivedPost, list[OriginalFile]]]:
-    """The posts that still exist, with the files that they need."""
-    found = POSTS.get_many(rows, [PostKey(post) for post in ids])
+    """Yield the posts that still exist, with the files that they need."""
+    posts = POSTS.get_many(rows, [PostKey(post) for post in ids])
     for post_id in ids:
-        post = found.get(PostKey(post_id))
+        post = posts.get(PostKey(post_id))
         if post is not None and not is_gone(post):
             yield _archived(rows, post_id, post)
 
@@ -232,7 +233,7 @@ def _archived(rows: Reader, post_id: int, post: Post) -> tuple[ArchivedPost, lis
 
 
 def archived_medium(media_id: int, medium: Media, alt: str, files: list[OriginalFile]) -> ArchivedMedium:
-    """A photo or video; its files are added to `files`."""
+    """Return a photo or video; its files are added to `files`."""
     if not medium.original:
         return ArchivedMedium(None, medium.type, alt=alt)
     day = rfc3339(medium.created_ms)[:10]
@@ -241,9 +242,9 @@ def archived_medium(media_id: int, medium: Media, alt: str, files: list[Original
     files.append(OriginalFile(file, medium.original))
     captions = []
     video = medium.more.video if medium.more else None
-    for one in video.captions if video else ():
-        captions.append(CaptionFile(one.language, one.label, f"{path}.{one.language}.vtt"))
-        files.append(OriginalFile(captions[-1].file, one.blob))
+    for caption in video.captions if video else ():
+        captions.append(CaptionFile(caption.language, caption.label, f"{path}.{caption.language}.vtt"))
+        files.append(OriginalFile(captions[-1].file, caption.blob))
     preview = None
     if medium.type == "image/heic" and medium.variants:
         preview = f"{path}-preview.jpg"
@@ -254,40 +255,42 @@ def archived_medium(media_id: int, medium: Media, alt: str, files: list[Original
     )
 
 
-def sent_photos(rows: Reader, owner: int, beyond: int, most: int) -> tuple[list[OriginalFile], int | None]:
-    """Photos that the owner sent in messages, of the next `most` media after `beyond`; and the last medium
+def sent_photos(rows: Reader, owner: int, beyond: int, limit: int) -> tuple[list[OriginalFile], int | None]:
+    """Photos that the owner sent in messages, of the next `limit` media after `beyond`; and the last medium
     that was read, None at the end."""
     files: list[OriginalFile] = []
-    found = list(islice(MEDIA.scan(rows, owner, beyond=MediaKey(owner, beyond) if beyond else None), most))
-    kept = kept_messages(rows, owner, {message_of(medium) for _, medium in found} - {0})
-    for key, medium in found:
+    media = list(islice(MEDIA.scan(rows, owner, beyond=MediaKey(owner, beyond) if beyond else None), limit))
+    kept = kept_messages(rows, owner, {message_of(medium) for _, medium in media} - {0})
+    for key, medium in media:
         if message_of(medium) in kept:
             archived_medium(key.media, medium, medium.alt, files)
-    return files, found[-1][0].media if len(found) == most else None
+    return files, media[-1][0].media if len(media) == limit else None
 
 
 def _guest_photos(
     rows: Reader, post_id: int, author: int, files: list[OriginalFile]
 ) -> tuple[ArchivedMedium, ...]:
-    """The photos that guests added, without forbidden ones."""
-    found = []
+    """Return the photos that guests added, without forbidden ones."""
+    photos = []
     for media_id, photo in guest_photos.photos_of(rows, post_id):
         medium = get_medium(rows, author, media_id)
         if medium is not None and photo.state != guest_photos.HELD:
             archived = archived_medium(media_id, medium, "", files)
-            found.append(msgspec.structs.replace(archived, added_by=photo.name))
-    return tuple(found)
+            photos.append(msgspec.structs.replace(archived, added_by=photo.name))
+    return tuple(photos)
 
 
 def comments_of(rows: Reader, post_id: int, author: int) -> Iterator[ArchivedComment]:
-    """The comments of a post that its author sees, the newest first."""
+    """Yield the comments of a post that its author sees, the newest first."""
     scan = COMMENTS.scan(rows, post_id, beyond=CommentKey(post_id, ID_MAX))
-    while found := [comment for _, comment in islice(scan, NAMES_AT_ONCE)]:
-        names = usernames(rows, {author, *visible_users(rows, author, {one.author for one in found}, author)})
-        for one in found:
-            if one.author in names:
-                at = rfc3339(one.created_ms)
-                yield ArchivedComment(names[one.author], one.text, at, one.author == author)
+    while batch := [comment for _, comment in islice(scan, NAMES_AT_ONCE)]:
+        names = usernames(
+            rows, {author, *visible_users(rows, author, {comment.author for comment in batch}, author)}
+        )
+        for stored in batch:
+            if stored.author in names:
+                at = rfc3339(stored.created_ms)
+                yield ArchivedComment(names[stored.author], stored.text, at, stored.author == author)
 
 
 def read_profile(rows: Reader, owner: int, user: User) -> tuple[Profile, list[OriginalFile]]:

@@ -22,12 +22,12 @@ from node.social.visibility import is_addressed, is_gone, offers_originals
 from storage.part_list import Part
 from storage.rows import Reader
 
-LARGE: Final = -1  # the place of the largest variant
+LARGE: Final = -1  # the index of the largest variant
 ZIP: Final = "application/zip"
 POSTS_MAX: Final = 1000  # of a profile: up to 10,000 files, each with 300 bytes of memory
 
 
-class Wanted(NamedTuple):
+class DownloadItem(NamedTuple):
     """A photo or video that belongs into the download."""
 
     name: str  # without extension
@@ -36,8 +36,10 @@ class Wanted(NamedTuple):
     offers_original: bool
 
 
-def wanted_media(rows: Reader, posts: Iterable[int], viewer: int, *, guests: bool) -> Iterator[Wanted]:
-    """The media of these posts, which the viewer may see; with `guests`, also the photos that guests
+def download_items(
+    rows: Reader, posts: Iterable[int], viewer: int, *, guests: bool
+) -> Iterator[DownloadItem]:
+    """Yield the media of these posts, which the viewer may see; with `guests`, also the photos that guests
     added."""
     for post_id in posts:
         post = POSTS.get(rows, PostKey(post_id))
@@ -50,7 +52,7 @@ def wanted_media(rows: Reader, posts: Iterable[int], viewer: int, *, guests: boo
 
 def _of_post(
     rows: Reader, name: str, post_id: int, post: Post, viewer: int, guests: bool
-) -> Iterator[Wanted]:
+) -> Iterator[DownloadItem]:
     names = {entry.media: f"{name}-{number}" for number, entry in enumerate(post.media, 1)}
     if guests:
         seen = [
@@ -63,37 +65,43 @@ def _of_post(
     for media_id, file in names.items():
         medium = media.get(MediaKey(post.author, media_id))
         if medium is not None and medium.variants:
-            yield Wanted(file, Photo(post.author, media_id), medium, offers_originals(post))
+            yield DownloadItem(file, Photo(post.author, media_id), medium, offers_originals(post))
 
 
-def lacks_original(one: Wanted, viewer: int) -> bool:
+def lacks_original(item: DownloadItem, viewer: int) -> bool:
     """Return whether the original without private data has to be made first."""
-    is_needed = one.offers_original and one.photo.owner != viewer and is_photo(one.medium)
-    return is_needed and ORIGINAL not in media_rows.derived_blobs(one.medium)
+    is_needed = item.offers_original and item.photo.owner != viewer and is_photo(item.medium)
+    return is_needed and ORIGINAL not in media_rows.derived_blobs(item.medium)
 
 
-def bundled(rows: Reader, found: Iterable[Wanted], viewer: int) -> Iterator[BundledFile]:
-    """The files as they are sent. One whose rows are missing here is left out."""
-    for one in found:
-        digest, extension = _chosen(one, viewer)
+def bundled(rows: Reader, media: Iterable[DownloadItem], viewer: int) -> Iterator[BundledFile]:
+    """Yield the files as they are sent. One whose rows are missing here is left out."""
+    for item in media:
+        digest, extension = _chosen(item, viewer)
         blob = blobs.served(rows, digest)
         if blob is not None:
             listed = blobs.part_list(rows, digest, blob)
             parts = listed.parts if listed else (Part(digest, blob.size),)
-            at = datetime.fromisoformat(rfc3339(one.medium.created_ms))
-            yield BundledFile(f"{one.name}.{extension}", at, digest, blob.size, parts)
+            at = datetime.fromisoformat(rfc3339(item.medium.created_ms))
+            yield BundledFile(f"{item.name}.{extension}", at, digest, blob.size, parts)
 
 
-def _chosen(one: Wanted, viewer: int) -> tuple[bytes, str]:
-    """The blob that the viewer gets, and the extension of its name."""
-    medium = one.medium
+def _chosen(item: DownloadItem, viewer: int) -> tuple[bytes, str]:
+    """Return the blob that the viewer gets, and the extension of its name."""
+    medium = item.medium
     extension = EXTENSIONS.get(medium.type, "bin")
-    if one.photo.owner == viewer:
+    if item.photo.owner == viewer:
         return medium.original, extension
     original = media_rows.derived_blobs(medium).get(ORIGINAL)
-    if one.offers_original and original is not None:
+    if item.offers_original and original is not None:
         return original, extension
     video = medium.more.video if medium.more else None
     if video is not None and video.plain:
         return video.plain, "mp4"
     return medium.variants[LARGE].jpeg, "jpg"
+
+
+def username_of(rows: Reader, user: int) -> str:
+    """Return the name of an account for file names and the audit log, or its id if it has none."""
+    account = USERS.get(rows, UserKey(user))
+    return account.username if account and account.username else str(user)

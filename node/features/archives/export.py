@@ -19,8 +19,8 @@ from storage.rows import Reader
 
 @section("archives", archives.ARCHIVES)
 def archives_made(rows: Reader, user: int) -> Iterator[Any]:
-    for _, one in archives.ARCHIVES.scan(rows, user):
-        yield {"state": one.state, "requested_at": rfc3339(one.created_ms), "size": one.size}
+    for _, archive in archives.ARCHIVES.scan(rows, user):
+        yield {"state": archive.state, "requested_at": rfc3339(archive.created_ms), "size": archive.size}
 
 
 exclude("work on photos and videos that is under way", CHECKSUMS, ARCHIVE_NEWS, ARCHIVES_DUE)
@@ -34,35 +34,41 @@ exclude("work on photos and videos that is under way", CHECKSUMS, ARCHIVE_NEWS, 
     own=True,
 )
 def messages(rows: Reader, user: int) -> Iterator[Any]:
-    """The messages that the person sees, the newest first in each conversation. Of conversations that they
-    have left, or that a block hides, only their own messages."""
+    """Yield the messages that the person sees, the newest first in each conversation. Of conversations that
+    they have left, or that a block hides, only their own messages."""
     for key, _ in conversations.MEMBERSHIPS.scan(rows, user):
         try:
             shown = find_conversation(rows, key.conversation, user)
         except Refused:
             shown = None
         title = name_of(rows, shown) if shown else ""
-        others = [one.user for one in shown.conversation.members if one.user != user] if shown else []
+        others = (
+            [member.user for member in shown.conversation.members if member.user != user] if shown else []
+        )
         with_names = sorted(username_of(rows, other) for other in others if not is_hidden(rows, user, other))
-        for message_key, one in conversations.MESSAGES_SENT.scan(rows, key.conversation):
-            is_own = one.sender == user
-            if not is_own and (shown is None or not shown.shows(one) or is_hidden(rows, user, one.sender)):
+        for message_key, message in conversations.MESSAGES_SENT.scan(rows, key.conversation):
+            is_own = message.sender == user
+            if not is_own and (
+                shown is None or not shown.shows(message) or is_hidden(rows, user, message.sender)
+            ):
                 continue
-            if not has_kept(rows, user, message_key, one):
+            if not has_kept(rows, user, message_key, message):
                 continue
             yield {
                 "conversation": title,
                 "with": with_names,
-                "by": username_of(rows, one.sender),
-                "text": one.text,
-                "photos": _files_of(rows, user, one.photos) if is_own else [],
-                "post": link(one.attachment.id) if one.attachment and one.attachment.kind == "post" else None,
+                "by": username_of(rows, message.sender),
+                "text": message.text,
+                "photos": _files_of(rows, user, message.photos) if is_own else [],
+                "post": link(message.attachment.id)
+                if message.attachment and message.attachment.kind == "post"
+                else None,
                 "at": rfc3339(time_of(message_key.message)),
             }
 
 
 def _files_of(rows: Reader, user: int, photos: tuple[int, ...]) -> list[str]:
-    """The paths of the person's own photos in the archive."""
-    found = records.MEDIA.get_many(rows, [MediaKey(user, photo) for photo in photos])
-    files = (archived_medium(key.media, medium, "", []).file for key, medium in found.items())
+    """Return the paths of the person's own photos in the archive."""
+    media = records.MEDIA.get_many(rows, [MediaKey(user, photo) for photo in photos])
+    files = (archived_medium(key.media, medium, "", []).file for key, medium in media.items())
     return [file for file in files if file]

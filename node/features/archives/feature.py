@@ -1,4 +1,4 @@
-"""Installs the feature."""
+"""Installs the builder of archives, and the routes for archives and downloads."""
 
 from functools import partial
 

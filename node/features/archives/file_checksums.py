@@ -12,8 +12,8 @@ READ_BYTES: Final = 1 << 20
 
 
 def file_crc32(file: FileIO | SharedFile, size: int, crc: int = 0) -> int:
-    """The checksum of the first `size` bytes of a file, after others with the checksum `crc`. Runs in a
-    thread; Python's lock is free meanwhile."""
+    """Return the checksum of the first `size` bytes of a file, after others with the checksum `crc`. Runs in
+    a thread; Python's lock is free meanwhile."""
     buffer = memoryview(bytearray(min(READ_BYTES, size)))
     at = 0
     while at < size:

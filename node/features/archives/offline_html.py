@@ -24,7 +24,7 @@ FIRST: Final = "index.html"
 
 
 def page_path(number: int) -> str:
-    """The path of a page in the archive; the first one is at its top."""
+    """Return the path of a page in the archive; the first one is at its top."""
     return FIRST if number == 1 else f"pages/{number}.html"
 
 
@@ -78,9 +78,9 @@ def _post(t: Words, post: ArchivedPost, top: str) -> Iterator[str]:
     yield f'<p class="meta" dir="auto">{escape(" · ".join(filter(None, facts)))}</p>\n'
     if post.comments:
         yield '<ul class="comments">\n'
-        for one in post.comments:
-            who = f"<strong>{escape(one.username)}</strong> " if one.username else ""
-            yield f'<li><p class="text" dir="auto">{who}{escape(one.text)}</p></li>\n'
+        for comment in post.comments:
+            who = f"<strong>{escape(comment.username)}</strong> " if comment.username else ""
+            yield f'<li><p class="text" dir="auto">{who}{escape(comment.text)}</p></li>\n'
         yield "</ul>\n"
     yield "</article>\n"
 
@@ -92,9 +92,10 @@ def _medium(medium: ArchivedMedium, top: str) -> Iterator[str]:
     yield "<figure>"
     if medium.type.startswith("video/"):
         yield f'<video src="{file}" controls preload="none">'
-        for one in medium.captions:
-            track = top + str(escape(one.file))
-            yield f'<track src="{track}" srclang="{escape(one.language)}" label="{escape(one.label)}">'
+        for caption in medium.captions:
+            track = top + str(escape(caption.file))
+            language, label = escape(caption.language), escape(caption.label)
+            yield f'<track src="{track}" srclang="{language}" label="{label}">'
         yield "</video>"
     else:
         size = f' width="{medium.width}" height="{medium.height}"' if medium.width else ""

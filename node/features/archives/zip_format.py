@@ -40,7 +40,7 @@ class ZipWriter:
         self._begun = (b"", 0, 0, 0, 0)  # as `begin` needs it: name, time, date, size, bytes of the header
 
     def header(self, name: str, at: datetime, crc: int, size: int, packed: int | None = None) -> bytes:
-        """The bytes before the contents of a file: `size` bytes, or `packed` ones once deflated."""
+        """Return the bytes before the contents of a file: `size` bytes, or `packed` ones once deflated."""
         encoded = name.encode()
         method = STORED if packed is None else DEFLATED
         stored = size if packed is None else packed
@@ -59,8 +59,8 @@ class ZipWriter:
         return head
 
     def begin(self, name: str, at: datetime, size: int) -> bytes:
-        """The bytes before the contents of a file that is stored as it is, and whose checksum is not known
-        yet. Call `finish` after the contents."""
+        """Return the bytes before the contents of a file that is stored as it is, and whose checksum is not
+        known yet. Call `finish` after the contents."""
         encoded = name.encode()
         date, time = _dos_time(at)
         is_large = size >= FULL_32
@@ -76,7 +76,7 @@ class ZipWriter:
         return head
 
     def finish(self, crc: int) -> bytes:
-        """The bytes after the contents of the file that was begun."""
+        """Return the bytes after the contents of the file that was begun."""
         name, time, date, size, head = self._begun
         self._add_entry(name, (STORED, time, date, crc), size, size, UTF8 | CHECKSUM_FOLLOWS)
         layout = "<4sI2Q" if size >= FULL_32 else "<4s3I"
@@ -98,7 +98,7 @@ class ZipWriter:
         self._central += name + extra
 
     def end(self) -> bytes:
-        """The directory of all files, with which the ZIP file ends."""
+        """Return the directory of all files, with which the ZIP file ends."""
         start, size, files = self.offset, len(self._central), self.files
         end = b""
         if start >= FULL_32 or size >= FULL_32 or files >= FULL_16:

@@ -1,0 +1,1 @@
+"""Links for people without an account, and the photos that they add."""

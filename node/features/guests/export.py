@@ -12,14 +12,14 @@ from storage.rows import Reader
 
 @section("guest_links", guest_links.GUEST_LINKS, own=True)
 def links_for_guests(rows: Reader, user: int) -> Iterator[Any]:
-    for _, one in guest_links.links_of(rows, user):
+    for _, guest_link in guest_links.links_of(rows, user):
         yield {
-            "post": link(one.post) if one.post else None,
-            "password": bool(one.password_hash),
-            "may_add": one.may_add,
-            "may_download": one.may_download,
-            "made_at": rfc3339(one.made_ms),
-            "expires_at": rfc3339(one.expires_ms) if one.expires_ms else None,
+            "post": link(guest_link.post) if guest_link.post else None,
+            "password": bool(guest_link.password_hash),
+            "may_add": guest_link.may_add,
+            "may_download": guest_link.may_download,
+            "made_at": rfc3339(guest_link.made_ms),
+            "expires_at": rfc3339(guest_link.expires_ms) if guest_link.expires_ms else None,
         }
 
 

@@ -1,4 +1,4 @@
-"""Installs the feature."""
+"""Installs the routes and pages for guest links and the photos of guests."""
 
 from node.features.guests import links_api, links_pages, pages, photos_api
 from node.features.installation import App

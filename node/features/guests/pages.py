@@ -13,82 +13,54 @@ from typing import Any, Final, NamedTuple
 import msgspec
 
 from cluster.clock import now_ms, now_s
+from cluster.partition.commands import Refused
+from node.blobs.receiver import TooLarge, UploadReceiver
 from node.features.archives.bundle_checksums import Checksums
-from node.features.archives.downloads_api import send_post, send_profile
-from node.features.guests import links_api as guest_links
-from node.features.guests.photos_api import AT_ONCE_MAX, receive_guest_photos
+from node.features.archives.bundle_responses import send_post, send_profile
+from node.features.guests import actions
+from node.features.guests.links import LINK_PATH, Guest, find_guest
 from node.features.guests.views import view_guest_photos
 from node.features.posts import reads as post_pages
+from node.features.posts.photo_form import OVERHEAD_BYTES, file_chunks
 from node.features.posts.reads import GridCursor, SeenPost
 from node.features.posts.views import PostView, Renderer
-from node.features.sign_in.passwords import PASSWORD_MAX, Match, Passwords
+from node.http.bodies import Field, FileStart, form
 from node.http.forwarded import hint
 from node.http.pagination import PAGE_LIMIT, ListCursors
 from node.http.request import Request, Response
 from node.http.request_checks import WEB
 from node.http.routes import Routes
-from node.runtime.account_links import last_part
-from node.runtime.attempts import Attempts
-from node.runtime.database import Behind
+from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
-from node.runtime.rate_limits import refused
 from node.runtime.tokens import TokenError
-from node.social.guest_links import GuestLink, find_link
 from node.social.guest_photos import NAME_MAX
-from node.social.keys import UserKey
-from node.social.records import USERS, User
 from node.social.visibility import GUESTS
 from node.web.shell import Web, form_fields
-from storage.ids import partition_of
 from storage.rows import Reader
 
-PATH: Final = f"{guest_links.PATH}/<token>"
+PATH: Final = f"{LINK_PATH}/<token>"
 COOKIE: Final = "heliograph-guest"
 OPEN_S: Final = 12 * 3600  # how long the password need not be typed again: longer than a party
 OPENED: Final = "opened guest link"  # the purpose of the signature in the cookie
 
 routes = Routes(WEB)
-
-
-class Guest(NamedTuple):
-    """What somebody with a link may use."""
-
-    token: str
-    user: int
-    id: int  # of the link
-    link: GuestLink
-    account: User
-
-    @property
-    def path(self) -> str:
-        return f"{guest_links.PATH}/{self.token}"
-
-    @property
-    def name(self) -> str:
-        return self.account.display_name or self.account.username
-
-
-async def find_guest(node: Node, token: str) -> Guest:
-    """Raises Problem link_ended. Whether a password is needed is checked separately."""
-    token = last_part(token)
-    user, link_id = guest_links.read_token(node.signer, token)
-    home = partition_of(user)
-    if home < node.partitions:
-        is_current = await node.database.catch_up(None, (home,))  # another node may have revoked it
-        with node.database.read() as rows:
-            link = find_link(rows, user, link_id, now_ms())
-            account = USERS.get(rows, UserKey(user))
-        if link is not None and account is not None:
-            return Guest(token, user, link_id, link, account)
-        if not is_current:
-            raise Behind(home)
-    raise Problem("link_ended", "this link has expired, or was revoked")
+AT_ONCE_MAX: Final = 50  # photos of one form
 
 
 # --- passwords -----------------------------------------------------------------------------------------
+
+
+class Added(NamedTuple):
+    """The result of a guest's form."""
+
+    photos: int  # that were added
+    refused: int  # files that are no photos
+    ended: str  # the code of the problem after which the remaining photos were not read; "" if all were
+
+
 def is_open(web: Web, request: Request, guest: Guest) -> bool:
-    """Whether the link has no password, or this browser has sent it."""
+    """Return whether the link has no password, or this browser has sent it."""
     if not guest.link.password_hash:
         return True
     expires, _, signature = request.cookies.get(COOKIE, "").partition(".")
@@ -104,15 +76,10 @@ def password_page(web: Web, request: Request, guest: Guest, error: str = "", sta
 
 
 @routes.add("POST", f"{PATH}/open", "Send the password of a guest link", sign_in="ignored", limit="sign_in")
-async def open_link(node: Node, web: Web, request: Request, token: str) -> Response:
-    """Attempts are counted for the link, on all nodes together."""
+async def open_link(node: Node, web: Web, request: Request, caller: Caller, token: str) -> Response:
     guest = await find_guest(node, token)
     password = (await form_fields(request)).get("password", "")
-    verdict = await node.get(Attempts).take("sign_in_wide", f"guest-link:{guest.id}")
-    if not verdict.allowed:
-        raise refused("sign_in_wide", verdict)
-    encoded = guest.link.password_hash
-    if encoded and await node.get(Passwords).check(encoded, password[:PASSWORD_MAX]) is Match.NONE:
+    if not await actions.try_password(caller, guest, password):
         return password_page(web, request, guest, web.words(request)("guest_wrong_password"), 403)
     until_s = now_s() + OPEN_S
     value = f"{until_s}.{node.signer.sign(OPENED, (token,), until_s)}"
@@ -164,7 +131,7 @@ def post_page(node: Node, web: Web, request: Request, rows: Reader, guest: Guest
 
 
 def view_post(node: Node, guest: Guest, seen: SeenPost) -> PostView:
-    """The post with signed URLs, also of a public account: others may not be able to read the site."""
+    """Return the post with signed URLs, also of a public account: others may not be able to read the site."""
     closed = msgspec.structs.replace(guest.account, private=True)
     return node.get(Renderer).view(seen.id, seen.post, closed, GUESTS, False, now_ms())
 
@@ -176,13 +143,13 @@ def guest_page(web: Web, request: Request, template: str, status: int = 200, **v
 
 # --- adding and downloading ----------------------------------------------------------------------------
 @routes.add("POST", f"{PATH}/photos", "Add photos to a shared post", sign_in="ignored", limit="uploads")
-async def add_photos(node: Node, web: Web, request: Request, token: str) -> Response:
+async def add_photos(node: Node, web: Web, request: Request, caller: Caller, token: str) -> Response:
     guest = await find_guest(node, token)
     if not (guest.link.may_add and is_open(web, request, guest)):
         raise Problem("link_ended", "nobody can add photos with this link")
     if not web.cookies.is_same_origin(request):
         raise Problem("forbidden", "this form is from another site" + hint(node, request))
-    added = await receive_guest_photos(node, request, guest.user, guest.id)
+    added = await receive_guest_photos(node, request, caller, guest)
     if added.ended == "link_ended":
         raise Problem("link_ended")
     ended = f"&ended={added.ended}" if added.ended else ""
@@ -190,18 +157,18 @@ async def add_photos(node: Node, web: Web, request: Request, token: str) -> Resp
 
 
 def told(web: Web, request: Request) -> list[str]:
-    """What the last form has done, as its redirect says."""
-    t, found = web.words(request), []
+    """Return what the last form has done, as its redirect says."""
+    t, sentences = web.words(request), []
     for name, key in (("added", "guest_added"), ("refused", "guest_refused")):
         count = request.query.get(name, "")
         if re.fullmatch("[1-9][0-9]?", count, re.ASCII):
-            found.append(t(key, count=int(count)))
+            sentences.append(t(key, count=int(count)))
     match request.query.get("ended"):
         case "too_large":
-            found.append(t("guest_too_large"))
+            sentences.append(t("guest_too_large"))
         case "quota_reached" | "conflict":
-            found.append(t("guest_full"))
-    return found
+            sentences.append(t("guest_full"))
+    return sentences
 
 
 @routes.add("GET", f"{PATH}/download", "All photos of a shared post or profile", sign_in="ignored")
@@ -220,3 +187,36 @@ async def download(node: Node, web: Web, request: Request, checksums: Checksums,
             raise
         t = web.words(request)
         return web.message(request, t("download_all"), t("download_too_many"), 409, guest.path, t("go_back"))
+
+
+async def receive_guest_photos(node: Node, request: Request, caller: Caller, guest: Guest) -> Added:
+    """Add the photos of a form with the fields `name` and `photo`, one after the other while they arrive. A
+    photo that was added before is not added twice, so a form can be sent again. Raises Problem."""
+    bytes_max = node.settings.media.photo_bytes_max
+    name, added, refused, ended = "", set[int](), 0, ""
+    events = form(
+        request, AT_ONCE_MAX * bytes_max + OVERHEAD_BYTES, files=("photo",), texts=("name",),
+        parts_max=AT_ONCE_MAX + 1,
+    )  # fmt: skip
+    async for event in events:
+        match event:
+            case Field(name="name", value=value):
+                name = actions.checked_name(node, value)
+            case FileStart(name="photo"):
+                try:
+                    received = await node.get(UploadReceiver).receive(file_chunks(events), bytes_max)
+                    if received.type is not None:
+                        added.add(await actions.add_photo(caller, guest, received, name))
+                    elif received.size:  # a form without a chosen file has an empty one
+                        refused += 1
+                    received.staged.abandon()
+                except TooLarge:
+                    ended = "too_large"
+                    break
+                except Refused as refusal:
+                    ended = refusal.code
+                    break
+            case Field() | FileStart():
+                raise Problem("unknown_field", f"{event.name[:40]}: want name and photo")
+    await actions.wait_for_photos(node, guest, added)
+    return Added(len(added), refused, ended)

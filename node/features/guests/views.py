@@ -5,10 +5,13 @@ from typing import Literal
 import msgspec
 
 from cluster.clock import now_ms
+from node.features.guests.links import LINK_PATH, token_of
 from node.features.posts.views import Renderer
 from node.http.media_files import MODERATORS
-from node.runtime.node import ReadNode
+from node.runtime.node import Node, ReadNode
+from node.social import guest_links
 from node.social import media as media_rows
+from node.social.guest_links import GuestLink
 from node.social.guest_photos import HELD, SHOWN, GuestPhoto, photos_of
 from node.social.keys import MediaKey
 from node.social.people import rfc3339
@@ -31,20 +34,33 @@ class GuestPhotoView(msgspec.Struct, frozen=True):
     large_url: str | None
 
 
+class GuestLinkView(msgspec.Struct, frozen=True):
+    id: str
+    url: str
+    post_id: str | None  # null: the profile
+    created_at: str
+    expires_at: str | None
+    has_password: bool
+    may_add: bool
+    may_download: bool
+    review: bool
+    works: bool  # false once it has expired, and while the post is hidden
+
+
 def view_guest_photos(
     node: ReadNode, rows: Reader, post_id: int, author: int, viewer: int
 ) -> tuple[GuestPhotoView, ...]:
-    """The photos that the viewer may see. The caller has checked access to the post. Their files are never
-    public, so all URLs are signed."""
-    found = photos_of(rows, post_id)
-    if not found:
+    """Return the photos that the viewer may see. The caller has checked access to the post. Their files are
+    never public, so all URLs are signed."""
+    photos = photos_of(rows, post_id)
+    if not photos:
         return ()
-    known = MEDIA.get_many(rows, [MediaKey(author, media_id) for media_id, _ in found])
+    known = MEDIA.get_many(rows, [MediaKey(author, media_id) for media_id, _ in photos])
     sees_all, now = viewer in (author, MODERATORS), now_ms()
     # Guests look for what they have just added.
     sees_new = viewer == GUESTS
     views = []
-    for media_id, photo in found:
+    for media_id, photo in photos:
         medium = known.get(MediaKey(author, media_id))
         state = _state(photo, medium)
         is_new = state == "processing" and photo.state == SHOWN
@@ -73,3 +89,28 @@ def _state(photo: GuestPhoto, medium: Media | None) -> State:
     if medium.state != media_rows.READY:
         return "processing"
     return "shown" if photo.state == SHOWN else "waiting"
+
+
+def own_links(node: Node, user: int, base: str) -> tuple[GuestLinkView, ...]:
+    now = now_ms()
+    with node.database.read() as rows:
+        links = [
+            (link, row, guest_links.find_link(rows, user, link, now) is not None)
+            for link, row in guest_links.links_of(rows, user)
+        ]
+    return tuple(_view(node, base, user, link, row, works) for link, row, works in links)
+
+
+def _view(node: Node, base: str, user: int, link: int, row: GuestLink, works: bool) -> GuestLinkView:
+    return GuestLinkView(
+        id=str(link),
+        url=f"{base}{LINK_PATH}/{token_of(node.signer, user, link)}",
+        post_id=str(row.post) if row.post else None,
+        created_at=rfc3339(row.made_ms),
+        expires_at=rfc3339(row.expires_ms) if row.expires_ms else None,
+        has_password=bool(row.password_hash),
+        may_add=row.may_add,
+        may_download=row.may_download,
+        review=row.reviews,
+        works=works,
+    )

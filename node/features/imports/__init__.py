@@ -1,0 +1,1 @@
+"""Imports of archives of this and other networks."""

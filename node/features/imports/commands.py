@@ -224,7 +224,7 @@ def _check_comments(command: ImportPost) -> None:
 def _album(
     apply: Apply, command: ImportPost
 ) -> tuple[Album, dict[int, int], dict[int, tuple[ImportedCaption, ...]]]:
-    """The media of the post, the provisional numbers of their references, and their subtitles."""
+    """Return the media of the post, the provisional numbers of their references, and their subtitles."""
     if not 1 <= len(command.files) <= ALBUM_MAX:
         raise Refused("invalid_field", f"files: {len(command.files)}, want 1 to {ALBUM_MAX}")
     if command.details and len(command.details) != len(command.files):
@@ -276,9 +276,10 @@ def _add_captions(
         check_text("label", caption.label, LABEL_MAX)
         check_text("language", caption.language, LANGUAGE_MAX)
         video = (medium.more and medium.more.video) or Video()
-        others = [one for one in video.captions if one.language != caption.language]
+        others = [other for other in video.captions if other.language != caption.language]
         known = sorted(
-            (*others, Caption(caption.language, caption.label, caption.hash)), key=lambda one: one.language
+            (*others, Caption(caption.language, caption.label, caption.hash)),
+            key=lambda track: track.language,
         )
         after = media_rows.with_more(medium, video=replace(video, captions=tuple(known)))
         after = media_rows.with_caption_size(apply, after, caption.language, sizes.get(caption.hash, 0))
@@ -340,9 +341,9 @@ def start_imported(apply: Apply, command: StartImported) -> int:
 
 # --- reads ---------------------------------------------------------------------------------------------
 def find_imported(rows: Reader, author: int, marks: list[bytes]) -> dict[bytes, int]:
-    """The posts that the author has imported before, by their marks."""
-    found = IMPORTS.get_many(rows, [ImportKey(author, mark) for mark in marks])
-    return {key.mark: of.post for key, of in found.items()}
+    """Return the posts that the author has imported before, by their marks."""
+    imported = IMPORTS.get_many(rows, [ImportKey(author, mark) for mark in marks])
+    return {key.mark: of.post for key, of in imported.items()}
 
 
 def own_post(rows: Reader, author: int, post_id: int) -> bool:
@@ -351,14 +352,14 @@ def own_post(rows: Reader, author: int, post_id: int) -> bool:
     return post is not None and post.author == author and not post.deleting
 
 
-def waiting_media(rows: Reader, partition: int, most: int) -> list[int]:
+def waiting_media(rows: Reader, partition: int, limit: int) -> list[int]:
     """Imported media without a job, oldest first."""
-    found: Iterator[tuple[WaitingMediaKey, WaitingMedium]] = WAITING_MEDIA.scan(rows, partition)
-    return [key.media for key, _ in islice(found, most)]
+    waiting: Iterator[tuple[WaitingMediaKey, WaitingMedium]] = WAITING_MEDIA.scan(rows, partition)
+    return [key.media for key, _ in islice(waiting, limit)]
 
 
 def last_waiting(rows: Reader, partition: int) -> int:
-    """The imported medium that was stored last; 0 if none waits for its job."""
+    """Return the imported medium that was stored last; 0 if none waits for its job."""
     for key, _ in WAITING_MEDIA.scan(rows, partition, reverse=True):
         return key.media
     return 0

@@ -1,4 +1,4 @@
-"""Installs the feature."""
+"""Installs the routes for imports, and the tasks that fetch and process imported photos."""
 
 from functools import partial
 

@@ -16,7 +16,6 @@ from cluster.replication.waiters import Postponed
 from node.features.imports.commands import StartImported, last_waiting, waiting_media
 from node.runtime.database import Database
 from node.runtime.logs import get_logger
-from node.social.feature_levels import Level
 from storage.ids import time_of
 from storage.rows import Reader
 from storage.shard import DAMAGE
@@ -39,11 +38,9 @@ async def start_imported_media(
     interval_s = IDLE_INTERVAL_S
     while True:
         await trio.sleep(interval_s)
-        if database.level < Level.MODERATION:
-            continue
-        found = _waiting(database, partitions)
-        interval_s = BUSY_INTERVAL_S if found else IDLE_INTERVAL_S
-        for partition, media in found.items():
+        waiting = _waiting(database, partitions)
+        interval_s = BUSY_INTERVAL_S if waiting else IDLE_INTERVAL_S
+        for partition, media in waiting.items():
             room = JOBS_MIN - running()
             if room <= 0:
                 break
@@ -56,17 +53,17 @@ async def start_imported_media(
 
 
 def _waiting(database: Database, partitions: Sequence[int]) -> dict[int, list[int]]:
-    """The partitions with imported media, and which of these may get their jobs now."""
-    leads, found = database.router.engine.leads, dict[int, list[int]]()
+    """Return the partitions with imported media, and which of these may get their jobs now."""
+    leads, by_partition = database.router.engine.leads, dict[int, list[int]]()
     with database.read() as rows:
         for partition in partitions:
             try:
                 media = waiting_media(rows, partition, JOBS_MIN) if leads(partition) else []
                 if media:
-                    found[partition] = [] if _is_importing(rows, partition, media[0]) else media
+                    by_partition[partition] = [] if _is_importing(rows, partition, media[0]) else media
             except DAMAGE as damage:  # `shard_watch` reports it, and has it repaired
                 log.debug("imported_media_unreadable", partition=partition, reason=str(damage))
-    return found
+    return by_partition
 
 
 def _is_importing(rows: Reader, partition: int, first: int) -> bool:

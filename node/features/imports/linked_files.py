@@ -7,11 +7,12 @@ import msgspec
 
 from cluster.partition.commands import Refused
 from node.blobs.receiver import TooLarge
-from node.features.imports.api import ImportedPost, create_post, require_fetching
-from node.features.imports.files_api import NewFile, store_file
+from node.features.imports.actions import ImportedPost, create_post, require_fetching, store_file
+from node.features.imports.files import NewFile
 from node.features.imports.linked_photos import Created, TryAgain
 from node.features.media.part_receiver import PartReceiver
 from node.http.problems import refusal
+from node.runtime.caller import Caller
 from node.runtime.guarded_client import RequestFailed, UrlNotAllowed
 from node.runtime.node import Node
 from node.runtime.problems import Problem
@@ -27,34 +28,38 @@ async def create_linked_post(node: Node, owner: int, request: bytes) -> Created:
         post = msgspec.json.decode(request, type=ImportedPost)
     except (Problem, msgspec.DecodeError) as error:
         return Created(0, str(error))
+    caller = Caller(node)
+    caller.user = owner  # without a session: the terms were checked when the post was queued
     files: list[NewFile] = []
     missing: list[str] = []
     for file in post.files:
         try:
-            files.append(await _fetched(node, owner, file) if file.url else file)
+            files.append(await _fetch(caller, file) if file.url else file)
         except (UrlNotAllowed, TooLarge, Problem, Refused) as error:
             problem = refusal(error.code, error.detail) if isinstance(error, Refused) else error
             missing.append(f"{file.url}: {problem.detail if isinstance(problem, Problem) else problem}")
     if not files:
         return Created(0, "; ".join(missing))
-    result, _ = await create_post(node, owner, msgspec.structs.replace(post, files=files))
-    if result.post_id is None:
-        return Created(0, result.detail or result.code or "")
-    return Created(int(result.post_id), "; ".join(missing))
-
-
-async def _fetched(node: Node, owner: int, file: NewFile) -> NewFile:
-    """The file with a token instead of its address. Raises TryAgain, UrlNotAllowed, TooLarge, Problem,
-    Refused."""
-    url = file.url or ""
-    most = node.get(PartReceiver).types.bytes_max
     try:
-        async with node.guarded_client.download(url, bytes_max=most, timeout_s=FETCH_TIMEOUT_S) as reply:
+        imported = await create_post(caller, msgspec.structs.replace(post, files=files))
+    except (Problem, Refused) as error:
+        failure = refusal(error.code, error.detail) if isinstance(error, Refused) else error
+        return Created(0, failure.detail or failure.code)
+    return Created(imported.post, "; ".join(missing))
+
+
+async def _fetch(caller: Caller, file: NewFile) -> NewFile:
+    """Return the file with a token instead of its address. Raises TryAgain, UrlNotAllowed, TooLarge, Problem,
+    Refused."""
+    node, url = caller.node, file.url or ""
+    bytes_max = node.get(PartReceiver).types.bytes_max
+    try:
+        async with node.guarded_client.download(url, bytes_max=bytes_max, timeout_s=FETCH_TIMEOUT_S) as reply:
             if reply.status in BUSY:
                 raise TryAgain(url, f"status {reply.status}")
             if reply.status != 200:
                 raise UrlNotAllowed(f"the server answered with status {reply.status}")
-            stored = await store_file(node, owner, reply.chunks)
+            stored = await store_file(caller, reply.chunks)
     except RequestFailed as error:
         raise TryAgain(url, str(error)) from None
     return msgspec.structs.replace(file, url=None, file=stored.file)

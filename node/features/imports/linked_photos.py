@@ -30,7 +30,6 @@ from node.runtime import supervision
 from node.runtime.database import Database
 from node.runtime.leader_tasks import LeaderTask
 from node.runtime.logs import get_logger
-from node.social.feature_levels import Level
 from storage.ids import partition_of
 from storage.rows import Reader
 from storage.shard import DAMAGE
@@ -93,23 +92,22 @@ class LinkedPhotos(LeaderTask):
         async with trio.open_nursery() as nursery:
             while True:
                 self._woken = trio.Event()
-                if self._database.level >= Level.CONVERSATIONS:
-                    found, expired = self._due(partitions)
-                    for work in self._next(found):
-                        self._running[work.mark] = work.owner
-                        nursery.start_soon(self._carry_out, work)
-                    for owner in expired:
-                        await self._do(owner, ClearLinkedPosts(owner))
+                due, expired = self._due(partitions)
+                for work in self._next(due):
+                    self._running[work.mark] = work.owner
+                    nursery.start_soon(self._carry_out, work)
+                for owner in expired:
+                    await self._do(owner, ClearLinkedPosts(owner))
                 next_ms = min((delay.until_ms for delay in self._delays.values()), default=None)
                 delay_s = CHECK_INTERVAL_S if next_ms is None else max(0.1, (next_ms - now_ms()) / 1000)
                 with trio.move_on_after(min(delay_s, CHECK_INTERVAL_S)):
                     await self._woken.wait()
 
-    def _next(self, found: list[Work]) -> list[Work]:
-        """The posts to start now. A slow server must not keep other accounts waiting."""
+    def _next(self, due: list[Work]) -> list[Work]:
+        """Return the posts to start now. A slow server must not keep other accounts waiting."""
         owners = Counter(self._running.values())
         chosen: list[Work] = []
-        for work in found:
+        for work in due:
             is_free = work.mark not in self._running and owners[work.owner] < OWNER_PARALLEL_MAX
             if is_free and owners.total() < PARALLEL_MAX:
                 owners[work.owner] += 1
@@ -117,7 +115,7 @@ class LinkedPhotos(LeaderTask):
         return chosen
 
     def _due(self, partitions: Sequence[int]) -> tuple[list[Work], list[int]]:
-        """Posts to create now, in turn for all accounts, and accounts whose results have expired."""
+        """Return the posts to create now, in turn for all accounts, and the accounts with expired results."""
         leads, now = self._database.router.engine.leads, now_ms()
         queues: list[list[Work]] = []
         expired: list[int] = []
@@ -133,10 +131,10 @@ class LinkedPhotos(LeaderTask):
                 except DAMAGE as damage:  # `shard_watch` reports it, and has it repaired
                     log.debug("linked_posts_unreadable", partition=partition, reason=str(damage))
         self._delays = waiting  # without those that others lead now
-        return [one for turn in zip_longest(*queues) for one in turn if one], expired
+        return [work for turn in zip_longest(*queues) for work in turn if work], expired
 
     def _of_owner(self, rows: Reader, owner: int, now: int, waiting: dict[bytes, Delay]) -> list[Work]:
-        found: list[Work] = []
+        due: list[Work] = []
         after: bytes | None = None
         while some := linked_posts.linked_posts(rows, owner, WAITING, after, OWNER_POSTS_MAX):
             after = some[-1][0]
@@ -145,10 +143,10 @@ class LinkedPhotos(LeaderTask):
                 if delay is not None:
                     waiting[mark] = delay
                 if delay is None or delay.until_ms <= now:
-                    found.append(Work(owner, mark, post.request))
-            if len(found) >= OWNER_POSTS_MAX or len(some) < OWNER_POSTS_MAX:
+                    due.append(Work(owner, mark, post.request))
+            if len(due) >= OWNER_POSTS_MAX or len(some) < OWNER_POSTS_MAX:
                 break
-        return found
+        return due
 
     async def _carry_out(self, work: Work) -> None:
         try:
@@ -159,7 +157,7 @@ class LinkedPhotos(LeaderTask):
             self._woken.set()
 
     async def _created(self, work: Work) -> Created | None:
-        """The result for a post; None if it is tried again later."""
+        """Return the result for a post; None if it is tried again later."""
         try:
             with trio.fail_after(POST_TIMEOUT_S):
                 created = await self._create(work.owner, work.request)

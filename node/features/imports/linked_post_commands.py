@@ -127,17 +127,17 @@ def clear_linked_posts(apply: Apply, command: ClearLinkedPosts) -> bool:
     return delete_linked_piece(apply, command.owner, CLEARED_AT_ONCE_MAX)
 
 
-def delete_linked_piece(apply: Apply, owner: int, most: int) -> bool:
-    """Delete up to `most` rows of an account; True when none is left."""
-    found = [key for key, _ in islice(LINKED_POSTS.scan(apply, owner), most)]
-    for key in found:
+def delete_linked_piece(apply: Apply, owner: int, limit: int) -> bool:
+    """Delete up to `limit` rows of an account; True when none is left."""
+    keys = [key for key, _ in islice(LINKED_POSTS.scan(apply, owner), limit)]
+    for key in keys:
         LINKED_POSTS.delete(apply, key)
     known = LINKED_OWNERS.get(apply, LinkedOwnerKey(apply.partition, owner))
     if known is None:
         return True
-    if len(found) == most:
-        waiting = known.waiting - sum(key.state == WAITING for key in found)
-        _count(apply, owner, known.posts - most, waiting)
+    if len(keys) == limit:
+        waiting = known.waiting - sum(key.state == WAITING for key in keys)
+        _count(apply, owner, known.posts - limit, waiting)
         return False
     LINKED_OWNERS.delete(apply, LinkedOwnerKey(apply.partition, owner))
     return True
@@ -155,18 +155,18 @@ def linked_owners(rows: Reader, partition: int) -> Iterator[tuple[int, LinkedOwn
 
 
 def waiting_posts(rows: Reader, owner: int) -> int:
-    """The number of posts of the account that still wait for their photos."""
+    """Return the number of posts of the account that still wait for their photos."""
     row = LINKED_OWNERS.get(rows, LinkedOwnerKey(partition_of(owner), owner))
     return row.waiting if row else 0
 
 
 def linked_posts(
-    rows: Reader, owner: int, state: int, after: bytes | None, most: int
+    rows: Reader, owner: int, state: int, after: bytes | None, limit: int
 ) -> list[tuple[bytes, LinkedPost]]:
     """Pairs of a mark and its post, after the mark `after`."""
     beyond = None if after is None else LinkedPostKey(owner, state, after)
     return [
-        (key.mark, row) for key, row in islice(LINKED_POSTS.scan(rows, owner, state, beyond=beyond), most)
+        (key.mark, row) for key, row in islice(LINKED_POSTS.scan(rows, owner, state, beyond=beyond), limit)
     ]
 
 

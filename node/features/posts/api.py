@@ -9,7 +9,8 @@ from node.features.media.actions import wait_for_variants
 from node.features.media.views import promise_url
 from node.features.posts import actions, reads
 from node.features.posts import commands as posts
-from node.features.posts.fields import Alt, Caption, Location, PostOptions, choices_of
+from node.features.posts.field_types import Alt, Caption, Location
+from node.features.posts.fields import PostOptions, choices_of
 from node.features.posts.photo_form import PHOTO_FORM, options_of, receive_photo
 from node.features.posts.reads import GridCursor
 from node.features.posts.viewing import view_post, view_posts

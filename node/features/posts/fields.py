@@ -1,35 +1,14 @@
 """The fields of requests that describe a post: its texts, and what its author decides about it."""
 
 from datetime import datetime
-from typing import Annotated, Final
 
 import msgspec
 
-from node.features.posts import commands as posts
-from node.features.posts.choices import FACTS, LICENSES, Choices
+from node.features.posts.choices import Choices
+from node.features.posts.field_types import Date, Facts, License, audience_given
 from node.http.moments import Moment, moment_ms
 from node.http.problems import Body
-from node.social import audiences
 from node.social.audiences import AudienceName
-from node.social.media import ALT_MAX
-
-DATE_MAX: Final = 16  # "1954-07-12T18:30"
-NAME_MAX: Final = 20  # of licences and facts
-
-
-License = Annotated[str, msgspec.Meta(max_length=NAME_MAX, extra_json_schema={"enum": [*LICENSES]})]
-
-
-Fact = Annotated[str, msgspec.Meta(max_length=NAME_MAX, extra_json_schema={"enum": [*FACTS]})]
-
-
-Facts = Annotated[list[Fact], msgspec.Meta(max_length=len(FACTS))]
-
-
-Date = Annotated[str, msgspec.Meta(max_length=DATE_MAX)]
-Caption = Annotated[str, msgspec.Meta(max_length=posts.CAPTION_MAX)]
-Location = Annotated[str, msgspec.Meta(max_length=posts.LOCATION_MAX)]
-Alt = Annotated[str, msgspec.Meta(max_length=ALT_MAX)]
 
 
 class PostOptions(Body, frozen=True):
@@ -61,11 +40,6 @@ def choices_of(options: PostOptions) -> Choices:
         publish_at_ms=_time_or_none(options.publish_at),
         audience=audience_given(options.audience),
     )
-
-
-def audience_given(name: AudienceName | None) -> str | None:
-    """Return the audience as it is stored, or None if the request names none."""
-    return None if name is None else audiences.BY_NAME[name]
 
 
 def _text_or_none(date: str | msgspec.UnsetType | None) -> str | None:

@@ -6,7 +6,7 @@ from node.features.posts.choices import (
     ALL_RIGHTS_RESERVED,
     Choices,
 )
-from node.features.posts.fields import Facts, License, audience_given
+from node.features.posts.field_types import Facts, License, audience_given
 from node.http.problems import Body
 from node.http.request import Response, render
 from node.http.routes import Routes

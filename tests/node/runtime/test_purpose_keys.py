@@ -7,7 +7,7 @@ import msgspec
 import pytest
 import trio
 
-from node.features.guests import links_api as guest_links
+from node.features.guests import links as guest_links
 from node.features.sign_in import totp
 from node.runtime import account_links
 from node.runtime import api_key_format as api_keys
@@ -46,7 +46,7 @@ async def accepted(node, texts):
     key, guest, password = texts
     answers = (
         await node.http.get("/v1/users/me", headers={"Authorization": f"Bearer {key}"}),
-        await node.http.get(f"{guest_links.PATH}/{guest}"),
+        await node.http.get(f"{guest_links.LINK_PATH}/{guest}"),
         await node.http.post("/v1/sessions/new-password", json={"link": password, "password": "a" * 12}),
     )
     assert all(answer.status_code < 500 for answer in answers)

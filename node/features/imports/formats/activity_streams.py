@@ -106,18 +106,18 @@ def outbox(_document: str, items: list[Any]) -> Iterator[Planned]:
 def _post(note: _Note, published: str) -> Iterator[Planned]:
     attached = note.attachment or []
     files = [
-        file_at(_address(one.url), one.name or "", one.focalPoint)
-        for one in (attached if isinstance(attached, list) else [attached])
-        if _address(one.url) and not str(one.mediaType).startswith("audio/")
+        file_at(_address(attachment.url), attachment.name or "", attachment.focalPoint)
+        for attachment in (attached if isinstance(attached, list) else [attached])
+        if _address(attachment.url) and not str(attachment.mediaType).startswith("audio/")
     ]
     tags = note.tag if isinstance(note.tag, list) else [note.tag]
-    mentioned = [one for one in tags if isinstance(one, dict) and one.get("type") == "Mention"]
-    names = texts([one.get("name") for one in mentioned])
+    mentioned = [tag for tag in tags if isinstance(tag, dict) and tag.get("type") == "Mention"]
+    names = texts([mention.get("name") for mention in mentioned])
     caption = "\n\n".join(filter(None, (note.summary, plain_text(note.content or "", names))))
     caption = with_servers(caption, note.id, names)
     audience = [*_names(note.to), *_names(note.cc)]
-    is_public = any(one in PUBLIC for one in audience)
-    if not is_public and not any(one.endswith("/followers") for one in audience):
+    is_public = any(recipient in PUBLIC for recipient in audience)
+    if not is_public and not any(recipient.endswith("/followers") for recipient in audience):
         yield SkippedItem(name_of(caption, files), DIRECT)
         return
     place = note.location.get("name") if isinstance(note.location, dict) else None
@@ -129,7 +129,7 @@ def _post(note: _Note, published: str) -> Iterator[Planned]:
 
 
 def file_at(address: str, alt: str, point: Any = None) -> PlannedFile:
-    """A file that an archive names by its path or its address. `point` is what crops must show."""
+    """Return a file that an archive names by its path or its address. `point` is what crops must show."""
     _, is_mastodon, after = address.partition(FOLDER)
     if is_mastodon:
         path = FOLDER + after
@@ -141,11 +141,11 @@ def file_at(address: str, alt: str, point: Any = None) -> PlannedFile:
 
 
 def focus_at(point: Any) -> tuple[int, int] | None:
-    """A focal point in percent from the left and from the top; None for the centre."""
-    found = convert(point, tuple[float, float])
-    if found is None or not all(-1 <= part <= 1 for part in found):
+    """Return a focal point in percent from the left and from the top; None for the centre."""
+    coordinates = convert(point, tuple[float, float])
+    if coordinates is None or not all(-1 <= part <= 1 for part in coordinates):
         return None
-    x, y = found
+    x, y = coordinates
     focus = round(50 + 50 * x), round(50 - 50 * y)
     return None if focus == (50, 50) else focus
 
@@ -164,26 +164,28 @@ def _names(audience: Any) -> list[str]:
 
 def actor(_document: str, items: list[Any]) -> Iterator[Planned]:
     for item in items:
-        found = convert(item, _Actor)
-        if found is not None:
-            icon = convert(found.icon, _Icon)
+        person = convert(item, _Actor)
+        if person is not None:
+            icon = convert(person.icon, _Icon)
             picture = file_at(icon.url, "") if icon and icon.url else None
-            bio = with_servers(plain_text(found.summary or ""), found.id if isinstance(found.id, str) else "")
-            yield PlannedProfile(found.name or "", bio, picture)
+            bio = with_servers(
+                plain_text(person.summary or ""), person.id if isinstance(person.id, str) else ""
+            )
+            yield PlannedProfile(person.name or "", bio, picture)
 
 
 def follows(_document: str, items: list[Any]) -> Iterator[Planned]:
-    """The lines of `following_accounts.csv`, each with an address such as ada@photos.example, wherever
+    """Yield the lines of `following_accounts.csv`, each with an address such as ada@photos.example, wherever
     spreadsheets have put it."""
     for line in texts(items):
-        if found := ADDRESS.search(line[:LINE_MAX]):
-            yield FollowedPerson(found[0])
+        if address := ADDRESS.search(line[:LINE_MAX]):
+            yield FollowedPerson(address[0])
 
 
 # --- mentions ------------------------------------------------------------------------------------------
 def with_servers(text: str, origin: str, mentioned: Sequence[str] = ()) -> str:
-    """A text whose mentions name their server, because @ada would link to a stranger of this site. Those that
-    are not `mentioned` are on the server of the address `origin`."""
+    """Return a text whose mentions name their server, because @ada would link to a stranger of this site.
+    Those that are not `mentioned` are on the server of the address `origin`."""
     host, servers = HOST.match(origin), _servers(mentioned)
     parts, at = [], 0
     for link in find_links(text[:KEPT_MAX]):
@@ -201,7 +203,7 @@ def _mention(link: re.Match[str], servers: Mapping[str, set[str]]) -> str:
 
 
 def _servers(mentioned: Sequence[str]) -> dict[str, set[str]]:
-    """The servers of the mentioned people, by name; empty where a mention names none."""
+    """Return the servers of the mentioned people, by name; empty where a mention names none."""
     servers: dict[str, set[str]] = {}
     for address in mentioned[:MENTIONS_MAX]:
         name, _, server = address.removeprefix("@").partition("@")
@@ -210,15 +212,15 @@ def _servers(mentioned: Sequence[str]) -> dict[str, set[str]]:
 
 
 def _server(name: str, servers: Mapping[str, set[str]], usual: str) -> str:
-    """The server of this name; `usual` unless the post mentions exactly one such person."""
+    """Return the server of this name; `usual` unless the post mentions exactly one such person."""
     named = {server or usual for server in islice(servers.get(name.lower(), ()), 3)}  # two may be the same
     return named.pop() if len(named) == 1 else usual
 
 
 # --- HTML ----------------------------------------------------------------------------------------------
 def plain_text(html: str, mentioned: Sequence[str] = ()) -> str:
-    """The text that a browser would show, with its line breaks. Links are written with their whole address as
-    text, and mentions with their server. `mentioned`: names such as @ada@photos.example."""
+    """Return the text that a browser would show, with its line breaks. Links are written with their whole
+    address as text, and mentions with their server. `mentioned`: names such as @ada@photos.example."""
     servers = _servers(mentioned)
     text = LINK.sub(lambda link: _mention(link, servers), html[:HTML_MAX])
     text = PARAGRAPH.sub("\n\n", BREAK.sub("\n", text))

@@ -37,70 +37,72 @@ class _Followed(msgspec.Struct):
 
 def posts(_document: str, items: list[Any]) -> Iterator[Planned]:
     for item in items:
-        found = convert(item, ArchivedPost)
-        if found is None or not _KEY.fullmatch(found.key):
+        archived = convert(item, ArchivedPost)
+        if archived is None or not _KEY.fullmatch(archived.key):
             yield SkippedItem("", UNREADABLE)
             continue
-        files = tuple(_files(found.media))
-        name = name_of(found.caption, list(files))
+        files = tuple(_files(archived.media))
+        name = name_of(archived.caption, list(files))
         if not files:
             yield SkippedItem(name, NO_MEDIA)
             continue
-        comments = own_comments(found.comments)
+        comments = own_comments(archived.comments)
         yield PlannedPost(
-            key=found.key,
+            key=archived.key,
             name=name,
-            created_at=found.published_at or found.created_at,
+            created_at=archived.published_at or archived.created_at,
             files=files,
-            caption=found.caption,
-            location=found.location,
-            date=found.date,
-            license=found.license,
-            show_facts=found.show_facts,
-            original_download=found.original_download,
-            draft=found.draft,
-            sensitive=found.sensitive,
-            post_id=found.id if found.key == mark_of(SOURCE, found.id).hex() else None,
-            audience=found.audience,
-            publish_at=found.publish_at,
-            unpublished=found.draft and found.published_at is None,
+            caption=archived.caption,
+            location=archived.location,
+            date=archived.date,
+            license=archived.license,
+            show_facts=archived.show_facts,
+            original_download=archived.original_download,
+            draft=archived.draft,
+            sensitive=archived.sensitive,
+            post_id=archived.id if archived.key == mark_of(SOURCE, archived.id).hex() else None,
+            audience=archived.audience,
+            publish_at=archived.publish_at,
+            unpublished=archived.draft and archived.published_at is None,
             comments=comments,
             guest_photos=tuple(
-                PlannedGuestPhoto(one.file, one.added_by) for one in found.guest_photos if one.file
+                PlannedGuestPhoto(photo.file, photo.added_by) for photo in archived.guest_photos if photo.file
             ),
-            notes=tuple(_notes(found, len(comments))),
+            notes=tuple(_notes(archived, len(comments))),
         )
 
 
 def _files(media: Iterable[ArchivedMedium]) -> Iterator[PlannedFile]:
-    for one in media:
-        if one.file:
-            captions = tuple(PlannedCaptions(text.file, text.language, text.label) for text in one.captions)
-            yield PlannedFile(one.file, one.alt, focus=one.focus, captions=captions)
+    for medium in media:
+        if medium.file:
+            captions = tuple(
+                PlannedCaptions(text.file, text.language, text.label) for text in medium.captions
+            )
+            yield PlannedFile(medium.file, medium.alt, focus=medium.focus, captions=captions)
 
 
-def _notes(found: ArchivedPost, comments: int) -> Iterator[str]:
-    if found.like_count:
+def _notes(archived: ArchivedPost, comments: int) -> Iterator[str]:
+    if archived.like_count:
         yield LIKES
-    if any(not one.own for one in found.comments):
+    if any(not comment.own for comment in archived.comments):
         yield QUOTED
     # Clients leave comments out if the post would be too large with them.
-    known = len(found.comments)
-    if known < found.comment_count or comments < sum(one.own for one in found.comments):
+    known = len(archived.comments)
+    if known < archived.comment_count or comments < sum(comment.own for comment in archived.comments):
         yield OLDER_COMMENTS
 
 
 def index(_document: str, items: list[Any]) -> Iterator[Planned]:
     for item in items:
-        found = convert(item, Index)
-        if found is not None:
-            profile = found.profile
+        account = convert(item, Index)
+        if account is not None:
+            profile = account.profile
             picture = PlannedFile(profile.picture) if profile.picture else None
             yield PlannedProfile(profile.display_name, profile.bio, picture)
 
 
 def following(_document: str, items: list[Any]) -> Iterator[Planned]:
     for item in items:
-        found = convert(item, _Followed)
-        if found is not None and found.username:
-            yield FollowedPerson(found.username)
+        followed = convert(item, _Followed)
+        if followed is not None and followed.username:
+            yield FollowedPerson(followed.username)

@@ -119,8 +119,8 @@ class _Profile(msgspec.Struct):
 
 
 def repaired(text: str) -> str:
-    """The text as it was typed. Characters that are no escaped bytes stay, such as half an emoji at the end
-    of a text that was cut."""
+    """Return the text as it was typed. Characters that are no escaped bytes stay, such as half an emoji at
+    the end of a text that was cut."""
     return _BYTES.sub(_decoded, text)
 
 
@@ -135,19 +135,23 @@ def _decoded(match: re.Match[str]) -> str:
 def posts(document: str, items: list[Any]) -> Iterator[Planned]:
     hidden = document.rpartition("/")[2].startswith(NOT_ON_PROFILE)
     for item in items:
-        found = convert(item, _Post)
+        parsed = convert(item, _Post)
         location = ""
-        if found and found.label_values is not None:
-            found, location = _labelled(found)
-        media = _media(found) if found else None
-        if found is None or media is None:
+        if parsed and parsed.label_values is not None:
+            parsed, location = _labelled(parsed)
+        media = _media(parsed) if parsed else None
+        if parsed is None or media is None:
             yield SkippedItem("", UNREADABLE)
             continue
-        title = found.title or next((one.title for one in media if one.title), "")
-        files = [PlannedFile(repaired(one.uri), captions=tuple(_captions(one))) for one in media if one.uri]
+        title = parsed.title or next((medium.title for medium in media if medium.title), "")
+        files = [
+            PlannedFile(repaired(medium.uri), captions=tuple(_captions(medium)))
+            for medium in media
+            if medium.uri
+        ]
         path = files[0].path if files else ""
-        at = found.creation_timestamp or next(
-            (one.creation_timestamp for one in media if one.creation_timestamp), month_in(path)
+        at = parsed.creation_timestamp or next(
+            (medium.creation_timestamp for medium in media if medium.creation_timestamp), month_in(path)
         )
         yield from post(
             SOURCE, f"{path.rpartition('/')[2]} {at:.0f}", unix_ms(at), files,
@@ -157,18 +161,20 @@ def posts(document: str, items: list[Any]) -> Iterator[Planned]:
 
 
 def identity_in_html(path: str) -> str:
-    """What identifies a post in an archive in HTML, which has no exact times: the name of its first file."""
+    """Return what identifies a post in an archive in HTML, which has no exact times: the name of its first
+    file."""
     return f"{path.rpartition('/')[2]} html"
 
 
 def month_in(path: str) -> int:
-    """The beginning of the month in a path such as media/posts/202109/1.jpg, in seconds; 0 without one."""
-    found = _MONTH.search(path)
-    return int(datetime(int(found[1]), int(found[2]), 1, tzinfo=UTC).timestamp()) if found else 0
+    """Return the beginning of the month in a path such as media/posts/202109/1.jpg, in seconds; 0 without
+    one."""
+    month = _MONTH.search(path)
+    return int(datetime(int(month[1]), int(month[2]), 1, tzinfo=UTC).timestamp()) if month else 0
 
 
 def _captions(medium: _Medium) -> Iterator[PlannedCaptions]:
-    """The subtitles of a video. Its metadata name the file, but not the language."""
+    """Yield the subtitles of a video. Its metadata name the file, but not the language."""
     for path in _paths(medium.media_metadata, METADATA_DEPTH_MAX):
         if path.endswith(SUBTITLES):
             yield PlannedCaptions(repaired(path), UNKNOWN_LANGUAGE, "CC")
@@ -183,34 +189,39 @@ def _paths(metadata: Any, depth: int) -> Iterator[str]:
             yield from _paths(value, depth - 1)
 
 
-def _media(found: _Post) -> list[_Medium] | None:
-    if found.uri:
-        return [found]
-    flat = [one for entry in found.media for one in (entry if isinstance(entry, list) else [entry])]
+def _media(post: _Post) -> list[_Medium] | None:
+    if post.uri:
+        return [post]
+    flat = [medium for entry in post.media for medium in (entry if isinstance(entry, list) else [entry])]
     return convert(flat, list[_Medium])
 
 
-def _labelled(found: _Post) -> tuple[_Post, str]:
-    """A post with `label_values` as one with fields, and its place."""
-    labels = convert(found.label_values, list[_Label]) or []
-    top = [medium for one in labels for medium in one.media]
-    inner = [medium for one in labels for medium in _inner_media(one.inner, 1)]
-    known = {one.get("uri") for one in inner if isinstance(one, dict)}
+def _labelled(post: _Post) -> tuple[_Post, str]:
+    """Return a post with `label_values` as one with fields, and its place."""
+    labels = convert(post.label_values, list[_Label]) or []
+    top = [medium for label in labels for medium in label.media]
+    inner = [medium for label in labels for medium in _inner_media(label.inner, 1)]
+    known = {medium.get("uri") for medium in inner if isinstance(medium, dict)}
     cover = top[0] if inner and top else None
     if isinstance(cover, dict) and cover.get("uri") not in known:
         top = top[1:]
-    first = {one.get("uri") for one in top if isinstance(one, dict)}
-    media = [*top, *(one for one in inner if not isinstance(one, dict) or one.get("uri") not in first)]
-    place = next((text for one in labels if _is(one.title, PLACES) for text in _texts(one.inner, 1)), "")
+    first = {medium.get("uri") for medium in top if isinstance(medium, dict)}
+    media = [
+        *top,
+        *(medium for medium in inner if not isinstance(medium, dict) or medium.get("uri") not in first),
+    ]
+    place = next(
+        (text for label in labels if _is(label.title, PLACES) for text in _texts(label.inner, 1)), ""
+    )
     caption = next(
         (
-            one.value
-            for one in labels
-            if _is(one.label, CAPTIONS) and one.value and isinstance(one.value, str)
+            label.value
+            for label in labels
+            if _is(label.label, CAPTIONS) and label.value and isinstance(label.value, str)
         ),
         "",
     )
-    return _Post(media=media, title=caption, creation_timestamp=found.timestamp), place
+    return _Post(media=media, title=caption, creation_timestamp=post.timestamp), place
 
 
 def _is(label: str, known: frozenset[str]) -> bool:
@@ -218,29 +229,29 @@ def _is(label: str, known: frozenset[str]) -> bool:
 
 
 def _inner_media(entries: list[Any], depth: int) -> Iterator[Any]:
-    for one in convert(entries, list[_Label]) or []:
-        yield from one.media
+    for label in convert(entries, list[_Label]) or []:
+        yield from label.media
         if depth < DEPTH_MAX:
-            yield from _inner_media(one.inner, depth + 1)
+            yield from _inner_media(label.inner, depth + 1)
 
 
 def _texts(entries: list[Any], depth: int) -> Iterator[str]:
-    for one in convert(entries, list[_Label]) or []:
-        if isinstance(one.value, str) and one.value:
-            yield one.value
+    for label in convert(entries, list[_Label]) or []:
+        if isinstance(label.value, str) and label.value:
+            yield label.value
         if depth < DEPTH_MAX:
-            yield from _texts(one.inner, depth + 1)
+            yield from _texts(label.inner, depth + 1)
 
 
 def old_media(document: str, items: list[Any], *, hidden: bool = False) -> Iterator[Planned]:
-    """The photos of an album follow each other, with the same time and caption."""
-    found = [one for item in items if (one := convert(item, _OldMedium)) is not None]
-    if len(found) < len(items):
+    """Yield the photos of an album follow each other, with the same time and caption."""
+    media = [medium for item in items if (medium := convert(item, _OldMedium)) is not None]
+    if len(media) < len(items):
         yield SkippedItem(document, UNREADABLE)
     for (at, caption, location), album in groupby(
-        found, lambda one: (one.taken_at, one.caption, one.location)
+        media, lambda medium: (medium.taken_at, medium.caption, medium.location)
     ):
-        files = [PlannedFile(one.path) for one in album]
+        files = [PlannedFile(medium.path) for medium in album]
         identity = f"{files[0].path.rpartition('/')[2]} {at}"
         text, place = repaired(caption), repaired(location)
         yield from post(SOURCE, identity, iso_ms(at), files, with_servers(text, SITE), place, draft=hidden)
@@ -251,45 +262,46 @@ def old_stories(document: str, items: list[Any]) -> Iterator[Planned]:
 
 
 def old_picture(_document: str, items: list[Any]) -> Iterator[Planned]:
-    found = [one for item in items if (one := convert(item, _OldMedium)) is not None]
-    if found:
-        newest = max(found, key=lambda one: (one.is_active_profile, one.taken_at))
+    pictures = [picture for item in items if (picture := convert(item, _OldMedium)) is not None]
+    if pictures:
+        newest = max(pictures, key=lambda picture: (picture.is_active_profile, picture.taken_at))
         yield PlannedProfile(picture=PlannedFile(newest.path))
 
 
 def old_profile(_document: str, items: list[Any]) -> Iterator[Planned]:
-    """The profile. Other programs may write a document of this name, too."""
+    """Yield the profile. Other programs may write a document of this name, too."""
     for item in items:
-        found = convert(item, _OldProfile)
-        if found is not None and "biography" in item:
-            yield PlannedProfile(repaired(found.name), with_servers(repaired(found.biography), SITE))
+        account = convert(item, _OldProfile)
+        if account is not None and "biography" in item:
+            yield PlannedProfile(repaired(account.name), with_servers(repaired(account.biography), SITE))
 
 
 def old_following(_document: str, items: list[Any]) -> Iterator[Planned]:
     for item in items:
-        found = convert(item, _OldConnections)
-        yield from map(FollowedPerson, found.following if found else ())
+        connections = convert(item, _OldConnections)
+        yield from map(FollowedPerson, connections.following if connections else ())
 
 
 def following(_document: str, items: list[Any]) -> Iterator[Planned]:
     for item in items:
-        found = convert(item, _Followed)
-        if found is not None and found.string_list_data:
-            link = found.string_list_data[0]
-            name = link.value or found.title or link.href.rstrip("/").rpartition("/")[2]
+        followed = convert(item, _Followed)
+        if followed is not None and followed.string_list_data:
+            link = followed.string_list_data[0]
+            name = link.value or followed.title or link.href.rstrip("/").rpartition("/")[2]
             if name:
                 yield FollowedPerson(name)
 
 
 def profile(_document: str, items: list[Any]) -> Iterator[Planned]:
     for item in items:
-        found = convert(item, _Profile)
-        if found is None:
+        account = convert(item, _Profile)
+        if account is None:
             continue
         texts = {
-            repaired(label).casefold(): repaired(one.value) for label, one in found.string_map_data.items()
+            repaired(label).casefold(): repaired(entry.value)
+            for label, entry in account.string_map_data.items()
         }
-        picture = next((one.uri for one in found.media_map_data.values() if one.uri), "")
+        picture = next((medium.uri for medium in account.media_map_data.values() if medium.uri), "")
         yield PlannedProfile(
             next((text for label, text in texts.items() if label in NAMES), ""),
             with_servers(next((text for label, text in texts.items() if label in BIOS), ""), SITE),
@@ -298,6 +310,6 @@ def profile(_document: str, items: list[Any]) -> Iterator[Planned]:
 
 
 def profile_photos(_document: str, items: list[Any]) -> Iterator[Planned]:
-    found = [one for item in items if (one := convert(item, _Medium)) and one.uri]
-    if found:
-        yield PlannedProfile(picture=PlannedFile(max(found, key=lambda one: one.creation_timestamp).uri))
+    photos = [photo for item in items if (photo := convert(item, _Medium)) and photo.uri]
+    if photos:
+        yield PlannedProfile(picture=PlannedFile(max(photos, key=lambda photo: photo.creation_timestamp).uri))

@@ -70,12 +70,12 @@ def _caption(box: str) -> str:
 
 
 def _seconds(date: str, path: str) -> int:
-    """The time of a post; the month in the path of its first file if the date cannot be read."""
+    """Return the time of a post; the month in the path of its first file if the date cannot be read."""
     folder = month_in(path)
-    found = PARTS_OF_DATE.fullmatch(date.strip())
-    if found is None:
+    parts = PARTS_OF_DATE.fullmatch(date.strip())
+    if parts is None:
         return folder
-    name, day, year, hour, minute, half = found.groups()
+    name, day, year, hour, minute, half = parts.groups()
     digits = re.match(r"\d{1,2}", name)
     month = int(digits[0]) if digits else MONTHS.get(name[:3].casefold(), 0)
     if not month and folder:

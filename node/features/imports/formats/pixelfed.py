@@ -76,33 +76,33 @@ class _Status(msgspec.Struct):
 def statuses(_document: str, items: list[Any]) -> Iterator[Planned]:
     has_profile = False
     for item in items:
-        found = convert(item, _Status)
-        if found is None:
+        status = convert(item, _Status)
+        if status is None:
             yield SkippedItem("", UNREADABLE)
             continue
-        person = None if has_profile or found.reblog else convert(found.account, _Account)
+        person = None if has_profile or status.reblog else convert(status.account, _Account)
         if person is not None:
             has_profile = True
             yield _profile(person)
-        media = found.media_attachments or []
+        media = status.media_attachments or []
         files = [
-            file_at(one.url or one.remote_url or "", one.description or "", _point(one.meta))
-            for one in media
-            if one.url or one.remote_url
+            file_at(medium.url or medium.remote_url or "", medium.description or "", _point(medium.meta))
+            for medium in media
+            if medium.url or medium.remote_url
         ]
-        mentions = found.mentions if isinstance(found.mentions, list) else []
-        names = texts([one.get("acct") for one in mentions if isinstance(one, dict)])
-        text = plain_text(found.content or "", names) if found.content_text is None else found.content_text
-        caption = "\n\n".join(filter(None, (found.spoiler_text, text)))
-        caption = with_servers(caption, found.url or found.uri or "", names)
-        if found.reblog or found.visibility == "direct":
-            yield SkippedItem(name_of(caption, files), SHARED if found.reblog else DIRECT)
+        mentions = status.mentions if isinstance(status.mentions, list) else []
+        names = texts([mention.get("acct") for mention in mentions if isinstance(mention, dict)])
+        text = plain_text(status.content or "", names) if status.content_text is None else status.content_text
+        caption = "\n\n".join(filter(None, (status.spoiler_text, text)))
+        caption = with_servers(caption, status.url or status.uri or "", names)
+        if status.reblog or status.visibility == "direct":
+            yield SkippedItem(name_of(caption, files), SHARED if status.reblog else DIRECT)
             continue
         yield from post(
-            SOURCE, found.url or found.uri or found.id, iso_ms(found.created_at), files, caption,
-            (found.place.name or "") if found.place else "",
-            draft=found.visibility in HIDDEN, for_followers=found.visibility == "private",
-            sensitive=bool(found.sensitive), license=next(filter(None, map(_license, media)), None),
+            SOURCE, status.url or status.uri or status.id, iso_ms(status.created_at), files, caption,
+            (status.place.name or "") if status.place else "",
+            draft=status.visibility in HIDDEN, for_followers=status.visibility == "private",
+            sensitive=bool(status.sensitive), license=next(filter(None, map(_license, media)), None),
         )  # fmt: skip
 
 
@@ -115,23 +115,23 @@ def _profile(person: _Account) -> PlannedProfile:
 
 
 def _point(meta: Any) -> Any:
-    """The focal point, as in ActivityStreams."""
+    """Return the focal point, as in ActivityStreams."""
     focus = meta.get("focus") if isinstance(meta, dict) else None
     return [focus.get("x"), focus.get("y")] if isinstance(focus, dict) else None
 
 
 def _license(medium: _Media) -> str | None:
-    """One of `LICENSES`, by its address."""
+    """Return one of `LICENSES`, by its address."""
     url = medium.license.get("url") if isinstance(medium.license, dict) else None
     if not isinstance(url, str) or not url:
         return None
-    wanted = url.partition("://")[2].rstrip("/")
-    return next((name for name, (_, link) in LICENSES.items() if link and wanted in link), None)
+    address = url.partition("://")[2].rstrip("/")
+    return next((name for name, (_, link) in LICENSES.items() if link and address in link), None)
 
 
 def account(document: str, items: list[Any]) -> Iterator[Planned]:
-    """The profile. Other programs may write a document of this name, too."""
-    known = [one for one in items if isinstance(one, dict) and "preferredUsername" in one]
+    """Return the profile. Other programs may write a document of this name, too."""
+    known = [item for item in items if isinstance(item, dict) and "preferredUsername" in item]
     return activity_streams.actor(document, known)
 
 

@@ -114,7 +114,7 @@ Planned = PlannedPost | SkippedItem | FollowedPerson | PlannedProfile
 
 
 def convert(item: Any, kind: type[T]) -> T | None:
-    """The item as `kind`; None if it has another structure. Fields that are null count as missing."""
+    """Return the item as `kind`; None if it has another structure. Fields that are null count as missing."""
     with suppress(msgspec.ValidationError):
         return msgspec.convert(item, kind, strict=False)
     with suppress(msgspec.ValidationError):
@@ -124,15 +124,15 @@ def convert(item: Any, kind: type[T]) -> T | None:
 
 def _without_nulls(item: Any, depth: int) -> Any:
     if depth and isinstance(item, dict):
-        return {name: _without_nulls(one, depth - 1) for name, one in item.items() if one is not None}
+        return {name: _without_nulls(value, depth - 1) for name, value in item.items() if value is not None}
     if depth and isinstance(item, list):
-        return [_without_nulls(one, depth - 1) for one in item]
+        return [_without_nulls(value, depth - 1) for value in item]
     return item
 
 
 def texts(items: list[Any]) -> list[str]:
-    """The items that are texts."""
-    return [one for one in items if isinstance(one, str)]
+    """Return the items that are texts."""
+    return [item for item in items if isinstance(item, str)]
 
 
 def post(
@@ -150,9 +150,9 @@ def post(
     has_own_files: bool = False,
     other_identity: str = "",
 ) -> Iterator[Planned]:
-    """One post, or several for an album with more than ALBUM_MAX files: as equal as possible, the first one
-    on top. `source` and `identity` are for `mark_of`; `other_identity` is that of the same post in another
-    format."""
+    """Yield one post, or several for an album with more than ALBUM_MAX files: as equal as possible, the first
+    one on top. `source` and `identity` are for `mark_of`; `other_identity` is that of the same post in
+    another format."""
     name = name_of(caption, files)
     if not files:
         yield SkippedItem(name, NO_MEDIA)
@@ -165,7 +165,7 @@ def post(
     notes = [SHORTENED] if len(caption) > CAPTION_MAX or len(location) > LOCATION_MAX else []
     notes += [SPLIT] if count > 1 else []
     for number in range(count):
-        start, end = (len(files) * one // count for one in (number, number + 1))
+        start, end = (len(files) * boundary // count for boundary in (number, number + 1))
         part = f" ({number + 1}/{count})" if number else ""
         text = caption if not number else (first_line + part).strip()
         suffix = f"#{number}" if number else ""
@@ -191,19 +191,19 @@ def name_of(caption: str, files: list[PlannedFile]) -> str:
     return line or (files[0].path.rpartition("/")[2] if files else "")
 
 
-def shortened(text: str, most: int) -> str:
-    return text if len(text) <= most else text[: most - 1] + "…"
+def shortened(text: str, length_max: int) -> str:
+    return text if len(text) <= length_max else text[: length_max - 1] + "…"
 
 
 def unix_ms(number: float) -> int:
-    """A time in seconds or milliseconds since 1970; 0 if it is none."""
+    """Return a time in seconds or milliseconds since 1970; 0 if it is none."""
     if not 0 < number <= LATEST_MS:
         return 0
     return int(number if number >= MILLISECONDS_FROM else number * 1000)
 
 
 def iso_ms(text: str) -> int:
-    """An ISO 8601 time, which is in UTC if it names no zone; 0 if it cannot be read."""
+    """Return an ISO 8601 time, which is in UTC if it names no zone; 0 if it cannot be read."""
     try:
         at = datetime.fromisoformat(text)
     except ValueError:

@@ -25,7 +25,7 @@ class PlannedComment(msgspec.Struct, frozen=True):
 
 def own_comments(comments: Iterable[ArchivedComment]) -> tuple[PlannedComment, ...]:
     """At most COMMENTS_MAX comments, the oldest first. If there are more, the oldest are left out."""
-    found: list[PlannedComment] = []
+    planned: list[PlannedComment] = []
     quoted: list[str] = []
     size = 0
     at = ""
@@ -33,7 +33,7 @@ def own_comments(comments: Iterable[ArchivedComment]) -> tuple[PlannedComment, .
     def end_quotes() -> None:
         nonlocal size
         if quoted:
-            found.append(PlannedComment("\n\n".join(quoted), at))
+            planned.append(PlannedComment("\n\n".join(quoted), at))
             quoted.clear()
             size = 0
 
@@ -43,7 +43,7 @@ def own_comments(comments: Iterable[ArchivedComment]) -> tuple[PlannedComment, .
             continue
         if comment.own:
             end_quotes()
-            found.append(PlannedComment(text, comment.created_at))
+            planned.append(PlannedComment(text, comment.created_at))
             continue
         quote = _quote(comment, text)
         if size + len(quote) > COMMENT_MAX:
@@ -52,7 +52,7 @@ def own_comments(comments: Iterable[ArchivedComment]) -> tuple[PlannedComment, .
         size += len(quote) + 2
         at = comment.created_at
     end_quotes()
-    return tuple(found[-COMMENTS_MAX:])
+    return tuple(planned[-COMMENTS_MAX:])
 
 
 def _quote(comment: ArchivedComment, text: str) -> str:

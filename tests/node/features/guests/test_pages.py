@@ -7,7 +7,7 @@ from io import BytesIO
 
 import pytest
 
-from node.features.archives import downloads_api as post_downloads
+from node.features.archives import bundle_responses
 from tests.node.features.answers import problem
 from tests.node.node_fixture import PASSWORD, large_picture, picture, running
 from tests.node.web.visitors import Elements, Visitor, csrf_of
@@ -167,7 +167,7 @@ async def test_a_shared_profile_has_pages_of_its_posts(node, monkeypatch):
         assert (await add(guest, path, picture())).status_code == 410
         assert len(unpacked(await ada.ask("GET", f"/v1/users/{ada.id}/download"))) == 2
         problem(await bob.ask("GET", f"/v1/users/{ada.id}/download"), 403, "forbidden")
-        monkeypatch.setattr(post_downloads, "POSTS_MAX", 1)
+        monkeypatch.setattr(bundle_responses, "POSTS_MAX", 1)
         problem(await ada.ask("GET", f"/v1/users/{ada.id}/download"), 409, "conflict")
         assert "too many posts" in (await guest.get(f"{path}/download", 409)).text
         await node.admin.post(f"/v1/admin/accounts/{ada.id}/suspend")

@@ -10,8 +10,8 @@ import msgspec
 import pytest
 
 from node.features.archives.documents import ArchivedComment
-from node.features.imports.formats import DOCUMENTS, READERS
 from node.features.imports.formats.activity_streams import focus_at, plain_text
+from node.features.imports.formats.documents import DOCUMENTS, READERS
 from node.features.imports.formats.instagram import repaired
 from node.features.imports.formats.planned import (
     FollowedPerson,

@@ -1,0 +1,124 @@
+"""Makes and revokes guest links, and adds, accepts and removes the photos of guests.
+
+Guests have no account. Their actions take a caller without a session, and the link that they have opened.
+"""
+
+from collections.abc import Collection
+from typing import Final
+
+import trio
+
+from cluster.clock import now_ms
+from node.blobs.receiver import Received, UploadReceiver
+from node.features.checks.publishing import screen_text
+from node.features.guests.commands import AddGuestPhoto
+from node.features.guests.links import Guest
+from node.features.media.actions import wait_for_variants
+from node.features.media.job_runner import JobRunner
+from node.features.sign_in.passwords import PASSWORD_MAX, Match, Passwords
+from node.runtime.attempts import Attempts
+from node.runtime.caller import Caller
+from node.runtime.node import Node
+from node.runtime.problems import Problem
+from node.runtime.rate_limits import refused
+from node.social.api_keys import MakeGuestLinkWithKey
+from node.social.feature_levels import Level
+from node.social.guest_links import MakeGuestLink, RevokeGuestLink
+from node.social.guest_photos import NAME_MAX, AcceptGuestPhoto, RemoveGuestPhoto
+from node.social.newcomers import DAY_MS
+from node.social.validation import has_control
+from storage.ids import partition_of
+
+PASSWORD_MIN: Final = 6  # characters; attempts are limited, and one needs the link to make any
+
+
+async def make_link(
+    caller: Caller,
+    post: int,
+    *,
+    days: float | None,
+    password: str | None,
+    may_add: bool,
+    may_download: bool,
+    review: bool,
+) -> int:
+    """Make a link to a post, or to the profile if `post` is 0, and return its id. Raises Problem, Refused."""
+    caller.require_accepted_texts()
+    database, signed = caller.node.database, caller.session
+    password_hash = await caller.node.get(Passwords).hash(password) if password else ""
+    expires_ms = now_ms() + int(days * DAY_MS) if days else 0
+    command = MakeGuestLink(caller.user, post, expires_ms, password_hash, may_add, may_download, review)
+    is_tracked = signed.key_scope and database.level >= Level.STRICT
+    sent = MakeGuestLinkWithKey(signed.session, command) if is_tracked else command
+    link = await caller.do(caller.home, sent, int)
+    await database.require_visible(caller.home)
+    return link
+
+
+async def revoke_link(caller: Caller, link: int) -> None:
+    await caller.do(caller.home, RevokeGuestLink(caller.user, link), grows=False)
+    await caller.node.database.visible(caller.home)
+
+
+async def accept_photo(caller: Caller, post: int, photo: int) -> None:
+    """Let others see a photo that a guest has added to the caller's post. Raises Problem, Refused."""
+    caller.require_accepted_texts()
+    await caller.do(partition_of(post), AcceptGuestPhoto(caller.user, post, photo), grows=False)
+
+
+async def remove_photo(caller: Caller, post: int, photo: int) -> None:
+    """Remove a photo that a guest has added to the caller's post. Raises Refused."""
+    await caller.do(partition_of(post), RemoveGuestPhoto(caller.user, post, photo), grows=False)
+
+
+async def remove_as_moderator(caller: Caller, post: int, photo: int) -> None:
+    """Remove a guest's photo from anybody's post. Raises Refused not_found."""
+    command = RemoveGuestPhoto(caller.user, post, photo, as_moderator=True)
+    await caller.do(partition_of(post), command, grows=False)
+    await caller.node.database.visible(partition_of(post))
+    await caller.audit("remove_guest_photo", f"{post} {photo}")
+
+
+async def try_password(caller: Caller, guest: Guest, password: str) -> bool:
+    """Return whether the password opens the link. Attempts are counted for the link, on all nodes together.
+    Raises Problem if there were too many."""
+    verdict = await caller.node.get(Attempts).take("sign_in_wide", f"guest-link:{guest.id}")
+    if not verdict.allowed:
+        raise refused("sign_in_wide", verdict)
+    encoded, passwords = guest.link.password_hash, caller.node.get(Passwords)
+    return not encoded or await passwords.check(encoded, password[:PASSWORD_MAX]) is not Match.NONE
+
+
+def checked_name(node: Node, text: str) -> str:
+    """Return a guest's name as it is stored. Raises Problem text_not_allowed, also for a text that a
+    moderator would have to read first."""
+    name = " ".join(text.split())[:NAME_MAX]
+    if has_control(name) or screen_text(node, name) is not None:
+        raise Problem("text_not_allowed", "name: choose another one")
+    return name
+
+
+async def add_photo(caller: Caller, guest: Guest, received: Received, name: str) -> int:
+    """Add a photo to the post of the link, and return its medium. `name` is a result of `checked_name`.
+    Raises Refused, and then deletes the file."""
+    assert received.type is not None
+    receiver, owner = caller.node.get(UploadReceiver), guest.user
+    try:
+        stored = await receiver.store(received, owner)
+        command = AddGuestPhoto(
+            owner, guest.id, name, stored.hash, received.type.mime, stored.size, stored.media
+        )
+        media_id = await caller.do(partition_of(owner), receiver.quota.limited(owner, command), int)
+    except BaseException:
+        received.staged.abandon()
+        raise
+    caller.node.get(JobRunner).wake(media_id)
+    return media_id
+
+
+async def wait_for_photos(node: Node, guest: Guest, media: Collection[int]) -> None:
+    """Wait briefly for added photos, so that the next page shows them."""
+    await node.database.visible(partition_of(guest.user))
+    async with trio.open_nursery() as nursery:
+        for media_id in media:
+            nursery.start_soon(wait_for_variants, node, media_id)

@@ -1,0 +1,301 @@
+"""Stores the files of an import, and creates its posts and its profile.
+
+Everything can be repeated without a retry key: posts that exist are recognised by their own keys.
+"""
+
+from collections.abc import AsyncIterator, Iterable
+from typing import Annotated, Final, Literal, NamedTuple
+
+import msgspec
+from msgspec import Meta
+
+from cluster.clock import now_ms
+from cluster.partition.commands import Refused
+from node.blobs.receiver import Received, TooLarge, UploadReceiver
+from node.features.accounts.actions import update_profile
+from node.features.accounts.commands import AVATAR_KEPT
+from node.features.checks.publishing import screen_text, use_allowance
+from node.features.imports import commands as imports
+from node.features.imports.commands import (
+    COMMENTS_MAX,
+    GUEST_PHOTOS_AT_ONCE_MAX,
+    NO_DETAILS,
+    AddImportedPhotos,
+    ImportedComment,
+    ImportedPhoto,
+    ImportPicture,
+    ImportPost,
+)
+from node.features.imports.files import (
+    NewFile,
+    StoredFile,
+    Token,
+    caption_sizes,
+    file_details,
+    imported_file,
+    sign_file,
+)
+from node.features.imports.formats.planned import iso_ms
+from node.features.imports.linked_post_commands import AddLinkedPost, ClearLinkedPosts
+from node.features.media.actions import wait_for_variants
+from node.features.media.part_receiver import PartReceiver
+from node.features.posts.choices import Choices
+from node.features.posts.commands import ALBUM_MAX
+from node.features.posts.comment_commands import COMMENT_MAX
+from node.features.posts.field_types import Caption, Date, Facts, License, Location, audience_given
+from node.features.video.actions import WEBVTT, store_captions
+from node.images.probe import SNIFF_BYTES
+from node.runtime.caller import Caller
+from node.runtime.guarded_client import RequestFailed, UrlNotAllowed
+from node.runtime.node import Node
+from node.runtime.problems import Problem
+from node.social import validation
+from node.social.audiences import AudienceName
+from node.social.guest_photos import NAME_MAX, PHOTOS_MAX
+from node.social.hashtags import hashtags
+from node.social.keys import UserKey
+from node.social.newcomers import POSTS
+from node.social.records import USERS
+from node.social.validation import IMPORT_MARK_BYTES
+
+HEX_KEY: Final = f"^[0-9a-f]{{{2 * IMPORT_MARK_BYTES}}}$"
+PICTURE_TIMEOUT_S: Final = 30.0  # to fetch and to process it; the client waits
+Field = Literal["display_name", "bio", "picture"]
+
+
+class CommentOfImport(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """A comment by the person who imports the post. It may quote others."""
+
+    text: Annotated[str, Meta(min_length=1, max_length=COMMENT_MAX)]
+    created_at: Annotated[str, Meta(max_length=40)]
+
+
+class NewGuestPhoto(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    file: Token
+    name: Annotated[str, Meta(max_length=NAME_MAX)] = ""  # of the guest who added it
+
+
+class ImportedPost(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """A post of the plan with the tokens of its files."""
+
+    key: Annotated[str, Meta(pattern=HEX_KEY)]
+    created_at: Annotated[str, Meta(max_length=40)]
+    files: Annotated[list[NewFile], Meta(min_length=1, max_length=ALBUM_MAX)]
+    caption: Caption = ""
+    location: Location = ""
+    date: Date | None = None
+    license: License | None = None
+    show_facts: Facts | None = None
+    original_download: bool | None = None
+    draft: bool = False
+    sensitive: bool = False
+    audience: AudienceName | None = None
+    publish_at: Annotated[str, Meta(max_length=40)] | None = (
+        None  # of a draft; a time that is over is ignored
+    )
+    unpublished: bool = False  # the draft was never published, so it will be a new post
+    comments: Annotated[list[CommentOfImport], Meta(max_length=COMMENTS_MAX)] = []  # the oldest first
+    guest_photos: Annotated[list[NewGuestPhoto], Meta(max_length=PHOTOS_MAX)] = []
+    name: Annotated[str, Meta(max_length=200)] = ""  # for the results, if the node fetches files
+
+
+async def store_file(caller: Caller, chunks: AsyncIterator[bytes]) -> StoredFile:
+    """Store a photo or video, and return its token. Raises Problem, Refused, TooLarge."""
+    caller.require_accepted_texts()
+    node, viewer = caller.node, caller.user
+    types, receiver = node.get(PartReceiver).types, node.get(UploadReceiver)
+    head = bytearray()
+
+    async def watched() -> AsyncIterator[bytes]:
+        async for chunk in chunks:
+            if len(head) < SNIFF_BYTES:
+                head.extend(chunk[: SNIFF_BYTES - len(head)])
+            yield chunk
+
+    received = await receiver.receive(watched(), types.bytes_max)
+    try:
+        kind = types.check(bytes(head), received.size)
+        typed = msgspec.structs.replace(received, type=kind, refusal="")
+        stored = await receiver.store(typed, viewer)
+    finally:
+        received.staged.abandon()
+    return sign_file(node, viewer, stored, kind.mime)
+
+
+def require_fetching(node: Node) -> None:
+    """Raises Problem forbidden."""
+    if not node.settings.outgoing.fetch_photos:
+        raise Problem("forbidden", "this site does not fetch photos from other servers")
+
+
+def _command(node: Node, viewer: int, post: ImportedPost) -> ImportPost:
+    """Raises Problem."""
+    at_ms, now = iso_ms(post.created_at), now_ms()
+    if not 0 < at_ms <= now:
+        raise Problem("invalid_field", "created_at: expected a time between 1970 and now")
+    publish_at_ms = iso_ms(post.publish_at) if post.draft and post.publish_at else 0
+    choices = Choices(
+        date=post.date,
+        license=post.license,
+        shows=None if post.show_facts is None else tuple(post.show_facts),
+        offers_original=post.original_download,
+        draft=post.draft,
+        audience=audience_given(post.audience),
+        publish_at_ms=publish_at_ms if publish_at_ms > now else None,
+    )
+    files = tuple(imported_file(node, viewer, file) for file in post.files)
+    details = tuple(file_details(node, viewer, file) for file in post.files)
+    if all(detail == NO_DETAILS for detail in details):
+        details = ()
+    comments = tuple(
+        ImportedComment(comment.text, min(iso_ms(comment.created_at) or at_ms, now))
+        for comment in post.comments
+    )
+    texts = (
+        post.caption,
+        post.location,
+        *(file.alt for file in post.files),
+        *(comment.text for comment in comments),
+    )
+    return ImportPost(
+        viewer, bytes.fromhex(post.key), at_ms, post.caption, post.location, hashtags(post.caption), files,
+        post.sensitive, choices, screen_text(node, *texts), details, comments,
+        post.unpublished, caption_sizes(node, viewer, post.files),
+    )  # fmt: skip
+
+
+async def store_subtitles(caller: Caller, content: bytes) -> StoredFile:
+    """Store subtitles for a video, and return their token. Raises Problem, Refused."""
+    caller.require_accepted_texts()
+    stored = await store_captions(caller.node, content, caller.user, "")
+    return sign_file(caller.node, caller.user, stored, WEBVTT.mime)
+
+
+async def store_photos(
+    caller: Caller, sources: Iterable[tuple[AsyncIterator[bytes], int]]
+) -> tuple[StoredFile, ...]:
+    """Store all photos or none, and return their tokens. Each source has its chunks and its size. Raises
+    Problem, Refused."""
+    caller.require_accepted_texts()
+    receiver = caller.node.get(UploadReceiver)
+    photos: list[Received] = []
+    try:
+        for chunks, size in sources:
+            photos.append(await receiver.receive_sized(chunks, size))
+            if photos[-1].size < size:
+                raise Problem("size_mismatch", f"the body ends within photo {len(photos)}")
+            if photos[-1].type is None:
+                raise Problem("unsupported_media", f"photo {len(photos)}: {photos[-1].refusal}")
+        stored = await receiver.store_all(photos, caller.user)
+    finally:
+        for photo in photos:
+            photo.staged.abandon()
+    return tuple(
+        sign_file(caller.node, caller.user, file, photo.type.mime if photo.type else "")
+        for file, photo in zip(stored, photos, strict=True)
+    )
+
+
+async def create_post(caller: Caller, post: ImportedPost) -> imports.Imported:
+    """Create an imported post whose files are stored, unless it exists. Raises Problem, Refused."""
+    caller.require_accepted_texts()
+    node, user = caller.node, caller.user
+    command = _command(node, user, post)
+    photos = [
+        ImportedPhoto(photo.name, imported_file(node, user, NewFile(file=photo.file)))
+        for photo in post.guest_photos
+    ]
+    with node.database.read() as rows:
+        is_known = bool(imports.find_imported(rows, user, [command.mark]))
+    if not is_known:  # a repeated import does not count again
+        await use_allowance(caller, POSTS, (post.caption,))
+    quota = node.get(UploadReceiver).quota
+    imported = await caller.do(caller.home, quota.limited(user, command), imports.Imported, retry=None)
+    for start in range(0, len(photos), GUEST_PHOTOS_AT_ONCE_MAX):
+        added = AddImportedPhotos(
+            user, imported.post, tuple(photos[start : start + GUEST_PHOTOS_AT_ONCE_MAX])
+        )
+        await caller.do(caller.home, quota.limited(user, added), retry=None)
+    return imported
+
+
+async def queue_post(caller: Caller, post: ImportedPost) -> int | None:
+    """Have the files of a post fetched, and the post created afterwards. Return its id instead if it exists.
+    Raises Problem, Refused."""
+    caller.require_accepted_texts()
+    node, user, mark = caller.node, caller.user, bytes.fromhex(post.key)
+    require_fetching(node)
+    _command(node, user, msgspec.structs.replace(post, files=[]))  # what is wrong with the texts is known now
+    with node.database.read() as rows:
+        known = imports.find_imported(rows, user, [mark])
+    if known:
+        return known[mark]
+    await caller.do(caller.home, AddLinkedPost(user, mark, post.name, msgspec.json.encode(post)), retry=None)
+    return None
+
+
+async def clear_linked_posts(caller: Caller) -> None:
+    """Stop fetching photos for the caller, and forget the results."""
+    is_empty = False
+    while not is_empty:
+        is_empty = await caller.do(caller.home, ClearLinkedPosts(caller.user), bool, grows=False, retry=None)
+
+
+class TakenProfile(NamedTuple):
+    taken: tuple[Field, ...]
+    kept: tuple[Field, ...]  # the account has its own
+    picture_error: Exception | None
+
+
+async def take_profile(
+    caller: Caller, display_name: str, bio: str, picture: str | None, picture_url: str | None
+) -> TakenProfile:
+    """Take over the fields that the account lacks. `picture` is a token. Raises Problem, Refused."""
+    caller.require_accepted_texts()
+    with caller.node.database.read() as rows:
+        user = USERS.get(rows, UserKey(caller.user))
+    if user is None:
+        raise Problem("not_found")
+    given: dict[Field, bool] = {
+        "display_name": bool(display_name.strip()), "bio": bool(bio.strip()),
+        "picture": bool(picture or picture_url),
+    }  # fmt: skip
+    own: dict[Field, bool] = {
+        "display_name": bool(user.display_name), "bio": bool(user.bio), "picture": user.avatar is not None,
+    }  # fmt: skip
+    taken = [field for field, is_given in given.items() if is_given and not own[field]]
+    avatar: int | None = None
+    picture_error: Exception | None = None
+    if "picture" in taken:
+        try:
+            avatar = await _import_picture(caller, picture, picture_url or "")
+        except (Problem, Refused, TooLarge, UrlNotAllowed, RequestFailed) as error:
+            picture_error = error
+            taken.remove("picture")
+    if taken:
+        name = " ".join(display_name.split())[: validation.DISPLAY_NAME_MAX]
+        await update_profile(
+            caller,
+            display_name=name if "display_name" in taken else None,
+            bio=bio.strip()[: validation.BIO_MAX] if "bio" in taken else None,
+            avatar=avatar or AVATAR_KEPT,
+        )
+    kept = tuple(field for field, is_given in given.items() if is_given and own[field])
+    return TakenProfile(tuple(taken), kept, picture_error)
+
+
+async def _import_picture(caller: Caller, token: str | None, url: str) -> int:
+    """Return the processed medium. Raises Problem, Refused, TooLarge, UrlNotAllowed, RequestFailed."""
+    node, user = caller.node, caller.user
+    if token is None:
+        require_fetching(node)
+        limit = node.settings.media.photo_bytes_max
+        async with node.guarded_client.download(url, bytes_max=limit, timeout_s=PICTURE_TIMEOUT_S) as reply:
+            if reply.status != 200:
+                raise RequestFailed(f"status {reply.status}")
+            token = (await store_file(caller, reply.chunks)).file
+    file = imported_file(node, user, NewFile(file=token))
+    command = node.get(UploadReceiver).quota.limited(user, ImportPicture(user, file))
+    media_id = await caller.do(caller.home, command, int, retry=None)
+    await wait_for_variants(node, media_id, PICTURE_TIMEOUT_S)
+    return media_id

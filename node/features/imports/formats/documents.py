@@ -1,0 +1,104 @@
+"""The formats that can be imported: which documents of an archive have posts, and how to read them.
+
+Clients open the archive. They look for the documents in DOCUMENTS, send the items of the named lists in
+batches, and get posts with the paths of their files. So the node never unpacks anything, and a new format
+needs no new client.
+"""
+
+import re
+from collections.abc import Callable, Iterator
+from typing import Any, Final
+
+import msgspec
+
+from node.features.imports.formats import activity_streams, heliograph, instagram, instagram_html, pixelfed
+from node.features.imports.formats.planned import Planned
+
+Read = Callable[[str, list[Any]], Iterator[Planned]]  # (path of the document, items)
+
+
+LIST: Final = ""
+ITEM_BYTES_MAX: Final = 500_000  # with `wanted` fields; a request may have twice as many
+OBJECT: Final = "."
+
+
+class Document(msgspec.Struct, frozen=True):
+    """A document, by a pattern for its path that JavaScript understands, too."""
+
+    pattern: str
+    # The name of the list with the items. LIST: the document is the list; OBJECT: it is the only item. Of a
+    # text file, the items are its lines.
+    list: str
+    is_text: bool = False
+    unused: tuple[str, ...] = ()  # long fields of the items, which need not be sent
+    # Those of `unused` that should be sent nevertheless, unless the item would be larger than ITEM_BYTES_MAX.
+    wanted: tuple[str, ...] = ()
+    # A document that has one of these fields is itself the only item of the list. Older clients only know
+    # `single`.
+    single: str = ""
+    singles: tuple[str, ...] = ()
+    # Items with this field stand for the items of that list.
+    within: str = ""
+    # The beginnings of the items of a text file, if these are not its lines.
+    separator: str = ""
+
+    def fits(self, path: str) -> bool:
+        """Return whether this may be the document at this path."""
+        return re.search(self.pattern, path) is not None
+
+
+# At the top if somebody packed or chose only these files.
+_INSTAGRAM: Final = (
+    r"(^|(^|/)(content|media)/)"
+    r"(posts|reels|stories|archived_posts|igtv_videos|other_content)(_[0-9]+)?\.json$"
+)
+_INSTAGRAM_HTML: Final = (  # not posts.html, which describes the same posts again
+    r"(^|(^|/)(content|media)/)(posts_[0-9]+|(reels|stories|archived_posts|igtv_videos)(_[0-9]+)?)\.html$"
+)
+_OLD_INSTAGRAM: Final = r"(^|/)media\.json$"
+
+READERS: Final[dict[Document, Read]] = {
+    Document(r"(^|/)heliograph\.json$", OBJECT): heliograph.index,
+    Document(
+        r"(^|/)posts/[0-9]{4,}\.json$", "posts", unused=("comments",), wanted=("comments",)
+    ): heliograph.posts,
+    Document(r"(^|/)data/following\.json$", LIST): heliograph.following,
+    Document(_INSTAGRAM, LIST, single="label_values", singles=("label_values", "media")): instagram.posts,
+    Document(_INSTAGRAM_HTML, LIST, is_text=True, separator=instagram_html.BOX): instagram_html.posts,
+    Document(_INSTAGRAM, "ig_reels_media"): instagram.posts,
+    Document(_INSTAGRAM, "ig_stories"): instagram.posts,
+    Document(_INSTAGRAM, "ig_archived_post_media"): instagram.posts,
+    Document(_INSTAGRAM, "ig_igtv_media"): instagram.posts,
+    Document(_INSTAGRAM, "ig_other_media"): instagram.posts,
+    Document(r"(^|/)personal_information\.json$", "profile_user"): instagram.profile,
+    Document(r"(^|/)profile_photos\.json$", "ig_profile_picture"): instagram.profile_photos,
+    Document(_OLD_INSTAGRAM, "photos"): instagram.old_media,
+    Document(_OLD_INSTAGRAM, "videos"): instagram.old_media,
+    Document(_OLD_INSTAGRAM, "stories"): instagram.old_stories,
+    Document(_OLD_INSTAGRAM, "profile"): instagram.old_picture,
+    Document(r"(^|/)profile\.json$", OBJECT): instagram.old_profile,
+    Document(r"(^|/)connections\.json$", OBJECT): instagram.old_following,
+    Document(r"(^|/)following(_[0-9]+)?\.json$", "relationships_following"): instagram.following,
+    Document(r"(^|/)outbox[^/]*\.json$", "orderedItems"): activity_streams.outbox,
+    Document(r"(^|/)outbox[^/]*\.json$", "items"): activity_streams.outbox,
+    Document(r"(^|/)outbox[^/]*\.json$", "data"): activity_streams.outbox,
+    Document(r"(^|/)actor\.json$", OBJECT): activity_streams.actor,
+    Document(r"(^|/)follow(ing|s)[^/]*\.csv$", LIST, is_text=True): activity_streams.follows,
+    Document(
+        r"(^|/)(pixelfed|api)-statuses[^/]*\.json$", LIST, singles=("data",), within="data"
+    ): pixelfed.statuses,
+    Document(r"(^|/)account\.json$", OBJECT): pixelfed.account,
+    Document(r"(^|/)pixelfed-following[^/]*\.json$", LIST): pixelfed.following,
+}
+DOCUMENTS: Final = tuple(READERS)
+
+# Services whose archives cannot be imported, with a pattern for a path in them: clients name the service.
+OTHER_SERVICES: Final = {
+    "Flickr": r"(^|/)(photo_[0-9]+\.json|account_profile\.json|[^/]*_[0-9]+_o\.\w+)$",
+    "Google Takeout": r"(^|/)Takeout/|\.supplemental-metadata\.json$",
+    "Facebook": r"(^|/)(your_facebook_activity|your_activity_across_facebook)/|(^|/)your_posts[^/]*$",
+    "X (Twitter)": r"(^|/)data/tweets?\.js$",
+    "TikTok": r"(^|/)user_data(_tiktok)?\.json$",
+    "Snapchat": r"(^|/)memories_history\.(json|html)$",
+    "iCloud": r"(^|/)Photo Details[^/]*\.csv$",
+}
