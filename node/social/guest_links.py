@@ -2,7 +2,7 @@
 
 Whoever has a link sees posts of private accounts, too: as GUESTS (`visibility.py`). A link works as long as
 its row exists and the post is published, until it expires. Its address is a signature made with the cluster's
-secret (`node/features/guests/links_api.py`), so to revoke a link, its row is deleted.
+secret (`node/features/guests/links.py`), so to revoke a link, its row is deleted.
 
 Guests can add photos to a post if its link allows it (`guest_photos.py`).
 """

@@ -7,7 +7,6 @@ from cluster.clock import now_ms
 from node.features.checks.site_checks import SiteChecks
 from node.features.checks.texts import ForbiddenText
 from node.runtime.caller import Caller
-from node.runtime.database import Retry
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.social import newcomers
@@ -40,14 +39,9 @@ async def before_publishing(caller: Caller, kind: str, *texts: str | None) -> Re
 
 
 async def use_allowance(caller: Caller, kind: str, texts: Iterable[str | None] = ()) -> None:
-    await count_use(caller.node, caller.user, caller.retry, kind, texts)
-
-
-async def count_use(
-    node: Node, viewer: int, retry: Retry | None, kind: str, texts: Iterable[str | None] = ()
-) -> None:
-    """Count what an account is about to do, if it is new: one post, comment or follow, and the links in its
-    texts. An empty `kind` counts only the links. Raises Refused new_account_limit."""
+    """Count what the caller is about to do, if the account is new: one post, comment or follow, and the links
+    in its texts. An empty `kind` counts only the links. Raises Refused new_account_limit."""
+    node, viewer = caller.node, caller.user
     settings = node.settings.moderation
     new_ms = int(settings.new_account_days * DAY_MS)
     if not new_ms:
@@ -69,4 +63,4 @@ async def count_use(
         command = UseAllowance(viewer, new_ms, uses)
         # A retry does not count again. After some time it must, because the limit may have ended since.
         step = f"UseAllowance {now_ms() // newcomers.HOUR_MS}"
-        await node.database.do(partition_of(viewer), command, by=viewer, retry=retry, step=step)
+        await node.database.do(partition_of(viewer), command, by=viewer, retry=caller.retry, step=step)
