@@ -1,4 +1,4 @@
-"""The documents tell the truth: links lead somewhere, examples run as printed, the codes are all there."""
+"""The documents tell the truth: links lead somewhere, examples run as printed, the reference is current."""
 
 import json
 import re
@@ -10,11 +10,11 @@ from pathlib import Path
 
 import pytest
 
-from node.http import problems
+from cli import reference
 from tests.cli.live import environment, running
 
 ROOT = Path(__file__).parent.parent
-DOCUMENTS = sorted([*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md")])
+DOCUMENTS = sorted([*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md"), *ROOT.glob("node/features/*/*.md")])
 LINK = re.compile(r"\]\(([^)\s]+)\)")
 FENCE = re.compile(r"^```(\w*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 URL = "http://127.0.0.1:8000"
@@ -59,8 +59,15 @@ def test_named_source_files_exist(document):
         assert (ROOT / name).exists(), name
 
 
-def test_the_table_of_problems_is_current():
-    assert problems.table() in (ROOT / "docs" / "api.md").read_text()
+def test_the_reference_is_current():
+    outdated = [path.name for path, text in reference.pages().items() if path.read_text() != text]
+    assert outdated == [], "run `make reference`"
+
+
+def test_each_index_lists_its_pages():
+    for index in ROOT.glob("docs/*/README.md"):
+        pages = {page.name for page in index.parent.glob("*.md")} - {index.name}
+        assert pages <= set(LINK.findall(index.read_text())), index
 
 
 @needs_curl
@@ -81,7 +88,7 @@ def test_the_session_of_the_readme(node, tmp_path):
 
 @needs_curl
 def test_the_examples_for_clients(node, tmp_path):
-    fences = FENCE.findall((ROOT / "docs" / "api.md").read_text())
+    fences = FENCE.findall((ROOT / "docs/developers/api.md").read_text())
     printed = run_shell([text for kind, text in fences if kind == "sh"], node, tmp_path)
     assert "problem" not in "".join(printed[:-1])
     commands = iter(printed)
@@ -105,7 +112,7 @@ def test_the_examples_for_clients(node, tmp_path):
 
 @needs_curl
 def test_the_examples_for_topics(node, tmp_path):
-    fences = FENCE.findall((ROOT / "docs" / "events.md").read_text())
+    fences = FENCE.findall((ROOT / "docs/developers/topics.md").read_text())
     printed = iter(run_shell([text for kind, text in fences if kind == "sh"], node, tmp_path))
     got = ""
     for kind, text in fences:
