@@ -16,7 +16,7 @@ SUDO   := $(if $(filter 0,$(shell id -u)),,sudo)
 # A second node on this machine needs an admin listener of its own: a free port, which the commands find by its data.
 ADMIN_PORT := $(if $(filter-out 8000,$(PORT)),--admin 127.0.0.1:0)
 
-.PHONY: help install run demo test test-slow test-programs proofs test-lowest test-web test-web-needs test-web-programs screenshots lint bench bench-needs simulate fuzz chaos clean
+.PHONY: help install run demo test test-slow test-programs proofs test-lowest test-web test-web-needs test-web-programs screenshots reference lint bench bench-needs simulate fuzz chaos clean
 help:
 	@sed -n 's/^\([a-z-]*\):.*## /  make \1	/p' $(MAKEFILE_LIST) | expand -t 20
 
@@ -94,6 +94,9 @@ test-web: test-web-needs  ## the web app in Debian's Chromium; PHOTOS=dir for yo
 
 screenshots: test-web-needs  ## the pictures in docs/web, taken anew
 	HELIOGRAPH_BROWSER=$$(command -v chromium) $(BIN)/python -m tests.browser.screenshots
+
+reference: $(STAMP)  ## the reference of settings and commands in docs/operators, written anew
+	$(BIN)/python -m cli.reference
 
 bench-needs: $(STAMP)
 	@$(PIP) --editable '.[bench]' \

@@ -1,4 +1,4 @@
-"""Uploads large files with tus 1.0 (docs/api.md), which continue after every interruption.
+"""Uploads large files with tus 1.0 (docs/developers/api.md), which continue after every interruption.
 
 A command waits until the node is back, for GIVE_UP_S at most. If the node stays away, the command continues
 at another one that it has announced. The addresses of uploads are stored next to the sign-ins until a post

@@ -136,7 +136,7 @@ def _as_seen(url: str, seen: Connection) -> Finding:
         return problem(
             "address",
             "the node does not learn that people use https",
-            "let the proxy send X-Forwarded-Proto and X-Forwarded-For (docs/proxy.md)",
+            "let the proxy send X-Forwarded-Proto and X-Forwarded-For (docs/operators/proxy.md)",
         )
     return fine("address", f"{url} leads to this site")
 

@@ -50,7 +50,7 @@ def booking() -> None:
 @click.option(
     "--plan",
     type=click.Path(exists=True, dir_okay=False, path_type=Path),
-    help="A JSON file with rows of seats, instead of --seats: docs/booking.md.",
+    help="A JSON file with rows of seats, instead of --seats: docs/developers/booking.md.",
 )
 @click.option("--place", default="", help="Where it is.")
 @click.option("--text", default="", help="What people should know.")

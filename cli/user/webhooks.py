@@ -23,7 +23,7 @@ PATH: Final = "/v1/webhooks"
 def webhook() -> None:
     """Send the records of a topic to an https:// address, signed and with retries.
 
-    docs/webhooks.md describes the messages and shows a receiver.
+    docs/developers/webhooks.md describes the messages and shows a receiver.
     """
 
 

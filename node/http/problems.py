@@ -122,12 +122,6 @@ def text(value: str, name: str, length_max: int, least: int = 0) -> str:
     return value
 
 
-def table() -> str:
-    """Return the table of codes as Markdown, for docs/api.md."""
-    rows = [f"| {kind.status} | `{code}` | {kind.title} |" for code, kind in CODES.items()]
-    return "\n".join(["| status | code | meaning |", "|---|---|---|", *rows])
-
-
 @cache
 def _decoder(kind: Any) -> msgspec.json.Decoder[Any]:
     """One decoder per type. Raises TypeError for a struct that would accept unknown fields."""

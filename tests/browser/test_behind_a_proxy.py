@@ -1,4 +1,4 @@
-"""The web app behind nginx with the configuration of docs/proxy.md, below a path of the host."""
+"""The web app behind nginx with the configuration of docs/operators/proxy.md, below a path of the host."""
 
 import re
 import shutil
@@ -15,7 +15,7 @@ from tests.browser.api_users import Newcomers, speck
 from tests.browser.conftest import PHONE
 from tests.cli.live import Person, running
 
-GUIDE = Path(__file__).parents[2] / "docs/proxy.md"
+GUIDE = Path(__file__).parents[2] / "docs/operators/proxy.md"
 PROGRAM = shutil.which("nginx") or shutil.which("nginx", path="/usr/sbin")
 START_S = 20
 PASSES, REMOVES = "proxy_pass http://127.0.0.1:8000;", "proxy_pass http://127.0.0.1:8000/;"

@@ -205,7 +205,7 @@ def test_a_stream_begins_with_its_format(rows):
 
 
 def test_the_example_in_the_docs_is_valid():
-    text = Path(__file__).resolve().parents[2].joinpath("docs/protocol.md").read_text()
+    text = Path(__file__).resolve().parents[2].joinpath("docs/developers/protocol.md").read_text()
     _, _, section = text.partition("## The state of a partition")
     example = bytes.fromhex(section.split("```")[1])
     rows = MemoryRows()

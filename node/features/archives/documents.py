@@ -1,4 +1,4 @@
-"""The JSON documents of an archive, which docs/archives.md describes; pure.
+"""The JSON documents of an archive, which docs/developers/archives.md describes; pure.
 
 Later versions may add fields. A change that older readers would misunderstand raises VERSION.
 """

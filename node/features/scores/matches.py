@@ -1,8 +1,8 @@
 """What the live page shows of a topic: matches, or whatever else has a score; pure.
 
 The key of a record is the match. Its value is a JSON object with any of the fields `title`, `score`, `clock`
-and `text`: each record replaces the first three, and adds the text to the latest events. docs/events.md
-describes them for writers.
+and `text`: each record replaces the first three, and adds the text to the latest events.
+docs/developers/topics.md describes them for writers.
 """
 
 from collections.abc import Iterable

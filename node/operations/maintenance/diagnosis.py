@@ -97,7 +97,8 @@ def check_public_url(url: str, *, is_public: bool) -> Finding | None:
         return problem(
             "public URL",
             f"{url} is not encrypted, so anybody in the same Wi-Fi can read passwords",
-            "use a reverse proxy with a certificate, such as Caddy, and an https:// address (docs/proxy.md)",
+            "use a reverse proxy with a certificate, such as Caddy, and an https:// address "
+            "(docs/operators/proxy.md)",
         )
     return fine("public URL", url)
 

@@ -2,7 +2,7 @@
 //
 //   listen("like", ({ post_id, user, like_count }) => …);
 //
-// docs/notifications.md lists the names. `live` tells whether there is a connection; `data-live` of the document does, too.
+// docs/developers/live-events.md lists the names. `live` tells whether there is a connection; `data-live` of the document does, too.
 // Poll while there is none. After `reload`, and once when the page has joined, load what may have changed meanwhile.
 //
 // All tabs share one connection, because browsers allow only six to a host over HTTP/1.1. One of the tabs has it, and tells

@@ -1,5 +1,5 @@
 // Finds the posts in archives of this and of other networks. The server reads the items of their documents, and answers with
-// posts and the paths of their files (docs/archives.md).
+// posts and the paths of their files (docs/developers/archives.md).
 
 import { members } from "./archive_files.js";
 import { Refused, call } from "./api.js";

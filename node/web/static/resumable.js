@@ -1,4 +1,4 @@
-// Uploads a large file with tus 1.0 (docs/api.md), and continues after every interruption: a lost network, a sleeping device,
+// Uploads a large file with tus 1.0 (docs/developers/api.md), and continues after every interruption: a lost network, a sleeping device,
 // a restarted server. The address of the upload is stored on the device until there is a post with the file, so that an upload
 // continues after a reload when the same file is selected again. If the server stays away, it continues at another address of the site in the same way.
 

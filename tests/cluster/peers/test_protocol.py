@@ -1,4 +1,4 @@
-"""`docs/protocol.md` matches the code: examples, tags and limits."""
+"""`docs/developers/protocol.md` matches the code: examples, tags and limits."""
 
 import re
 from pathlib import Path
@@ -26,7 +26,7 @@ from cluster.raft import quiescence as raft_quiet
 from cluster.snapshots import exchange as snapshots
 from cluster.snapshots import state_stream
 
-TEXT = Path(__file__).resolve().parents[3].joinpath("docs/protocol.md").read_text()
+TEXT = Path(__file__).resolve().parents[3].joinpath("docs/developers/protocol.md").read_text()
 MODULES = (
     *(bulk, certificates, client, frames, handshake, hello, link, messages, server, rate_limit),
     *(snapshots, state_stream, gossip_messages, tunnels),

@@ -43,7 +43,6 @@ def test_the_problem_codes_and_statuses_are_the_published_ones():
     assert {code: CODES[code].status for code in promised} == promised
     for code, kind in CODES.items():
         assert code.replace("_", "").islower() and 400 <= kind.status < 600
-        assert f"| {kind.status} | `{code}` | {kind.title} |" in problems.table()
     assert set(problems.FRAMEWORK_CODES.values()) | set(DETAILS) <= set(CODES)
 
 

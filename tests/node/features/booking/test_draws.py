@@ -9,7 +9,7 @@ from node.features.booking.rows import WAITING_LIST
 from tests.node.features.booking.booking_fixture import HOUR_MS, SECRET, Box
 from tests.node.social.social_fixture import refused
 
-DOCS = Path(__file__).parents[4] / "docs" / "booking.md"
+DOCS = Path(__file__).parents[4] / "docs/developers/booking.md"
 
 
 def test_seats_are_drawn_and_the_rest_waits_in_order(network, ann):

@@ -10,7 +10,7 @@ import trio
 from node.features.topics import group_views
 from tests.node.features.answers import problem
 
-EVENTS = Path(__file__).parents[4] / "docs" / "events.md"
+EVENTS = Path(__file__).parents[4] / "docs/developers/topics.md"
 
 
 async def make_topic(owner, name="matches", partitions=4, **more):

@@ -1,4 +1,4 @@
-"""The receiver in docs/webhooks.md accepts real messages, and nothing else."""
+"""The receiver in docs/developers/webhooks.md accepts real messages, and nothing else."""
 
 import re
 import socket
@@ -14,7 +14,7 @@ from node.features.webhooks.signing import secret_text, sign, signature
 from node.runtime.tokens import Signer
 from node.social.webhook_rows import Webhook
 
-TEXT = (Path(__file__).parents[4] / "docs" / "webhooks.md").read_text()
+TEXT = (Path(__file__).parents[4] / "docs/developers/webhooks.md").read_text()
 KEY = Signer(b"k" * 32)
 HOOK = Webhook("https://bot.example/", "network", b"salt", 0, secret=2, replaced_ms=int(time.time() * 1000))
 BODY = b'{"type":"liked","data":{"post_id":"7"}}'
