@@ -21,5 +21,5 @@ def admin_page(web: Web, request: Request, template: str, error: str = "", **val
 
 
 def error_text(web: Web, request: Request, refusal: Refused) -> str:
-    """Return a rejection in the reader's language."""
-    return web.words(request)("admin_old_nodes" if refusal.code == "conflict" else "admin_invalid")
+    """Return a rejection in the reader's language. These forms conflict only with a full list."""
+    return web.words(request)("admin_limit_reached" if refusal.code == "conflict" else "admin_invalid")

@@ -2,6 +2,7 @@
 
 import re
 
+from node.features.moderation import legal_hold_commands
 from tests.node.features.sign_up.test_pages import admin_visitor
 from tests.node.node_fixture import picture
 from tests.node.web.visitors import Elements, Visitor
@@ -205,7 +206,7 @@ async def test_only_moderators_see_the_queue(node):
         await mo.get("/admin/site", 404)
 
 
-async def test_admins_keep_evidence_and_decide_how_long_data_is_stored(node):
+async def test_admins_keep_evidence_and_decide_how_long_data_is_stored(node, monkeypatch):
     ada = await node.sign_up("ada")
     post = (await ada.post_photo(caption="<Illegal>"))["id"]
     async with Visitor(node) as root, Visitor(node) as mo, Visitor(node) as ben:
@@ -228,6 +229,9 @@ async def test_admins_keep_evidence_and_decide_how_long_data_is_stored(node):
         made = await root.send(case, holds, what=choices[0], days="90", reason="<Police>, 17/26")
         assert made.status_code == 303, made.text
         assert "&lt;Police&gt;" in (await root.get(case)).text
+        monkeypatch.setattr(legal_hold_commands, "HOLDS_MAX", 1)
+        refused = await root.send(case, holds, what=choices[1], days="90", reason="One too many")
+        assert refused.status_code == 422 and "the list is full" in refused.text
         await ada.call("DELETE", f"/v1/posts/{post}")
         html = (await root.get("/admin/legal")).text
         [package] = links(html, "/v1/admin/holds/")
