@@ -179,7 +179,7 @@ class Raft:
         return self.configurations.current
 
     def hard_state(self) -> HardState:
-        """Return what a checkpoint of the journal must keep of this group.
+        """What a checkpoint of the journal must keep of this group.
 
         Its commit index only covers entries that are synced, because a write that contains both may be torn.
         That of a snapshot counts once the snapshot is installed: if the node crashes before, its journal may
@@ -203,8 +203,7 @@ class Raft:
             window_entries=log.last + 1 - log.window_first,
             window_bytes=log.window_bytes,
             followers={
-                node: (follower.flow.value, follower.match, follower.next)
-                for node, follower in self.progress.items()
+                node: (peer.flow.value, peer.match, peer.next) for node, peer in self.progress.items()
             },
         )
 
@@ -337,8 +336,8 @@ class Raft:
                 self._send(sender, VoteResponse(self.group, self.term, False))
 
     def _is_response_of_stranger(self, sender: bytes, message: Message) -> bool:
-        """A response of a node that is no longer a member must not depose a leader. Requests are
-        different: a candidate or a new leader may be a member by entries that this replica lacks."""
+        """A response of a node that is no longer a member must not depose a leader. Requests are different: a
+        candidate or a new leader may be a member by entries that this replica lacks."""
         if not self.is_leader or sender in self.progress:
             return False
         return not isinstance(message, (*FROM_LEADER, Vote, PreVote, TimeoutNow))
@@ -432,7 +431,7 @@ class Raft:
             self._count_votes()
 
     def _can_vote_for(self, candidate: bytes) -> bool:
-        """Return one vote per term, and none once the leader of the term is known."""
+        """One vote per term, and none once the leader of the term is known."""
         return self.vote == candidate or (not self.vote and self.leader is None)
 
     def _has_active_leader(self, candidate: bytes) -> bool:
@@ -624,7 +623,7 @@ class Raft:
             self._may_send = self.has_unannounced = True
 
     def _majority_match(self) -> int:
-        """Return the last index up to which a majority of the voters has synced the leader's log."""
+        """The last index up to which a majority of the voters has synced the leader's log."""
         voters, progress = self.configuration.voters, self.progress
         if not voters:
             return 0
@@ -763,7 +762,7 @@ class Raft:
         self._start_pre_vote()
 
     def _is_removed(self) -> bool:
-        """Return a leader that is no voter any more leads until that is committed (§4.2.2)."""
+        """A leader that is no voter any more leads until that is committed (§4.2.2)."""
         return self.me not in self.configuration.voters and self.commit >= self.configurations.index
 
     # --- relays: `cluster.gossip.fan_out` brings committed entries to learners -----------------------------
@@ -850,7 +849,7 @@ class Raft:
             self._output.reads += self._reads.confirm(self._confirmed_round())
 
     def _confirmed_round(self) -> int:
-        """Return the last round of heartbeats to which a majority of the voters has responded."""
+        """The last round of heartbeats to which a majority of the voters has responded."""
         voters, last = self.configuration.voters, self._reads.last
         rounds = sorted(last if node == self.me else self.progress[node].round for node in voters)
         return rounds[(len(rounds) - 1) // 2] if rounds else 0
@@ -934,13 +933,10 @@ class Raft:
             return False
         if not log.last == self.commit == log.handed == self.applied_index:
             return False
-        behind = [follower for follower in self.progress.values() if follower.match < log.last]
-        if any(
-            follower.missed_checks < MISSED_CHECKS_MAX or follower.flow is Flow.SNAPSHOT
-            for follower in behind
-        ):
+        behind = [peer for peer in self.progress.values() if peer.match < log.last]
+        if any(peer.missed_checks < MISSED_CHECKS_MAX or peer.flow is Flow.SNAPSHOT for peer in behind):
             return False
-        lagging = {follower.node for follower in behind}
+        lagging = {peer.node for peer in behind}
         if self.uses_relays and any(
             node in self.progress and node not in lagging for node in configuration.learners
         ):
@@ -969,8 +965,8 @@ class Raft:
                 progress.missed_checks = 0
 
     def _wakes(self, sender: bytes, message: Message) -> bool:
-        """Return whether a message wakes a quiet group. PreVotes and heartbeats have rules of their own, and
-        late responses of followers with the whole log are no news."""
+        """Whether a message wakes a quiet group. PreVotes and heartbeats have rules of their own, and late
+        responses of followers with the whole log are no news."""
         if self.is_leader and isinstance(message, HeartbeatResponse | AppendResponse):
             return sender in self._lagging()
         return not isinstance(message, PreVote | Heartbeat)
@@ -1035,7 +1031,7 @@ class Raft:
         return role is not self.role or term != self.term or leader != self.leader
 
     def ready(self) -> Ready | None:
-        """Return what to do now; None if there is nothing. Call it after every input."""
+        """What to do now; None if there is nothing. Call it after every input."""
         if self.is_leader:
             if self._is_removed():
                 self._become_follower(Event.REMOVED, self.term, None)

@@ -5,8 +5,8 @@ from typing import Annotated
 import msgspec
 
 from node.features.media import actions
+from node.features.media.detail_views import FactsView, Focus, facts_view, focus_view
 from node.features.media.focal_point_commands import PERCENT_MAX
-from node.features.media.views import FactsView, Focus, facts_view, focus_view
 from node.http.problems import Body
 from node.http.request import Response, render
 from node.http.routes import Routes

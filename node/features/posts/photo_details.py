@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from node.features.media.views import FactsView
+from node.features.media.detail_views import FactsView
 from node.features.posts.views import MediaView
 
 

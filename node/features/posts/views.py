@@ -16,7 +16,7 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
-from node.features.media.views import FactsView, Focus, facts_view, focus_view
+from node.features.media.detail_views import FactsView, Focus, facts_view, focus_view
 from node.features.posts.detail_views import LicenseView, details_of
 from node.features.posts.video_views import VideoView, view_video
 from node.features.video.playlists import PLAYLISTS

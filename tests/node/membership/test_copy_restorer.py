@@ -15,7 +15,15 @@ from cluster.peers.errors import PeerSilent
 from cluster.peers.messages import Status
 from cluster.status import NodeReport
 from node.membership.copy_restorer import CopyRestorer
-from tests.cluster.test_layout_commands import ADA, BOB, CAM, DAN, apply, group, valid  # noqa: F401
+from tests.cluster.members.test_layout_commands import (
+    ADA,
+    BOB,
+    CAM,
+    DAN,
+    apply,
+    group,  # noqa: F401
+    valid,
+)
 
 
 class Others:

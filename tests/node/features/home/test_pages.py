@@ -8,7 +8,7 @@ from types import SimpleNamespace
 import pytest
 from PIL import Image
 
-from node.features.media.views import FactsView
+from node.features.media.detail_views import FactsView
 from node.features.posts.photo_details import fact_lines
 from tests.node.features.answers import problem
 from tests.node.levels import unreached

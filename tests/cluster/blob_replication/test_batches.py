@@ -10,7 +10,7 @@ from cluster.blob_replication.blob_stream import HEAD, BlobStreamReader, StreamI
 from cluster.blob_replication.copies import BlobReference
 from cluster.blob_replication.transfers import split
 from tests.cluster.blob_fixture import cluster
-from tests.cluster.test_repair import fill
+from tests.cluster.blob_replication.test_repair import fill
 
 
 def reference(data, index=1):
