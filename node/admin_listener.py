@@ -23,7 +23,8 @@ def make_admin(node: Node, public: Server) -> Application:
 
     async def check(route: Route, request: Request) -> None:
         given = (request.header("authorization") or "").removeprefix("Bearer ").encode()
-        if route.sign_in == "required" and not hmac.compare_digest(given, expected):
+        request.is_operator = hmac.compare_digest(given, expected)
+        if route.sign_in == "required" and not request.is_operator:
             raise Problem("unauthenticated", "send the token in keys/admin.token of the data directory")
 
     node.metrics.watch_server(public.statistics, "http")

@@ -3,6 +3,7 @@
 from typing import Final
 
 from node.http.routes import Route
+from node.runtime.caller import check_session
 from node.runtime.problems import Problem
 from node.social.api_keys import TOPICS
 from node.social.people import Signed
@@ -16,6 +17,6 @@ def check_scope(route: Route, signed: Signed) -> None:
     if not signed.key_scope:
         return
     if route.needs_session or route.tag in SESSION_TAGS or route.admins_only or route.moderators_only:
-        raise Problem("forbidden", "API keys cannot do this; sign in, and send an access token")
+        check_session(signed)
     if signed.key_scope == TOPICS and route.tag != TOPICS_TAG:
         raise Problem("forbidden", "this API key is only for topics; for more, use one with the scope `all`")

@@ -6,15 +6,13 @@ it.
 
 from typing import Final
 
-from cluster.clock import now_ms, now_s
+from cluster.clock import now_s
 from node.http.cookies import Cookies
 from node.http.known_sessions import KnownSessions
 from node.http.problem_mapping import MAJORITY_RETRY_AFTER_S
 from node.http.request import Request
 from node.membership.clock_check import clock_problem
 from node.runtime import api_key_format as api_keys
-from node.runtime.admin_factor import check_factor
-from node.runtime.caller import is_admin, is_moderator
 from node.runtime.node import Node, ReadNode
 from node.runtime.problems import Problem
 from node.runtime.tokens import Claims, Expired, NotYetValid, TokenError
@@ -67,17 +65,3 @@ def find_session(node: ReadNode, known: KnownSessions, claims: Claims, *, is_cur
         wait = {"Retry-After": MAJORITY_RETRY_AFTER_S}
         raise Problem("unavailable", "this node does not know this session, and no leader is reachable", wait)
     raise Problem("unauthenticated", "this session or API key has ended; sign in again")
-
-
-def check_admin(node: ReadNode, signed: Signed | None, *, moderators: bool = False) -> None:
-    """Require an admin, or a moderator if `moderators`, who signed in recently: a browser left open in a café
-    is no admin. Raises Problem forbidden, session_too_old, admin_second_factor."""
-    if signed is None or not (is_moderator(signed) if moderators else is_admin(signed)):
-        role = "moderator or admin" if moderators else "admin"
-        raise Problem("forbidden", f"this requires an account with the role {role}")
-    age_s = (now_ms() - signed.opened_ms) / 1000
-    age_s_max = node.settings.accounts.admin_session_s
-    if age_s > age_s_max:
-        detail = f"this session was opened {age_s:.0f} s ago; sign in again for admin actions"
-        raise Problem("session_too_old", f"{detail} (limit: {age_s_max:.0f} s)")
-    check_factor(node, signed)

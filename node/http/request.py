@@ -76,6 +76,7 @@ class Request:
         self.answer_headers = {} if answer_headers is None else answer_headers
         # Set by the checks (request_checks.py).
         self.signed: Signed | None = None  # the session; None for visitors and for the node's operator
+        self.is_operator = False  # the admin listener has checked its token
         self.by_cookie = False  # the session cookie was used, not an access token
         self.is_behind = False  # no leader confirmed that this node has the writes that the client must see
         self.address = ""  # the client's address as a rate limit key

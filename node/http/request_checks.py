@@ -14,7 +14,7 @@ from node.http.cookies import Cookies
 from node.http.known_sessions import KnownSessions
 from node.http.request import Request
 from node.http.routes import Route
-from node.runtime.caller import check_accepted
+from node.runtime.caller import check_accepted, check_admin
 from node.runtime.node import Node, ReadNode
 from node.runtime.problems import Problem
 from node.runtime.site_settings import MEMBERS
@@ -107,7 +107,7 @@ class RequestChecks:
 
     def _check_admin(self, route: Route, request: Request) -> None:
         try:
-            auth.check_admin(self._node, request.signed, moderators=not route.admins_only)
+            check_admin(self._node, request.signed, moderators=not route.admins_only)
         except Problem as problem:
             if route.tag == WEB and problem.code == "forbidden":
                 raise Problem("not_found") from None  # for others, these pages do not exist

@@ -1,10 +1,12 @@
 """The user on whose behalf an action runs, whichever protocol the request came by."""
 
 from collections.abc import Callable
-from typing import Any, TypedDict, TypeVar, Unpack, overload
+from typing import Any, Self, TypedDict, TypeVar, Unpack, overload
 
 import msgspec
 
+from cluster.clock import now_ms
+from node.runtime.admin_factor import check_factor
 from node.runtime.database import Retry, join_tokens
 from node.runtime.node import Node, ReadNode
 from node.runtime.problems import Problem
@@ -39,6 +41,7 @@ class Caller:
         "_token",
         "address",
         "address_key",
+        "is_operator",
         "node",
         "note",
         "on_limit",
@@ -52,6 +55,7 @@ class Caller:
         node: Node,
         signed: Signed | None = None,
         *,
+        is_operator: bool = False,
         retry: Retry | None = None,
         address: str = "",
         address_key: str = "",
@@ -63,6 +67,7 @@ class Caller:
         the state of a rate limit that an action has counted against."""
         self.node = node
         self.signed = signed  # the session or API key; None for visitors and for the node's operator
+        self.is_operator = is_operator  # has sent the admin token to the admin listener
         self.user = signed.user if signed else NOBODY
         self.retry = retry  # set if the client may send the request again
         self.address = address  # of the client, for the audit log
@@ -71,6 +76,14 @@ class Caller:
         self.on_limit = on_limit
         self._on_write = on_write
         self._token = ""
+
+    @classmethod
+    def on_behalf_of(cls, node: Node, user: int) -> Self:
+        """Return a caller for background work that the user has asked for earlier. It has no session and no
+        role, and counts as having accepted the site's texts: check them when the work is queued."""
+        caller = cls(node)
+        caller.user = user
+        return caller
 
     @property
     def session(self) -> Signed:
@@ -116,6 +129,20 @@ class Caller:
         """Let nobody publish before they have accepted the site's present texts. Raises Problem."""
         check_accepted(self.node, self.signed)
 
+    def require_session(self) -> None:
+        """Refuse visitors and API keys. Raises Problem unauthenticated, forbidden."""
+        if self.signed is None:
+            raise Problem("unauthenticated", "sign in first")
+        check_session(self.signed)
+
+    def require_admin(self, *, moderators: bool = False) -> None:
+        """Require the operator, or a session that passes `check_admin`. Raises the same problems."""
+        if self.is_operator:
+            return
+        if self.signed is not None:
+            check_session(self.signed)
+        check_admin(self.node, self.signed, moderators=moderators)
+
     async def audit(self, event: str, subject: str = "", detail: str = "") -> None:
         """Write an action of an admin or a moderator to the audit log."""
         self.node.audit.note(
@@ -135,6 +162,26 @@ def check_accepted(node: ReadNode, signed: Signed | None) -> None:
             f"the texts of this site have changed: read them (GET /v1/site names them), then accept them "
             f"with PUT /v1/site/accepted and texts_version {site.texts_version}",
         )
+
+
+def check_admin(node: ReadNode, signed: Signed | None, *, moderators: bool = False) -> None:
+    """Require an admin, or a moderator if `moderators`, who signed in recently: a browser left open in a café
+    is no admin. Raises Problem forbidden, session_too_old, admin_second_factor."""
+    if signed is None or not (is_moderator(signed) if moderators else is_admin(signed)):
+        role = "moderator or admin" if moderators else "admin"
+        raise Problem("forbidden", f"this requires an account with the role {role}")
+    age_s = (now_ms() - signed.opened_ms) / 1000
+    age_s_max = node.settings.accounts.admin_session_s
+    if age_s > age_s_max:
+        detail = f"this session was opened {age_s:.0f} s ago; sign in again for admin actions"
+        raise Problem("session_too_old", f"{detail} (limit: {age_s_max:.0f} s)")
+    check_factor(node, signed)
+
+
+def check_session(signed: Signed) -> None:
+    """Raises Problem forbidden for an API key."""
+    if signed.key_scope:
+        raise Problem("forbidden", "API keys cannot do this; sign in, and send an access token")
 
 
 def is_admin(signed: Signed | None) -> bool:

@@ -18,6 +18,7 @@ async def delete_archive(caller: Caller, archive_id: int) -> None:
 
 async def request_personal_data(caller: Caller, user: int, language: str) -> int:
     """Have everything collected for an admin that is stored about a person, and return the archive's id."""
+    caller.require_admin()
     archive_id = await caller.do(partition_of(user), RequestArchive(user, "request", language), int)
     await _audit(caller, "request_for_person", user)
     return archive_id
@@ -25,6 +26,7 @@ async def request_personal_data(caller: Caller, user: int, language: str) -> int
 
 async def audit_download(caller: Caller, user: int) -> None:
     """Log that an admin reads the data of a person. Call it for each part: any may have private data."""
+    caller.require_admin()
     await _audit(caller, "download_for_person", user)
 
 

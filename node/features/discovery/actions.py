@@ -28,6 +28,7 @@ async def unfollow_tag(caller: Caller, name: str) -> None:
 
 async def set_tag_rule(caller: Caller, name: str, rule: str) -> None:
     """Set a hashtag's rule as a moderator. An empty `rule` removes it."""
+    caller.require_admin(moderators=True)
     tag = tag_named(name)
     if not tag:
         raise Refused("invalid_field", "tag: want one hashtag")

@@ -73,6 +73,7 @@ async def remove_photo(caller: Caller, post: int, photo: int) -> None:
 
 async def remove_as_moderator(caller: Caller, post: int, photo: int) -> None:
     """Remove a guest's photo from anybody's post. Raises Refused not_found."""
+    caller.require_admin(moderators=True)
     command = RemoveGuestPhoto(caller.user, post, photo, as_moderator=True)
     await caller.do(partition_of(post), command, grows=False)
     await caller.node.database.visible(partition_of(post))

@@ -28,8 +28,7 @@ async def create_linked_post(node: Node, owner: int, request: bytes) -> Created:
         post = msgspec.json.decode(request, type=ImportedPost)
     except (Problem, msgspec.DecodeError) as error:
         return Created(0, str(error))
-    caller = Caller(node)
-    caller.user = owner  # without a session: the terms were checked when the post was queued
+    caller = Caller.on_behalf_of(node, owner)  # the terms were checked when the post was queued
     files: list[NewFile] = []
     missing: list[str] = []
     for file in post.files:

@@ -18,6 +18,7 @@ COMMANDS_PARALLEL_MAX: Final = 16  # one for each partition; they share the jour
 
 async def begin_remake(caller: Caller, since_ms: int, user: int) -> None:
     """Replace any running remake by one of the uploads from `since_ms` on. `user` 0 means all users."""
+    caller.require_admin()
     node = caller.node
     command = BeginRemake(now_ms(), since_ms, user, ENCODING_SETTINGS)
     await _stop(node)  # partitions that do not take part in the new one
@@ -27,6 +28,7 @@ async def begin_remake(caller: Caller, since_ms: int, user: int) -> None:
 
 async def stop_remake(caller: Caller) -> None:
     """Stop the running remake. The files that it has made stay."""
+    caller.require_admin()
     await _stop(caller.node)
     await caller.audit("stop_remake")
 

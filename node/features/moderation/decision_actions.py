@@ -44,12 +44,13 @@ class Ruling(NamedTuple):
 
 def acts_as_admin(caller: Caller) -> bool:
     """Return whether the caller is an admin, or the operator on the node's own machine."""
-    return caller.signed is None or is_admin(caller.signed)
+    return caller.is_operator or is_admin(caller.signed)
 
 
 # --- cases ---------------------------------------------------------------------------------------------
 async def log_look(caller: Caller, case_id: int) -> None:
     """Log that the caller has seen a case, because cases show what private accounts posted."""
+    caller.require_admin(moderators=True)
     with caller.node.database.read() as rows:
         name = case_name(rows, require_case(rows, case_id))
     await caller.audit("show_case", name, f"case {case_id}")
@@ -57,6 +58,7 @@ async def log_look(caller: Caller, case_id: int) -> None:
 
 async def open_group_case(caller: Caller, kind: str, account: int) -> int:
     """Open one case about all accounts of a group, and return its id."""
+    caller.require_admin(moderators=True)
     database = caller.node.database
     with database.read() as rows:
         members, name = members_of(rows, kind, account), username(rows, account)
@@ -75,6 +77,7 @@ async def decide_case(
     caller: Caller, case_id: int, ruling: Ruling, item_ids: Sequence[int] | None = None
 ) -> tuple[int, Logged]:
     """Decide about these items of a case, or about all open ones. Return the decision's id and log entry."""
+    caller.require_admin(moderators=True)
     with caller.node.database.read() as rows:
         case = require_case(rows, case_id)
         if cases.is_about(rows, case_id, case, caller.user):
@@ -114,6 +117,7 @@ def _choose_items(
 # --- what nobody reported ------------------------------------------------------------------------------
 async def decide_directly(caller: Caller, kind: str, subject: int, ruling: Ruling) -> tuple[int, Logged]:
     """Decide about a post, a comment, an account or an event. Return the decision's id and log entry."""
+    caller.require_admin(moderators=True)
     if kind == EVENT:
         _require_deletion(ruling)
     with caller.node.database.read() as rows:
@@ -125,6 +129,7 @@ async def decide_directly(caller: Caller, kind: str, subject: int, ruling: Rulin
 
 async def delete_topic(caller: Caller, name: str, ruling: Ruling) -> tuple[int, Logged]:
     """Delete a user's topic, whoever may read it. Return the decision's id and log entry."""
+    caller.require_admin(moderators=True)
     _require_deletion(ruling)
     check_name(name)
     with caller.node.database.read() as rows:
@@ -142,6 +147,7 @@ def _require_deletion(ruling: Ruling) -> None:
 
 async def remove_content(caller: Caller, kind: str, subject: int, reason: str) -> None:
     """Remove a post or comment, also the caller's own. Its author can read the reason and appeal."""
+    caller.require_admin(moderators=True)
     database = caller.node.database
     with database.read() as rows:
         author, name = author_of(rows, kind, subject), author_name(rows, kind, subject)
@@ -157,6 +163,7 @@ async def remove_content(caller: Caller, kind: str, subject: int, reason: str) -
 # --- decisions -----------------------------------------------------------------------------------------
 async def undo_decision(caller: Caller, decision_id: int) -> Logged:
     """Undo a decision, so that its case is open again, and return its log entry."""
+    caller.require_admin(moderators=True)
     database = caller.node.database
     with database.read() as rows:
         logged = decision_log.find(rows, decision_id)

@@ -14,6 +14,7 @@ from node.social.keys import SITE_PARTITION
 async def hold_content(caller: Caller, kind: str, subject: int, reason: str, days: float | None) -> int:
     """Keep a post, a comment or an account for some days, or until an admin ends the hold. Return the hold's
     id. When this returns, nothing can be lost any more."""
+    caller.require_admin()
     node = caller.node
     with node.database.read() as rows:
         author = author_to_hold(rows, kind, subject)
@@ -28,6 +29,7 @@ async def hold_content(caller: Caller, kind: str, subject: int, reason: str, day
 
 async def end_hold(caller: Caller, hold_id: int) -> None:
     """End a hold. What its author has deleted meanwhile is deleted for good."""
+    caller.require_admin()
     with caller.node.database.read() as rows:
         hold = legal_hold_commands.find(rows, hold_id)
     await caller.do(SITE_PARTITION, EndHold(hold_id), grows=False)
@@ -36,5 +38,6 @@ async def end_hold(caller: Caller, hold_id: int) -> None:
 
 
 async def change_retention(caller: Caller, changes: SiteChanges) -> None:
+    caller.require_admin()
     await caller.node.site.change(changes, caller.user)
     await caller.audit("change_site", ", ".join(changes.names()))

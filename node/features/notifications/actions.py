@@ -83,6 +83,7 @@ def _with_quiet_hours(before: NotificationSettings, quiet: QuietTimes | None) ->
 # --- devices -------------------------------------------------------------------------------------------
 async def subscribe(caller: Caller, endpoint: str, key: bytes, auth: bytes, language: str) -> None:
     """Send push messages to the device of the caller's session."""
+    caller.require_session()
     try:
         parse_key(key)
         caller.node.get(PushSender).check_endpoint(endpoint)

@@ -11,8 +11,9 @@ from node.social import session_details
 async def require_admin_factor(caller: Caller, *, is_on: bool) -> None:
     """Set whether admins and moderators need a second factor. The caller must have one, so that they do not
     lock themselves out. Raises Problem admin_second_factor."""
+    caller.require_admin()
     database = caller.node.database
-    if is_on and caller.signed is not None:
+    if is_on and not caller.is_operator:
         with database.read() as rows:
             if not session_details.read(rows, caller.user, caller.session.session).second_factor:
                 detail = "first set up a second factor for yourself, and sign in with it"

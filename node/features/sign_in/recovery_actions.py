@@ -45,6 +45,7 @@ class AccountRecovery:
     async def make_link(self, caller: Caller, user: int, *, removes_factors: bool) -> tuple[str, int]:
         """Return a link for an admin: its path on this site, and the time at which it ends. Raises Refused
         not_found."""
+        caller.require_admin()
         command = MakeRecoveryLink(user, removes_factors)
         link = await caller.do(partition_of(user), command, Made, grows=False)
         with self._node.database.read() as rows:

@@ -72,6 +72,7 @@ class AccountSecurity:
 
     def _require_recent(self, caller: Caller) -> None:
         """Raises Problem session_too_old."""
+        caller.require_session()
         if not is_recent(self._node, caller.session):
             detail = "changing how you sign in requires a recent sign-in; sign in again"
             raise Problem("session_too_old", detail)
@@ -228,5 +229,6 @@ class AccountSecurity:
 
     async def delete_api_key(self, caller: Caller, key: int) -> None:
         """End an API key at once; an old session may do so, too. Raises Refused not_found."""
+        caller.require_session()
         await caller.do(caller.home, api_keys.DeleteApiKey(caller.user, key), grows=False)
         await self._node.database.visible(caller.home)  # open streams read the rows

@@ -155,6 +155,7 @@ class Sessions:
 
     async def end_others(self, caller: Caller) -> None:
         """End all sessions of the caller except this one."""
+        caller.require_session()
         await caller.do(
             caller.home, sessions.EndOtherSessions(caller.user, caller.session.session), grows=False
         )
@@ -243,6 +244,7 @@ class Sessions:
         """Change the password and end all other sessions. With `replaces_session`, return a new session in
         place of the caller's: a stolen cookie could follow the old one. Raises Problem invalid_password,
         wrong_credentials, rate_limited."""
+        caller.require_session()
         node = self._node
         with node.database.read() as rows:
             user = people.user_view(rows, caller.user, caller.user, node.avatar_url)

@@ -15,6 +15,7 @@ async def decide_applicants(
     caller: Caller, user_ids: tuple[str, ...], *, approve: bool, reason: str = ""
 ) -> tuple[str, ...]:
     """Approve or reject applicants. Returns those for whom nobody else has decided."""
+    caller.require_admin(moderators=True)
     node = caller.node
     try:
         users = list(dict.fromkeys(map(parse_id, user_ids)))

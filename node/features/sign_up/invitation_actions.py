@@ -32,6 +32,7 @@ async def revoke_as_member(caller: Caller, invitation: int) -> None:
 
 async def invite_as_admin(caller: Caller, uses: int, days: float, note: str) -> int:
     """Create an invitation and return its id. Raises Refused invalid_field, conflict."""
+    caller.require_admin()
     invitation = await caller.node.get(SiteInvitations).invite(caller.user, uses, days, note)
     await caller.audit("invite", str(invitation), note)
     return invitation
@@ -39,5 +40,6 @@ async def invite_as_admin(caller: Caller, uses: int, days: float, note: str) -> 
 
 async def revoke_as_admin(caller: Caller, invitation: int) -> None:
     """Revoke an invitation of the site. Raises Refused not_found."""
+    caller.require_admin()
     await caller.node.get(SiteInvitations).revoke(invitation)
     await caller.audit("revoke_invitation", str(invitation))

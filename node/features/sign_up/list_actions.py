@@ -104,6 +104,7 @@ def _plan_one(node: Node, rows: Reader, person: Person, taken: set[str], matched
 
 async def create_accounts(caller: Caller, planned: list[Planned], days: int) -> list[Planned]:
     """Create the accounts that do not exist, and let those that wait do so for `days` more days."""
+    caller.require_admin()
     node = caller.node
     until_ms = now_ms() + days * DAY_MS
     done = list(planned)

@@ -25,6 +25,7 @@ from storage.ids import partition_of
 async def create_account(caller: Caller, username: str, display_name: str, password: str, role: str) -> int:
     """Create an account and return its id. Raises Problem invalid_username, invalid_password, and Refused
     username_taken."""
+    caller.require_admin()
     node = caller.node
     try:
         validation.check_new_username(username, node.engine.level)
@@ -41,17 +42,20 @@ async def create_account(caller: Caller, username: str, display_name: str, passw
 
 async def suspend_account(caller: Caller, user: int) -> None:
     """Hide an account and end its sessions. Raises Refused not_found, like the actions below."""
+    caller.require_admin()
     await _change(caller, user, Suspend(user))
     await caller.audit("suspend", _subject(caller, user))
 
 
 async def unsuspend_account(caller: Caller, user: int) -> None:
+    caller.require_admin()
     await _change(caller, user, Unsuspend(user))
     await caller.audit("unsuspend", _subject(caller, user))
 
 
 async def delete_account(caller: Caller, user: int) -> None:
     """End an account at once; its content is deleted afterwards."""
+    caller.require_admin()
     account = await _require_account(caller, user)
     await _change(caller, user, DeleteAccount(user))
     await caller.audit("delete", account.username or str(user))
@@ -59,6 +63,7 @@ async def delete_account(caller: Caller, user: int) -> None:
 
 async def reset_password(caller: Caller, user: int, password: str) -> None:
     """Set a new password and end all sessions. Raises Problem invalid_password."""
+    caller.require_admin()
     node, account = caller.node, await _require_account(caller, user)
     await check_password(password, account.username, account.display_name, node.site.view().name)
     await _change(caller, user, ResetPassword(user, await node.get(Passwords).hash(password)))
@@ -67,6 +72,7 @@ async def reset_password(caller: Caller, user: int, password: str) -> None:
 
 
 async def change_role(caller: Caller, user: int, role: str) -> None:
+    caller.require_admin()
     await _set_role(caller, user, role)
     await caller.audit("give_role", _subject(caller, user), role)
 

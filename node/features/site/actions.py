@@ -26,6 +26,7 @@ LOGO_BYTES_MAX: Final = 16 << 20  # of an upload; a photo of the club's flag wil
 async def store_logo(caller: Caller, data: bytes) -> str:
     """Store an uploaded picture, which pages do not show yet. Returns its version. Raises Problem
     unsupported_media, invalid_media."""
+    caller.require_admin()
     node = caller.node
     if not data:
         raise Problem("unsupported_media", f"the file is empty; send an image: {SUPPORTED_TYPES}")
@@ -61,12 +62,14 @@ async def replace_logo(caller: Caller, data: bytes) -> str:
 
 async def change_settings(caller: Caller, changes: SiteChanges) -> None:
     """Change the site's settings. Raises Refused invalid_field, and then changes nothing."""
+    caller.require_admin()
     await caller.node.site.change(changes, caller.user)
     await caller.audit("change_site", ", ".join(changes.names()), changes.sign_up or "")
 
 
 async def publish_version(caller: Caller, name: str, text: str, *, important: bool) -> None:
     """Publish a new version of a text, which the admin who wrote it accepts. Raises Refused invalid_field."""
+    caller.require_admin()
     number = await caller.node.site.publish_text(caller.user, name, text, important=important)
     if caller.user != NOBODY:
         await accept_version(caller, number)

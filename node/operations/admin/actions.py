@@ -25,6 +25,7 @@ LAST_BACKUP: Final = "backup.last"  # a cluster setting: when the last backup of
 
 async def retry_medium(caller: Caller, media_id: int) -> None:
     """Start a failed media job again. Raises Refused not_found."""
+    caller.require_admin()
     home = partition_of(media_id)
     await caller.do(home, RetryFailed(media_id), grows=False)
     await caller.node.database.visible(home)
@@ -33,6 +34,7 @@ async def retry_medium(caller: Caller, media_id: int) -> None:
 
 async def drop_medium(caller: Caller, media_id: int) -> None:
     """Discard a failed media job, and keep its medium. Raises Refused not_found."""
+    caller.require_admin()
     await caller.do(partition_of(media_id), DropFailed(media_id), grows=False)
 
 

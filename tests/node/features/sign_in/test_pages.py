@@ -235,7 +235,7 @@ async def test_a_session_survives_several_lost_responses(node, monkeypatch, lost
     for place in (
         "cluster.routing.router.now_ms",
         "node.features.sign_in.session_actions.now_ms",
-        "node.http.auth.now_ms",
+        "node.runtime.caller.now_ms",
     ):
         monkeypatch.setattr(place, lambda: now_ms() + ahead[0] * 1000)
     for place in (
