@@ -42,6 +42,16 @@ async def change_event(
 ) -> None:
     """Replace some fields of an event's `Terms`, and its seats unless they are None."""
     caller.require_accepted_texts()
+    await _change(caller, event_id, changes, seats)
+
+
+async def block_seats(caller: Caller, event_id: int, seats: Seats | None) -> None:
+    """Save the event's present plan with other blocked seats. That publishes nothing, so the caller need not
+    have accepted the site's texts."""
+    await _change(caller, event_id, {}, seats)
+
+
+async def _change(caller: Caller, event_id: int, changes: Mapping[str, Any], seats: Seats | None) -> None:
     with caller.node.database.read() as rows:
         before = find_own(rows, event_id, caller.user)[0].terms
     terms = msgspec.structs.replace(before, **changes)

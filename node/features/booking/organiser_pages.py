@@ -23,6 +23,7 @@ from node.features.booking.requests import (
     NewSeatRow,
     parse_event_change,
     parse_new_event,
+    seats_of,
 )
 from node.features.booking.seat_plans import plan_piece
 from node.features.booking.seating import PLACES_MAX, ROW_PLACES_MAX, ROWS_MAX
@@ -282,7 +283,7 @@ async def block_seats(
         )
         for row in event.plan or ()
     ]
-    await actions.change_event(caller, event_id, *parse_event_change(EventChange(plan=tuple(plan))))
+    await actions.block_seats(caller, event_id, seats_of(None, tuple(plan)))
     return web.redirect(f"{manage}#plan")
 
 

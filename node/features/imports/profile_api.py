@@ -9,10 +9,11 @@ from cluster.partition.commands import Refused
 from node.features.imports import actions
 from node.features.imports.actions import Field
 from node.features.imports.files import URL_MAX, Token
+from node.http.callers import caller_of
 from node.http.problems import Body, refusal
-from node.http.request import Response, render
+from node.http.request import Request, Response, render
 from node.http.routes import Routes
-from node.runtime.caller import Caller
+from node.runtime.node import Node
 
 NAME_MAX: Final = 1000  # characters that clients may send; the rest of a longer text is cut
 
@@ -37,7 +38,8 @@ class ImportedFields(msgspec.Struct, frozen=True):
     body=ImportedProfile, answers={200: ImportedFields}, limit="uploads",
     problems=("text_not_allowed", "new_account_limit"), idempotent_by_key=True, publishes=True,
 )  # fmt: skip
-async def import_profile(caller: Caller, body: ImportedProfile) -> Response:
+async def import_profile(node: Node, request: Request, body: ImportedProfile) -> Response:
+    caller = caller_of(node, request)  # without a retry key: a repeated request finds the fields taken
     taken, kept, error = await actions.take_profile(
         caller, body.display_name, body.bio, body.picture, body.picture_url
     )
