@@ -32,7 +32,14 @@ ROOT = Path(__file__).parent.parent
 SOURCES = ("storage", "cluster", "node", "cli", "bench", "tests")
 # All temporary files are below this directory of the clone. Only the data of the last failed tests stays.
 TEST_DATA = ROOT / ".test-data"
-OF_NEW_PROCESSES = ("test_pool.py", "test_worker.py")  # they test limits that are set before any import
+# These test limits that are set before any import, or find workers by their command line.
+OF_NEW_PROCESSES = (
+    "test_pool.py",
+    "test_worker.py",
+    "test_failures.py",
+    "test_playback.py",
+    "test_cluster_encoding.py",
+)
 NEW_MODULES_MIN = 100  # fewer are compiled sooner than pytest starts
 PROOFS_LEFT_OUT = pytest.StashKey[int]()
 TEMPORARY = pytest.StashKey[str]()

@@ -24,13 +24,15 @@ ROOT = Path(__file__).parent.parent
 PR_SET_CHILD_SUBREAPER = 36  # linux/prctl.h
 START_TIMEOUT_S = 60
 REQUEST_BYTES_MAX = 1 << 17
-COMMAND_MODULES = ("cli.main", "cli.operator.serve")
-WORKER_MODULES = (
-    "node.worker",
-    "node.images.variants",
-    "node.images.derived",
-    "node.features.video.inspection",
-)
+PRELOADED = {
+    "command": ("cli.main", "cli.operator.serve"),
+    "worker": (
+        "node.worker",
+        "node.images.variants",
+        "node.images.derived",
+        "node.features.video.inspection",
+    ),
+}
 
 is_on = False
 _servers = {}
@@ -47,15 +49,15 @@ def _start(*arguments):
     words, _, _, kept, cwd, variables, stdin, _, _, stdout, _, stderr = arguments[:12]
     session, group, user, prepare = arguments[15], arguments[16], arguments[19], arguments[21]
     words = [*map(os.fspath, words)]
-    modules = _preloaded(words)
+    kind = _server_kind(words)
     environment = dict(os.environ if variables is None else (os.fsdecode(v).split("=", 1) for v in variables))
     is_special = len(kept) > 1 or user is not None or prepare or "LD_PRELOAD" in environment
-    if not is_on or not modules or is_special or cwd not in (None, ROOT, "/"):
+    if not is_on or not kind or is_special or cwd not in (None, ROOT, "/"):
         return _fork_exec(*arguments)
     request = pickle.dumps((words, cwd, environment, session, group))
     streams = [own if given == -1 else given for own, given in enumerate((stdin, stdout, stderr))]
     with _lock:
-        server = _server(modules, environment)
+        server = _server(kind, environment)
         prctl = ctypes.CDLL(None).prctl
         prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
         try:
@@ -65,27 +67,27 @@ def _start(*arguments):
             prctl(PR_SET_CHILD_SUBREAPER, 0, 0, 0, 0)
 
 
-def _preloaded(words):
-    """Return the modules that the server for this program imports, or nothing if it has no server."""
+def _server_kind(words):
+    """Return the key of PRELOADED for this program, or None if it has no server."""
     match words:
         case [sys.executable, "-m", "tests.cli.heliograph" | "tests.crash.heliograph", *_]:
-            return COMMAND_MODULES
+            return "command"
         case [sys.executable, "-c", program, *_] if program.endswith("main(prog_name='heliograph')"):
-            return COMMAND_MODULES
+            return "command"
         case [sys.executable, "-s", "-P", "-m", "node.worker", *_]:
-            return WORKER_MODULES
-    return ()
+            return "worker"
+    return None
 
 
-def _server(modules, environment):
-    """Return the connection to the server that has imported these modules. It ends with the connection."""
-    if modules not in _servers:
+def _server(kind, environment):
+    """Return the connection to the server of this kind. It ends with the connection."""
+    if kind not in _servers:
         ours, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
         ours.settimeout(START_TIMEOUT_S)
         with theirs:
-            words = [sys.executable, "-m", __name__, *modules]
-            _servers[modules] = ours, subprocess.Popen(words, stdin=theirs, cwd=ROOT, env=environment)
-    return _servers[modules][0]
+            words = [sys.executable, "-m", __name__, kind]
+            _servers[kind] = ours, subprocess.Popen(words, stdin=theirs, cwd=ROOT, env=environment)
+    return _servers[kind][0]
 
 
 def _serve():
@@ -123,7 +125,7 @@ def _serve():
 
 if __name__ == "__main__":
     gc.disable()
-    for name in sys.argv[1:]:
+    for name in PRELOADED[sys.argv[1]]:
         importlib.import_module(name)
     gc.freeze()
     gc.enable()

@@ -19,7 +19,6 @@ import trio
 from PIL import Image
 
 from node.app import run_node
-from node.features.topics.state import rows as topic_rows
 from node.runtime.settings import load
 from node.social import blob_references as blobs
 from storage.directory import PARTITION_COUNT, DataDirectory, has_identity
@@ -165,9 +164,9 @@ def make_directory(data, shards, partitions):
 
 
 def spread_blobs(partitions=PARTITION_COUNT):
-    """Set the number of partitions that store blobs and logs, for the rest of the test. Outside of tests it
+    """Set the number of partitions that store blobs, for the rest of the test. Outside of tests it
     is fixed."""
-    blobs.BLOB_PARTITIONS = topic_rows.LOG_PARTITIONS = partitions
+    blobs.BLOB_PARTITIONS = partitions
 
 
 def picture(colour=(200, 30, 60), size=(64, 48), form="JPEG"):

@@ -1,4 +1,4 @@
-"""Installs the feature."""
+"""Installs the routes and pages of saved posts."""
 
 from node.features.installation import App
 from node.features.saved import api, pages

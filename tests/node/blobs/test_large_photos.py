@@ -6,14 +6,13 @@ from blake3 import blake3
 
 from cluster.clock import now_ms
 from node.blobs import gc
+from node.blobs.receiver import UploadReceiver
 from node.operations.backups.backup_format import backups_in
 from node.operations.backups.restore import restore, verify
 from node.operations.maintenance.check import check
-from node.social import blob_references as blobs
 from storage.part_list import PART_BYTES
 from tests.node.blobs.test_cluster_media import session_at
 from tests.node.cluster_fixture import running_cluster
-from tests.node.levels import unreached
 from tests.node.node_fixture import large_picture, running
 from tests.node.operations.backups.test_backup import NOW, PASSPHRASE, back_up, silent
 
@@ -96,7 +95,7 @@ async def test_large_photos_from_before_the_upgrade_stay_files_and_are_shared(tm
     async with running(tmp_path / "node") as node:
         ada = await node.sign_up("ada")
         with monkeypatch.context() as before:
-            before.setattr(blobs, "Level", unreached("LAYOUTS"))
+            before.setattr(UploadReceiver, "_is_file", lambda *_: True)
             old = await ada.post_photo(photo)
             wanted = {"content_type": "image/jpeg", "size": len(photo)}
             promised = await ada.call("POST", "/v1/posts", json=wanted)

@@ -3,11 +3,11 @@
 import pytest
 import trio
 
+from node.features.sign_up.invitations import SiteInvitations
 from node.runtime.problems import Problem
 from node.runtime.rate_limits import SIGN_UP_WIDE_FACTOR, address_key, site_key
 from node.runtime.rate_limits import Limits as AddressLimits
 from node.runtime.settings import Limits
-from node.runtime.site_settings import Site
 from tests.node.node_fixture import PASSWORD, picture, running
 
 NEW = {"password": PASSWORD}
@@ -131,7 +131,7 @@ async def test_a_site_with_accounts_gets_no_setup_link(tmp_path, monkeypatch):
         async def nothing(_site):
             return None
 
-        released.setattr(Site, "prepare_setup", nothing)  # older versions had no setup link
+        released.setattr(SiteInvitations, "prepare_setup", nothing)  # older versions had no setup link
         async with running(tmp_path / "node") as node:
             await node.sign_up("ada")
     async with running(tmp_path / "node") as node:
