@@ -202,9 +202,7 @@ class Raft:
             base=log.base,
             window_entries=log.last + 1 - log.window_first,
             window_bytes=log.window_bytes,
-            followers={
-                node: (peer.flow.value, peer.match, peer.next) for node, peer in self.progress.items()
-            },
+            followers={node: (one.flow.value, one.match, one.next) for node, one in self.progress.items()},
         )
 
     # --- roles -------------------------------------------------------------------------------------------
@@ -933,10 +931,10 @@ class Raft:
             return False
         if not log.last == self.commit == log.handed == self.applied_index:
             return False
-        behind = [peer for peer in self.progress.values() if peer.match < log.last]
-        if any(peer.missed_checks < MISSED_CHECKS_MAX or peer.flow is Flow.SNAPSHOT for peer in behind):
+        behind = [one for one in self.progress.values() if one.match < log.last]
+        if any(one.missed_checks < MISSED_CHECKS_MAX or one.flow is Flow.SNAPSHOT for one in behind):
             return False
-        lagging = {peer.node for peer in behind}
+        lagging = {one.node for one in behind}
         if self.uses_relays and any(
             node in self.progress and node not in lagging for node in configuration.learners
         ):

@@ -10,12 +10,12 @@ node leaves that round trip out for browsers, and for clients that send `Heliogr
 from collections.abc import Sequence
 from contextlib import suppress
 from functools import partial
-from typing import Any, Final
+from typing import Final
 
 from cluster.members import meta_rows
 from node.http.conditions import SAFE
 from node.http.request import STALE_HEADER, Request
-from node.runtime.database import CommandResult, Database, join_tokens
+from node.runtime.database import Database, join_tokens
 from node.runtime.logs import get_logger
 from node.runtime.node import Node, ReadNode
 from node.runtime.problems import Problem
@@ -31,14 +31,9 @@ WRITES_COOKIE_S: Final = 60  # much longer than an edge node lags while it is in
 log = get_logger("http")
 
 
-def add_token(request: Request, done: CommandResult[Any]) -> None:
+def send_token(request: Request, token: str) -> None:
     """Send the token of a write. It also names the writes of the request's own token, so that clients need to
     keep only the newest."""
-    send_token(request, done.token)
-
-
-def send_token(request: Request, token: str) -> None:
-    """Like `add_token`, for a write without a CommandResult."""
     before = request.header("heliograph-token")
     if before is not None:
         with suppress(ValueError):  # routes without sign-in did not check it

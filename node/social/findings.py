@@ -80,9 +80,6 @@ class PictureChecks(msgspec.Struct, array_like=True, frozen=True):
     classify: bool = False  # the classifier should look at it
 
 
-NOTHING_FOUND: Final = PictureChecks()
-
-
 class Classified(msgspec.Struct, array_like=True, frozen=True, tag=357):
     """Sent to the partition of a medium: the classifier's findings, or none."""
 

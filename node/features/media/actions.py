@@ -109,18 +109,6 @@ async def receive_upload(
     return received.hash
 
 
-async def add_media(caller: Caller, received: Received, alt: str = "") -> int:
-    """Make a medium of a file that has arrived without a promise, start processing it, and return its id.
-    The staged file is gone afterwards."""
-    try:
-        kind = _accepted_type(caller.node, received)
-        media = (await promise_upload(caller, kind.mime, received.size, alt)).promised.media
-        await _store(caller, caller.user, media, received)
-    finally:
-        received.staged.abandon()
-    return media
-
-
 def _is_promised(node: Node, owner: int, media: int) -> bool:
     with node.database.read() as rows:
         return media_rows.get(rows, owner, media) is not None

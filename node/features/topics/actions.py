@@ -4,19 +4,24 @@ The API and the Kafka protocol both call these actions. Both append records with
 """
 
 from collections.abc import Mapping
+from functools import reduce
 from typing import Any, Final, NamedTuple
 
 import msgspec
 
 from cluster.partition.commands import Refused
 from node.blobs.receiver import Received, UploadReceiver
+from node.features.topics.appends import BackgroundAppends, append_all
+from node.features.topics.lookup import find_topic as find_named
 from node.features.topics.service import TopicInfo, Topics
 from node.features.topics.state.files import AddTopicFile, check_room
+from node.features.topics.state.logs import AppendBatch, Appended
 from node.features.topics.state.rows import OWN_TOPICS, OwnTopicKey, TopicSettings, find_topic, size_of
 from node.features.topics.state.topics import ChangeTopic, CreateTopic, DeleteTopic, ResizeTopic, check_quota
 from node.images.probe import MediaType
 from node.runtime.caller import Caller
-from node.runtime.database import ALL_DESTINATIONS
+from node.runtime.database import ALL_DESTINATIONS, join_tokens
+from node.runtime.problems import Problem
 from node.social import blob_references as blobs
 from node.social.feature_levels import Level
 from storage.ids import partition_of
@@ -28,6 +33,7 @@ DAY_MS: Final = 24 * 3600 * 1000
 DEFAULTS: Final[Mapping[str, Any]] = {"keep_ms": 7 * DAY_MS, "keep_bytes": 64 << 20}
 # The same bytes may also be a photo, whose type must stay.
 STORED_TYPE: Final = MediaType("file of a topic", blobs.PART_TYPE, "")
+FULL_RETRY_AFTER_S: Final = "1"  # when a log gets more records than can be stored
 
 
 class AddedFile(NamedTuple):
@@ -108,3 +114,29 @@ def _blob_name(received: Received) -> bytes:
     """Return the name that the blob will have."""
     staged = received.staged
     return list_name(staged.part_list().encode()) if isinstance(staged, StagedParts) else received.hash
+
+
+async def find_writable(caller: Caller, name: str) -> TopicInfo:
+    """Return a topic to which the caller wants to append records. Raises Problem and Refused."""
+    caller.require_accepted_texts()
+    topic = await find_named(caller.node, name, caller.user, writes=True)
+    if topic.built_in:
+        raise Problem("forbidden", f"only the site itself writes to the topic {name}")
+    return topic
+
+
+async def append(caller: Caller, commands: list[AppendBatch]) -> list[Appended]:
+    """Append batches to the logs of a topic that `find_writable` has returned."""
+    try:
+        executed = await append_all(caller.node.get(Topics), commands, caller.retry)
+    except Refused as error:
+        if error.code != "rate_limited":
+            raise
+        raise Problem(error.code, error.detail, {"Retry-After": FULL_RETRY_AFTER_S}) from None
+    caller.wrote(reduce(join_tokens, (batch.token for batch in reversed(executed))))
+    return [batch.result for batch in executed]
+
+
+async def append_later(caller: Caller, commands: list[AppendBatch]) -> None:
+    """Like `append`, without waiting for the result."""
+    await caller.node.get(BackgroundAppends).add(commands, caller.retry)

@@ -1,28 +1,25 @@
 """Writes records to topics."""
 
-from collections.abc import Sequence
 from itertools import count
 from typing import Annotated, Final, Literal
 
 import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
-from cluster.partition.commands import Refused
-from node.features.topics.appends import BackgroundAppends, append_all
+from node.features.topics import actions
 from node.features.topics.batches import PACKED, Record, encode
 from node.features.topics.keyed import log_of
-from node.features.topics.lookup import find_topic
 from node.features.topics.requests import PATH
-from node.features.topics.service import TopicInfo, Topics
-from node.features.topics.state.logs import BATCH_BYTES_MAX, AppendBatch, Appended
+from node.features.topics.service import TopicInfo
+from node.features.topics.state.logs import BATCH_BYTES_MAX, AppendBatch
 from node.http.bodies import LargeBody
-from node.http.consistency import TOKEN_HEADER
+from node.http.callers import caller_of
 from node.http.idempotency import IdempotencyKeys
 from node.http.moments import Moment, moment_ms
 from node.http.problems import Body
 from node.http.request import Request, Response, empty, render
 from node.http.routes import Routes
-from node.runtime.database import CommandResult, Retry, join_tokens
+from node.runtime.database import Retry
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 
@@ -32,7 +29,6 @@ LARGE_BODY: Final = LargeBody(2 << 20, ADVICE)  # a value of 1 MiB in Base64, wi
 RECORDS_MAX: Final = 10_000  # of a request, which take the event loop about 10 ms
 HEADERS_MAX: Final = 32
 TEXT_MAX: Final = 1024  # characters of keys and headers
-FULL_RETRY_AFTER_S: Final = "1"  # when a log gets more records than can be stored
 
 Text = Annotated[str, Meta(max_length=TEXT_MAX)]
 
@@ -91,9 +87,7 @@ async def write_records(
     body: NewRecords,
     name: str,
 ) -> Response:
-    topic = await find_topic(node, name, viewer, writes=True)
-    if topic.built_in:
-        raise Problem("forbidden", f"only the site itself writes to the topic {name}")
+    topic = await actions.find_writable(caller_of(node, request), name)
     has_key = request.header("idempotency-key") is not None
     async with idempotency.once(request, msgspec.json.encode(body) if has_key else b"") as retry:
         batches = _by_partition(topic, body, retry)
@@ -108,19 +102,14 @@ async def write_records(
             )
             for number, records in batches.items()
         ]
+        caller = caller_of(node, request, retry)
         if query.acks == "0":
-            await node.get(BackgroundAppends).add(commands, retry)
+            await actions.append_later(caller, commands)
             return empty(202)
-        try:
-            done = await append_all(node.get(Topics), commands, retry)
-        except Refused as error:
-            if error.code != "rate_limited":
-                raise
-            raise Problem(error.code, error.detail, {"Retry-After": FULL_RETRY_AFTER_S}) from None
-    _add_tokens(request, done)
+        results = await actions.append(caller, commands)
     appended = [
-        AppendedRecords(number, batch.result.first, batch.result.first + len(records) - 1)
-        for (number, records), batch in zip(batches.items(), done, strict=True)
+        AppendedRecords(number, batch.first, batch.first + len(records) - 1)
+        for (number, records), batch in zip(batches.items(), results, strict=True)
     ]
     return render(WrittenRecords(tuple(appended)), 201)
 
@@ -170,11 +159,3 @@ def _encode(number: int, records: list[Record]) -> bytes:
         size = f"the records for partition {number} have {len(data)} bytes"
         raise Problem("too_large", f"{size}; send at most {BATCH_BYTES_MAX} at once")
     return data
-
-
-def _add_tokens(request: Request, done: Sequence[CommandResult[Appended]]) -> None:
-    """Send the tokens of all commands as one."""
-    token = request.header("heliograph-token") or done[0].token
-    for batch in done:
-        token = join_tokens(batch.token, token)
-    request.answer_headers[TOKEN_HEADER] = token

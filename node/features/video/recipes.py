@@ -60,7 +60,6 @@ SIZES: Final = {
     720: Quality(23, 3200, "high", 3),
     1080: Quality(23, 6000, "high", 5),
 }
-SMALLEST: Final = min(SIZES)
 
 
 class VideoFacts(msgspec.Struct, frozen=True):
