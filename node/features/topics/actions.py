@@ -11,8 +11,8 @@ import msgspec
 
 from cluster.partition.commands import Refused
 from node.blobs.receiver import Received, UploadReceiver
+from node.features.topics import lookup
 from node.features.topics.appends import BackgroundAppends, append_all
-from node.features.topics.lookup import find_topic as find_named
 from node.features.topics.service import TopicInfo, Topics
 from node.features.topics.state.files import AddTopicFile, check_room
 from node.features.topics.state.logs import AppendBatch, Appended
@@ -99,7 +99,7 @@ def _require_owner(caller: Caller, topic: TopicInfo) -> None:
 
 
 async def store_file(caller: Caller, topic: TopicInfo, received: Received) -> AddedFile:
-    """Store a file for the records of a topic that `find_writable` has returned. Raises Problem and
+    """Store a file for the records of a topic that `before_appending` has returned. Raises Problem and
     Refused."""
     caller.require_accepted_texts()
     with caller.node.database.read() as rows:
@@ -116,17 +116,17 @@ def _blob_name(received: Received) -> bytes:
     return list_name(staged.part_list().encode()) if isinstance(staged, StagedParts) else received.hash
 
 
-async def find_writable(caller: Caller, name: str) -> TopicInfo:
+async def before_appending(caller: Caller, name: str) -> TopicInfo:
     """Return a topic to which the caller wants to append records. Raises Problem and Refused."""
     caller.require_accepted_texts()
-    topic = await find_named(caller.node, name, caller.user, writes=True)
+    topic = await lookup.find_topic(caller.node, name, caller.user, writes=True)
     if topic.built_in:
         raise Problem("forbidden", f"only the site itself writes to the topic {name}")
     return topic
 
 
 async def append(caller: Caller, commands: list[AppendBatch]) -> list[Appended]:
-    """Append batches to the logs of a topic that `find_writable` has returned."""
+    """Append batches to the logs of a topic that `before_appending` has returned."""
     try:
         executed = await append_all(caller.node.get(Topics), commands, caller.retry)
     except Refused as error:

@@ -87,7 +87,7 @@ async def write_records(
     body: NewRecords,
     name: str,
 ) -> Response:
-    topic = await actions.find_writable(caller_of(node, request), name)
+    topic = await actions.before_appending(caller_of(node, request), name)
     has_key = request.header("idempotency-key") is not None
     async with idempotency.once(request, msgspec.json.encode(body) if has_key else b"") as retry:
         batches = _by_partition(topic, body, retry)
