@@ -18,7 +18,7 @@ from typing import NamedTuple, TypeVar
 from cluster.blob_replication.copies import BlobReference
 from cluster.blob_replication.fetching import Fetching
 from cluster.replication.engine import Engine
-from node.social import blob_references as rows_of
+from node.social import blob_references
 from node.social.blob_references import HASH_BYTES
 from node.social.keys import BlobKey
 from storage.blobs import BlobDamaged, BlobMissing
@@ -43,16 +43,18 @@ class BlobIndex:
 
     def __init__(self, engine: Engine) -> None:
         self._engine = engine
-        self.partitions = rows_of.BLOB_PARTITIONS
+        self.partitions = blob_references.BLOB_PARTITIONS
 
     def home(self, digest: bytes) -> int:
-        return rows_of.blob_partition(digest)
+        return blob_references.blob_partition(digest)
 
     def reference(self, digest: bytes) -> BlobReference | None:
         index = self._engine.committed_index(self.home(digest))
         with self._engine.snapshot() as rows:
-            held = rows_of.served(rows, digest)
-            if held is None or not rows_of.is_file(rows, digest, held):  # only the parts of a list are files
+            held = blob_references.served(rows, digest)
+            if held is None or not blob_references.is_file(
+                rows, digest, held
+            ):  # only the parts of a list are files
                 return None
         return BlobReference(digest, held.size, index) if index else None
 
@@ -61,7 +63,7 @@ class BlobIndex:
         if not index:
             return []
         with self._engine.snapshot() as rows:
-            references = rows_of.referenced(rows, partition, beyond, limit)
+            references = blob_references.referenced(rows, partition, beyond, limit)
         return [BlobReference(digest, size, index) for digest, size in references]
 
     def collected(self, digests: Iterable[bytes]) -> tuple[list[Collected], list[bytes]]:
@@ -69,7 +71,7 @@ class BlobIndex:
         applied = self._engine.committed_index
         indexed = [(digest, applied(self.home(digest))) for digest in digests]
         with self._engine.snapshot() as rows:
-            unknown = [pair for pair in indexed if not rows_of.is_known(rows, pair[0])]
+            unknown = [pair for pair in indexed if not blob_references.is_known(rows, pair[0])]
         gone: list[Collected] = []
         open_: list[bytes] = []
         for digest, index in unknown:

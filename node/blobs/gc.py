@@ -36,7 +36,7 @@ from node.blobs.collection_pause import CollectionPause
 from node.runtime.database import Database
 from node.runtime.leader_tasks import NextTime
 from node.runtime.logs import get_logger
-from node.social import blob_references as blobs
+from node.social import blob_references
 from node.social.keys import IdleBlobKey
 from storage.blobs import Blobs, BlobsFull
 from storage.rows import Reader
@@ -50,16 +50,16 @@ SHORT_STAGING_KEPT_S: Final = 3600.0  # an upload without a write for this long 
 COLLECT_PARALLEL_MAX: Final = 32  # commands under way: they share the journal's syncs
 # After the check for backups. `CollectSoon` requires that a blob has been unreferenced for longer than this,
 # so a blob that was in use when a backup began cannot be collected because of an earlier check.
-COLLECT_WITHIN_S: Final = blobs.COLLECT_SOON_AFTER_MS / 2000
+COLLECT_WITHIN_S: Final = blob_references.COLLECT_SOON_AFTER_MS / 2000
 ROUNDS_PER_PARTITION_MAX: Final = 50  # commands in one round; the next round continues
 STAGING_KEPT_S: Final = 24 * 3600.0
 FILE_CHECK_INTERVAL_S: Final = 6 * 3600.0  # between two checks of all files
 FILES_PER_BATCH: Final = 500  # checked between two pauses
 FILES_PAUSE_S: Final = 0.05  # not urgent: a million files take two minutes
 TOUCHED_MAX: Final = 100_000  # blobs remembered for a check: 10 MB; beyond that, all files are checked
-COLLECTING: Final = (blobs.Collect, blobs.CollectSoon)
+COLLECTING: Final = (blob_references.Collect, blob_references.CollectSoon)
 _IDLE: Final = IdleBlobKey.KIND  # the third byte of such a key; its last bytes are the hash
-_HASH_BYTES: Final = blobs.HASH_BYTES
+_HASH_BYTES: Final = blob_references.HASH_BYTES
 
 
 IsDue = Callable[[Reader, int, int], bool]  # of the rows, a partition and the time in ms
@@ -201,14 +201,16 @@ class GarbageCollector:
     def _due(self, rows: Reader, partition: int) -> list[msgspec.Struct]:
         now = now_ms()
         due = [command for is_due, command in self._expiries if is_due(rows, partition, now)]
-        reservations = blobs.expired_reservations(rows, partition, now)
+        reservations = blob_references.expired_reservations(rows, partition, now)
         if reservations:
-            due.append(blobs.ExpireReservations(tuple(reservations)))
-        unconfirmed = blobs.unconfirmed_since(rows, partition)
-        if unconfirmed is not None and unconfirmed <= now - blobs.SWEEP_AFTER_MS:
-            due.append(blobs.SweepReferences())
+            due.append(blob_references.ExpireReservations(tuple(reservations)))
+        unconfirmed = blob_references.unconfirmed_since(rows, partition)
+        if unconfirmed is not None and unconfirmed <= now - blob_references.SWEEP_AFTER_MS:
+            due.append(blob_references.SweepReferences())
         if not self._pause.is_local:
-            due += [blobs.Collect(blob) for blob in blobs.collectable(rows, partition, now)]
+            due += [
+                blob_references.Collect(blob) for blob in blob_references.collectable(rows, partition, now)
+            ]
         return due
 
     def _collects_soon(self) -> bool:
@@ -247,8 +249,10 @@ class GarbageCollector:
 
 
 def _collectable_soon(rows: Reader, partition: int) -> list[msgspec.Struct]:
-    digests = blobs.collectable(rows, partition, now_ms(), after_ms=blobs.COLLECT_SOON_AFTER_MS)
-    return [blobs.CollectSoon(blob) for blob in digests]
+    digests = blob_references.collectable(
+        rows, partition, now_ms(), after_ms=blob_references.COLLECT_SOON_AFTER_MS
+    )
+    return [blob_references.CollectSoon(blob) for blob in digests]
 
 
 def has_come(next_ms: NextTime) -> IsDue:

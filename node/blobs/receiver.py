@@ -24,7 +24,7 @@ from node.blobs.account_quota import AccountQuota
 from node.images.probe import SNIFF_BYTES, SUPPORTED_TYPES, MediaType, name_of, sniff, sniff_video
 from node.runtime.database import Database
 from node.runtime.problems import CodedError
-from node.social import blob_references as blob_rows
+from node.social import blob_references
 from node.social.blob_references import (
     PROVISIONAL,
     Reference,
@@ -42,7 +42,7 @@ WRITE_BYTES: Final = 1 << 20  # collected before a switch to the thread that wri
 SIZED_BYTES: Final = 4 << 20  # the same for uploads of a known size, which need no second buffer
 PARTS_PARALLEL_MAX: Final = 4  # of an upload placed at the same time; others get a turn
 
-Piece = list[bytes]  # chunks, as they arrived
+Chunks = list[bytes]  # as they arrived
 
 
 class TooLarge(CodedError):
@@ -127,17 +127,17 @@ class UploadReceiver:
             raise
         return _received(whole, digest, written, head)
 
-    def _append(self, staged: Staged | None, piece: Piece, bytes_max: int) -> Staged:
+    def _append(self, staged: Staged | None, piece: Chunks, bytes_max: int) -> Staged:
         """Write a piece of an upload, which begins if there is no file yet."""
         into = staged or self._blobs.stage(bytes_max)
         try:
-            write_piece(into, piece)
+            write_chunks(into, piece)
         except BaseException:
             into.abandon()
             raise
         return into
 
-    def _complete(self, staged: Staged | None, piece: Piece, bytes_max: int) -> tuple[Staged, bytes, int]:
+    def _complete(self, staged: Staged | None, piece: Chunks, bytes_max: int) -> tuple[Staged, bytes, int]:
         """Write the last piece. The file is synced when it is placed."""
         whole = self._append(staged, piece, bytes_max)
         return whole, *whole.seal()
@@ -145,7 +145,7 @@ class UploadReceiver:
     async def _receive(self, staged: Staged | StagedParts, chunks: AsyncIterable[bytes]) -> Received:
         try:
             async with trio.open_nursery() as nursery:
-                to_file, pieces = trio.open_memory_channel[Piece](0)
+                to_file, pieces = trio.open_memory_channel[Chunks](0)
                 nursery.start_soon(_write, staged, pieces)
                 head = await _gather(chunks, to_file)
         except BaseExceptionGroup as failures:
@@ -233,7 +233,7 @@ class UploadReceiver:
         """Return whether media refer to a file with this content. It was stored before large blobs were
         stored as parts, and is shared with new uploads."""
         with self._database.read() as rows:
-            return blob_rows.served(rows, digest) is not None
+            return blob_references.served(rows, digest) is not None
 
     async def _join(self, staged: StagedParts) -> Staged:
         try:
@@ -246,12 +246,12 @@ class UploadReceiver:
         listed, number = staged.part_list(), provisional_number()
         encoded = listed.encode()
         name = list_name(encoded)
-        list_owner = blob_rows.owner_of_parts(name)
+        list_owner = blob_references.owner_of_parts(name)
         limiter = trio.CapacityLimiter(PARTS_PARALLEL_MAX)
 
         async def place(file: Staged, part: Part) -> None:
             async with limiter:
-                await self.place(file, part.hash, part.size, blob_rows.PART_TYPE, list_owner, number)
+                await self.place(file, part.hash, part.size, blob_references.PART_TYPE, list_owner, number)
 
         try:
             async with trio.open_nursery() as nursery:
@@ -316,7 +316,7 @@ def first_error(group: BaseExceptionGroup[BaseException]) -> BaseException:
     return first
 
 
-async def _gather(chunks: AsyncIterable[bytes], to_file: trio.MemorySendChannel[Piece]) -> bytes:
+async def _gather(chunks: AsyncIterable[bytes], to_file: trio.MemorySendChannel[Chunks]) -> bytes:
     """Collect chunks to pieces that are worth a switch to a thread. Returns the first bytes of the upload."""
     head, piece, size = b"", list[bytes](), 0
     with to_file:
@@ -333,13 +333,13 @@ async def _gather(chunks: AsyncIterable[bytes], to_file: trio.MemorySendChannel[
     return head
 
 
-async def _write(staged: Staged | StagedParts, pieces: trio.MemoryReceiveChannel[Piece]) -> None:
+async def _write(staged: Staged | StagedParts, pieces: trio.MemoryReceiveChannel[Chunks]) -> None:
     """Write and hash one piece while the next is received; there is never more than one of each."""
     async for piece in pieces:
-        await trio.to_thread.run_sync(write_piece, staged, piece)
+        await trio.to_thread.run_sync(write_chunks, staged, piece)
 
 
-def write_piece(staged: Staged | StagedParts, piece: Piece) -> None:
+def write_chunks(staged: Staged | StagedParts, piece: Chunks) -> None:
     """Runs in a thread. Chunks are not joined, because copying them takes as long as hashing them."""
     for chunk in piece:
         staged.write(chunk)

@@ -20,7 +20,7 @@ from node.blobs.receiver import UploadReceiver, first_error
 from node.images.variant_specs import MIME, RECIPES, Processed
 from node.images.worker_pool import PoolFull, WorkerHindered
 from node.runtime.database import Database
-from node.social import blob_references as blob_rows
+from node.social import blob_references
 from node.social.records import VariantPair
 from storage.blobs import BlobDamaged, BlobMissing, Blobs
 from storage.part_list import PartList
@@ -61,10 +61,10 @@ class PhotoFiles:
         before the rows of its original, which are in another partition."""
         for _ in range(2):
             with self._database.read() as rows:
-                blob = blob_rows.served(rows, original)
+                blob = blob_references.served(rows, original)
                 if blob is not None:
-                    return blob_rows.part_list(rows, original, blob)
-            if not await self._database.catch_up(None, (blob_rows.blob_partition(original),)):
+                    return blob_references.part_list(rows, original, blob)
+            if not await self._database.catch_up(None, (blob_references.blob_partition(original),)):
                 raise BlobUnavailable(f"blob {original.hex()}: this node may not know it yet")
         return None
 

@@ -12,7 +12,7 @@ from node.http.known_sessions import KnownSessions
 from node.http.problem_mapping import MAJORITY_RETRY_AFTER_S
 from node.http.request import Request
 from node.membership.clock_check import clock_problem
-from node.runtime import api_key_format as api_keys
+from node.runtime import api_key_format
 from node.runtime.node import Node, ReadNode
 from node.runtime.problems import Problem
 from node.runtime.tokens import Claims, Expired, NotYetValid, TokenError
@@ -40,8 +40,8 @@ async def read_claims(
 
 def _verify(node: ReadNode, token: str) -> Claims:
     try:
-        if token.startswith(api_keys.PREFIX):
-            return Claims(*api_keys.parse(node.signer, token), 0, 0, "")
+        if token.startswith(api_key_format.PREFIX):
+            return Claims(*api_key_format.parse(node.signer, token), 0, 0, "")
         return node.keyring.verify(token, now_s())
     except TokenError as error:
         # Only tokens that this cluster signed are worth a look at the data.

@@ -21,7 +21,7 @@ from node.images.probe import MEDIA_TYPES, VIDEO_TYPES
 from node.runtime.node import Node, ReadNode
 from node.runtime.problems import Problem
 from node.runtime.tokens import Signer, TokenError
-from node.social import blob_references as blobs
+from node.social import blob_references
 from node.social.media import SIGNED_S, VIDEO_SECONDS_MAX
 from storage.part_list import PartList
 
@@ -71,9 +71,9 @@ async def resolve_current(
             raise
     digest = bytes.fromhex(match[1])
     if not node.database.is_single_node:
-        await node.database.require_current(blobs.blob_partition(digest))
+        await node.database.require_current(blob_references.blob_partition(digest))
         if _is_known(node, digest):  # another node may have yet to deliver the message that publishes it
-            await node.database.require_delivered(blobs.blob_partition(digest))
+            await node.database.require_delivered(blob_references.blob_partition(digest))
     due = trio.current_time() + PUBLISHED_WITHIN_S
     while node.engine.messages_queued and _is_known(node, digest) and trio.current_time() < due:
         with suppress(Problem):
@@ -85,7 +85,7 @@ async def resolve_current(
 def _is_known(node: Node, digest: bytes) -> bool:
     """Return whether the blob exists, on this node or on those that store it."""
     with node.database.read() as rows:
-        return blobs.is_known(rows, digest)
+        return blob_references.is_known(rows, digest)
 
 
 def resolve(
@@ -102,8 +102,8 @@ def resolve(
         raise Problem("not_found")
     digest = bytes.fromhex(match[1])
     with node.database.read() as rows:
-        served = blobs.served(rows, digest)
-        parts = blobs.part_list(rows, digest, served) if served else None
+        served = blob_references.served(rows, digest)
+        parts = blob_references.part_list(rows, digest, served) if served else None
     if served is None or served.type != EXTENSIONS[match[2]]:
         raise Problem("not_found")
     if served.public and arguments:  # other sites add arguments of their own to links, such as `fbclid`
@@ -122,7 +122,7 @@ def resolve(
         "Cache-Control": PUBLIC if served.public else PRIVATE,
         "Content-Security-Policy": FILE_POLICY,
     }
-    if node.database.is_single_node or node.database.is_current((blobs.blob_partition(digest),)):
+    if node.database.is_single_node or node.database.is_current((blob_references.blob_partition(digest),)):
         return digest, digest.hex(), headers, parts
     headers |= {"Cache-Control": "no-store", STALE_HEADER: "true"}
     return digest, f"{digest.hex()}-stale", headers, parts

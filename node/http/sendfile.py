@@ -12,7 +12,7 @@ import trio
 
 from storage.shared_files import SharedFile
 
-PIECE_BYTES = 1024 * 1024  # per call; takes about 0.2 ms of the event loop
+SEND_BYTES = 1024 * 1024  # per call; takes about 0.2 ms of the event loop
 READ_BYTES = 256 * 1024  # per read: 1.15 GB/s, while reads of 8 KiB reached 40 MB/s
 PROBE_BYTES = 64 * 1024  # between samples of the page cache; the kernel frees larger pieces at a time
 
@@ -70,7 +70,7 @@ async def send_file(
     marked = at  # the position when `due` was set
     while at < end:
         if at >= cached:
-            cached = min(at + PIECE_BYTES, end)
+            cached = min(at + SEND_BYTES, end)
             if not in_page_cache(descriptor, at, cached):
                 await trio.to_thread.run_sync(_fetch, descriptor, at, cached)
                 due = trio.current_time() + stall_s  # the client is not to blame for a slow disk

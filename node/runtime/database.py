@@ -23,14 +23,14 @@ from storage.ids import PARTITIONS_MAX, SEQUENCE_BITS
 from storage.shard import Snapshot
 
 T = TypeVar("T")
-TOKEN_MARKS_MAX: Final = 8
+TOKEN_POSITIONS_MAX: Final = 8
 CATCH_UP_TIMEOUT_S: Final = 1.0  # how long a read waits for writes that it must see
 VISIBLE_TIMEOUT_S: Final = 5.0  # how long a response waits until it can show the write
 # A node that has just started has no links yet. Its decisions wait as long as its writes would.
 CURRENT_TIMEOUT_S: Final = 2.0
 CONFIRM_PAUSE_S: Final = 0.05
-_MARK: Final = "[0-9]{1,4}(?:>[0-9]{1,4})?:[0-9]{1,20}"
-TOKEN_PATTERN: Final = f"{_MARK}(?:, ?{_MARK}){{0,{TOKEN_MARKS_MAX - 1}}}"
+_POSITION: Final = "[0-9]{1,4}(?:>[0-9]{1,4})?:[0-9]{1,20}"
+TOKEN_PATTERN: Final = f"{_POSITION}(?:, ?{_POSITION}){{0,{TOKEN_POSITIONS_MAX - 1}}}"
 _TOKEN: Final = re.compile(TOKEN_PATTERN)
 ALL_DESTINATIONS: Final = -1  # for `delivered_to`: all partitions to which the command sends messages
 BEHIND: Final = "this node may not have the newest data yet; try again, or ask another node"
@@ -81,7 +81,7 @@ class CommandResult(msgspec.Struct, Generic[T], frozen=True):
         messages = dict.fromkeys((*self.undelivered, *self.sent))
         marks = [f"{self.partition}:{self.index}"]
         marks += [f"{source}>{destination}:{sequence}" for source, destination, sequence in messages]
-        return ",".join(marks[:TOKEN_MARKS_MAX])
+        return ",".join(marks[:TOKEN_POSITIONS_MAX])
 
 
 class Reads(Protocol):
@@ -324,7 +324,7 @@ def dedup_scope(user: int, partition: int) -> int:
 
 def join_tokens(newest: str, before: str) -> str:
     """Join the token of a write with the token of the writes before it, the newest marks first. Marks beyond
-    TOKEN_MARKS_MAX are dropped.
+    TOKEN_POSITIONS_MAX are dropped.
 
     A client can therefore keep only its newest token. Raises ValueError for an invalid token.
     """
@@ -332,7 +332,7 @@ def join_tokens(newest: str, before: str) -> str:
     for *place, number in (*parse_token(newest), *parse_token(before)):
         marks[tuple(place)] = max(number, marks.get(tuple(place), 0))
     texts = [f"{'>'.join(map(str, place))}:{number}" for place, number in marks.items()]
-    return ",".join(texts[:TOKEN_MARKS_MAX])
+    return ",".join(texts[:TOKEN_POSITIONS_MAX])
 
 
 def parse_token(token: str) -> list[tuple[int, int] | MessageId]:
@@ -342,7 +342,8 @@ def parse_token(token: str) -> list[tuple[int, int] | MessageId]:
     """
     if not _TOKEN.fullmatch(token):
         raise ValueError(
-            f"{token[:40]!r}: want 1 to {TOKEN_MARKS_MAX} of partition:index or source>destination:sequence"
+            f"{token[:40]!r}: want 1 to {TOKEN_POSITIONS_MAX} of partition:index "
+            "or source>destination:sequence"
         )
     marks: list[tuple[int, int] | MessageId] = []
     for text in token.split(","):

@@ -11,14 +11,16 @@ from urllib.parse import urlsplit
 def alternatives(own: str, others: Iterable[str]) -> tuple[str, ...]:
     """Return the URLs of `others` that are as safe as `own`, and for the same clients: not without TLS if
     `own` has it, and on this machine only if `own` is."""
-    here = _place(own)
+    here = _tls_and_locality(own)
     urls = dict.fromkeys(url.rstrip("/") for url in others)
-    return tuple(url for url in urls if here and url != own.rstrip("/") and _is_alike(here, _place(url)))
+    return tuple(
+        url for url in urls if here and url != own.rstrip("/") and _is_alike(here, _tls_and_locality(url))
+    )
 
 
 def is_on_this_machine(url: str) -> bool:
     """Return whether only clients on the node's own machine can use this URL."""
-    place = _place(url)
+    place = _tls_and_locality(url)
     return place is not None and place[1]
 
 
@@ -26,7 +28,7 @@ def _is_alike(own: tuple[bool, bool], other: tuple[bool, bool] | None) -> bool:
     return other is not None and other[0] >= own[0] and other[1] == own[1]
 
 
-def _place(url: str) -> tuple[bool, bool] | None:
+def _tls_and_locality(url: str) -> tuple[bool, bool] | None:
     """Return whether it has TLS, and whether it is on this machine; None if it is not the URL of a site."""
     try:
         parts = urlsplit(url)

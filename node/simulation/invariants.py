@@ -9,8 +9,7 @@ from typing import Any, Final
 
 from cluster.simulation.linearizability import ILLEGAL, NEVER, Operation, is_linearizable
 from node.features.feeds.merge import Merge, Timelines, authors_in, pack_keys
-from node.features.moderation import case_commands as cases
-from node.features.moderation import report_commands as reports
+from node.features.moderation import case_commands, report_commands
 from node.operations.maintenance import check_rows
 from node.simulation.message_invariants import messages
 from node.simulation.notification_traffic import check_notifications
@@ -154,15 +153,15 @@ def _cases(ledger: Ledger, rows: Reader) -> Broken:
     correctly."""
     law = "exactly once"
     open_items: set[int] = set()
-    open_cases = cases.queue(rows, cases.OPEN, None, CASES_MAX)
-    if len(open_cases) != cases.counts(rows).open:
-        yield law, f"{len(open_cases)} cases are open, and {cases.counts(rows).open} are counted"
+    open_cases = case_commands.queue(rows, case_commands.OPEN, None, CASES_MAX)
+    if len(open_cases) != case_commands.counts(rows).open:
+        yield law, f"{len(open_cases)} cases are open, and {case_commands.counts(rows).open} are counted"
     for case_id, case in open_cases:
         if not COUNTS.has(rows, CountsKey(case.account)):
             yield law, f"case {case_id} is about {case.account}, who was deleted"
-        open_items |= {item_id for item_id, item in cases.items(rows, case_id) if not item.decision}
+        open_items |= {item_id for item_id, item in case_commands.items(rows, case_id) if not item.decision}
     for user in ledger.people:
-        for subject, report in reports.reports_of(rows, user):
+        for subject, report in report_commands.reports_of(rows, user):
             if not report.answer and subject not in open_items:
                 yield law, f"the report of {subject} by {user} has no answer, and is not in the queue"
 

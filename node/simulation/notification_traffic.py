@@ -20,7 +20,7 @@ from node.features.accounts.push_subscription_commands import (
 )
 from node.features.accounts.session_commands import OpenSession
 from node.features.notifications.read_mark_commands import ReadNotifications
-from node.features.posts import comment_commands as comments
+from node.features.posts import comment_commands
 from node.social.keys import CommentPostKey, CountsKey, CredentialKey
 from node.social.records import COMMENT_POSTS, COUNTS, CREDENTIALS, SESSIONS, Credential
 from node.social.state_machine import encode
@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     from node.simulation.generator_client import Life
     from node.simulation.workload import Ledger, Person, _Life
 
-_decode_added = msgspec.msgpack.Decoder(comments.Added).decode
+_decode_added = msgspec.msgpack.Decoder(comment_commands.Added).decode
 _decode_claimed = msgspec.msgpack.Decoder(bool).decode
 KEY: Final = bytes(65)
 AUTH: Final = bytes(16)
@@ -59,7 +59,7 @@ def notify_somebody(life: "_Life", me: "Person") -> "Life":
 def _mention(life: "_Life", me: "Person") -> "Life":
     ledger = life.ledger
     post, other = life.random.choice(list(ledger.posts)), life.random.choice(list(ledger.people))
-    command = comments.AddComment(me.user, post, "Look!", mentions=(other,))
+    command = comment_commands.AddComment(me.user, post, "Look!", mentions=(other,))
     outcome = yield life.write("mention", partition_of(post), command, me.user)
     if not isinstance(outcome, Accepted):
         return
@@ -68,7 +68,7 @@ def _mention(life: "_Life", me: "Person") -> "Life":
     if other not in (me.user, ledger.posts[post]) and not is_deleted:
         ledger.mentions[comment] = post, me.user, other
     if is_deleted:
-        deletion = comments.DeleteComment(me.user, comment)
+        deletion = comment_commands.DeleteComment(me.user, comment)
         yield life.write("delete comment", partition_of(comment), deletion, me.user)
 
 

@@ -20,20 +20,16 @@ from node.features.accounts import commands as accounts
 from node.features.deletion import commands as account_deletion
 from node.features.follows import commands as follows
 from node.features.messages import commands as conversations
-from node.features.moderation import decision_commands as decisions
-from node.features.moderation import report_commands as reports
+from node.features.moderation import decision_commands, report_commands
 from node.features.moderation.decision_messages import Decision, Item
 from node.features.posts import commands as posts
-from node.features.posts import comment_commands as comments
-from node.features.posts import like_commands as likes
+from node.features.posts import comment_commands, like_commands
 from node.features.state_machine import social_machine
 from node.simulation.blob_rules import SocialBlobRules
 from node.simulation.generator_client import UNSETTLED, GeneratorClient, Life, retry_scope
 from node.simulation.notification_traffic import notify_somebody
 from node.simulation.story_traffic import tell_story
-from node.social import blob_references as blobs
-from node.social import media_jobs as jobs
-from node.social import people
+from node.social import blob_references, media_jobs, people
 from node.social.conversation_rows import MESSAGES_SENT
 from node.social.keys import UserKey
 from node.social.records import USERS, VARIANTS, VariantPair
@@ -58,8 +54,8 @@ CLAIM_TRIES_MAX: Final = 4  # if a clock is behind, a due job looks as if it wer
 _decode = msgspec.msgpack.Decoder
 _decode_signed_up = _decode(accounts.SignedUp).decode
 _decode_created = _decode(posts.Created).decode
-_decode_added = _decode(comments.Added).decode
-_decode_reserved = _decode(blobs.Reserved).decode
+_decode_added = _decode(comment_commands.Added).decode
+_decode_reserved = _decode(blob_references.Reserved).decode
 _decode_id = _decode(int).decode
 _decode_sent = _decode(conversations.Sent).decode
 
@@ -107,7 +103,7 @@ class SocialApplication:
         return social_machine()
 
     def blob_home(self, digest: bytes) -> int:
-        return blobs.blob_partition(digest)
+        return blob_references.blob_partition(digest)
 
     def blob_rules(self, node: bytes, engine: Any) -> BlobRules:
         return SocialBlobRules(node, engine)
@@ -321,7 +317,7 @@ class _Life:
         post = self.random.choice(list(self.ledger.posts))
         pair = (post, me.user)
         is_wanted = not self.ledger.likes.get(pair) or self.random.random() < 0.3
-        kind = likes.Like if is_wanted else likes.Unlike
+        kind = like_commands.Like if is_wanted else like_commands.Unlike
         self.client.note = self._settles(self.ledger.likes, pair, is_wanted)
         yield self.write("like" if is_wanted else "unlike", partition_of(post), kind(me.user, post), me.user)
 
@@ -344,13 +340,13 @@ class _Life:
         if mine and self.random.random() < 0.3:
             comment = self.random.choice(mine)
             self.ledger.deleted.add(comment)
-            command = comments.DeleteComment(me.user, comment)
+            command = comment_commands.DeleteComment(me.user, comment)
             yield self.write("delete comment", partition_of(comment), command, me.user)
             return
         self._made += 1
         text = f"{self._number}-{self._made}"
         outcome = yield self.write(
-            "comment", partition_of(post), comments.AddComment(me.user, post, text), me.user
+            "comment", partition_of(post), comment_commands.AddComment(me.user, post, text), me.user
         )
         if isinstance(outcome, Accepted):
             self.ledger.comments[_decode_added(outcome.result).comment] = (post, me.user, text)
@@ -406,18 +402,20 @@ class _Life:
         post, author = self.random.choice(list(self.ledger.posts.items()))
         kind = self.random.random()
         if kind < 0.5:
-            report = reports.MakeReport(me.user, "post", post, "spam", "")
+            report = report_commands.MakeReport(me.user, "post", post, "spam", "")
             yield self.write("report", partition_of(me.user), report, me.user)
         elif kind < 0.8:
             content = Decision(("hide",), (Item("post", post),), "spam", 0, 0, 0)
-            yield self.write("hide post", partition_of(author), decisions.Decide(author, content, True))
+            yield self.write(
+                "hide post", partition_of(author), decision_commands.Decide(author, content, True)
+            )
         else:
             home = partition_of(author)
             newest = yield Read(
                 home, lambda rows: _newest_decision(rows, author), f"decisions about {author}"
             )
             if isinstance(newest, int) and newest:
-                yield self.write("undo", home, decisions.UndoDecision(author, newest, 0, True))
+                yield self.write("undo", home, decision_commands.UndoDecision(author, newest, 0, True))
 
     def _photo(self, me: Person) -> Life:
         """Post a photo, from its upload (one blob for all variants) to the worker's result."""
@@ -425,14 +423,16 @@ class _Life:
         blob = blob_home.to_bytes(2, "big") + self.random.randbytes(30)
         if self.ledger.photos and self.random.random() < REPEATED:
             blob = self.random.choice(self.ledger.photos)
-            blob_home = blobs.blob_partition(blob)
-        provisional = blobs.PROVISIONAL | self.random.getrandbits(60)
-        outcome = yield self.write("reserve", blob_home, blobs.Reserve(blob, FAR_MS), me.user)
+            blob_home = blob_references.blob_partition(blob)
+        provisional = blob_references.PROVISIONAL | self.random.getrandbits(60)
+        outcome = yield self.write("reserve", blob_home, blob_references.Reserve(blob, FAR_MS), me.user)
         if not isinstance(outcome, Accepted):
             return
         reservation = _decode_reserved(outcome.result).index
         yield Upload(blob, PHOTO_BYTES, reservation)
-        command = blobs.Reference(blob, reservation, provisional, me.user, PHOTO_BYTES, "image/jpeg")
+        command = blob_references.Reference(
+            blob, reservation, provisional, me.user, PHOTO_BYTES, "image/jpeg"
+        )
         outcome = yield self.write("reference", blob_home, command, me.user, sure=True)
         if not isinstance(outcome, Accepted):
             return
@@ -463,18 +463,18 @@ class _Life:
             self.ledger.deleted.add(post)
             yield self.write("delete post", partition_of(post), posts.DeletePost(me.user, post), me.user)
         home = self.random.randrange(self._traffic.partitions)
-        idle = yield Read(home, lambda rows: blobs.collectable(rows, home, FAR_MS), "idle blobs")
+        idle = yield Read(home, lambda rows: blob_references.collectable(rows, home, FAR_MS), "idle blobs")
         for blob in idle:
-            later = blobs.COLLECT_SOON_AFTER_MS
-            yield Write(home, encode(blobs.CollectSoon(blob)), 0, "collect", later)
+            later = blob_references.COLLECT_SOON_AFTER_MS
+            yield Write(home, encode(blob_references.CollectSoon(blob)), 0, "collect", later)
 
     def _make_ready(self, me: Person, home: int, medium: int, blob: bytes) -> Life:
         for _ in range(CLAIM_TRIES_MAX):
-            claim = jobs.ClaimJob(medium, 1, f"worker {self._number}", FAR_MS)
+            claim = media_jobs.ClaimJob(medium, 1, f"worker {self._number}", FAR_MS)
             outcome = yield self.write("claim", home, claim, me.user, sure=True)
             if isinstance(outcome, Accepted):
                 variants = tuple(VariantPair(blob, blob, 10, 10) for _ in VARIANTS)
-                done = jobs.CompleteJob(medium, 1, 100, 100, "", variants)
+                done = media_jobs.CompleteJob(medium, 1, 100, 100, "", variants)
                 outcome = yield self.write("done", home, done, me.user, sure=True)
                 if isinstance(outcome, Accepted):
                     me.media.append(medium)
@@ -495,4 +495,4 @@ def _newest_message(rows: Reader, conversation: int) -> tuple[int, int] | None:
 
 
 def _newest_decision(rows: Reader, user: int) -> int:
-    return next((decision for decision, _ in decisions.notices(rows, user)), 0)
+    return next((decision for decision, _ in decision_commands.notices(rows, user)), 0)

@@ -54,18 +54,18 @@ def take_request(apply: Apply, media_id: int) -> ToClassify | None:
     return request
 
 
-def mark(apply: Apply, media_id: int, category: str) -> None:
+def record_listed(apply: Apply, media_id: int, category: str) -> None:
     MARKS.put(apply, MarkKey(media_id), Mark(category))
 
 
-def mark_of(rows: Reader, media_id: int) -> str:
+def listed_category(rows: Reader, media_id: int) -> str:
     """Return the category of the list that has a medium; empty if there is none, or a moderator has seen
     it."""
     mark = MARKS.get(rows, MarkKey(media_id))
     return mark.category if mark else ""
 
 
-def unmark(apply: Apply, media_id: int) -> None:
+def clear_listed(apply: Apply, media_id: int) -> None:
     if MARKS.has(apply, MarkKey(media_id)):
         MARKS.delete(apply, MarkKey(media_id))
 
@@ -73,7 +73,7 @@ def unmark(apply: Apply, media_id: int) -> None:
 def forget(apply: Apply, media_id: int) -> None:
     """Delete the rows of a deleted medium."""
     take_request(apply, media_id)
-    unmark(apply, media_id)
+    clear_listed(apply, media_id)
 
 
 def waiting(rows: Reader, partition: int, beyond: int, limit: int) -> list[tuple[int, ToClassify]]:

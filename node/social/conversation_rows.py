@@ -99,7 +99,7 @@ class ReportedMessageKey(Key, kind=0xC8):
 
 class Member(msgspec.Struct, array_like=True, frozen=True):
     user: int
-    standing: str  # ACCEPTED | REQUESTED | DECLINED
+    request_state: str  # ACCEPTED | REQUESTED | DECLINED
     hidden: int  # up to this number, the member sees no message: deleted, or from before they joined
     read: int  # the number of the last message that they have read
     muted_until_ms: int  # 0: not muted
@@ -219,7 +219,7 @@ def with_member(conversation: Conversation, after: Member) -> Conversation:
 def last_shown(conversation: Conversation, member: Member) -> int:
     """Return the number of the newest message that the member sees. A group goes on once somebody has
     accepted it, but the others see only its first messages, after the line about their joining."""
-    if member.standing == ACCEPTED or not conversation.is_group:
+    if member.request_state == ACCEPTED or not conversation.is_group:
         return conversation.number
     return min(conversation.number, member.hidden + 1 + WAITING_MAX)
 

@@ -34,7 +34,7 @@ TEXT_MAX: Final = 1000  # characters of a finding; longer ones are cut
 POST: Final = "post"
 COMMENT: Final = "comment"
 USER: Final = "user"  # the account itself, with its profile
-GROUP: Final = "group"  # of accounts; only `moderation/floods.py` and moderators make them
+GROUP: Final = "group"  # of accounts; only flood detection and moderators make them
 MESSAGE: Final = "message"  # to one or more people, of whom one reported it
 GUEST_PHOTO: Final = "guest_photo"  # that a guest added to a post of the account
 DECISION: Final = "decision"  # that the person appeals
@@ -99,7 +99,7 @@ def report(apply: Apply, kind: str, subject: int, author: int, why: Review) -> N
 def reasons(apply: Apply, text: Review | None, media: Iterable[int]) -> list[Review]:
     """Return why a moderator must see a post first: because of its texts, or of media that were marked
     earlier."""
-    marks = [mark for media_id in media if (mark := checked_media.mark_of(apply, media_id))]
+    marks = [mark for media_id in media if (mark := checked_media.listed_category(apply, media_id))]
     of_pictures = [
         Review(PICTURES, mark, "a photo that was on a list of forbidden ones") for mark in marks[:1]
     ]
@@ -131,7 +131,7 @@ def processed(apply: Apply, owner: int, media_id: int, medium: Media, checks: Pi
         checked_media.request(apply, media_id, owner)
     if not checks.category:
         return
-    checked_media.mark(apply, media_id, checks.category)
+    checked_media.record_listed(apply, media_id, checks.category)
     why = Review(PICTURES, checks.category, checks.text)
     if album := media_rows.album_of(medium):  # the guest may not hide the post with it
         guest_photos.hold(apply, album, media_id)

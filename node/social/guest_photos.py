@@ -107,7 +107,7 @@ def decide(apply: Apply, author: int, media_id: int, actions: tuple[str, ...]) -
     if DISMISS in actions:
         if photo.state == HELD:
             GUEST_PHOTOS.put(apply, key, msgspec.structs.replace(photo, state=photo.before, before=""))
-            checked_media.unmark(apply, media_id)
+            checked_media.clear_listed(apply, media_id)
     elif photo.state == HELD or {HIDE, REMOVE, DELETE} & set(actions):
         _delete(apply, author, key)
 

@@ -56,7 +56,7 @@ def show_post(apply: Apply, post_id: int, post: Post) -> Post:
         return post
     if more.hidden == REVIEW:  # moderators have seen its photos
         for entry in post.media:
-            checked_media.unmark(apply, entry.media)
+            checked_media.clear_listed(apply, entry.media)
     shown = _with_more(post, replace(more, hidden="", place=0))
     if shown.status != COMPLETE or publication.is_draft(shown):
         POSTS.put(apply, PostKey(post_id), shown)

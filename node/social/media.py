@@ -348,7 +348,7 @@ def set_avatar(apply: Apply, owner: int, media_id: int) -> Avatar | None:
             raise Refused("invalid_media", f"medium {media_id} failed: {media.failure}")
         if media.state != READY:
             raise Refused("conflict", f"medium {media_id} is {media.state}; an avatar must be ready")
-        if checked_media.mark_of(apply, media_id):
+        if checked_media.listed_category(apply, media_id):
             raise Refused("in_review", f"medium {media_id}: a moderator must see it first")
         put(apply, owner, media_id, media, replace(media, avatar=True, avatar_public=has_public_avatar(user)))
         avatar = Avatar(media_id, media.variants[0].webp, media.variants[0].jpeg)

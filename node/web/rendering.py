@@ -29,8 +29,8 @@ HUES: Final = 6  # colours of avatars without a picture
 REQUESTS_COUNTED_MAX: Final = 99  # follow requests; more are shown as "99+"
 DESCRIPTION_MAX: Final = 200  # characters, for OpenGraph
 LINKS_KEPT_MAX: Final = 16  # languages and logos; a logo rarely changes
-MARK: Final = "<!--piece {}-->"  # where a piece is inserted; escaped user text cannot contain it
-_MARKED: Final = re.compile(MARK.format(r"(\w+)"))
+PIECE_PLACEHOLDER: Final = "<!--piece {}-->"  # where a piece is inserted; escaped user text cannot contain it
+_PLACEHOLDERS: Final = re.compile(PIECE_PLACEHOLDER.format(r"(\w+)"))
 # The modules of a feed, most of which every page needs. Naming them lets the browser load all at once.
 MODULES: Final = (
     "addresses.js", "announce.js", "api.js", "device.js", "dom.js", "keys.js", "likes.js", "newcomer.js",
@@ -96,10 +96,10 @@ class Pages:
             "places": (self._places(words, values),),
             **pieces,
         }
-        marks = {name: Markup(MARK.format(name)) for name in named}
+        marks = {name: Markup(PIECE_PLACEHOLDER.format(name)) for name in named}
         text = self.environment.get_template(template).render({**values, **marks}, t=words)
         parts: list[bytes | Piece] = []
-        for number, part in enumerate(_MARKED.split(text)):
+        for number, part in enumerate(_PLACEHOLDERS.split(text)):
             parts += named[part] if number % 2 else (part.encode(),)
         return parts
 

@@ -11,8 +11,7 @@ import msgspec
 
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
-from node.features.accounts import held_text_rows as held_texts
-from node.features.accounts import session_commands as sessions
+from node.features.accounts import held_text_rows, session_commands
 from node.features.accounts.held_text_rows import HELD_PROFILES, HeldProfile, HeldProfileKey
 from node.features.follows import commands as follows
 from node.social import changes, legal_copies, media, validation
@@ -128,7 +127,7 @@ def sign_up(apply: Apply, command: SignUp, more: UserMore | None = None, state: 
     changes.announce(apply, changes.ProfileChanged(user))
     if not command.refresh_hash:
         return SignedUp(user, 0)
-    return SignedUp(user, sessions.begin(apply, user, command.refresh_hash, command.expires_ms))
+    return SignedUp(user, session_commands.begin(apply, user, command.refresh_hash, command.expires_ms))
 
 
 def update_profile(apply: Apply, command: UpdateProfile) -> None:
@@ -140,7 +139,7 @@ def update_profile(apply: Apply, command: UpdateProfile) -> None:
         validation.check_bio(bio)
     after = before
     if display_name is not None or bio is not None:
-        held_texts.take_profile(apply, command.user)  # these are newer
+        held_text_rows.take_profile(apply, command.user)  # these are newer
         if command.review is None:
             after = _with_texts(before, display_name, bio)
         else:
@@ -165,7 +164,7 @@ def _with_texts(user: User, display_name: str | None, bio: str | None) -> User:
 
 def show_held(apply: Apply, user: int) -> None:
     """Use the texts of a profile that moderators have read, if there are any."""
-    held, before = held_texts.take_profile(apply, user), USERS.get(apply, UserKey(user))
+    held, before = held_text_rows.take_profile(apply, user), USERS.get(apply, UserKey(user))
     if held is not None and before is not None and before.state != "deleted":
         put(apply, user, before, _with_texts(before, held.display_name, held.bio))
 
@@ -185,7 +184,7 @@ def check_role(role: str, level: int) -> None:
 
 def suspend(apply: Apply, command: Suspend) -> None:
     before = require_account(apply, command.user)
-    sessions.end_all(apply, command.user)
+    session_commands.end_all(apply, command.user)
     put(apply, command.user, before, msgspec.structs.replace(before, state="suspended"))
 
 

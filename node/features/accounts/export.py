@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from typing import Any
 
-from node.features.accounts import held_text_rows as held_texts
+from node.features.accounts import held_text_rows
 from node.features.accounts.push_subscription_commands import PUSH_KEYS
 from node.social import records
 from node.social.keys import CountsKey, CredentialKey, UserKey
@@ -13,10 +13,10 @@ from node.social.sections import exclude, section, username_of
 from storage.rows import Reader
 
 
-@section("held_profile", held_texts.HELD_PROFILES)
+@section("held_profile", held_text_rows.HELD_PROFILES)
 def held_profile(rows: Reader, user: int) -> Iterator[Any]:
     """Texts of the profile that a moderator has not read yet."""
-    held = held_texts.HELD_PROFILES.get(rows, held_texts.HeldProfileKey(user))
+    held = held_text_rows.HELD_PROFILES.get(rows, held_text_rows.HeldProfileKey(user))
     if held is not None:
         yield {"display_name": held.display_name, "bio": held.bio}
 

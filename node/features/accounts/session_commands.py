@@ -16,9 +16,8 @@ import msgspec
 
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
-from node.features.accounts import push_subscription_commands as push_subscriptions
-from node.features.accounts import second_factor_commands as second_factors
-from node.features.mail import address_commands as mail_addresses
+from node.features.accounts import push_subscription_commands, second_factor_commands
+from node.features.mail import address_commands
 from node.social import api_keys, session_details
 from node.social.keys import CredentialKey, KnownAddressesKey, SessionKey, UserKey
 from node.social.records import (
@@ -136,7 +135,7 @@ class Refreshed(msgspec.Struct, array_like=True, frozen=True):
 
 def open_session(apply: Apply, command: OpenSession) -> Opened:
     check_checked_password(apply, command.user, command.changed_ms)
-    if second_factors.is_needed(apply, command.user):
+    if second_factor_commands.is_needed(apply, command.user):
         raise Refused("second_factor_needed", "this account requires a second factor")
     return Opened(begin(apply, command.user, command.refresh_hash, command.expires_ms, command.client))
 
@@ -214,7 +213,7 @@ def end_session(apply: Apply, command: EndSession) -> None:
 def _delete(apply: Apply, key: SessionKey) -> None:
     SESSIONS.delete(apply, key)
     session_details.clear(apply, key.user, key.session)
-    push_subscriptions.clear(apply, key.user, key.session)
+    push_subscription_commands.clear(apply, key.user, key.session)
 
 
 def end_other_sessions(apply: Apply, command: EndOtherSessions) -> None:
@@ -284,7 +283,7 @@ def _set_password(apply: Apply, user: int, password_hash: str, before: Credentia
     # The time identifies the password, so two changes within a millisecond must still differ.
     changed_ms = max(apply.now, before.changed_ms + 1)
     CREDENTIALS.put(apply, CredentialKey(user), Credential(password_hash, changed_ms))
-    mail_addresses.cancel_replacement(apply, user)
+    address_commands.cancel_replacement(apply, user)
 
 
 COMMANDS = {

@@ -27,7 +27,7 @@ from node.http.sendfile import read_at
 from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
-from node.social import blob_references as blobs
+from node.social import blob_references
 from node.social.people import rfc3339
 from storage.blobs import READ_BYTES
 from storage.ids import partition_of
@@ -166,10 +166,10 @@ async def download(
 async def _read_plan(node: Node, archive: Archive) -> Plan:
     """Read the table at the end of a plan."""
     with node.database.read() as rows:
-        blob = blobs.served(rows, archive.plan)
+        blob = blob_references.served(rows, archive.plan)
         if blob is None:
             raise Problem("unavailable", "this archive has not arrived at this node yet; try again")
-        parts = blobs.part_list(rows, archive.plan, blob)
+        parts = blob_references.part_list(rows, archive.plan, blob)
     whole = parts or PartList([Part(archive.plan, blob.size)])
     table = bytearray()
     for digest, start, length in whole.spans(archive.head_bytes, blob.size - archive.head_bytes):

@@ -30,7 +30,7 @@ from node.features.archives.documents import (
     ArchivedPost,
     Index,
     OriginalFile,
-    PostPlace,
+    PostCursor,
     PostsDocument,
     Profile,
 )
@@ -43,7 +43,7 @@ from node.runtime import supervision
 from node.runtime.database import Database
 from node.runtime.leader_tasks import LeaderTask
 from node.runtime.logs import get_logger
-from node.social import blob_references as blobs
+from node.social import blob_references
 from node.social.keys import UserKey
 from node.social.people import rfc3339
 from node.social.records import USERS
@@ -88,7 +88,7 @@ class SizedFile(NamedTuple):
 class Batch(NamedTuple):
     posts: list[ArchivedPost]
     files: list[SizedFile]
-    following: PostPlace | None
+    following: PostCursor | None
 
 
 class Packed(NamedTuple):
@@ -244,7 +244,7 @@ class _Building:
         words = self._builder.languages.get(self._due.archive.language, self._builder.languages[FALLBACK])
         site = self._builder.site_name() or words("name")
         pages = ArchivePages(words, profile, site, self._at.date().isoformat())
-        place: PostPlace | None = documents.START
+        place: PostCursor | None = documents.START
         number, collected = 1, list[ArchivedPost]()
         while place is not None:
             batch: Batch = await self._read(_read_batch, place)
@@ -351,8 +351,8 @@ def _read_profile(rows: Reader, owner: int) -> tuple[Profile, list[SizedFile]]:
     return profile, sized_files(rows, files)
 
 
-def _read_batch(rows: Reader, owner: int, start: PostPlace) -> Batch:
-    place: PostPlace | None = start
+def _read_batch(rows: Reader, owner: int, start: PostCursor) -> Batch:
+    place: PostCursor | None = start
     posts, files = list[ArchivedPost](), list[SizedFile]()
     while place is not None and len(posts) < PAGE_POSTS:
         ids, place = documents.next_posts(rows, owner, place, PAGE_POSTS - len(posts))
@@ -372,9 +372,9 @@ def sized_files(rows: Reader, files: Iterable[OriginalFile]) -> list[SizedFile]:
     missing in the archive."""
     sized = []
     for path, digest in files:
-        blob = blobs.served(rows, digest)
+        blob = blob_references.served(rows, digest)
         if blob is not None:
-            listed = blobs.part_list(rows, digest, blob)
+            listed = blob_references.part_list(rows, digest, blob)
             parts = listed.parts if listed else (Part(digest, blob.size),)
             sized.append(SizedFile(path, digest, blob.size, parts))
     return sized

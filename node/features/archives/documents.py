@@ -29,7 +29,7 @@ from node.social.visibility import is_gone
 from storage.ids import ID_MAX, time_of
 from storage.rows import Reader
 
-SOURCE: Final = "heliograph"  # of posts, for `mark_of`
+SOURCE: Final = "heliograph"  # of posts, for `import_mark`
 FORMAT: Final = "heliograph-archive"
 VERSION: Final = 1
 INDEX: Final = "heliograph.json"
@@ -129,7 +129,7 @@ class Index(msgspec.Struct, frozen=True):
     missing: tuple[str, ...] = ()  # paths of files that could not be read
 
 
-class PostPlace(NamedTuple):
+class PostCursor(NamedTuple):
     """A place in the list of all posts: published and unfinished ones first, then drafts, then stories."""
 
     grid: Place | None
@@ -137,7 +137,7 @@ class PostPlace(NamedTuple):
     story: int | None = None  # the last one
 
 
-START: Final = PostPlace(grids.TOP, None)
+START: Final = PostCursor(grids.TOP, None)
 
 
 class OriginalFile(NamedTuple):
@@ -147,7 +147,7 @@ class OriginalFile(NamedTuple):
     blob: bytes
 
 
-def mark_of(source: str, identity: str) -> bytes:
+def import_mark(source: str, identity: str) -> bytes:
     """Return the mark of a post, by the network that it comes from and its id there
     (`imports/commands.py`)."""
     return blake3(f"{source}\0{identity}".encode()).digest(length=IMPORT_MARK_BYTES)
@@ -155,27 +155,29 @@ def mark_of(source: str, identity: str) -> bytes:
 
 def key_of(post_id: int, post: Post) -> str:
     mark = post.more.imported if post.more else b""
-    return (mark or mark_of(SOURCE, str(post_id))).hex()
+    return (mark or import_mark(SOURCE, str(post_id))).hex()
 
 
 # --- reading rows --------------------------------------------------------------------------------------
-def next_posts(rows: Reader, owner: int, place: PostPlace, limit: int) -> tuple[list[int], PostPlace | None]:
+def next_posts(
+    rows: Reader, owner: int, place: PostCursor, limit: int
+) -> tuple[list[int], PostCursor | None]:
     """Ids of up to `limit` posts, in the order of the profile, then drafts and stories; and where the next
     ones begin."""
     if place.grid is not None:
         entries = list(islice(grids.places(rows, owner, place.grid, own=True), limit))
         ids = [post for _, post in entries]
         if len(entries) == limit:
-            return ids, PostPlace(entries[-1][0], None)
-        return ids, PostPlace(None, None)
+            return ids, PostCursor(entries[-1][0], None)
+        return ids, PostCursor(None, None)
     if place.story is None:
         ids = drafts(rows, owner, place.draft, limit)
-        return ids, PostPlace(None, ids[-1]) if len(ids) == limit else PostPlace(None, None, 0)
+        return ids, PostCursor(None, ids[-1]) if len(ids) == limit else PostCursor(None, None, 0)
     ids = [story for story in every_story(rows, owner) if story > place.story][:limit]
-    return ids, PostPlace(None, None, ids[-1]) if len(ids) == limit else None
+    return ids, PostCursor(None, None, ids[-1]) if len(ids) == limit else None
 
 
-def skip_to_post(rows: Reader, owner: int, place: PostPlace | None) -> PostPlace | None:
+def skip_to_post(rows: Reader, owner: int, place: PostCursor | None) -> PostCursor | None:
     """Return the place if posts follow, or that of the drafts; None if there is nothing more."""
     while place is not None:
         ids, following = next_posts(rows, owner, place, 1)

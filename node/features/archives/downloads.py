@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 from node.features.archives.bundle import BundledFile
 from node.features.archives.documents import EXTENSIONS
 from node.features.media.derived_queue import Photo
-from node.social import blob_references as blobs
+from node.social import blob_references
 from node.social import media as media_rows
 from node.social.guest_photos import HELD, SHOWN, photos_of
 from node.social.keys import MediaKey, PostKey, UserKey
@@ -78,9 +78,9 @@ def bundled(rows: Reader, media: Iterable[DownloadItem], viewer: int) -> Iterato
     """Yield the files as they are sent. One whose rows are missing here is left out."""
     for item in media:
         digest, extension = _chosen(item, viewer)
-        blob = blobs.served(rows, digest)
+        blob = blob_references.served(rows, digest)
         if blob is not None:
-            listed = blobs.part_list(rows, digest, blob)
+            listed = blob_references.part_list(rows, digest, blob)
             parts = listed.parts if listed else (Part(digest, blob.size),)
             at = datetime.fromisoformat(rfc3339(item.medium.created_ms))
             yield BundledFile(f"{item.name}.{extension}", at, digest, blob.size, parts)

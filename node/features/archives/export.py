@@ -8,8 +8,7 @@ from node.features.archives import commands as archives
 from node.features.archives.commands import ARCHIVE_NEWS, ARCHIVES_DUE, CHECKSUMS
 from node.features.archives.documents import archived_medium
 from node.features.messages.reads import find_conversation, has_kept, is_hidden, name_of
-from node.social import conversation_rows as conversations
-from node.social import records
+from node.social import conversation_rows, records
 from node.social.keys import MediaKey
 from node.social.people import rfc3339
 from node.social.sections import exclude, link, section, username_of
@@ -28,15 +27,15 @@ exclude("work on photos and videos that is under way", CHECKSUMS, ARCHIVE_NEWS, 
 
 @section(
     "messages",
-    conversations.CONVERSATIONS,
-    conversations.MESSAGES_SENT,
-    conversations.MEMBERSHIPS,
+    conversation_rows.CONVERSATIONS,
+    conversation_rows.MESSAGES_SENT,
+    conversation_rows.MEMBERSHIPS,
     own=True,
 )
 def messages(rows: Reader, user: int) -> Iterator[Any]:
     """Yield the messages that the person sees, the newest first in each conversation. Of conversations that
     they have left, or that a block hides, only their own messages."""
-    for key, _ in conversations.MEMBERSHIPS.scan(rows, user):
+    for key, _ in conversation_rows.MEMBERSHIPS.scan(rows, user):
         try:
             shown = find_conversation(rows, key.conversation, user)
         except Refused:
@@ -46,7 +45,7 @@ def messages(rows: Reader, user: int) -> Iterator[Any]:
             [member.user for member in shown.conversation.members if member.user != user] if shown else []
         )
         with_names = sorted(username_of(rows, other) for other in others if not is_hidden(rows, user, other))
-        for message_key, message in conversations.MESSAGES_SENT.scan(rows, key.conversation):
+        for message_key, message in conversation_rows.MESSAGES_SENT.scan(rows, key.conversation):
             is_own = message.sender == user
             if not is_own and (
                 shown is None or not shown.shows(message) or is_hidden(rows, user, message.sender)

@@ -67,7 +67,7 @@ def due_draws(rows: Reader, partition: int, now_ms: int) -> list[int]:
     return [key.event for key, _ in DRAWS_DUE.scan(rows, partition) if key.at_ms <= now_ms]
 
 
-def place_in_draw(secret: bytes, entry: int) -> int:
+def draw_rank(secret: bytes, entry: int) -> int:
     """By this number, the people are ordered: the first bytes of the hash."""
     return int.from_bytes(sha256(secret + entry.to_bytes(ENTRY_BYTES, "big")).digest()[:ENTRY_BYTES], "big")
 
@@ -97,7 +97,7 @@ def continue_draw(apply: Apply, work: ContinueDraw) -> ContinueDraw | None:
     entries = b""
     for key, attendee in attendees:
         if attendee.entered:
-            line = (attendee.entered, place_us, place_in_draw(sale.secret, attendee.entry))
+            line = (attendee.entered, place_us, draw_rank(sale.secret, attendee.entry))
             office.join_line(key.user, replace(attendee, entered=0), attendee, line)
             entries += attendee.entry.to_bytes(ENTRY_BYTES, "big")
     if entries:

@@ -61,7 +61,7 @@ from storage.rows import PRESENT, Table
 EVENTS_MAX: Final = 200  # of an organiser, with those that are over
 TITLE_MAX: Final = 120  # characters
 TEXT_MAX: Final = 5000
-PLACE_MAX: Final = 200
+VENUE_MAX: Final = 200
 MESSAGE_MAX: Final = 140  # about the end of an event; its notification has 200 characters
 MINUTE_MS: Final = 60_000
 HOLD_MS_MIN: Final = MINUTE_MS  # unless seats are booked at once
@@ -252,7 +252,7 @@ def _check(terms: Terms) -> None:
     """Raises Refused `invalid_field`."""
     texts = (
         ("title", terms.title, TITLE_MAX),
-        ("place", terms.place, PLACE_MAX),
+        ("place", terms.place, VENUE_MAX),
         ("text", terms.text, TEXT_MAX),
     )
     for name, text, length_max in texts:

@@ -10,7 +10,7 @@ import msgspec
 
 from cluster.partition.commands import Refused
 from node.features.booking import actions
-from node.features.booking.event_commands import MESSAGE_MAX, PLACE_MAX, TEXT_MAX, TITLE_MAX
+from node.features.booking.event_commands import MESSAGE_MAX, TEXT_MAX, TITLE_MAX, VENUE_MAX
 from node.features.booking.guest_list import FORMS, usual_form, write_guest_list
 from node.features.booking.reads import count_checked_in, find_own, names_of, read_bookings
 from node.features.booking.requests import (
@@ -85,7 +85,7 @@ def form_page(
     return web.page(
         request, "booking_form.html", 422 if error else 200, rows=rows, event=event, fields=fields,
         error=error, holds=HOLDS_S, offers=OFFERS_S, title_max=TITLE_MAX, text_max=TEXT_MAX,
-        place_max=PLACE_MAX, rows_max=ROWS_MAX, row_max=ROW_PLACES_MAX, seats_max=SEATS_MAX,
+        place_max=VENUE_MAX, rows_max=ROWS_MAX, row_max=ROW_PLACES_MAX, seats_max=SEATS_MAX,
         posts=[post for post in posts if post.published_at and post.media and post.media[0].urls],
     )  # fmt: skip
 

@@ -45,7 +45,7 @@ RUNNING_MS: Final = 6 * 3600 * 1000  # how long an event is listed after its beg
 READ_MAX: Final = 1000  # events read for one page; then it ends short, with a cursor
 
 Found = tuple[int, Event, Sale]
-Place = tuple[int, int]  # the beginning of an event, and its id
+EventCursor = tuple[int, int]  # the beginning of an event, and its id
 # People counted before somebody; more are "more than 200". Thousands may ask for their place at once.
 AHEAD_MAX: Final = 200
 
@@ -57,13 +57,13 @@ def find_event(rows: Reader, event_id: int) -> tuple[Event, Sale] | None:
 
 
 def upcoming(
-    rows: Reader, partitions: Iterable[int], viewer: int, after: Place | None, limit: int, now_ms: int
-) -> tuple[list[Found], Place | None]:
+    rows: Reader, partitions: Iterable[int], viewer: int, after: EventCursor | None, limit: int, now_ms: int
+) -> tuple[list[Found], EventCursor | None]:
     """Return the next events that the viewer may book, of everybody whom lists show, and where the next page
     begins."""
     events: list[Found] = []
-    places = _places(rows, partitions, after or (now_ms - RUNNING_MS, 0))
-    last: Place | None = None
+    places = _event_cursors(rows, partitions, after or (now_ms - RUNNING_MS, 0))
+    last: EventCursor | None = None
     for place in islice(places, READ_MAX):
         if len(events) == limit:
             return events, last
@@ -74,11 +74,11 @@ def upcoming(
     return events, last if next(places, None) else None
 
 
-def _places(rows: Reader, partitions: Iterable[int], after: Place) -> Iterator[Place]:
+def _event_cursors(rows: Reader, partitions: Iterable[int], after: EventCursor) -> Iterator[EventCursor]:
     """Yield the events of all partitions, the next one first. Each partition is a short scan, so no cursor
     stays open."""
 
-    def following(partition: int, after: Place) -> tuple[Place, int] | None:
+    def following(partition: int, after: EventCursor) -> tuple[EventCursor, int] | None:
         beyond = UpcomingEventKey(partition, *after)
         for key, _ in UPCOMING_EVENTS.scan(rows, partition, beyond=beyond):
             return (key.starts_ms, key.event), partition

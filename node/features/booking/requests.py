@@ -9,7 +9,7 @@ from msgspec import Meta
 from cluster.clock import now_ms
 from node.features.booking import box_office
 from node.features.booking.actions import check_not_over
-from node.features.booking.event_commands import PLACE_MAX, TEXT_MAX, TITLE_MAX, Seats
+from node.features.booking.event_commands import TEXT_MAX, TITLE_MAX, VENUE_MAX, Seats
 from node.features.booking.rows import PlanRow, Terms
 from node.features.booking.seat_actions import Granted, NoSeats, NotServed, Wish, reserve_seats
 from node.features.booking.seating import LABEL_MAX, PLACES_MAX, ROW_PLACES_MAX, ROWS_MAX
@@ -29,7 +29,7 @@ PerAccount = Annotated[int, Meta(ge=1, le=20)]
 EventAudience = Literal["everyone", "followers", "close_friends"]
 Title = Annotated[str, msgspec.Meta(max_length=TITLE_MAX)]
 EventText = Annotated[str, msgspec.Meta(max_length=TEXT_MAX)]
-Place = Annotated[str, msgspec.Meta(max_length=PLACE_MAX)]
+Venue = Annotated[str, msgspec.Meta(max_length=VENUE_MAX)]
 Label = Annotated[str, msgspec.Meta(max_length=LABEL_MAX)]
 
 
@@ -62,7 +62,7 @@ class NewEvent(Body, frozen=True):
     title: Title
     starts_at: Moment
     text: EventText = ""
-    place: Place = ""
+    place: Venue = ""
     opens_at: Moment | None = None  # null: now
     closes_at: Moment | None = None  # null: when the event starts
     seats: SeatCount | None = None
@@ -81,7 +81,7 @@ class EventChange(Body, frozen=True):
     title: Title | None = None
     starts_at: Moment | None = None
     text: EventText | None = None
-    place: Place | None = None
+    place: Venue | None = None
     opens_at: Moment | None = None
     closes_at: Moment | None = None
     seats: SeatCount | None = None

@@ -15,7 +15,7 @@ from typing import Any, Final
 import msgspec
 
 from node.features.booking import box_office
-from node.features.booking.draw_commands import place_in_draw
+from node.features.booking.draw_commands import draw_rank
 from node.features.booking.rows import Outcome
 
 PROBLEMS_MAX: Final = 100
@@ -108,7 +108,7 @@ class Replay:
                 self._entered.pop(outcome.entry, None)
             case box_office.HELD:
                 for entry, count in self._entered.items():
-                    self._waiting[entry] = ((outcome.place_us, place_in_draw(self._secret, entry)), count)
+                    self._waiting[entry] = ((outcome.place_us, draw_rank(self._secret, entry)), count)
                 self._entered.clear()
             case box_office.LIMIT:
                 self._per_account = outcome.count

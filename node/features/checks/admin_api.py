@@ -5,9 +5,7 @@ from typing import Annotated, Final, Literal
 import msgspec
 from msgspec import Meta
 
-from node.features.checks import actions
-from node.features.checks import forbidden_word_commands as forbidden_words
-from node.features.checks import hash_list_commands as hash_lists
+from node.features.checks import actions, forbidden_word_commands, hash_list_commands
 from node.features.checks.forbidden_word_commands import NewWord
 from node.features.checks.hash_files import Problem as LineProblem
 from node.features.checks.hash_list_commands import HashListInfo
@@ -42,7 +40,7 @@ class HashLists(msgspec.Struct, frozen=True):
 
 
 class HashListQuery(Body, frozen=True):
-    name: Annotated[str, Meta(min_length=1, max_length=hash_lists.NAME_MAX)]
+    name: Annotated[str, Meta(min_length=1, max_length=hash_list_commands.NAME_MAX)]
     category: str = "illegal"
     type: Literal["", "pdq", "sha256", "blake3"] = ""  # of hashes with 64 digits, if the list does not say
 
@@ -67,9 +65,9 @@ class Words(msgspec.Struct, frozen=True):
 class GivenWord(Body, frozen=True):
     """`*` stands for any letters, `?` for one."""
 
-    entry: Annotated[str, Meta(min_length=1, max_length=forbidden_words.ENTRY_MAX)]
+    entry: Annotated[str, Meta(min_length=1, max_length=forbidden_word_commands.ENTRY_MAX)]
     action: Literal["hold", "reject"] = "hold"
-    message: Annotated[str, Meta(max_length=forbidden_words.MESSAGE_MAX)] = ""
+    message: Annotated[str, Meta(max_length=forbidden_word_commands.MESSAGE_MAX)] = ""
 
 
 class GivenWords(Body, frozen=True):
@@ -123,7 +121,7 @@ def _view(list_id: int, info: HashListInfo) -> HashListView:
 def list_words(node: Node, rows: Reader) -> Response:
     words = tuple(
         WordView(entry, "reject" if word.rejects else "hold", word.message)
-        for entry, word in forbidden_words.all_words(rows)
+        for entry, word in forbidden_word_commands.all_words(rows)
     )
     return render(Words(words))
 

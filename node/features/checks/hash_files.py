@@ -31,7 +31,7 @@ _HEX: Final = re.compile(r"[0-9a-fA-F]+")
 _NAMED: Final = re.compile(r"([A-Za-z][\w-]*)\s*[:=]\s*([0-9a-fA-F]{32,})")
 _DELIMITERS: Final = "\t;,|"
 _COMMENTS: Final = ("#", "//", "; ", "%%%% HASHDEEP", "sep=")
-_COLUMNS_MARK: Final = "%%%%"  # of hashdeep
+_COLUMNS_PREFIX: Final = "%%%%"  # of hashdeep
 # File names may contain every separator.
 _SUM: Final = re.compile(r"\\?([0-9a-fA-F]{32,64})(?:  | \*).*")  # of sha256sum
 # … with --tag, and of openssl and macOS.
@@ -115,7 +115,7 @@ class HashList:
             line = line.strip()
             if not line or line.startswith(_COMMENTS):
                 continue
-            fields, delimiter = _fields(line.removeprefix(_COLUMNS_MARK), delimiter)
+            fields, delimiter = _fields(line.removeprefix(_COLUMNS_PREFIX), delimiter)
             if not any(fields):
                 continue
             is_header = (is_first or len(fields) > 1) and not any(map(_has_digest, fields))

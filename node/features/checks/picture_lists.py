@@ -19,7 +19,7 @@ import trio
 
 from cluster.replication.waiters import Postponed
 from node.blobs.worker_files import remove_folder
-from node.features.checks import hash_list_commands as hash_lists
+from node.features.checks import hash_list_commands
 from node.features.checks.hash_list_commands import (
     CHUNK_BYTES,
     CHUNKS_PER_COMMAND,
@@ -115,7 +115,7 @@ class PictureLists:
             return PictureChecks(classify=True) if self._classifies else None
         self._matches += 1
         with self._database.read() as rows:
-            info = hash_lists.find(rows, lists[match.list])
+            info = hash_list_commands.find(rows, lists[match.list])
         name, category = (info.name, info.category) if info else ("a removed list", "illegal")
         how = f"differs in {match.distance} of 256 bits from" if match.distance else "is"
         return PictureChecks(category, f"{name}: the {match.kind} hash {how} {match.hash}", self._classifies)
@@ -135,7 +135,7 @@ class PictureLists:
     async def _update(self) -> bool:
         """Make missing indexes, and remove those of removed lists. Returns whether none is missing."""
         with self._database.read() as rows:
-            complete_ids = [list_id for list_id, info in hash_lists.all_lists(rows) if info.complete]
+            complete_ids = [list_id for list_id, info in hash_list_commands.all_lists(rows) if info.complete]
         present = await trio.to_thread.run_sync(self._present)
         self._lists = tuple(list_id for list_id in complete_ids if list_id in present)
         self._waiting = len(complete_ids) - len(self._lists)
@@ -165,7 +165,7 @@ class PictureLists:
             number = 0
             while True:
                 with self._database.read() as rows:
-                    chunks = list(hash_lists.chunks(rows, list_id, number, CHUNKS_READ))
+                    chunks = list(hash_list_commands.chunks(rows, list_id, number, CHUNKS_READ))
                 await trio.to_thread.run_sync(_append, folder, chunks)
                 number += len(chunks)
                 if len(chunks) < CHUNKS_READ:
@@ -194,11 +194,13 @@ class PictureLists:
             )
             if not any(count for _, count in counts):
                 return Imported(0, read)
-            created = await self._do(hash_lists.MakeHashList(by, name, category, counts), hash_lists.MadeList)
+            created = await self._do(
+                hash_list_commands.MakeHashList(by, name, category, counts), hash_list_commands.MadeList
+            )
             list_id: int = created.list
             try:
                 await self._store(list_id, read)
-                await self._do(hash_lists.FinishHashList(list_id))
+                await self._do(hash_list_commands.FinishHashList(list_id))
             except BaseException:
                 with trio.CancelScope(shield=True, deadline=trio.current_time() + 2), suppress(*FAILURES):
                     await self.remove(list_id)
@@ -216,25 +218,25 @@ class PictureLists:
                 parts = tuple(
                     HashChunk(kind, data[start : start + size]) for start in range(0, len(data), size)
                 )
-                await self._do(hash_lists.AddHashes(list_id, number, parts))
+                await self._do(hash_list_commands.AddHashes(list_id, number, parts))
                 at += len(data)
                 number += len(parts)
 
     async def remove(self, list_id: int) -> None:
         """Raises Refused `not_found`."""
-        await self._do(hash_lists.RemoveHashList(list_id), grows=False)
+        await self._do(hash_list_commands.RemoveHashList(list_id), grows=False)
         await self._database.visible(SITE_PARTITION)
 
     def all(self) -> list[tuple[int, HashListInfo]]:
         """Return pairs (id, list), the newest first."""
         with self._database.read() as rows:
-            return hash_lists.all_lists(rows)
+            return hash_list_commands.all_lists(rows)
 
     async def _do(
         self, command: msgspec.Struct, result: type[msgspec.Struct] | None = None, *, grows: bool = True
-    ) -> hash_lists.MadeList:
+    ) -> hash_list_commands.MadeList:
         done = await self._database.do(SITE_PARTITION, command, result, grows=grows)
-        created: hash_lists.MadeList = done.result
+        created: hash_list_commands.MadeList = done.result
         return created
 
 

@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 from typing import Final
 
-from node.features.checks import forbidden_word_commands as forbidden_words
+from node.features.checks import forbidden_word_commands
 from node.features.checks.forbidden_word_commands import ForbiddenWord, ForbiddenWordKey
 from node.features.checks.words import WordFilter
 from node.runtime.database import Reads
@@ -37,7 +37,7 @@ class TextChecks:
         """Return why a moderator must read these texts first. Raises ForbiddenText."""
         if self._filter is None:
             with self._database.read() as rows:
-                known = forbidden_words.all_words(rows)
+                known = forbidden_word_commands.all_words(rows)
             self._filter = WordFilter((entry, (entry, word)) for entry, word in known)
         matches = [match for text in texts if text for match in self._filter.find(text)]
         for _, word in matches:

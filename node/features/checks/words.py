@@ -23,7 +23,9 @@ from typing import Final, Generic, TypeVar
 
 # Marks that are added to letters of several alphabets, and the vowel points of Hebrew and Arabic. In other
 # scripts, marks are letters of their own.
-_MARKS: Final = re.compile("[\u0300-\u036f\u0591-\u05c7\u0610-\u061a\u064b-\u065f\u1ab0-\u1aff\u1dc0-\u1dff]")
+_COMBINING_MARKS: Final = re.compile(
+    "[\u0300-\u036f\u0591-\u05c7\u0610-\u061a\u064b-\u065f\u1ab0-\u1aff\u1dc0-\u1dff]"
+)
 _INVISIBLE: Final = re.compile("[\u00ad\u034f\u061c\u115f\u1160\u17b4\u17b5\u180b-\u180e\u200b-\u200f"
                                "\u202a-\u202e\u2060-\u206f\u3164\ufe00-\ufe0f\ufeff]")  # fmt: skip
 _PLAIN: Final = str.maketrans(
@@ -58,7 +60,7 @@ T = TypeVar("T")
 def folded(text: str) -> str:
     """Return the text without case, accents and invisible characters."""
     text = unicodedata.normalize("NFKD", _INVISIBLE.sub("", text)).casefold()
-    return unicodedata.normalize("NFC", _MARKS.sub("", text)).translate(_PLAIN)
+    return unicodedata.normalize("NFC", _COMBINING_MARKS.sub("", text)).translate(_PLAIN)
 
 
 def readings(text: str) -> list[str]:

@@ -15,36 +15,29 @@ import msgspec
 from cluster.partition import dedup
 from cluster.partition.apply import Apply
 from node.features.accounts import commands as accounts
-from node.features.accounts import held_text_rows as held_texts
-from node.features.accounts import second_factor_commands as second_factors
-from node.features.accounts import session_commands as sessions
-from node.features.accounts import waiting_account_commands as waiting_accounts
+from node.features.accounts import (
+    held_text_rows,
+    second_factor_commands,
+    session_commands,
+    waiting_account_commands,
+)
 from node.features.archives import commands as archives
 from node.features.blocks.commands import BlockGone
 from node.features.booking.event_commands import leave_events_piece
-from node.features.discovery import followed_tag_commands as followed_tags
-from node.features.discovery import reader_commands as reading
-from node.features.follows import following_index
-from node.features.follows import mute_commands as mutes
+from node.features.discovery import followed_tag_commands, reader_commands
+from node.features.follows import following_index, mute_commands
 from node.features.follows.edges import Left, Revoked
-from node.features.imports import linked_post_commands as linked_posts
-from node.features.mail import address_commands as mail_addresses
-from node.features.mail import queue_commands as mail_queue
-from node.features.media import resumable_upload_commands as resumable_uploads
+from node.features.imports import linked_post_commands
+from node.features.mail import address_commands, queue_commands
+from node.features.media import resumable_upload_commands
 from node.features.messages import commands as conversations
-from node.features.moderation import case_commands as cases
-from node.features.moderation import decision_commands as decisions
-from node.features.moderation import removal_commands as removals
-from node.features.moderation import report_commands as reports
-from node.features.notifications import setting_commands as notification_settings
+from node.features.moderation import case_commands, decision_commands, removal_commands, report_commands
+from node.features.notifications import setting_commands
 from node.features.posts import commands as posts
-from node.features.posts import comment_commands as comments
-from node.features.posts import like_commands as likes
-from node.features.posts import preference_commands as preferences
+from node.features.posts import comment_commands, like_commands, preference_commands
 from node.features.saved import commands as saved_posts
-from node.features.sign_in import recovery_commands as recovery
-from node.features.sign_up import imported_account_commands as imported_accounts
-from node.features.sign_up import invitation_commands as invitations
+from node.features.sign_in import recovery_commands
+from node.features.sign_up import imported_account_commands, invitation_commands
 from node.features.topics.state import offsets, topics
 from node.features.webhooks import commands as webhooks
 from node.social import (
@@ -129,7 +122,9 @@ def delete_account(apply: Apply, command: DeleteAccount) -> None:
     if account is None or account.state == "deleted":
         return
     name = validation.folded(account.username)
-    if waiting_accounts.find(apply, user) is not None:  # nobody has seen the account, so its name is free
+    if (
+        waiting_account_commands.find(apply, user) is not None
+    ):  # nobody has seen the account, so its name is free
         NAMES.delete(apply, NameKey(apply.partition, name))
     else:
         until_ms = apply.now + NAME_RESTS_MS
@@ -139,30 +134,30 @@ def delete_account(apply: Apply, command: DeleteAccount) -> None:
     accounts.put(apply, user, account, User("", "", "", None, True, "user", "deleted", account.created_ms))
     CREDENTIALS.delete(apply, CredentialKey(user))
     KNOWN_ADDRESSES.delete(apply, KnownAddressesKey(user))
-    sessions.end_all(apply, user)
-    second_factors.clear(apply, user)
-    recovery.clear(apply, user)
-    mail_addresses.clear(apply, user)
-    mail_queue.clear(apply, user)
+    session_commands.end_all(apply, user)
+    second_factor_commands.clear(apply, user)
+    recovery_commands.clear(apply, user)
+    address_commands.clear(apply, user)
+    queue_commands.clear(apply, user)
     COUNTS.delete(apply, CountsKey(user))
     following_index.clear(apply, user)
-    followed_tags.clear(apply, user)
-    removals.clear(apply, user)
-    preferences.clear(apply, user)
-    reading.clear(apply, user)
-    decisions.clear(apply, user)
-    reports.clear(apply, user)
+    followed_tag_commands.clear(apply, user)
+    removal_commands.clear(apply, user)
+    preference_commands.clear(apply, user)
+    reader_commands.clear(apply, user)
+    decision_commands.clear(apply, user)
+    report_commands.clear(apply, user)
     newcomers.clear(apply, user)
-    held_texts.take_profile(apply, user)
-    cases.account_deleted(apply, user)
-    waiting_accounts.end(apply, user)
-    imported_accounts.forget(apply, user)
+    held_text_rows.take_profile(apply, user)
+    case_commands.account_deleted(apply, user)
+    waiting_account_commands.end(apply, user)
+    imported_account_commands.forget(apply, user)
     site_texts.forget_acceptances(apply, user)
-    invitations.clear(apply, user)
+    invitation_commands.clear(apply, user)
     guest_links.clear(apply, user)
     conversations.clear(apply, user)
     stored_notifications.clear(apply, user)
-    notification_settings.clear(apply, user)
+    setting_commands.clear(apply, user)
     offsets.forget_groups_of(apply, user)
     apply.add_work(encode(Deleting(user, _FIRST)))
 
@@ -221,7 +216,7 @@ def _following(apply: Apply, user: int, limit: int) -> bool:
 
 def _blocks(apply: Apply, user: int, limit: int) -> bool:
     """Mutes have no stage of their own, because older nodes would not know it."""
-    if not mutes.delete_mutes_piece(apply, user, limit):
+    if not mute_commands.delete_mutes_piece(apply, user, limit):
         return False
     blocked = list(islice(BLOCKS.scan(apply, user), limit))
     for key, block in blocked:
@@ -241,8 +236,8 @@ def _media(apply: Apply, user: int, limit: int) -> bool:
         and leave_events_piece(apply, user, limit)
         and conversations.leave_conversations_piece(apply, user, limit)
         and saved_posts.delete_saved_piece(apply, user, limit)
-        and linked_posts.delete_linked_piece(apply, user, limit)
-        and resumable_uploads.delete_uploads_piece(apply, user)
+        and linked_post_commands.delete_linked_piece(apply, user, limit)
+        and resumable_upload_commands.delete_uploads_piece(apply, user)
         and media.delete_media_piece(apply, user, limit)
     )
 
@@ -261,8 +256,8 @@ STAGES: Final[dict[str, Callable[[Apply, int, int], bool]]] = {
     "requests": _requests,
     "following": _following,
     "blocks": _blocks,
-    "likes": likes.delete_likes_piece,
-    "comments": comments.delete_comments_piece,
+    "likes": like_commands.delete_likes_piece,
+    "comments": comment_commands.delete_comments_piece,
     "posts": posts.delete_posts_piece,
     "media": _media,
     "remembered": _retry_results,

@@ -14,8 +14,7 @@ from math import log2
 from typing import Final, NamedTuple
 
 from cluster.partition.commands import Refused
-from node.features.discovery import followed_tag_commands as followed_tags
-from node.features.discovery import reader_commands as reading
+from node.features.discovery import followed_tag_commands, reader_commands
 from node.features.discovery.closeness import authors_of, closest
 from node.features.discovery.reader_commands import mark, times_shown
 from node.features.discovery.reputation import DAY_MS
@@ -79,8 +78,8 @@ def circle_of(rows: Reader, viewer: int, now_ms: int) -> Circle:
     friends = list(dict.fromkeys((*close, *followed)))[:FRIENDS_READ]
     seen = visible_users(rows, viewer, set(friends))  # without muted people
     friends = [friend for friend in friends if friend in seen]
-    hashtags = frozenset(followed_tags.read(rows, viewer))
-    return Circle(viewer, known, friends, hashtags, times_shown(reading.read(rows, viewer)))
+    hashtags = frozenset(followed_tag_commands.read(rows, viewer))
+    return Circle(viewer, known, friends, hashtags, times_shown(reader_commands.read(rows, viewer)))
 
 
 # --- posts ---------------------------------------------------------------------------------------------

@@ -4,8 +4,7 @@ from typing import Literal
 
 import msgspec
 
-from node.features.discovery import actions
-from node.features.discovery import reader_commands as reading
+from node.features.discovery import actions, reader_commands
 from node.features.discovery.explore_views import (
     EXPLORE_LIMIT,
     FeedReasons,
@@ -97,7 +96,7 @@ async def trends(node: Node, viewer: int, query: TrendsQuery) -> Response:
 # --- the ranked feed -----------------------------------------------------------------------------------
 @routes.add("GET", "/v1/feed/order", "The order that you chose for your feed", answers={200: FeedOrder})
 def feed_order(rows: Reader, viewer: int) -> Response:
-    return render(FeedOrder(RANKED if reading.read(rows, viewer).is_ranked else NEWEST))
+    return render(FeedOrder(RANKED if reader_commands.read(rows, viewer).is_ranked else NEWEST))
 
 
 @routes.add(

@@ -14,8 +14,7 @@ import trio
 from cluster.clock import now_ms
 from cluster.partition.commands import Refused
 from cluster.replication.waiters import Postponed
-from node.features.discovery import followed_tag_commands as followed_tags
-from node.features.discovery import reader_commands as reading
+from node.features.discovery import followed_tag_commands, reader_commands
 from node.features.discovery.explore import Circle, Suggestion, choose_posts, circle_of, suggest_people
 from node.features.discovery.index import DiscoveryIndex, NotReady
 from node.features.discovery.reader_commands import NoteShown
@@ -46,7 +45,7 @@ class Explorer:
         """Posts for the viewer, the best first."""
         trending = await self.trends.current()
         with self._database.read() as rows:
-            hashtags = followed_tags.read(rows, viewer)
+            hashtags = followed_tag_commands.read(rows, viewer)
         tagged = await self._tagged(hashtags)
         return await self._in_thread(
             viewer, lambda rows, circle: choose_posts(rows, circle, trending, tagged, now_ms())
@@ -106,7 +105,7 @@ class Explorer:
             await trio.sleep(STORE_INTERVAL_S)
             waiting, self._shown = self._shown, {}
             for viewer, shown in waiting.items():
-                marks = reading.marks(shown)[: reading.NOTED_MAX * reading.MARK_BYTES]
+                marks = reader_commands.marks(shown)[: reader_commands.NOTED_MAX * reader_commands.MARK_BYTES]
                 try:
                     await self._database.do(partition_of(viewer), NoteShown(viewer, marks))
                 except (Refused, Postponed) as error:

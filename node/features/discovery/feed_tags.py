@@ -3,10 +3,10 @@
 from functools import partial
 from typing import Final
 
-from node.features.discovery import followed_tag_commands as followed_tags
+from node.features.discovery import followed_tag_commands
 from node.features.discovery.index import DiscoveryIndex, NotReady
 from node.features.discovery.tag_posts import newest_tagged
-from node.features.feeds import tag_rule_commands as tag_rules
+from node.features.feeds import tag_rule_commands
 from node.features.feeds.merge import place, published_of
 from node.features.feeds.tag_places import TagPlace
 from storage.rows import Reader
@@ -17,7 +17,7 @@ _NEWEST: Final = (1 << 63) - 1  # above every minted id
 def tag_places(index: DiscoveryIndex, rows: Reader, viewer: int, start: bytes, limit: int) -> list[TagPlace]:
     """Return the next places from `start` on; none if the index cannot be read; then the feed has only
     followed people. Called in the event loop, because it takes less time than asking a thread."""
-    tags = tag_rules.not_banned(rows, followed_tags.read(rows, viewer))
+    tags = tag_rule_commands.not_banned(rows, followed_tag_commands.read(rows, viewer))
     before = published_of(start) + 1 if start else _NEWEST
     try:
         tagged_posts = index.read_now(partial(newest_tagged, tags=tags, before=before, limit=limit))

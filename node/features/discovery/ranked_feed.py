@@ -16,11 +16,11 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from node.features.discovery import followed_tag_commands as followed_tags
+from node.features.discovery import followed_tag_commands
 from node.features.discovery.closeness import Closeness, closest
 from node.features.discovery.ranking import Ranked, rank
 from node.features.discovery.trending import Trending
-from node.features.feeds import tag_rule_commands as tag_rules
+from node.features.feeds import tag_rule_commands
 from node.features.feeds.merge import Places, place, published_of
 from node.features.feeds.page_builder import LIMIT_MAX, Page
 from node.features.feeds.reader import Feeds, FollowedAuthors
@@ -190,7 +190,7 @@ def tags_of(rows: Reader, followed: FollowedAuthors, places: Sequence[bytes]) ->
     if not followed.viewer.follows_tags:
         return {}
     authors = _ids(followed.authors)
-    tags = tag_rules.not_banned(rows, followed_tags.read(rows, followed.viewer.id))
+    tags = tag_rule_commands.not_banned(rows, followed_tag_commands.read(rows, followed.viewer.id))
     others = {
         PostKey(int.from_bytes(post_place[8:16], "big")): post_place
         for post_place in places

@@ -6,15 +6,14 @@ from typing import Any, Final, get_args
 from urllib.parse import quote
 
 from cluster.partition.commands import Refused
-from node.features.discovery import actions, search_views, tag_posts, tag_views
-from node.features.discovery import followed_tag_commands as followed_tags
+from node.features.discovery import actions, followed_tag_commands, search_views, tag_posts, tag_views
 from node.features.discovery.explore_views import EXPLORE_LIMIT, FoundPerson, find_posts, view_people
 from node.features.discovery.explorer import Explorer
 from node.features.discovery.search import Kind, Rank
 from node.features.discovery.search_views import MIXED, read_index
 from node.features.discovery.tag_posts import Order, Place
 from node.features.discovery.text import QUERY_MAX
-from node.features.feeds import tag_rule_commands as tag_rules
+from node.features.feeds import tag_rule_commands
 from node.features.posts.views import decode_post
 from node.http.request import Request, Response
 from node.http.request_checks import WEB
@@ -51,10 +50,10 @@ async def start_page(node: Node, web: Web, request: Request) -> Response:
     """Explore without a search."""
     popular = await read_index(node, partial(tag_posts.popular_tags, limit=2 * POPULAR_TAGS))
     with node.database.read() as rows:
-        followed = followed_tags.read(rows, request.viewer) if request.signed else []
-        followed = tag_rules.not_banned(rows, followed)
+        followed = followed_tag_commands.read(rows, request.viewer) if request.signed else []
+        followed = tag_rule_commands.not_banned(rows, followed)
         others = [entry for entry in popular if entry[0] not in followed]
-        shown = tag_views.shown_tags(others, tag_rules.all_rules(rows))[:POPULAR_TAGS]
+        shown = tag_views.shown_tags(others, tag_rule_commands.all_rules(rows))[:POPULAR_TAGS]
     return web.page(
         request, "explore.html", text="", kind=None, found=search_views.Found(), posts=[], cursor=None,
         popular=shown, text_max=QUERY_MAX, followed=followed, **await suggestions(node, request),
@@ -95,7 +94,7 @@ def rules_page(node: Node, web: Web, request: Request, tag: str, error: str = ""
     with node.database.read() as rows:
         listed = tag_views.read_rules(rows)
     return admin_page(
-        web, request, "admin_tags.html", error, rules=listed.rules, choices=tag_rules.RULES, tag=tag
+        web, request, "admin_tags.html", error, rules=listed.rules, choices=tag_rule_commands.RULES, tag=tag
     )
 
 

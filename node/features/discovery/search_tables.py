@@ -213,7 +213,7 @@ class _Update:
             self._untag(number, old)
         self._replace_words("posts", number, old.words if old else None, new)
         for tag in post.hashtags:
-            tagged = (self._count("tags", tag, public), place_in_time(number, post), number)
+            tagged = (self._count("tags", tag, public), publication_order(number, post), number)
             self._run("INSERT INTO search_tagged VALUES (?, ?, ?)", tagged)
         of_place = self._count("places", place, public) if place else None
         change = "INSERT OR REPLACE INTO search_posts VALUES (?, ?, ?, ?, ?, ?)"
@@ -277,7 +277,7 @@ class _Update:
             self._remove_comment(number, self._words_of("comments", number))
 
 
-def place_in_time(number: int, post: Post) -> int:
+def publication_order(number: int, post: Post) -> int:
     """Return when the post was published, as a minted id; of an imported post, when it was first,
     elsewhere."""
     if post.more is None or not post.more.imported:

@@ -13,7 +13,7 @@ from cluster.clock import now_ms
 from node.features.discovery.index import DiscoveryIndex, NotReady
 from node.features.discovery.search import Kind, Match, Rank, search
 from node.features.discovery.text import has_all, terms, words
-from node.features.feeds import tag_rule_commands as tag_rules
+from node.features.feeds import tag_rule_commands
 from node.features.feeds.reader import Feeds
 from node.features.follows import following_index
 from node.features.posts import reads as post_pages
@@ -65,10 +65,10 @@ class _Visible:
         self._viewer = viewer
         # Anybody who knows a username can look it up, even that of a private account.
         self._named = node.find_user(rows, text.strip().removeprefix("@")) or 0
-        self._rules = tag_rules.all_rules(rows)
-        self._unsuggested = self._rules.keys() - {tag_rules.tag_named(text)} if suggests else set()
+        self._rules = tag_rule_commands.all_rules(rows)
+        self._unsuggested = self._rules.keys() - {tag_rule_commands.tag_named(text)} if suggests else set()
         query_terms = terms(text)
-        self._all_banned = {tag for tag, rule in self._rules.items() if rule == tag_rules.BANNED}
+        self._all_banned = {tag for tag, rule in self._rules.items() if rule == tag_rule_commands.BANNED}
         self._banned = {
             tag
             for tag in self._all_banned
@@ -114,9 +114,9 @@ class _Visible:
     def _tags(self, matches: Sequence[Match]) -> Mapping[int, TagView]:
         rules = self._rules
         return {
-            match.id: TagView(match.name, match.posts, rules.get(match.name) == tag_rules.SENSITIVE)
+            match.id: TagView(match.name, match.posts, rules.get(match.name) == tag_rule_commands.SENSITIVE)
             for match in matches
-            if rules.get(match.name) != tag_rules.BANNED and match.name not in self._unsuggested
+            if rules.get(match.name) != tag_rule_commands.BANNED and match.name not in self._unsuggested
         }
 
     def _places(self, matches: Sequence[Match]) -> Mapping[int, PlaceView]:
@@ -201,8 +201,8 @@ _decode: Final = msgspec.json.Decoder(_Shown).decode
 def visible_posts(node: Node, rows: Reader, viewer: int, posts: Iterable[int]) -> dict[int, bytes]:
     """Return those of the posts that the viewer may see, as JSON, without those of muted people. Pictures
     with a sensitive hashtag are covered."""
-    rules = tag_rules.all_rules(rows).items()
-    sensitive = {tag for tag, rule in rules if rule == tag_rules.SENSITIVE}
+    rules = tag_rule_commands.all_rules(rows).items()
+    sensitive = {tag for tag, rule in rules if rule == tag_rule_commands.SENSITIVE}
     visible = {}
     for raw in node.get(Feeds).visible(rows, viewer, list(posts), now_ms(), suggested=True):
         post = _decode(raw)

@@ -6,11 +6,10 @@ from typing import Final, Literal
 
 import msgspec
 
-from node.features.discovery import followed_tag_commands as followed_tags
-from node.features.discovery import tag_posts
+from node.features.discovery import followed_tag_commands, tag_posts
 from node.features.discovery.search_views import TagView, read_index, visible_posts
 from node.features.discovery.tag_posts import Order, Place
-from node.features.feeds import tag_rule_commands as tag_rules
+from node.features.feeds import tag_rule_commands
 from node.features.follows import following_index
 from node.runtime.node import Node
 from node.runtime.problems import Problem
@@ -48,9 +47,11 @@ async def tag_details(node: Node, viewer: int, tag: str) -> TagDetails:
     count = await read_index(node, partial(tag_posts.tag_count, tag=tag))
     related = await read_index(node, partial(tag_posts.related_tags, tag=tag))
     with node.database.read() as rows:
-        rules = tag_rules.all_rules(rows)
-        follows = viewer != NOBODY and followed_tags.follows(rows, viewer, tag)
-    return TagDetails(tag, count, rules.get(tag) == tag_rules.SENSITIVE, follows, shown_tags(related, rules))
+        rules = tag_rule_commands.all_rules(rows)
+        follows = viewer != NOBODY and followed_tag_commands.follows(rows, viewer, tag)
+    return TagDetails(
+        tag, count, rules.get(tag) == tag_rule_commands.SENSITIVE, follows, shown_tags(related, rules)
+    )
 
 
 def shown_tags(counts: Collection[tuple[str, int]], rules: dict[str, str]) -> tuple[TagView, ...]:
@@ -91,15 +92,15 @@ async def posts_page(
 
 def require_tag(node: Node, name: str) -> str:
     """Return the hashtag that a path names. Raises Problem not_found for one that is banned."""
-    tag = tag_rules.tag_named(name)
+    tag = tag_rule_commands.tag_named(name)
     with node.database.read() as rows:
-        if not tag or tag_rules.rule_of(rows, tag) == tag_rules.BANNED:
+        if not tag or tag_rule_commands.rule_of(rows, tag) == tag_rule_commands.BANNED:
             raise Problem("not_found", "there is no such hashtag")
     return tag
 
 
 def read_rules(rows: Reader) -> TagRules:
-    rules = tag_rules.TAG_RULES.scan(rows, SITE_PARTITION)
+    rules = tag_rule_commands.TAG_RULES.scan(rows, SITE_PARTITION)
     return TagRules(
         tuple(
             TagRuleView(key.tag, rule.rule, str(rule.by) if rule.by else None, rfc3339(rule.at_ms))  # type: ignore[arg-type]

@@ -5,8 +5,7 @@ from typing import Annotated, Any, Literal
 import msgspec
 from msgspec import Meta
 
-from node.features.discovery import actions
-from node.features.discovery import followed_tag_commands as followed_tags
+from node.features.discovery import actions, followed_tag_commands
 from node.features.discovery.tag_posts import Order, Place
 from node.features.discovery.tag_views import (
     PAGE,
@@ -75,7 +74,7 @@ async def posts_of_tag(node: Node, viewer: int, query: TagQuery, name: str) -> R
 # --- following -----------------------------------------------------------------------------------------
 @routes.add("GET", "/v1/tags", "The hashtags that you follow", answers={200: FollowedTags})
 def list_followed(node: Node, rows: Reader, viewer: int) -> Response:
-    return render(FollowedTags(tuple(followed_tags.read(rows, viewer))))
+    return render(FollowedTags(tuple(followed_tag_commands.read(rows, viewer))))
 
 
 @routes.add(

@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 import msgspec
 
 from node.features.discovery.popularity import PERIODS, Reputations, measure, popularity_of
-from node.features.feeds import tag_rule_commands as tag_rules
+from node.features.feeds import tag_rule_commands
 from node.social.visibility import NOBODY, find_post
 from storage.rows import Reader
 
@@ -75,13 +75,15 @@ def find_trends(
 
 def unsuggested_hashtags(rows: Reader) -> set[str]:
     """Posts with these hashtags are neither in trends nor in Explore."""
-    return {name for name, rule in tag_rules.all_rules(rows).items() if rule != tag_rules.QUIET}
+    return {
+        name for name, rule in tag_rule_commands.all_rules(rows).items() if rule != tag_rule_commands.QUIET
+    }
 
 
 def find_hashtags(rows: Reader, trends: Sequence[Trend]) -> list[HashtagTrend]:
     """Return the hashtags of these posts, without those that moderators keep out of trends. Each author
     counts once for a hashtag, with the most popular post."""
-    rules = tag_rules.all_rules(rows)
+    rules = tag_rule_commands.all_rules(rows)
     authors: dict[str, dict[int, float]] = {}
     posts: dict[str, int] = {}
     for trend in trends:

@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from node.features.feeds import tag_rule_commands as tag_rules
+from node.features.feeds import tag_rule_commands
 from node.features.feeds.merge import Places
 from node.features.feeds.page_builder import PageBuilder, Viewer
 from node.features.posts.views import FeedReason, Renderer, covered
@@ -112,7 +112,9 @@ class TaggedPage(PageBuilder):
         if muted(self._rows, self._viewer.id, [post.author]):
             return 0
         reason = msgspec.json.encode(FeedReason("hashtag", self._tags[place]))
-        is_sensitive = any(tag_rules.rule_of(self._rows, tag) == tag_rules.SENSITIVE for tag in post.hashtags)
+        is_sensitive = any(
+            tag_rule_commands.rule_of(self._rows, tag) == tag_rule_commands.SENSITIVE for tag in post.hashtags
+        )
         for raw in self._render(number):
             shown = covered(raw) if is_sensitive else raw
             self.parts += (b",", shown[:-1], b',"reason":', reason, b"}")

@@ -7,7 +7,7 @@ import msgspec
 
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
-from node.features.media import upload_commands as uploads
+from node.features.media import upload_commands
 from node.social import guest_links, media
 from node.social.guest_photos import (
     GUEST_PHOTOS,
@@ -47,7 +47,7 @@ def add_guest_photo(apply: Apply, command: AddGuestPhoto) -> int:
             return media_id
     if len(known) >= PHOTOS_MAX:
         raise Refused("conflict", f"guests have added {PHOTOS_MAX} photos, the most that a post can have")
-    media_id, medium = uploads.store(apply, user, command.hash, command.mime, command.size, "")
+    media_id, medium = upload_commands.store(apply, user, command.hash, command.mime, command.size, "")
     medium = media.with_more(medium, album=link.post)
     media.put(apply, user, media_id, None, medium, command.provisional)
     state = WAITING if link.reviews else SHOWN

@@ -3,8 +3,7 @@
 from cluster.partition.commands import Refused
 from node.features.discovery.feed_orders import RANKED, Order, newest_page, ranked_page
 from node.features.home.home_feed import FEED_LIMIT
-from node.features.moderation import decision_commands as decisions
-from node.features.moderation import removal_commands as removals
+from node.features.moderation import decision_commands, removal_commands
 from node.features.posts import reads as post_pages
 from node.features.posts.viewing import view_post
 from node.features.posts.views import PostList, PostView
@@ -39,7 +38,9 @@ def post(node: ReadNode, rows: Reader, viewer: int, post_id: int) -> Response:
 
 def why_removed(rows: Reader, viewer: int, post_id: int) -> str:
     """Return when and why moderators removed the viewer's own post; empty if they did not."""
-    removal = removals.removal_of(rows, viewer, post_id) or decisions.removal_of(rows, viewer, post_id)
+    removal = removal_commands.removal_of(rows, viewer, post_id) or decision_commands.removal_of(
+        rows, viewer, post_id
+    )
     if removal is None:
         return ""
     return f"an admin removed this post on {rfc3339(removal.at_ms)}: {removal.reason}"

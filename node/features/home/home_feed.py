@@ -6,7 +6,7 @@ from typing import Final, NamedTuple
 
 from markupsafe import escape
 
-from node.features.discovery import reader_commands as reading
+from node.features.discovery import reader_commands
 from node.features.discovery.explore_views import FoundPerson, view_people
 from node.features.discovery.explorer import Explorer
 from node.features.discovery.feed_orders import newest_page, ranked_page
@@ -35,7 +35,7 @@ def read_home(node: ReadNode, rows: Reader, request: Request, limit: int) -> Hom
     """Return a page of the feed in the reader's order. A link with a cursor of the other order leads to the
     first page."""
     viewer, cursor = request.viewer, request.query.get("cursor")
-    is_ranked = reading.read(rows, viewer).is_ranked
+    is_ranked = reader_commands.read(rows, viewer).is_ranked
     read: Callable[..., tuple[Page, str | None]] = ranked_page if is_ranked else newest_page
     try:
         return HomeFeed(*read(node, rows, viewer, cursor, limit), is_ranked, cursor is None)

@@ -9,7 +9,7 @@ from urllib.parse import quote
 
 from cluster.clock import now_ms
 from cluster.partition.commands import Refused
-from node.features.accounts import waiting_account_commands as waiting_accounts
+from node.features.accounts import waiting_account_commands
 from node.features.accounts.directory import SEARCH_MAX, find_people, list_name
 from node.features.archives.downloads import POSTS_MAX
 from node.features.feeds.post_lists import posts_of
@@ -17,8 +17,7 @@ from node.features.feeds.reader import Feeds
 from node.features.follows import reads as listings
 from node.features.guests.views import view_guest_photos
 from node.features.home.home_feed import FEED_LIMIT, explained, people_to_follow, read_home
-from node.features.moderation import decision_commands as decisions
-from node.features.moderation import removal_commands as removals
+from node.features.moderation import decision_commands, removal_commands
 from node.features.notifications.views import LIST, find_entries
 from node.features.posts import reads as post_pages
 from node.features.posts.choices import usual_choices
@@ -79,7 +78,9 @@ def post_page(
 ) -> Response:
     t = web.words(request)
     # Only the author has one.
-    removal = removals.removal_of(rows, viewer, post_id) or decisions.removal_of(rows, viewer, post_id)
+    removal = removal_commands.removal_of(rows, viewer, post_id) or decision_commands.removal_of(
+        rows, viewer, post_id
+    )
     if removal is not None:
         reason = t("removed_on", date=rfc3339(removal.at_ms)[:10], reason=removal.reason)
         return web.message(request, t("removed_post"), reason, 410, rows=rows)
@@ -265,7 +266,7 @@ def settings_page(node: ReadNode, web: Web, request: Request, rows: Reader, view
     return web.page(
         request, "settings.html", rows=rows, me=me, languages=LANGUAGES, photo_bytes_max=bytes_max,
         chosen=usual_choices(rows, viewer),
-        applicants=waiting_accounts.count_undecided(rows, node.partitions) if decides else 0,
+        applicants=waiting_account_commands.count_undecided(rows, node.partitions) if decides else 0,
         receipts=not messaging_of(rows, viewer).hides_receipts,
     )  # fmt: skip
 

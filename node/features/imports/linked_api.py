@@ -2,8 +2,7 @@
 
 import msgspec
 
-from node.features.imports import actions
-from node.features.imports import linked_post_commands as linked_posts
+from node.features.imports import actions, linked_post_commands
 from node.features.imports.views import PAGE_LIMIT, LinkedItem, Position, linked_page
 from node.http.pagination import Page, PageQuery
 from node.http.request import Response, empty, render
@@ -29,7 +28,7 @@ def linked(rows: Reader, viewer: int, query: PageQuery, page: Page) -> Response:
     items, following = linked_page(
         rows, viewer, Position(*after) if after else None, query.limit or PAGE_LIMIT
     )
-    return render(LinkedItems(linked_posts.waiting_posts(rows, viewer), items, page.seal(following)))
+    return render(LinkedItems(linked_post_commands.waiting_posts(rows, viewer), items, page.seal(following)))
 
 
 @routes.add(

@@ -19,7 +19,7 @@ from cluster.blob_replication.placement import NotEnoughCopies
 from cluster.clock import now_ms
 from cluster.partition.commands import Refused
 from cluster.replication.waiters import Postponed
-from node.features.imports import linked_post_commands as linked_posts
+from node.features.imports import linked_post_commands
 from node.features.imports.linked_post_commands import (
     WAITING,
     ClearLinkedPosts,
@@ -123,7 +123,7 @@ class LinkedPhotos(LeaderTask):
         with self._database.read() as rows:
             for partition in filter(leads, partitions):
                 try:
-                    for owner, row in list(linked_posts.linked_owners(rows, partition)):
+                    for owner, row in list(linked_post_commands.linked_owners(rows, partition)):
                         if row.until_ms <= now:
                             expired.append(owner)
                         else:
@@ -136,7 +136,7 @@ class LinkedPhotos(LeaderTask):
     def _of_owner(self, rows: Reader, owner: int, now: int, waiting: dict[bytes, Delay]) -> list[Work]:
         due: list[Work] = []
         after: bytes | None = None
-        while some := linked_posts.linked_posts(rows, owner, WAITING, after, OWNER_POSTS_MAX):
+        while some := linked_post_commands.linked_posts(rows, owner, WAITING, after, OWNER_POSTS_MAX):
             after = some[-1][0]
             for mark, post in some:
                 delay = self._delays.get(mark)

@@ -4,8 +4,7 @@ from typing import Final
 
 from node.features.archives import actions as archives
 from node.features.archives.views import own_archives
-from node.features.imports import actions
-from node.features.imports import linked_post_commands as linked_posts
+from node.features.imports import actions, linked_post_commands
 from node.features.imports.views import PAGE_LIMIT, linked_page
 from node.http.request import Request, Response
 from node.http.request_checks import WEB
@@ -25,7 +24,7 @@ def archives_page(node: Node, web: Web, request: Request, viewer: int) -> Respon
     own = own_archives(node, viewer)
     with node.database.read() as rows:
         linked, _ = linked_page(rows, viewer, None, PAGE_LIMIT)
-        fetching = linked_posts.waiting_posts(rows, viewer)
+        fetching = linked_post_commands.waiting_posts(rows, viewer)
     return web.page(
         request, "archives.html", archives=own, making=any(archive.state == "waiting" for archive in own),
         linked=linked, fetching=fetching,

@@ -4,7 +4,7 @@ from typing import Final, Literal, NamedTuple
 
 import msgspec
 
-from node.features.imports import linked_post_commands as linked_posts
+from node.features.imports import linked_post_commands
 from node.features.imports.linked_post_commands import FAILED, IMPORTED, WAITING, LinkedPost
 from storage.rows import Reader
 
@@ -35,7 +35,7 @@ def linked_page(
     entries: list[tuple[int, bytes, LinkedPost]] = []
     for state in SHOWN_FIRST[SHOWN_FIRST.index(after.state) if after else 0 :]:
         beyond = after.mark if after and after.state == state else None
-        some = linked_posts.linked_posts(rows, owner, state, beyond, limit - len(entries))
+        some = linked_post_commands.linked_posts(rows, owner, state, beyond, limit - len(entries))
         entries += [(state, mark, post) for mark, post in some]
         if len(entries) == limit:
             break

@@ -19,7 +19,7 @@ from node.features.kafka.messages import (
     SaslHandshakeResponse,
 )
 from node.features.kafka.scram import BadExchange, Started, Verifier
-from node.runtime import api_key_format as api_keys
+from node.runtime import api_key_format
 from node.runtime.logs import get_logger
 from node.runtime.node import Node
 from node.runtime.problems import Problem
@@ -72,7 +72,7 @@ class Verifiers:
         await _receive_keys(node)
         for key in keys:
             if (key, salt) not in self._made:
-                text = api_keys.key_text(node.signer, user, key)
+                text = api_key_format.key_text(node.signer, user, key)
                 verifier = await trio.to_thread.run_sync(scram.make_verifier, text, salt)
                 if len(self._made) >= VERIFIERS_KEPT_MAX:
                     del self._made[next(iter(self._made))]
@@ -154,7 +154,7 @@ class SignIn:
         await _receive_keys(self._node)
         try:
             _, username, password = message.decode().split("\0")
-            account = Account(*api_keys.parse(self._node.signer, password))
+            account = Account(*api_key_format.parse(self._node.signer, password))
         except (ValueError, TokenError):
             return None
         user, _, is_current = await self._verifiers.of(username)

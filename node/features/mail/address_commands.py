@@ -13,8 +13,7 @@ import msgspec
 
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
-from node.features.mail import queue_commands as mail_queue
-from node.features.mail import throttle
+from node.features.mail import queue_commands, throttle
 from node.features.mail.queue_commands import Letter
 from node.social.feature_levels import Level
 from node.social.keys import USER_ROWS
@@ -126,7 +125,7 @@ def set_address(apply: Apply, command: SetAddress) -> None:
     )  # fmt: skip
     MAIL_ADDRESSES.put(apply, MailAddressKey(command.user), after)
     to, letter = command.address.text, command.letter
-    mail_queue.add(apply, command.user, to, letter, CONFIRMATION_MS, CONFIRM, link)
+    queue_commands.add(apply, command.user, to, letter, CONFIRMATION_MS, CONFIRM, link)
 
 
 def confirm_address(apply: Apply, command: ConfirmAddress) -> None:
@@ -168,7 +167,7 @@ def _forget(apply: Apply, user: int, address: Address | None, notice: Letter | N
         return
     apply.send(address.home, encode(AddressRemoved(address.digest, user)))
     if notice is not None:
-        mail_queue.add(apply, user, address.text, notice, NOTICE_MS)
+        queue_commands.add(apply, user, address.text, notice, NOTICE_MS)
 
 
 def clear(apply: Apply, user: int) -> None:

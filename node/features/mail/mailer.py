@@ -12,7 +12,7 @@ import trio
 from cluster.partition.commands import Refused
 from cluster.replication.engine import Stopped
 from cluster.replication.waiters import Postponed
-from node.features.mail import address_commands as mail_addresses
+from node.features.mail import address_commands
 from node.features.mail.address_commands import CONFIRM, NOTICE_MS, RECOVER, Address
 from node.features.mail.addresses import checked, with_digest
 from node.features.mail.queue_commands import Letter, QueueMail
@@ -117,13 +117,13 @@ class Mailer:
         if not self.is_configured:
             return None
         with self._database.read() as rows:
-            stored = mail_addresses.read(rows, user)
+            stored = address_commands.read(rows, user)
         return stored.language if stored.confirmed else None
 
     async def _queue(self, user: int, letter: Letter) -> bool:
         """What the mail is about has happened, so a failure is logged and not raised."""
         with self._database.read() as rows:
-            address = mail_addresses.read(rows, user).confirmed
+            address = address_commands.read(rows, user).confirmed
         return address is not None and await self._send_to(user, address.text, letter)
 
     async def _send_to(self, user: int, address: str, letter: Letter) -> bool:

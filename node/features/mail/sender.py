@@ -15,7 +15,7 @@ from cluster.clock import now_ms, now_s
 from cluster.partition.commands import Refused
 from cluster.replication.engine import Stopped
 from cluster.replication.waiters import Postponed
-from node.features.mail import queue_commands as mail_queue
+from node.features.mail import queue_commands
 from node.features.mail.mailer import LINK, Mailer, link_path
 from node.features.mail.queue_commands import Claimed, ClaimMail, Letter, Mail, ReportMail
 from node.features.mail.smtp import Undeliverable, compose, deliver
@@ -77,7 +77,7 @@ class Sender:
             for partition in self._partitions:
                 since = now if engine.leads(partition) else now - TAKE_OVER_MS
                 try:
-                    due_mails += mail_queue.due(rows, partition, since, PARALLEL_MAX + 1)
+                    due_mails += queue_commands.due(rows, partition, since, PARALLEL_MAX + 1)
                 except DAMAGE as damage:  # `shard_watch` reports it, and has it repaired
                     log.debug("mails_unreadable", partition=partition, reason=str(damage))
         return due_mails

@@ -5,7 +5,7 @@ from typing import Any
 
 import msgspec
 
-from node.features.media import resumable_upload_commands as uploads
+from node.features.media import resumable_upload_commands
 from node.features.media.remake_commands import REMAKES
 from node.features.media.resumable_upload_commands import RESUMABLE_EXPIRIES
 from node.social import records
@@ -28,9 +28,11 @@ from node.social.space_claims import SPACE_CLAIMS, UNFINISHED_UPLOADS
 from storage.rows import Reader
 
 
-@section("uploads", uploads.RESUMABLE, uploads.UPLOAD_PARTS, UNFINISHED_UPLOADS)
+@section(
+    "uploads", resumable_upload_commands.RESUMABLE, resumable_upload_commands.UPLOAD_PARTS, UNFINISHED_UPLOADS
+)
 def unfinished_uploads(rows: Reader, user: int) -> Iterator[Any]:
-    for _, upload in uploads.RESUMABLE.scan(rows, user):
+    for _, upload in resumable_upload_commands.RESUMABLE.scan(rows, user):
         yield {"size": upload.size, "stored": upload.offset, "begun_at": rfc3339(upload.created_ms)}
 
 

@@ -53,7 +53,7 @@ from node.runtime import supervision
 from node.runtime.database import ALL_DESTINATIONS, Database
 from node.runtime.logs import get_logger
 from node.social import media as media_rows
-from node.social import media_jobs as jobs
+from node.social import media_jobs
 from node.social.keys import JobDueKey, JobKey
 from node.social.media_jobs import STALE, DueJob
 from node.social.records import JOBS, Job, Video
@@ -86,8 +86,8 @@ _JOB, _JOB_DUE = JobKey.KIND, JobDueKey.KIND  # the third byte of such a key
 class Tries(msgspec.Struct, frozen=True):
     """The number of tries of a job, and the delay after its first failure; it doubles with each."""
 
-    most: int = jobs.TRIES_MAX
-    backoff_ms: int = jobs.BACKOFF_MS
+    most: int = media_jobs.TRIES_MAX
+    backoff_ms: int = media_jobs.BACKOFF_MS
 
 
 class Wait(NamedTuple):
@@ -267,9 +267,9 @@ class JobRunner:
         stale: list[DueJob] = []
         with self._database.read() as rows:
             for partition in taken_up:
-                if jobs.next_due_ms(rows, partition) is not None:
+                if media_jobs.next_due_ms(rows, partition) is not None:
                     until = now_ms() + CLAIMS_WITHIN_MS
-                    claimed = jobs.jobs_due(rows, partition, until, CLAIMS_RELEASED_MAX)
+                    claimed = media_jobs.jobs_due(rows, partition, until, CLAIMS_RELEASED_MAX)
                     stale += [due for due in claimed if self._is_gone(due.job.worker)]
         return stale
 
@@ -285,7 +285,7 @@ class JobRunner:
         is_own = due.job.worker == self._worker
         while now_ms() < due.job.until_ms and (is_own or partition_of(due.media) in self._led):
             try:
-                await self._tell(due.media, jobs.ReleaseClaim(due.media, due.job.attempt))
+                await self._tell(due.media, media_jobs.ReleaseClaim(due.media, due.job.attempt))
                 break
             except CLUSTER_ERRORS as error:
                 log.warning("claim_not_given_back", media=str(due.media), reason=str(error))
@@ -318,14 +318,14 @@ class JobRunner:
                 again_room -= len(again)
                 limit = min(JOBS_LOOKED_AT_MAX, room - len(again))
                 beyond = self._beyond.pop(partition, None)
-                due = jobs.jobs_due(rows, partition, now, limit, passing=self._is_taken, beyond=beyond)
+                due = media_jobs.jobs_due(rows, partition, now, limit, passing=self._is_taken, beyond=beyond)
                 if due and len(due) == limit:
                     self._beyond[partition] = JobDueKey(partition, due[-1].job.due_ms, due[-1].media)
                 begin += due + again
                 times = [wait.until_ms for media, wait in self._waits_of(partition)]
                 if len(due) == limit or beyond is not None:
                     times.append(now + POLL_INTERVAL_MS)
-                elif (next_ms := jobs.next_due_ms(rows, partition, now)) is not None:
+                elif (next_ms := media_jobs.next_due_ms(rows, partition, now)) is not None:
                     times.append(next_ms)
                 if times:
                     self._schedule_check(partition, max(min(times), now + POLL_INTERVAL_MS))
@@ -414,13 +414,13 @@ class JobRunner:
     async def _claim(self, due: DueJob, folder: Path) -> None:
         media, job = due.media, due.job
         if job.worker:  # it expired, but not because of the image
-            await self._tell(media, jobs.ReleaseClaim(media, job.attempt))
+            await self._tell(media, media_jobs.ReleaseClaim(media, job.attempt))
         until = now_ms() + CLAIM_MS
         mine = msgspec.structs.replace(job, attempt=job.attempt + 1, worker=self._worker, until_ms=until)
-        command = jobs.ClaimJob(media, mine.attempt, self._worker, until, self._tries.most)
+        command = media_jobs.ClaimJob(media, mine.attempt, self._worker, until, self._tries.most)
         is_open = True
         try:
-            claimed = await self._database.do(partition_of(media), command, jobs.Claimed | None)
+            claimed = await self._database.do(partition_of(media), command, media_jobs.Claimed | None)
             if claimed.result is not None:  # never happens: expired claims were released above
                 await self._attempt(media, mine, claimed.result, folder)
             is_open = False
@@ -436,18 +436,18 @@ class JobRunner:
         of the image."""
         with trio.CancelScope(shield=True, deadline=trio.current_time() + RELEASE_TIMEOUT_S):
             try:
-                await self._tell(claim.media, jobs.ReleaseClaim(claim.media, claim.job.attempt))
+                await self._tell(claim.media, media_jobs.ReleaseClaim(claim.media, claim.job.attempt))
                 return
             except CLUSTER_ERRORS:
                 pass  # `_give_back` logs a lasting error
         self._nursery.start_soon(self._give_back, claim)
 
-    async def _attempt(self, media: int, job: Job, claimed: jobs.Claimed, folder: Path) -> None:
+    async def _attempt(self, media: int, job: Job, claimed: media_jobs.Claimed, folder: Path) -> None:
         """Run an attempt. Returns when its end is reported. The attempt counts if the report was accepted."""
         report = await self._outcome(media, job, claimed, folder)
         if not await self._tell(media, report):
             return
-        if not isinstance(report, jobs.FailJob):
+        if not isinstance(report, media_jobs.FailJob):
             self._done += 1
         elif report.permanent:
             self._refused += 1
@@ -455,15 +455,15 @@ class JobRunner:
             self._failed += 1
 
     async def _outcome(
-        self, media: int, job: Job, claimed: jobs.Claimed, folder: Path
-    ) -> jobs.CompleteJob | CompleteVideo | jobs.FailJob:
+        self, media: int, job: Job, claimed: media_jobs.Claimed, folder: Path
+    ) -> media_jobs.CompleteJob | CompleteVideo | media_jobs.FailJob:
         """Return the result of an attempt. Raises the errors in HINDERED."""
         owner = claimed.owner
         try:
             if claimed.mime.startswith(VIDEO):
                 if missing := video_support.missing():  # the upload came to another node, which has it
                     reason = f"This video cannot be processed, because {missing}"
-                    return jobs.FailJob(media, job.attempt, reason, False, tries_max=1)
+                    return media_jobs.FailJob(media, job.attempt, reason, False, tries_max=1)
                 return await self._inspect_video(media, job, claimed, folder)
             # After any failure, no other image may influence the result, so the job gets a worker of its own.
             lists = await self._lists.current()
@@ -473,21 +473,21 @@ class JobRunner:
             processed = await self._process(folder, self._lists.files(lists), focus, alone=bool(job.reason))
             variants = await store_variants(self._intake, media, owner, processed)
         except ImageRefused as refusal:
-            return jobs.FailJob(media, job.attempt, refusal.reason, permanent=True)
+            return media_jobs.FailJob(media, job.attempt, refusal.reason, permanent=True)
         except FAILED_TRIES as error:
             await self._check_workers(folder, error)
             log.warning("job_failed", media=str(media), attempt=job.attempt, reason=str(error))
             tries = self._tries
-            return jobs.FailJob(media, job.attempt, str(error), False, tries.most, tries.backoff_ms)
+            return media_jobs.FailJob(media, job.attempt, str(error), False, tries.most, tries.backoff_ms)
         more = more_about(processed)
-        return jobs.CompleteJob(
+        return media_jobs.CompleteJob(
             media, job.attempt, processed.width, processed.height, processed.placeholder, variants,
             more,
             self._lists.result(lists, processed.listed),
         )  # fmt: skip
 
     async def _inspect_video(
-        self, media: int, job: Job, claimed: jobs.Claimed, folder: Path
+        self, media: int, job: Job, claimed: media_jobs.Claimed, folder: Path
     ) -> CompleteVideo:
         """Return the first result for a video, with which its post is published."""
         lists = await self._lists.current()

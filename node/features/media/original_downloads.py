@@ -18,7 +18,7 @@ from node.http.request import Request, Response
 from node.images.probe import BY_MIME
 from node.runtime.node import Node
 from node.runtime.problems import Problem
-from node.social import blob_references as blobs
+from node.social import blob_references
 from node.social import media as media_rows
 from node.social.keys import UserKey
 from node.social.records import USERS, Post, PostMedia
@@ -42,8 +42,8 @@ async def original_file(node: Node, request: Request, post_id: int, post: Post, 
         raise Problem("unavailable", detail, {"Retry-After": RETRY_AFTER_S})
     with node.database.read() as rows:
         author = USERS.get(rows, UserKey(post.author))
-        served = blobs.served(rows, digest)
-        parts = blobs.part_list(rows, digest, served) if served else None
+        served = blob_references.served(rows, digest)
+        parts = blob_references.part_list(rows, digest, served) if served else None
     number = f"-{post.media.index(entry) + 1}" if len(post.media) > 1 else ""
     name = f"{author.username if author else 'photo'}-{post_id}{number}.{BY_MIME[entry.type].extension}"
     headers = {

@@ -30,20 +30,20 @@ from cluster.replication.engine import Overloaded, Stopped
 from cluster.routing.router import StorageFull
 from node.blobs.receiver import (
     WRITE_BYTES,
-    Piece,
+    Chunks,
     UploadReceiver,
     first_error,
     provisional_number,
-    write_piece,
+    write_chunks,
 )
-from node.features.media import resumable_upload_commands as rows_of
+from node.features.media import resumable_upload_commands
 from node.features.media.accepted_types import AcceptedTypes
 from node.features.media.resumable_upload_commands import Begun, Resumable
 from node.images.probe import SNIFF_BYTES
 from node.runtime.database import CommandResult, Database
 from node.runtime.logs import get_logger
 from node.runtime.problems import CodedError
-from node.social import blob_references as blob_rows
+from node.social import blob_references
 from storage.blobs import READ_BYTES, BlobDamaged, BlobMissing, Blobs, BlobsFull, Staged
 from storage.ids import partition_of
 from storage.part_list import PART_BYTES, Part, PartList, list_name
@@ -76,7 +76,7 @@ class Checksum:
         self._hash = hashlib.new(algorithm, usedforsecurity=False)
         self._expected = expected
 
-    def update(self, piece: Piece) -> None:
+    def update(self, piece: Chunks) -> None:
         for chunk in piece:
             self._hash.update(chunk)
 
@@ -104,7 +104,7 @@ class _Body:
         self.start = upload.offset - (last.size if last else 0)  # of the next part
         self.offset = upload.offset  # stored
         self.stored: CommandResult[object] | None = None
-        self.to_store, self.pieces = trio.open_memory_channel[Piece](1)
+        self.to_store, self.pieces = trio.open_memory_channel[Chunks](1)
         self.receiving = trio.CancelScope()
         self.received = 0  # bytes
         self.is_complete = False  # the client has sent all that it wanted to
@@ -174,8 +174,8 @@ class PartReceiver:
     def _begin(self, owner: int, number: int, offset: int, checksum: Checksum | None) -> _Body:
         """Register a body. Does not wait, so the upload cannot change meanwhile on this node."""
         with self._database.read() as rows:
-            upload = rows_of.find(rows, owner, number, now_ms())
-            parts = list(rows_of.stored_parts(rows, owner, number))
+            upload = resumable_upload_commands.find(rows, owner, number, now_ms())
+            parts = list(resumable_upload_commands.stored_parts(rows, owner, number))
         if upload is None:
             raise Refused("not_found", f"there is no upload {number}, or it has expired")
         if upload.offset != offset:
@@ -183,7 +183,7 @@ class PartReceiver:
         mine = sum(body.owner == owner for body in self._bodies.values())
         if len(self._bodies) >= BODIES_MAX or mine >= BODIES_PER_USER_MAX or self._nursery is None:
             raise Overloaded(f"{mine} of your uploads and {len(self._bodies)} in all are being received")
-        extends = rows_of.must_extend_last(upload.size, parts)
+        extends = resumable_upload_commands.must_extend_last(upload.size, parts)
         last = parts[-1] if extends else None
         body = self._bodies[number] = _Body(owner, number, upload, last, checksum)
         self._nursery.start_soon(self._store, body)
@@ -235,10 +235,10 @@ class PartReceiver:
                 is_first = not received
                 size = sum(map(len, piece))
                 received, rest = received + size, rest + size
-                await trio.to_thread.run_sync(write_piece, staged, piece)
+                await trio.to_thread.run_sync(write_chunks, staged, piece)
                 if body.checksum is not None:
                     await trio.to_thread.run_sync(body.checksum.update, piece)
-                if is_first and body.start == 0 and upload.form == rows_of.WHOLE:
+                if is_first and body.start == 0 and upload.form == resumable_upload_commands.WHOLE:
                     await self._check_beginning(staged.files[0].path, upload.size)
                 for full in staged.take_full():
                     rest -= await self._begin_part(body, full, storing)
@@ -275,43 +275,49 @@ class PartReceiver:
     ) -> None:
         """Store a part and append it after the one before it."""
         upload, end = body.upload, start + part.size
-        is_end = end == upload.size and upload.form == rows_of.WHOLE
+        is_end = end == upload.size and upload.form == resumable_upload_commands.WHOLE
         try:
             if not is_end or start:
                 await self._uploads.place(
-                    staged, part.hash, part.size, blob_rows.PART_TYPE, body.owner, upload.number
+                    staged, part.hash, part.size, blob_references.PART_TYPE, body.owner, upload.number
                 )
             body.slots.release()
             await body.verified.wait()
             await before.wait()
-            command: rows_of.FinishUpload | rows_of.AppendPart
+            command: resumable_upload_commands.FinishUpload | resumable_upload_commands.AppendPart
             if is_end:
                 command = await self._finish(body, staged, part, start)
             else:
                 replaces_last = body.last is not None and start < upload.offset
-                command = rows_of.AppendPart(body.owner, body.number, body.offset, *part, replaces_last)
+                command = resumable_upload_commands.AppendPart(
+                    body.owner, body.number, body.offset, *part, replaces_last
+                )
             body.stored = await self._database.do(partition_of(body.owner), command, object)
         finally:
             staged.abandon()
         body.offset = end
         after.set()
 
-    async def _finish(self, body: _Body, staged: Staged, last: Part, start: int) -> rows_of.FinishUpload:
+    async def _finish(
+        self, body: _Body, staged: Staged, last: Part, start: int
+    ) -> resumable_upload_commands.FinishUpload:
         """Store the whole file, whose last part is stored already, unless it is the only one."""
         owner, upload = body.owner, body.upload
         if start == 0:
             kind = self.types.check(await trio.to_thread.run_sync(_head_of, staged.path), upload.size)
             await self._uploads.place(staged, last.hash, last.size, kind.mime, owner, body.number)
-            return rows_of.FinishUpload(owner, body.number, body.offset, last.hash, kind.mime)
+            return resumable_upload_commands.FinishUpload(
+                owner, body.number, body.offset, last.hash, kind.mime
+            )
         await self._database.require_visible(partition_of(owner))
         with self._database.read() as rows:
-            stored = list(rows_of.stored_parts(rows, owner, body.number))
+            stored = list(resumable_upload_commands.stored_parts(rows, owner, body.number))
         ends = accumulate(part.size for part in stored)
         parts = [part for part, end in zip(stored, ends, strict=True) if end <= start]
         kind = self.types.check(await self._read_head(parts[0]), upload.size)
         held = ((upload.number, len(parts) + 1),)
         name = await self._store_list([*parts, last], held, owner, body.number, kind.mime)
-        return rows_of.FinishUpload(owner, body.number, body.offset, name, kind.mime)
+        return resumable_upload_commands.FinishUpload(owner, body.number, body.offset, name, kind.mime)
 
     async def _store_list(
         self, parts: Sequence[Part], held: tuple[tuple[int, int], ...], owner: int, media: int, mime: str
@@ -319,8 +325,8 @@ class PartReceiver:
         """Store the list of a large file, and return its name. Raises TooLarge."""
         encoded = PartList(parts).encode()
         name = list_name(encoded)
-        command = blob_rows.JoinParts(encoded, held, provisional_number(), media, owner, mime)
-        await self._database.do(blob_rows.blob_partition(name), command)
+        command = blob_references.JoinParts(encoded, held, provisional_number(), media, owner, mime)
+        await self._database.do(blob_references.blob_partition(name), command)
         return name
 
     # --- joining ---------------------------------------------------------------------------------------
@@ -330,9 +336,9 @@ class PartReceiver:
         for number in numbers:
             await self.interrupt(owner, number)
         with self._database.read() as rows:
-            uploads = rows_of.joinable(rows, owner, numbers)
-            is_joined = rows_of.joined_before(rows, owner, uploads, numbers) is not None
-            lists = [list(rows_of.stored_parts(rows, owner, number)) for number in numbers]
+            uploads = resumable_upload_commands.joinable(rows, owner, numbers)
+            is_joined = resumable_upload_commands.joined_before(rows, owner, uploads, numbers) is not None
+            lists = [list(resumable_upload_commands.stored_parts(rows, owner, number)) for number in numbers]
         media, name, mime = provisional_number(), b"", ""
         if not is_joined:
             parts = [part for part_list in lists for part in part_list]
@@ -345,7 +351,7 @@ class PartReceiver:
                 name = await self._store_list(parts, held, owner, media, mime)
             else:
                 name = await self._store_small(parts, size, owner, media, mime)
-        command = rows_of.JoinUploads(owner, numbers, metadata, name, mime, media)
+        command = resumable_upload_commands.JoinUploads(owner, numbers, metadata, name, mime, media)
         return await self._database.do(partition_of(owner), command, Begun)
 
     async def _store_small(

@@ -4,7 +4,7 @@ from typing import Literal
 
 import msgspec
 
-from node.features.media import remake_commands as remakes
+from node.features.media import remake_commands
 from node.social.keys import UserKey
 from node.social.people import rfc3339
 from node.social.records import USERS
@@ -27,7 +27,9 @@ class RemakeStatus(msgspec.Struct, frozen=True):
 def view_remake(rows: Reader, partitions: int) -> RemakeStatus:
     """Return the newest remake, summed up over its partitions."""
     all_remakes = [
-        remake for number in range(partitions) if (remake := remakes.remake_of(rows, number)) is not None
+        remake
+        for number in range(partitions)
+        if (remake := remake_commands.remake_of(rows, number)) is not None
     ]
     if not all_remakes:
         return RemakeStatus("none", None, None, None, 0, 0, 0, 0)

@@ -24,7 +24,7 @@ from node.blobs.worker_files import (
     remove_folder,
     store_variants,
 )
-from node.features.media import remake_commands as remakes
+from node.features.media import remake_commands
 from node.features.media.derived_commands import ReplaceVariants
 from node.features.media.remake_commands import Found, RecordRemake, Remake, RemakeKey
 from node.features.video.recipes import VIDEO_SETTINGS
@@ -112,7 +112,7 @@ class Remaker(LeaderTask):
             self._woken = trio.Event()
             with self._database.read() as rows:
                 partition_remakes = [
-                    (partition, remakes.remake_of(rows, partition)) for partition in partitions
+                    (partition, remake_commands.remake_of(rows, partition)) for partition in partitions
                 ]
             for partition, remake in partition_remakes:
                 if remake is not None and not remake.ended_ms and self._leads(partition):
@@ -125,10 +125,12 @@ class Remaker(LeaderTask):
         remade = failed = 0
         while self._leads(partition):
             with self._database.read() as rows:
-                now = remakes.remake_of(rows, partition)
+                now = remake_commands.remake_of(rows, partition)
                 if now is None or now.ended_ms or now.begun_ms != remake.begun_ms:
                     return  # stopped or replaced
-                place = remakes.next_old(rows, partition, remake, place.owner, place.media, VIDEO_SETTINGS)
+                place = remake_commands.next_old(
+                    rows, partition, remake, place.owner, place.media, VIDEO_SETTINGS
+                )
             is_complete = place.owner == ID_MAX
             if place.medium is not None:
                 began = trio.current_time()

@@ -4,7 +4,7 @@ TooLarge."""
 from collections.abc import AsyncIterator
 
 from node.blobs.receiver import TooLarge, provisional_number
-from node.features.media import resumable_upload_commands as uploads
+from node.features.media import resumable_upload_commands
 from node.features.media.accepted_types import TypeNotAccepted
 from node.features.media.job_runner import JobRunner
 from node.features.media.part_receiver import Checksum, PartReceiver
@@ -16,7 +16,7 @@ from node.runtime.node import Node
 def check_size(node: Node, size: int, metadata: str, *, is_partial: bool) -> None:
     """Reject a file that would be rejected later. Raises TooLarge, TypeNotAccepted, Refused."""
     types = node.get(PartReceiver).types
-    described = uploads.described(metadata)
+    described = resumable_upload_commands.described(metadata)
     declared = described.get("filetype") or described.get("type") or ""
     try:
         types.check_declared(declared, size)
@@ -30,7 +30,7 @@ async def begin_upload(caller: Caller, size: int, metadata: str, *, is_partial: 
     node, settings = caller.node, caller.node.settings.media
     check_size(node, size, metadata, is_partial=is_partial)
     node.database.require_space()
-    command = uploads.BeginUpload(
+    command = resumable_upload_commands.BeginUpload(
         caller.user, size, is_partial, metadata, provisional_number(), settings.unfinished_uploads_max,
         settings.account_bytes_max,
     )  # fmt: skip
@@ -53,7 +53,9 @@ async def continue_upload(
     try:
         done = await node.get(PartReceiver).receive(caller.user, upload, offset, chunks, checksum)
     except (TypeNotAccepted, TooLarge):
-        await node.database.do(caller.home, uploads.EndUpload(caller.user, upload), grows=False)
+        await node.database.do(
+            caller.home, resumable_upload_commands.EndUpload(caller.user, upload), grows=False
+        )
         raise
     if done is not None:
         caller.wrote(done.token)
@@ -62,4 +64,4 @@ async def continue_upload(
 
 async def delete_upload(caller: Caller, upload: int) -> None:
     await caller.node.get(PartReceiver).interrupt(caller.user, upload)
-    await caller.do(caller.home, uploads.EndUpload(caller.user, upload), grows=False)
+    await caller.do(caller.home, resumable_upload_commands.EndUpload(caller.user, upload), grows=False)

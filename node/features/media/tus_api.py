@@ -11,8 +11,7 @@ from typing import Final
 import msgspec
 
 from cluster.clock import now_ms, now_s
-from node.features.media import resumable_upload_actions as actions
-from node.features.media import resumable_upload_commands as uploads
+from node.features.media import resumable_upload_actions, resumable_upload_commands
 from node.features.media.part_receiver import CHECKSUMS, Checksum, PartReceiver
 from node.features.media.resumable_upload_commands import Begun, Resumable
 from node.http.bodies import stream
@@ -88,19 +87,23 @@ async def begin(node: Node, request: Request, idempotency: IdempotencyKeys, view
     if concat not in ("", "partial"):
         raise Problem("invalid_field", "Upload-Concat: expected partial, or final; and addresses of uploads")
     size = length_in(request, "upload-length")
-    actions.check_size(node, size, metadata, is_partial=bool(concat))  # a rejected file is not counted
+    resumable_upload_actions.check_size(
+        node, size, metadata, is_partial=bool(concat)
+    )  # a rejected file is not counted
     if not concat:
         count_upload(node, request)
     async with idempotency.once(request, msgspec.msgpack.encode((size, concat, metadata))) as retry:
         caller = caller_of(node, request, retry)
-        begun = await actions.begin_upload(caller, size, metadata, is_partial=bool(concat))
+        begun = await resumable_upload_actions.begin_upload(caller, size, metadata, is_partial=bool(concat))
     response = created(node, begun)
     if request.mimetype == BODY_TYPE:
         await node.database.require_visible(caller.home)
         upload = state_of(node, viewer, begun.upload)
         if upload is not None and upload.offset == 0:  # else this is a retry
             chunks = stream(request, upload.size)
-            await actions.continue_upload(caller, begun.upload, 0, chunks, checksum_in(request))
+            await resumable_upload_actions.continue_upload(
+                caller, begun.upload, 0, chunks, checksum_in(request)
+            )
         response.add("Upload-Offset", str(await stored_bytes(node, viewer, begun.upload)))
     return response
 
@@ -109,7 +112,10 @@ async def join(caller: Caller, request: Request, addresses: list[str], metadata:
     if request.header("upload-length") is not None:
         raise Problem("invalid_field", "Upload-Length: the length of joined uploads is the sum of theirs")
     count_upload(caller.node, request)
-    return created(caller.node, await actions.join_uploads(caller, tuple(map(id_in, addresses)), metadata))
+    return created(
+        caller.node,
+        await resumable_upload_actions.join_uploads(caller, tuple(map(id_in, addresses)), metadata),
+    )
 
 
 @routes.add(
@@ -131,9 +137,9 @@ async def look(node: Node, request: Request, viewer: int, media_id: int) -> Resp
     ]
     if upload.metadata:
         response.add("Upload-Metadata", upload.metadata)
-    if upload.form == uploads.PARTIAL:
+    if upload.form == resumable_upload_commands.PARTIAL:
         response.add("Upload-Concat", "partial")
-    elif upload.form == uploads.JOINED:
+    elif upload.form == resumable_upload_commands.JOINED:
         response.add("Upload-Concat", FINAL + " ".join(address(node, part) for part in upload.joined))
     return response.add("Tus-Resumable", VERSION)
 
@@ -152,13 +158,13 @@ async def append(node: Node, caller: Caller, request: Request, viewer: int, medi
         raise Problem("unsupported_media", f"send the next bytes as {BODY_TYPE}")
     offset = length_in(request, "upload-offset")
     upload = await find(node, request, viewer, media_id)
-    if upload.form == uploads.JOINED:
+    if upload.form == resumable_upload_commands.JOINED:
         raise Problem("forbidden", "this upload was joined from others, so it cannot be continued")
     announced = request.content_length
     if announced is not None and announced < min(SMALL_BYTES, upload.size - offset):
         request.answer_headers.update(node.limits.take("writes", [f"user:{viewer}"], now_s()).headers())
     chunks = stream(request, max(0, upload.size - offset))
-    await actions.continue_upload(caller, media_id, offset, chunks, checksum_in(request))
+    await resumable_upload_actions.continue_upload(caller, media_id, offset, chunks, checksum_in(request))
     response = empty().add("Upload-Offset", str(await stored_bytes(node, viewer, media_id)))
     return response.add("Upload-Expires", http_date(upload.expires_ms))
 
@@ -169,7 +175,7 @@ async def append(node: Node, caller: Caller, request: Request, viewer: int, medi
 )  # fmt: skip
 async def end(caller: Caller, request: Request, media_id: int) -> Response:
     check_version(request)
-    await actions.delete_upload(caller, media_id)
+    await resumable_upload_actions.delete_upload(caller, media_id)
     return empty()
 
 
@@ -224,7 +230,7 @@ def id_in(address: str) -> int:
 # --- the upload ----------------------------------------------------------------------------------------
 def state_of(node: Node, viewer: int, upload: int) -> Resumable | None:
     with node.database.read() as rows:
-        return uploads.find(rows, viewer, upload, now_ms())
+        return resumable_upload_commands.find(rows, viewer, upload, now_ms())
 
 
 async def find(node: Node, request: Request, viewer: int, upload: int) -> Resumable:

@@ -20,7 +20,7 @@ import msgspec
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
 from node.features.mail import throttle
-from node.features.messages import photo_commands as message_photos
+from node.features.messages import photo_commands
 from node.social import changes, legal_copies, newcomers
 from node.social.conversation_rows import (
     ACCEPTED,
@@ -152,7 +152,7 @@ class Opened(msgspec.Struct, array_like=True, frozen=True, tag=800):
     conversation: int
     by: int
     other: int
-    standing: str  # of the other
+    request_state: str  # of the other
 
 
 class Joined(msgspec.Struct, array_like=True, frozen=True, tag=801):
@@ -213,8 +213,8 @@ def open_conversation(apply: Apply, command: OpenConversation) -> int:
     if MEMBERSHIPS.has(apply, MembershipKey(user, conversation)):
         return conversation
     require_room(apply, user)
-    standing = introduce(apply, account, user, other, command.new_ms)
-    apply.send(partition_of(conversation), encode(Opened(conversation, user, other, standing)))
+    request_state = introduce(apply, account, user, other, command.new_ms)
+    apply.send(partition_of(conversation), encode(Opened(conversation, user, other, request_state)))
     return conversation
 
 
@@ -257,16 +257,16 @@ def opened(apply: Apply, _: int, message: Opened) -> None:
     key = ConversationKey(message.conversation)
     if CONVERSATIONS.has(apply, key):
         return  # the other one was faster
-    by, other = new_member(message.by, ACCEPTED), new_member(message.other, message.standing)
+    by, other = new_member(message.by, ACCEPTED), new_member(message.other, message.request_state)
     CONVERSATIONS.put(apply, key, Conversation(False, "", (by, other), 0, message.conversation, ()))
     for joiner, another in ((by, other), (other, by)):
         joined = Joined(joiner.user, message.conversation, another.user, False)
         apply.send(partition_of(joiner.user), encode(joined))
 
 
-def new_member(user: int, standing: str, number: int = 0) -> Member:
+def new_member(user: int, request_state: str, number: int = 0) -> Member:
     """Return a member who sees the messages after this number."""
-    return Member(user, standing, number, number, 0)
+    return Member(user, request_state, number, number, 0)
 
 
 def joined(apply: Apply, _: int, message: Joined) -> None:
@@ -301,18 +301,22 @@ def send_message(apply: Apply, command: SendMessage) -> Sent:
         raise Refused("invalid_field", f"attachment: want one of {', '.join(ATTACHMENTS)}")
     require_accepted(apply, conversation, sender)
     number = conversation.number + 1
-    conversation = with_member(conversation, replace(me, standing=ACCEPTED, read=number))
+    conversation = with_member(conversation, replace(me, request_state=ACCEPTED, read=number))
     message = Message(number, sender, command.text, command.photos, command.attachment)
     message_id = add_message(apply, conversation_id, conversation, message)
-    message_photos.send_photos(apply, sender, message_id, command.photos)
+    photo_commands.send_photos(apply, sender, message_id, command.photos)
     return Sent(message_id, number)
 
 
 def require_accepted(apply: Apply, conversation: Conversation, sender: int) -> None:
     """Raise Refused `conflict` if nobody else has accepted the conversation, and it has as many messages as
     a request can have."""
-    standings = {member.standing for member in conversation.members if member.user != sender}
-    if not standings or ACCEPTED in standings or (conversation.is_group and apply.level < Level.STRICT):
+    request_states = {member.request_state for member in conversation.members if member.user != sender}
+    if (
+        not request_states
+        or ACCEPTED in request_states
+        or (conversation.is_group and apply.level < Level.STRICT)
+    ):
         return
     if conversation.number - conversation.is_group >= WAITING_MAX:  # a group begins with a line about it
         raise Refused("conflict", "wait until the other person has accepted your messages")
@@ -400,7 +404,7 @@ def _release(apply: Apply, conversation_id: int, message_id: int, message: Messa
     if message.text and not message.event:
         legal_copies.keep_message(apply, conversation_id, message_id, message.sender, message.text)
     if message.photos and not REPORTED_MESSAGES.has(apply, ReportedMessageKey(apply.partition, message_id)):
-        message_photos.drop_photos(apply, message.sender, message_id, message.photos)
+        photo_commands.drop_photos(apply, message.sender, message_id, message.photos)
 
 
 # --- reading -------------------------------------------------------------------------------------------
@@ -418,10 +422,10 @@ def mark_read(apply: Apply, command: MarkRead) -> None:
 def arrange_conversation(apply: Apply, command: ArrangeConversation) -> None:
     conversation, me = require_member(apply, command.conversation, command.user)
     after, number = me, conversation.number
-    if command.accepts and me.standing != ACCEPTED:
-        after = replace(after, standing=ACCEPTED)
-    elif command.accepts is False and me.standing == REQUESTED:
-        after = replace(after, standing=DECLINED, hidden=number, read=number)
+    if command.accepts and me.request_state != ACCEPTED:
+        after = replace(after, request_state=ACCEPTED)
+    elif command.accepts is False and me.request_state == REQUESTED:
+        after = replace(after, request_state=DECLINED, hidden=number, read=number)
     if command.muted_until_ms is not None:
         after = replace(after, muted_until_ms=command.muted_until_ms)
     if command.clears:

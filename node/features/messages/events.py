@@ -70,7 +70,7 @@ def _find(view: View, conversation: int, viewer: int) -> Listed | None:
         listed = find_conversation(view.rows, conversation, viewer)
     except Refused:
         return None
-    return None if listed.me.standing == DECLINED else listed
+    return None if listed.me.request_state == DECLINED else listed
 
 
 def _sent(view: View, change: changes.MessageSent, viewer: int) -> MessageEvent | None:
@@ -86,7 +86,7 @@ def _sent(view: View, change: changes.MessageSent, viewer: int) -> MessageEvent 
     silent = (
         is_own
         or is_muted
-        or listed.me.standing != ACCEPTED
+        or listed.me.request_state != ACCEPTED
         or bool(muted(view.rows, viewer, [change.sender]))
     )
     text = "" if message.event else message.text[:TEXT_MAX]
@@ -112,7 +112,7 @@ def _read(view: View, change: changes.MessagesRead, viewer: int) -> MessagesRead
     if reader is None or (change.user != viewer and is_hidden(view.rows, viewer, change.user)):
         return None
     hides = any(messaging_of(view.rows, user).hides_receipts for user in (viewer, change.user))
-    if change.user != viewer and (hides or reader.standing != ACCEPTED):
+    if change.user != viewer and (hides or reader.request_state != ACCEPTED):
         return None
     return MessagesReadEvent(str(change.conversation), str(change.user), change.number)
 

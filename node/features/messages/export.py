@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from typing import Any
 
-from node.social import conversation_rows as conversations
+from node.social import conversation_rows
 from node.social.conversation_rows import (
     FORMER_MEMBERS,
     GROUP_NAMES_CHOSEN,
@@ -14,9 +14,9 @@ from node.social.sections import exclude, section
 from storage.rows import Reader
 
 
-@section("message_settings", conversations.MESSAGING, own=True)
+@section("message_settings", conversation_rows.MESSAGING, own=True)
 def message_settings(rows: Reader, user: int) -> Iterator[Any]:
-    yield {"read_receipts": not conversations.messaging_of(rows, user).hides_receipts}
+    yield {"read_receipts": not conversation_rows.messaging_of(rows, user).hides_receipts}
 
 
 exclude("which messages somebody deleted for themselves", HIDDEN_MESSAGES, FORMER_MEMBERS)

@@ -95,7 +95,7 @@ class MembersAdded(msgspec.Struct, array_like=True, frozen=True, tag=810):
 
     conversation: int
     by: int
-    others: tuple[tuple[int, str], ...]  # user and standing
+    others: tuple[tuple[int, str], ...]  # user and request state
 
 
 def create_group(apply: Apply, command: CreateGroup) -> int:
@@ -161,10 +161,10 @@ def members_added(apply: Apply, _: int, message: MembersAdded) -> None:
     added = [entry for entry in message.others if entry[0] not in known][:room]
     if not added:
         return
-    members = [new_member(user, standing, conversation.number) for user, standing in added]
+    members = [new_member(user, request_state, conversation.number) for user, request_state in added]
     group = replace(conversation, members=(*conversation.members, *members))
     _tell(apply, conversation_id, group, message.by, "added", tuple(user for user, _ in added))
-    for user, _standing in added:
+    for user, _request_state in added:
         apply.send(partition_of(user), encode(Joined(user, conversation_id, message.by, True)))
 
 

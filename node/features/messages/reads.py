@@ -93,8 +93,8 @@ def conversation_page(
     candidates = [
         listed
         for listed in conversations_of(rows, user)
-        if (listed.me.standing == REQUESTED) == requests
-        and listed.me.standing != DECLINED
+        if (listed.me.request_state == REQUESTED) == requests
+        and listed.me.request_state != DECLINED
         and (after is None or listed.conversation.newest < after)
     ]
     page = _visible(rows, user, candidates, limit + 1)
@@ -148,7 +148,7 @@ def check_room(rows: Reader, user: int, by: int, *, is_group: bool) -> None:
     if len(added_by) < MEMBERSHIPS_MAX:
         blocked = {key.other for key, _ in BLOCKS.scan(rows, user)}
         counted = sum(
-            listed.me.standing != DECLINED
+            listed.me.request_state != DECLINED
             and added_by[listed.id] not in blocked
             and not {member.user for member in listed.conversation.members} - {user} <= blocked
             for listed in conversations_of(rows, user)
@@ -167,7 +167,7 @@ def count_unread(rows: Reader, user: int, now: int, at_most: int) -> int:
         entry
         for entry in conversations_of(rows, user)
         if unread(entry.conversation, entry.me)
-        and entry.me.standing not in (REQUESTED, DECLINED)
+        and entry.me.request_state not in (REQUESTED, DECLINED)
         and entry.me.muted_until_ms <= now
         and next(unread_messages(rows, user, entry), None)
     )
@@ -175,7 +175,7 @@ def count_unread(rows: Reader, user: int, now: int, at_most: int) -> int:
 
 
 def count_requests(rows: Reader, user: int, at_most: int) -> int:
-    listed = (entry for entry in conversations_of(rows, user) if entry.me.standing == REQUESTED)
+    listed = (entry for entry in conversations_of(rows, user) if entry.me.request_state == REQUESTED)
     return len(_visible(rows, user, listed, at_most))
 
 

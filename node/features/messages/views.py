@@ -111,7 +111,7 @@ def view_conversations(
         members = tuple(
             ConversationMember(
                 shown[member.user],
-                None if hide_receipts(member.user) or member.standing != ACCEPTED else member.read,
+                None if hide_receipts(member.user) or member.request_state != ACCEPTED else member.read,
             )
             for member in conversation.members
             if member.user != viewer and member.user in shown
@@ -125,7 +125,7 @@ def view_conversations(
                 unread=unread(conversation, me)
                 if any(unread_messages(rows, viewer, entry, of_muted=True))
                 else 0,
-                request=me.standing == REQUESTED,
+                request=me.request_state == REQUESTED,
                 muted=me.muted_until_ms > now,
                 may_remove=conversation.is_group and conversation.members[0].user == viewer,
                 last_message=view_messages(node, rows, viewer, entry.id, [last])[0] if last else None,
@@ -202,7 +202,7 @@ def view_photos(
         for photo in message.photos
         if photo in media
         and message_of(media[photo]) in (0, message_id)  # 0: it was sent a moment ago
-        and not checked_media.mark_of(rows, photo)
+        and not checked_media.listed_category(rows, photo)
     )
 
 

@@ -16,7 +16,7 @@ import msgspec
 
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
-from node.features.moderation import case_commands as cases
+from node.features.moderation import case_commands
 from node.features.moderation.case_commands import (
     ACCUSED,
     CASE_MEMBERS,
@@ -121,7 +121,7 @@ def note_sign_up(apply: Apply, command: NoteSignUp) -> bool:
         if not ACCUSED.has(apply, AccusedKey(partition, user)):
             ACCUSED.put(apply, AccusedKey(partition, user), AccusedIn(case_id))
         apply.send(partition_of(user), encode(SetLimited(user, True)))
-    cases.put(apply, case_id, case, cases.replace(case, members=case.members + len(joining)))
+    case_commands.put(apply, case_id, case, case_commands.replace(case, members=case.members + len(joining)))
     return True
 
 
@@ -140,27 +140,27 @@ def _of_flood(newest: list[RecentSignUpKey], gap_ms: int) -> list[int]:
 
 def _flood_case(apply: Apply, flood: Flood) -> tuple[int, Case]:
     """Return the open case of the present flood, or a new one."""
-    case = cases.find(apply, flood.case)
+    case = case_commands.find(apply, flood.case)
     if case is not None and case.state == OPEN and case.members < GROUP_MAX:
         return flood.case, case
     new_case_id, case = _open(apply, FLOOD, 0)
-    FLOODS.put(apply, FloodKey(apply.partition), cases.replace(flood, case=new_case_id))
+    FLOODS.put(apply, FloodKey(apply.partition), case_commands.replace(flood, case=new_case_id))
     return new_case_id, case
 
 
 def _open(apply: Apply, kind: str, account: int) -> tuple[int, Case]:
     due_ms = apply.now + CATEGORIES[FLOOD] * HOUR_MS
-    cases.make_room(apply, 0)  # it is worth more than one report
+    case_commands.make_room(apply, 0)  # it is worth more than one report
     case_id = apply.mint()
     case = Case(kind, account, OPEN, apply.now, due_ms, 0, 0, 0, 0, 0, 0, (FLOOD,) if kind == FLOOD else ())
-    cases.put(apply, case_id, None, case)
+    case_commands.put(apply, case_id, None, case)
     return case_id, case
 
 
 def released(apply: Apply) -> None:
     """Let new accounts in for a while, because a moderator said that a flood was real people."""
     flood = FLOODS.get(apply, FloodKey(apply.partition)) or Flood(0, 0)
-    FLOODS.put(apply, FloodKey(apply.partition), cases.replace(flood, released_ms=apply.now))
+    FLOODS.put(apply, FloodKey(apply.partition), case_commands.replace(flood, released_ms=apply.now))
 
 
 # --- groups that moderators make -----------------------------------------------------------------------
@@ -170,7 +170,7 @@ def make_group(apply: Apply, command: MakeGroup) -> int:
     if command.kind not in CHOSEN or not 1 <= len(command.accounts) <= ADDED_MAX:
         raise Refused("invalid_field", f"want 1 to {ADDED_MAX} accounts of one network or one inviter")
     if command.case:
-        case_id, case = command.case, cases.find(apply, command.case)
+        case_id, case = command.case, case_commands.find(apply, command.case)
         if case is None or case.kind != command.kind or case.state != OPEN:
             raise Refused("not_found", f"there is no open group {command.case}")
     else:
@@ -183,7 +183,7 @@ def make_group(apply: Apply, command: MakeGroup) -> int:
     new = new[: GROUP_MAX - case.members]
     for account in new:
         CASE_MEMBERS.put(apply, CaseMemberKey(case_id, account), PRESENT)
-    cases.put(apply, case_id, case, cases.replace(case, members=case.members + len(new)))
+    case_commands.put(apply, case_id, case, case_commands.replace(case, members=case.members + len(new)))
     return case_id
 
 

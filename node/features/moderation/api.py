@@ -8,8 +8,7 @@ from typing import Annotated
 
 from msgspec import Meta
 
-from node.features.moderation import case_commands as cases
-from node.features.moderation import decision_actions
+from node.features.moderation import case_commands, decision_actions
 from node.features.moderation.decision_actions import Ruling
 from node.features.moderation.decision_log_commands import Logged
 from node.features.moderation.decision_messages import REASON_MAX
@@ -56,7 +55,7 @@ class NewDecision(Body, frozen=True):
 class CaseDecision(NewDecision, frozen=True):
     # Ids of items of the case. None: all that are open. Appeals only count if there is nothing else, or for
     # `restore`.
-    items: Annotated[tuple[str, ...], Meta(max_length=cases.ITEMS_MAX)] | None = None
+    items: Annotated[tuple[str, ...], Meta(max_length=case_commands.ITEMS_MAX)] | None = None
 
 
 class DirectDecision(NewDecision, frozen=True, kw_only=True):

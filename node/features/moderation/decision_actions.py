@@ -11,8 +11,7 @@ import msgspec
 
 from cluster.partition.commands import Refused
 from node.features.mail.mailer import Mailer
-from node.features.moderation import case_commands as cases
-from node.features.moderation import decision_log_commands as decision_log
+from node.features.moderation import case_commands, decision_log_commands
 from node.features.moderation.account_group_commands import ADDED_MAX, MakeGroup
 from node.features.moderation.decision_commands import Decide, Decided, UndoDecision, find_notice
 from node.features.moderation.decision_log_commands import DecideGroup, Logged, UndoLogged
@@ -80,13 +79,13 @@ async def decide_case(
     caller.require_admin(moderators=True)
     with caller.node.database.read() as rows:
         case = require_case(rows, case_id)
-        if cases.is_about(rows, case_id, case, caller.user):
+        if case_commands.is_about(rows, case_id, case, caller.user):
             raise Refused("forbidden", "nobody decides about their own account")
         items = _choose_items(rows, case_id, ruling, item_ids)
         name = case_name(rows, case)
     decision = _decision(caller, ruling, items, case_id)
-    if case.kind == cases.ACCOUNT:
-        if case.state == cases.DECIDED and not items:
+    if case.kind == case_commands.ACCOUNT:
+        if case.state == case_commands.DECIDED and not items:
             raise Problem("conflict", "somebody has decided this case already")
         return await _decide_account(caller, "decide_case", case.account, decision)
     command = DecideGroup(decision, acts_as_admin(caller))
@@ -100,7 +99,7 @@ def _choose_items(
 ) -> tuple[Item, ...]:
     """Return the items that the decision is about. Appeals are answered separately: only `restore` grants
     them, and other actions answer them if there is nothing else. Raises Problem invalid_field."""
-    known = dict(cases.items(rows, case_id))
+    known = dict(case_commands.items(rows, case_id))
     if item_ids is None:
         item_ids = [item_id for item_id, item in known.items() if not item.decision]
     elif missing := [item_id for item_id in item_ids if item_id not in known]:
@@ -166,7 +165,7 @@ async def undo_decision(caller: Caller, decision_id: int) -> Logged:
     caller.require_admin(moderators=True)
     database = caller.node.database
     with database.read() as rows:
-        logged = decision_log.find(rows, decision_id)
+        logged = decision_log_commands.find(rows, decision_id)
         if logged is None:
             raise Problem("not_found", f"there is no decision {decision_id}")
         if concerns(rows, logged, caller.user):
@@ -183,7 +182,7 @@ async def undo_decision(caller: Caller, decision_id: int) -> Logged:
     await caller.audit("undo_decision", name, str(decision_id))
     await database.visible(SITE_PARTITION)
     with database.read() as rows:
-        return decision_log.find(rows, decision_id) or logged
+        return decision_log_commands.find(rows, decision_id) or logged
 
 
 def _decision(caller: Caller, ruling: Ruling, items: tuple[Item, ...], case_id: int = 0) -> Decision:
@@ -222,7 +221,7 @@ async def _log_entry(
 ) -> tuple[int, Logged]:
     await caller.node.database.visible(SITE_PARTITION)
     with caller.node.database.read() as rows:
-        logged = decision_log.find(rows, decision_id)
+        logged = decision_log_commands.find(rows, decision_id)
     return decision_id, logged or Logged(  # its message may still be on its way
         decision.case, user, accounts, decision.actions, len(decision.items), decision.reason, decision.by,
         time_of(decision_id), 0, 0,

@@ -18,9 +18,8 @@ import msgspec
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
 from node.features.accounts import commands as accounts
-from node.features.accounts import held_text_rows as held_texts
-from node.features.accounts import session_commands as sessions
-from node.features.booking import event_commands as events
+from node.features.accounts import held_text_rows, session_commands
+from node.features.booking import event_commands
 from node.features.booking.rows import BOOKING_EVENTS, EventKey
 from node.features.moderation.decision_messages import (
     OF_ACCOUNT,
@@ -237,7 +236,7 @@ def _begin(apply: Apply, decision: int, user: int, account: User, content: Decis
         _keep(apply, user, decision, notice)
     after = hiding.limited(account, True) if LIMIT in actions else account
     if SUSPEND in actions:
-        sessions.end_all(apply, user)
+        session_commands.end_all(apply, user)
         after = replace(after, state="suspended")
     accounts.put(apply, user, account, after)
     return carry_out(apply, CarryOut(decision, user, content, 0))
@@ -332,7 +331,7 @@ def _end(apply: Apply, work: CarryOut, item: Item) -> str:
     event = BOOKING_EVENTS.get(apply, EventKey(item.id))
     if event is None or event.organiser != work.user:
         return ""
-    events.end(apply, item.id, event)
+    event_commands.end(apply, item.id, event)
     return event.terms.title[:TEXT_KEPT]
 
 
@@ -384,7 +383,7 @@ def comment_held(apply: Apply, _: int, message: CommentHeld) -> None:
 def _clear_profile(apply: Apply, user: int) -> str:
     """Delete the name, the text and the picture of a profile, and texts that wait for a moderator. Returns
     the name and the text that everybody saw, for undoing."""
-    held_texts.take_profile(apply, user)
+    held_text_rows.take_profile(apply, user)
     account = USERS.get(apply, UserKey(user))
     if account is None:
         return ""

@@ -12,8 +12,7 @@ import msgspec
 
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
-from node.features.moderation import account_group_commands as groups
-from node.features.moderation import case_commands as cases
+from node.features.moderation import account_group_commands, case_commands
 from node.features.moderation.case_commands import (
     CASE_REPORTS,
     REPORTERS,
@@ -117,8 +116,8 @@ class ReleaseItems(msgspec.Struct, array_like=True, frozen=True, tag=312):
 # --- decisions about one account -----------------------------------------------------------------------
 def decision_made(apply: Apply, _: int, message: DecisionMade) -> None:
     content = message.content
-    accused = cases.case_of(apply, message.user) or 0
-    case = content.case if cases.find(apply, content.case) else accused
+    accused = case_commands.case_of(apply, message.user) or 0
+    case = content.case if case_commands.find(apply, content.case) else accused
     _log(apply, message.decision, case, message.user, 1, content)
     if case:
         _answer(apply, case, message.decision, content, {item.id for item in content.items})
@@ -129,24 +128,26 @@ def _log(apply: Apply, decision: int, case: int, user: int, accounts: int, conte
         case, user, accounts, content.actions, len(content.items), content.reason, content.by, apply.now, 0, 0
     )
     LOGGED.put(apply, LoggedKey(apply.partition, decision), logged)
-    known = cases.counts(apply)
+    known = case_commands.counts(apply)
     if known.logged == LOG_MAX:
         oldest, _ = next(LOGGED.scan(apply, apply.partition, reverse=True))
         LOGGED.delete(apply, oldest)
     else:
-        cases.put_counts(apply, cases.replace(known, logged=known.logged + 1))
+        case_commands.put_counts(apply, case_commands.replace(known, logged=known.logged + 1))
 
 
 def _answer(
     apply: Apply, case: int, decision: int, content: Decision, item_ids: Collection[int] | None
 ) -> None:
-    cases.answer(apply, case, item_ids, decision)
+    case_commands.answer(apply, case, item_ids, decision)
     if RESTORE not in content.actions:
         apply.add_work(encode(TellReporters(case, decision, DISMISS not in content.actions, 0)))
 
 
 def tell_reporters(apply: Apply, work: TellReporters) -> TellReporters | None:
-    answered = {item_id for item_id, item in cases.items(apply, work.case) if item.decision == work.decision}
+    answered = {
+        item_id for item_id, item in case_commands.items(apply, work.case) if item.decision == work.decision
+    }
     after = CaseReportKey(work.case, work.beyond, SOURCE_MAX, ID_MAX)
     source = SOURCES[REPORT].number
     report_keys = [
@@ -157,7 +158,7 @@ def tell_reporters(apply: Apply, work: TellReporters) -> TellReporters | None:
         if not subjects:
             continue
         if not apply.has_room(ROWS_PER_ANSWER):
-            return cases.replace(work, beyond=by - 1)
+            return case_commands.replace(work, beyond=by - 1)
         known = REPORTERS.get(apply, ReporterKey(apply.partition, by)) or Reporter(0, 0)
         now = Reporter(known.upheld + work.upheld, known.rejected + (not work.upheld))
         REPORTERS.put(apply, ReporterKey(apply.partition, by), now)
@@ -171,10 +172,10 @@ def decision_undone(apply: Apply, _: int, message: DecisionUndone) -> None:
         return
     if not logged.user and not message.reopens:  # one account of a group has won its appeal
         return
-    undone = cases.replace(logged, undone_ms=apply.now, undone_by=message.by)
+    undone = case_commands.replace(logged, undone_ms=apply.now, undone_by=message.by)
     LOGGED.put(apply, LoggedKey(apply.partition, message.decision), undone)
     if message.reopens and logged.case:
-        cases.reopen(apply, logged.case, message.decision)
+        case_commands.reopen(apply, logged.case, message.decision)
 
 
 # --- decisions about groups ----------------------------------------------------------------------------
@@ -183,8 +184,8 @@ def decide_group(apply: Apply, command: DecideGroup) -> int:
     if apply.level < Level.MODERATION:
         raise Refused("conflict", "a node of this cluster runs an older version: upgrade all nodes first")
     check(content, apply.level)
-    case = cases.find(apply, content.case)
-    if case is None or case.kind == cases.ACCOUNT:
+    case = case_commands.find(apply, content.case)
+    if case is None or case.kind == case_commands.ACCOUNT:
         raise Refused("not_found", f"there is no group {content.case}")
     if not set(content.actions) <= {WARN, LIMIT, SUSPEND, DISMISS}:
         raise Refused("invalid_field", f"actions: a group can get {WARN}, {LIMIT}, {SUSPEND} or {DISMISS}")
@@ -192,7 +193,7 @@ def decide_group(apply: Apply, command: DecideGroup) -> int:
     _log(apply, decision, content.case, 0, case.members, content)
     _answer(apply, content.case, decision, content, None)
     if DISMISS in content.actions and case.kind == FLOOD:
-        groups.released(apply)
+        account_group_commands.released(apply)
         apply.add_work(encode(ReleaseItems(content.case, decision)))
     apply.add_work(encode(TellMembers(decision, content, command.as_admin, False, 0)))
     return decision
@@ -211,8 +212,8 @@ def undo_logged(apply: Apply, command: UndoLogged) -> None:
 
 
 def tell_members(apply: Apply, work: TellMembers) -> TellMembers | None:
-    case = cases.find(apply, work.content.case)
-    accounts = cases.members(apply, work.content.case, work.beyond, MEMBERS_PER_PIECE)
+    case = case_commands.find(apply, work.content.case)
+    accounts = case_commands.members(apply, work.content.case, work.beyond, MEMBERS_PER_PIECE)
     for account in accounts:
         message: msgspec.Struct
         if DISMISS in work.content.actions:
@@ -224,11 +225,11 @@ def tell_members(apply: Apply, work: TellMembers) -> TellMembers | None:
         else:
             message = Sentenced(work.decision, account, work.content, work.as_admin)
         apply.send(partition_of(account), encode(message))
-    return cases.replace(work, beyond=accounts[-1]) if len(accounts) == MEMBERS_PER_PIECE else None
+    return case_commands.replace(work, beyond=accounts[-1]) if len(accounts) == MEMBERS_PER_PIECE else None
 
 
 def release_items(apply: Apply, work: ReleaseItems) -> None:
-    for item_id, item in cases.items(apply, work.case):  # up to ITEMS_MAX
+    for item_id, item in case_commands.items(apply, work.case):  # up to ITEMS_MAX
         if item.decision == work.decision:
             is_comment = item.kind == COMMENT
             shown = ShowComment(item_id, 0, REVIEW) if is_comment else ItemReleased(item.kind, item_id)

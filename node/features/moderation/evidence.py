@@ -25,7 +25,7 @@ from cluster.partition.commands import Refused
 from node.features.archives.builder import FileMissing, SizedFile, sized_files
 from node.features.archives.file_checksums import READ_BYTES
 from node.features.archives.zip_format import ZipWriter
-from node.features.moderation import legal_hold_commands as legal_holds
+from node.features.moderation import legal_hold_commands
 from node.features.moderation.evidence_documents import EvidenceDocuments
 from node.runtime.database import Reads
 from node.runtime.logs import get_logger
@@ -93,7 +93,7 @@ def read_package(database: Reads, hold_id: int, site: Site) -> Package:
     """Read the documents, all from the same moment. Runs in a thread. Raises Refused `not_found`."""
     now = now_ms()
     with database.read() as rows:
-        hold = legal_holds.find(rows, hold_id)
+        hold = legal_hold_commands.find(rows, hold_id)
         if hold is None:
             raise Refused("not_found", f"there is no legal hold {hold_id}")
         reader = EvidenceDocuments(rows, hold_id, hold, now)

@@ -13,8 +13,7 @@ import msgspec
 from node.features.accounts import export
 from node.features.archives.documents import EXTENSIONS, START, OriginalFile, next_posts
 from node.features.mail.export import mail_address
-from node.features.moderation import case_commands as cases
-from node.features.moderation import legal_hold_commands as legal_holds
+from node.features.moderation import case_commands, legal_hold_commands
 from node.features.moderation.decision_log_commands import LOGGED
 from node.features.moderation.legal_hold_commands import LOGGED_STREAMS
 from node.features.sign_in.export import sessions
@@ -89,7 +88,7 @@ class EvidenceDocuments:
 
     def skipped(self) -> int:
         """Return how many copies and files the hold did not keep, because there were too many."""
-        homes = legal_holds.homes(self._hold)
+        homes = legal_hold_commands.homes(self._hold)
         uses = (HOLD_USES.get(self._rows, HoldUseKey(home, self._hold_id)) for home in homes)
         return sum(use.skipped for use in uses if use)
 
@@ -122,7 +121,7 @@ class EvidenceDocuments:
         return self._names[user]
 
     def _kept(self, *kinds: str) -> Iterator[Entry]:
-        for home in legal_holds.homes(self._hold):
+        for home in legal_hold_commands.homes(self._hold):
             for _, kept in KEPT.scan(self._rows, home, self._hold_id):
                 if kept.kind in kinds:
                     yield self._entry(kept)
@@ -203,16 +202,16 @@ class EvidenceDocuments:
 
     # --- what the site knows ---------------------------------------------------------------------------
     def _reports(self) -> Iterator[Any]:
-        case = cases.case_of(self._rows, self._hold.author)
-        present = cases.reports(self._rows, case) if case else []
+        case = case_commands.case_of(self._rows, self._hold.author)
+        present = case_commands.reports(self._rows, case) if case else []
         reports = [(key.item, key.source, report) for key, report in present]
-        kept = legal_holds.kept_reports(self._rows, self._hold_id)
+        kept = legal_hold_commands.kept_reports(self._rows, self._hold_id)
         reports += [(key.item, key.source, report) for key, report in kept]
         for item, source, report in reports:
             if self._hold.kind == USER or item == self._hold.subject:
                 yield {
                     "subject": str(item),
-                    "source": cases.SOURCE_NAMES.get(source, REPORT),
+                    "source": case_commands.SOURCE_NAMES.get(source, REPORT),
                     "category": report.category,
                     "text": report.text,
                     "at": rfc3339(report.at_ms),
@@ -232,10 +231,10 @@ class EvidenceDocuments:
 
     def _log(self) -> Iterator[Any]:
         """Sign-ups and failed sign-ins, with the addresses that were known when the hold began."""
-        kept = legal_holds.kept_entries(self._rows, self._hold_id)
+        kept = legal_hold_commands.kept_entries(self._rows, self._hold_id)
         for stream in LOGGED_STREAMS:
             for key, entry in audit.AUDIT.scan(self._rows, SITE_PARTITION, audit.STREAMS[stream]):
-                if legal_holds.is_about(entry, self._hold):
+                if legal_hold_commands.is_about(entry, self._hold):
                     kept.setdefault(key.entry, entry)
         for _, entry in sorted(kept.items()):
             yield {

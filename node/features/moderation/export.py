@@ -3,10 +3,7 @@
 from collections.abc import Iterator
 from typing import Any
 
-from node.features.moderation import case_commands as cases
-from node.features.moderation import decision_commands as decisions
-from node.features.moderation import removal_commands as removals
-from node.features.moderation import report_commands as made_reports
+from node.features.moderation import case_commands, decision_commands, removal_commands, report_commands
 from node.features.moderation.account_group_commands import FLOODS, RECENT_SIGN_UPS
 from node.features.moderation.case_commands import ACCUSED, CASE_COUNTS, CASE_MEMBERS, QUEUE, REPORTERS
 from node.features.moderation.decision_commands import REMOVED_DUE
@@ -20,10 +17,10 @@ from node.social.sections import exclude, section
 from storage.rows import Reader
 
 
-@section("removed", removals.REMOVALS, own=True)
+@section("removed", removal_commands.REMOVALS, own=True)
 def removed(rows: Reader, user: int) -> Iterator[Any]:
     """Posts and comments that moderators removed, with the reasons."""
-    for _, removal in removals.REMOVALS.scan(rows, user):
+    for _, removal in removal_commands.REMOVALS.scan(rows, user):
         yield {
             "kind": removal.kind,
             "text": removal.text,
@@ -32,10 +29,10 @@ def removed(rows: Reader, user: int) -> Iterator[Any]:
         }
 
 
-@section("decisions", decisions.NOTICES, own=True)
+@section("decisions", decision_commands.NOTICES, own=True)
 def decisions_about(rows: Reader, user: int) -> Iterator[Any]:
     """Decisions of moderators about the person, without the moderators' names."""
-    for _, notice in decisions.NOTICES.scan(rows, user):
+    for _, notice in decision_commands.NOTICES.scan(rows, user):
         yield {
             "actions": notice.actions,
             "reason": notice.reason,
@@ -47,30 +44,30 @@ def decisions_about(rows: Reader, user: int) -> Iterator[Any]:
         }
 
 
-@section("reports_made", made_reports.REPORTS, made_reports.ANSWERS, own=True)
+@section("reports_made", report_commands.REPORTS, report_commands.ANSWERS, own=True)
 def reports_made(rows: Reader, user: int) -> Iterator[Any]:
-    for key, report in made_reports.REPORTS.scan(rows, user):
+    for key, report in report_commands.REPORTS.scan(rows, user):
         answer = report.answer or "open"
         subject = {"kind": report.kind, "subject": str(key.subject), "category": report.category}
         yield {**subject, "answer": answer, "at": rfc3339(report.at_ms)}
 
 
-@section("reports", cases.CASES, cases.CASE_ITEMS, cases.CASE_REPORTS)
+@section("reports", case_commands.CASES, case_commands.CASE_ITEMS, case_commands.CASE_REPORTS)
 def reports(rows: Reader, user: int) -> Iterator[Any]:
     """Reports about the person, and those that the person made. Nobody else is named, and what others wrote
     is left out, because it could reveal them."""
-    about = cases.case_of(rows, user)
-    for place, _ in cases.QUEUE.scan(rows, SITE_PARTITION):
+    about = case_commands.case_of(rows, user)
+    for place, _ in case_commands.QUEUE.scan(rows, SITE_PARTITION):
         for by in (user, None):
             if by is None and place.case != about:
                 continue
-            scan = cases.CASE_REPORTS.scan(rows, place.case, *([] if by is None else [by]))
+            scan = case_commands.CASE_REPORTS.scan(rows, place.case, *([] if by is None else [by]))
             for key, report in scan:
                 if by is None and key.by == user:
                     continue
                 yield {
                     "direction": "about you" if by is None else "by you",
-                    "source": cases.SOURCE_NAMES.get(key.source, REPORT),
+                    "source": case_commands.SOURCE_NAMES.get(key.source, REPORT),
                     "category": report.category,
                     "subject": str(key.item),
                     "text": "" if by is None else report.text,

@@ -4,8 +4,8 @@ from ipaddress import IPv4Network, IPv6Network, ip_network
 from typing import Final
 
 from cluster.clock import now_ms
-from node.features.moderation import account_group_commands as groups
-from node.features.sign_up import invitation_commands as invitations
+from node.features.moderation import account_group_commands
+from node.features.sign_up import invitation_commands
 from node.runtime.problems import Problem
 from node.runtime.site_settings import retention
 from node.social import audit
@@ -24,14 +24,14 @@ def members_of(rows: Reader, kind: str, account: int) -> list[int]:
         raise user_not_found(account)
     users = (
         _signed_up_near(rows, account)
-        if kind == groups.NETWORK
-        else invitations.people_invited_by(rows, account)
+        if kind == account_group_commands.NETWORK
+        else invitation_commands.people_invited_by(rows, account)
     )
     accounts = USERS.get_many(rows, [UserKey(user) for user in users])
     kept = {
         key.user for key, member in accounts.items() if member.state != "deleted" and member.role == "user"
     }
-    return sorted(kept)[: groups.GROUP_MAX]
+    return sorted(kept)[: account_group_commands.GROUP_MAX]
 
 
 def _signed_up_near(rows: Reader, account: int) -> list[int]:

@@ -11,8 +11,7 @@ from typing import Any, Final
 import msgspec
 
 from cluster.partition.apply import Apply
-from node.features.moderation import case_commands as cases
-from node.features.moderation import legal_hold_commands as legal_holds
+from node.features.moderation import case_commands, legal_hold_commands
 from node.features.moderation.decision_commands import NOTICES, NoticeKey
 from node.features.moderation.decision_log_commands import LOGGED, Logged, LoggedKey
 from node.social import audit
@@ -56,10 +55,10 @@ def apply_retention(apply: Apply, command: ApplyRetention) -> None:
             if logged.user:
                 apply.send(partition_of(logged.user), encode(DecisionExpired(logged.user, key.decision)))
         if due:
-            known = cases.counts(apply)
-            cases.put_counts(apply, cases.replace(known, logged=known.logged - len(due)))
-        for case_id in list(islice(cases.decided_before(apply, before_ms), CASES_PER_COMMAND)):
-            cases.forget(apply, case_id)
+            known = case_commands.counts(apply)
+            case_commands.put_counts(apply, case_commands.replace(known, logged=known.logged - len(due)))
+        for case_id in list(islice(case_commands.decided_before(apply, before_ms), CASES_PER_COMMAND)):
+            case_commands.forget(apply, case_id)
 
 
 def decision_expired(apply: Apply, _: int, message: DecisionExpired) -> None:
@@ -71,7 +70,7 @@ def decision_expired(apply: Apply, _: int, message: DecisionExpired) -> None:
 def _due_decisions(rows: Reader, before_ms: int) -> Iterator[tuple[LoggedKey, Logged]]:
     """Old decisions, without those that still limit or suspend an account, or are about one with held
     content."""
-    held = {hold.author for _, hold in legal_holds.list_all(rows)}
+    held = {hold.author for _, hold in legal_hold_commands.list_all(rows)}
     oldest = LOGGED.scan(rows, SITE_PARTITION, reverse=True)
     for key, logged in islice(oldest, DECISIONS_SCANNED_MAX):
         if logged.at_ms > before_ms:
@@ -90,7 +89,7 @@ def is_due(rows: Reader, periods: Periods, now: int) -> bool:
     if not periods.decisions:
         return False
     before_ms = now - periods.decisions
-    firsts = _due_decisions(rows, before_ms), cases.decided_before(rows, before_ms)
+    firsts = _due_decisions(rows, before_ms), case_commands.decided_before(rows, before_ms)
     return any(next(scan, None) is not None for scan in firsts)
 
 

@@ -12,9 +12,9 @@ from typing import Any, Final
 import msgspec
 
 from cluster.partition.apply import Apply
-from node.features.messages import photo_commands as message_photos
+from node.features.messages import photo_commands
 from node.features.messages.commands import erase
-from node.features.moderation import report_commands as reports
+from node.features.moderation import report_commands
 from node.features.moderation.case_commands import ForgetReportedMessage, ReportGone
 from node.features.posts.held_comment_commands import TEXT_KEPT, CommentHeld
 from node.social import changes
@@ -72,7 +72,7 @@ class ModerateMessage(msgspec.Struct, array_like=True, frozen=True, tag=821):
 
 
 def report_message(apply: Apply, command: ReportMessage) -> None:
-    if reports.record(apply, command.user, MESSAGE, command.message, command.category, command.text):
+    if report_commands.record(apply, command.user, MESSAGE, command.message, command.category, command.text):
         reported = MessageReported(
             command.user, command.conversation, command.message, command.category, command.text
         )
@@ -159,7 +159,7 @@ def forget_reported_message(apply: Apply, _: int, message: ForgetReportedMessage
     stored = MESSAGES_SENT.get(apply, MessageKey(reported.conversation, message.message))
     if stored is None or stored.gone == DELETED:
         copy = next(seen for message_id, seen in reported.messages if message_id == message.message)
-        message_photos.drop_photos(apply, reported.sender, message.message, copy.photos)
+        photo_commands.drop_photos(apply, reported.sender, message.message, copy.photos)
 
 
 _Functions = dict[type, Callable[..., Any]]

@@ -6,8 +6,7 @@ from typing import Final, NamedTuple
 
 from cluster.partition.commands import Refused
 from node.features.booking.reads import find_visible
-from node.features.moderation import case_commands as cases
-from node.features.moderation import decision_actions
+from node.features.moderation import case_commands, decision_actions
 from node.features.moderation.decision_actions import Ruling
 from node.features.moderation.decision_messages import OF_ACCOUNT, OF_CONTENT, REASON_MAX
 from node.features.moderation.groups import members_of
@@ -176,7 +175,7 @@ def still_open(node: Node, case_id: int, item_ids: list[int] | None) -> list[int
     if item_ids is None:
         return None
     with node.database.read() as rows:
-        decided = {item_id for item_id, item in cases.items(rows, case_id) if item.decision}
+        decided = {item_id for item_id, item in case_commands.items(rows, case_id) if item.decision}
     if decided.issuperset(item_ids):
         raise Problem("conflict", "somebody has decided this case already")
     return [item_id for item_id in item_ids if item_id not in decided]

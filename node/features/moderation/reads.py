@@ -2,8 +2,7 @@
 
 from cluster.partition.commands import Refused
 from node.features.booking.rows import BOOKING_EVENTS, EventKey
-from node.features.moderation import case_commands as cases
-from node.features.moderation import removal_commands as removals
+from node.features.moderation import case_commands, removal_commands
 from node.features.moderation.case_commands import Case
 from node.features.moderation.decision_log_commands import Logged
 from node.social.findings import COMMENT, EVENT, POST, USER
@@ -16,7 +15,7 @@ from storage.rows import Reader
 def author_name(rows: Reader, kind: str, subject: int) -> str:
     """Return the username of the author of a post or comment; empty if it does not exist."""
     author = 0
-    if kind == removals.POST:
+    if kind == removal_commands.POST:
         post = POSTS.get(rows, PostKey(subject))
         author = post.author if post else 0
     elif of := COMMENT_POSTS.get(rows, CommentPostKey(subject)):
@@ -94,7 +93,7 @@ def author_to_hold(rows: Reader, kind: str, subject: int) -> int:
 
 
 def require_case(rows: Reader, case_id: int) -> Case:
-    case = cases.find(rows, case_id)
+    case = case_commands.find(rows, case_id)
     if case is None:
         raise Refused("not_found", f"there is no case {case_id}")
     return case
@@ -102,7 +101,7 @@ def require_case(rows: Reader, case_id: int) -> Case:
 
 def case_name(rows: Reader, case: Case) -> str:
     """Return the name of a case in the audit log."""
-    account = USERS.get(rows, UserKey(case.account)) if case.kind == cases.ACCOUNT else None
+    account = USERS.get(rows, UserKey(case.account)) if case.kind == case_commands.ACCOUNT else None
     if account is not None and account.state != "deleted":
         return account.username
     return f"{max(1, case.members)} accounts ({case.kind})"
@@ -112,4 +111,4 @@ def concerns(rows: Reader, logged: Logged, user: int) -> bool:
     """Return whether the decision is about the user, or about a group with the user."""
     if logged.user:
         return logged.user == user
-    return cases.CASE_MEMBERS.has(rows, cases.CaseMemberKey(logged.case, user))
+    return case_commands.CASE_MEMBERS.has(rows, case_commands.CaseMemberKey(logged.case, user))

@@ -5,9 +5,7 @@ from typing import Annotated, Literal
 import msgspec
 from msgspec import Meta
 
-from node.features.moderation import actions
-from node.features.moderation import decision_commands as decisions
-from node.features.moderation import report_commands as reports
+from node.features.moderation import actions, decision_commands, report_commands
 from node.features.moderation.reads import is_account_limited
 from node.features.moderation.views import (
     Category,
@@ -39,7 +37,7 @@ class NewReport(Body, frozen=True):
     kind: Kind
     id: str  # of the post, the comment, the user, the message or the event
     category: Category
-    text: Annotated[str, Meta(max_length=reports.TEXT_MAX)] = ""  # for the moderators
+    text: Annotated[str, Meta(max_length=report_commands.TEXT_MAX)] = ""  # for the moderators
     conversation_id: str | None = None  # of a message
 
 
@@ -59,7 +57,7 @@ class OwnDecisions(msgspec.Struct, frozen=True):
 
 
 class NewAppeal(Body, frozen=True):
-    text: Annotated[str, Meta(min_length=1, max_length=decisions.APPEAL_MAX)]
+    text: Annotated[str, Meta(min_length=1, max_length=decision_commands.APPEAL_MAX)]
 
 
 # --- reports -------------------------------------------------------------------------------------------

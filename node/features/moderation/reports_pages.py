@@ -3,8 +3,7 @@
 from typing import Final, get_args
 
 from cluster.partition.commands import Refused
-from node.features.moderation import actions
-from node.features.moderation import report_commands as report_rows
+from node.features.moderation import actions, report_commands
 from node.features.moderation.decision_commands import APPEAL_MAX
 from node.features.moderation.views import Category, view_own_decisions, view_reports
 from node.http.problems import checked_id
@@ -85,7 +84,7 @@ def report_page(
         kind, query = "comment", f"?comment={request.query['comment']}"
     return web.page(
         request, "report.html", 422 if error else 200, kind=kind, categories=CATEGORIES, fields=fields or {},
-        error=error, back=back, query=query, text_max=report_rows.TEXT_MAX,
+        error=error, back=back, query=query, text_max=report_commands.TEXT_MAX,
     )  # fmt: skip
 
 
@@ -94,7 +93,7 @@ async def report(
 ) -> Response:
     fields, t = await web.session_form(request, back, "go_back"), web.words(request)
     category, text = fields.get("category", ""), fields.get("text", "").replace("\r\n", "\n").strip()
-    if category not in get_args(Category) or len(text) > report_rows.TEXT_MAX:
+    if category not in get_args(Category) or len(text) > report_commands.TEXT_MAX:
         return report_page(web, request, back, fields, t("report_choose"))
     await actions.report(caller, kind, checked_id("id", subject), category, text, conversation)
     return web.message(request, t("report_sent"), t("report_sent_more"), back=back, action=t("go_back"))

@@ -14,10 +14,12 @@ from node.features.accounts.held_text_rows import HELD_PROFILES, HeldProfileKey
 from node.features.booking.rows import BOOKING_EVENTS, EventKey
 from node.features.guests.views import GuestPhotoView, view_guest_photos
 from node.features.messages.views import MessagePhoto, view_photos
-from node.features.moderation import case_commands as cases
-from node.features.moderation import decision_commands as decisions
-from node.features.moderation import decision_log_commands as decision_log
-from node.features.moderation import legal_hold_commands as legal_holds
+from node.features.moderation import (
+    case_commands,
+    decision_commands,
+    decision_log_commands,
+    legal_hold_commands,
+)
 from node.features.moderation.case_commands import Case, CaseItem, CaseItemKey
 from node.features.moderation.decision_actions import acts_as_admin
 from node.features.moderation.decision_commands import TEXTS_MAX
@@ -259,16 +261,18 @@ class Moderated:
         if after:
             at_ms, _, case_id = after.partition("-")
             beyond = checked_id("after", at_ms), checked_id("after", case_id)
-        entries = cases.queue(self._rows, state, beyond, limit + 1)
+        entries = case_commands.queue(self._rows, state, beyond, limit + 1)
         page = entries[:limit]
-        following = "{}-{}".format(*cases.place_in_queue(*page[-1])) if len(entries) > limit else None
-        shown = (entry for entry in page if not cases.is_about(self._rows, *entry, self._viewer))
+        following = "{}-{}".format(*case_commands.place_in_queue(*page[-1])) if len(entries) > limit else None
+        shown = (entry for entry in page if not case_commands.is_about(self._rows, *entry, self._viewer))
         summaries = tuple(self.summary(*entry) for entry in shown)
-        return Cases(summaries, cases.count_open(self._rows, self._viewer), following)
+        return Cases(summaries, case_commands.count_open(self._rows, self._viewer), following)
 
     def log(self, after: str, limit: int) -> Decisions:
         """Return a page of the decisions that are not about the moderator. Raises Problem invalid_field."""
-        entries = decision_log.log(self._rows, checked_id("after", after) if after else None, limit + 1)
+        entries = decision_log_commands.log(
+            self._rows, checked_id("after", after) if after else None, limit + 1
+        )
         page = entries[:limit]
         shown = (entry for entry in page if not concerns(self._rows, entry[1], self._viewer))
         following = str(page[-1][0]) if len(entries) > limit else None
@@ -298,12 +302,12 @@ class Moderated:
         )
 
     def summary(self, case_id: int, case: Case) -> CaseSummary:
-        account = self.accused(case.account) if case.kind == cases.ACCOUNT else None
+        account = self.accused(case.account) if case.kind == case_commands.ACCOUNT else None
         is_allowed = account is None or account.role == "user" or self._is_admin
         return CaseSummary(
             id=str(case_id),
             kind=case.kind,
-            state="open" if case.state == cases.OPEN else "decided",
+            state="open" if case.state == case_commands.OPEN else "decided",
             account=account,
             accounts=max(1, case.members),
             items=case.open_items,
@@ -320,17 +324,19 @@ class Moderated:
         """Return the case with a page of its items, the open ones first. Whoever shows it calls `log_look`.
         Raises Refused not_found, Problem invalid_field."""
         case = require_case(self._rows, case_id)
-        if cases.is_about(self._rows, case_id, case, self._viewer):
+        if case_commands.is_about(self._rows, case_id, case, self._viewer):
             raise Refused("not_found", f"there is no case {case_id}")
         after_id = checked_id("after", after) if after else 0
         items = sorted(
-            cases.items(self._rows, case_id), key=lambda entry: (bool(entry[1].decision), entry[0])
+            case_commands.items(self._rows, case_id), key=lambda entry: (bool(entry[1].decision), entry[0])
         )
         start = next((at + 1 for at, (item_id, _) in enumerate(items) if item_id == after_id), 0)
         page = items[start : start + limit]
         by_item = self._reports(case_id, {item_id for item_id, _ in page})
-        members = cases.members(self._rows, case_id, 0, MEMBERS_MAX)
-        history = islice(decisions.notices(self._rows, case.account), HISTORY_MAX) if case.account else ()
+        members = case_commands.members(self._rows, case_id, 0, MEMBERS_MAX)
+        history = (
+            islice(decision_commands.notices(self._rows, case.account), HISTORY_MAX) if case.account else ()
+        )
         return CaseView(
             case=self.summary(case_id, case),
             items=tuple(self._item(case, id, item, by_item.get(id, [])) for id, item in page),
@@ -343,9 +349,9 @@ class Moderated:
     def _reports(self, case_id: int, item_ids: set[int]) -> dict[int, list[tuple[int, CaseReport]]]:
         """Return the reports of these items, each with its reporter."""
         by_item: dict[int, list[tuple[int, CaseReport]]] = {}
-        for key, report in cases.reports(self._rows, case_id):
+        for key, report in case_commands.reports(self._rows, case_id):
             if key.item in item_ids:
-                source, at = cases.SOURCE_NAMES[key.source], rfc3339(report.at_ms)
+                source, at = case_commands.SOURCE_NAMES[key.source], rfc3339(report.at_ms)
                 view = CaseReport(username(self._rows, key.by), source, report.category, report.text, at)
                 by_item.setdefault(key.item, []).append((key.by, view))
         return by_item
@@ -376,7 +382,7 @@ class Moderated:
                 post = self._related_post(terms.post, reporters) if terms.post else None
                 event = SeenEvent(terms.title, terms.text, terms.place, rfc3339(terms.starts_ms))
         elif item.kind == DECISION:
-            notice = decisions.find_notice(self._rows, case.account, item_id)
+            notice = decision_commands.find_notice(self._rows, case.account, item_id)
             if notice is not None:
                 appeal = self.notice(case.account, item_id, notice)
                 posts = (
@@ -469,8 +475,8 @@ class Moderated:
     def _shows(self, decision: int, item: NoticeItem) -> bool:
         """Return whether the moderator sees the content of an item. A decision about an id that nobody
         reported reveals nothing that was hidden from the moderator."""
-        logged = decision_log.find(self._rows, decision)
-        is_reported = logged is not None and cases.CASE_ITEMS.has(
+        logged = decision_log_commands.find(self._rows, decision)
+        is_reported = logged is not None and case_commands.CASE_ITEMS.has(
             self._rows, CaseItemKey(logged.case, item.id)
         )
         if is_reported or item.kind not in (POST, COMMENT, EVENT):
@@ -546,7 +552,7 @@ def _existing(medium: MediaView) -> MediaView:
 
 def view_holds(rows: Reader, author: int = 0) -> list[HoldView]:
     """Return all holds, or those of the content of one account."""
-    holds = legal_holds.list_all(rows)
+    holds = legal_hold_commands.list_all(rows)
     return [view_hold(rows, hold_id, hold) for hold_id, hold in holds if author in (0, hold.author)]
 
 
@@ -576,5 +582,6 @@ def view_report(subject: int, report: Report) -> ReportView:
 
 def view_own_decisions(node: Node, rows: Reader, user: int) -> tuple[DecisionNotice, ...]:
     return tuple(
-        view_notice(node, rows, user, decision, notice) for decision, notice in decisions.notices(rows, user)
+        view_notice(node, rows, user, decision, notice)
+        for decision, notice in decision_commands.notices(rows, user)
     )

@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 import msgspec
 
 from cluster.clock import now_ms
-from node.features.accounts import push_subscription_commands as push_subscriptions
+from node.features.accounts import push_subscription_commands
 from node.features.accounts.push_subscription_commands import PushSubscription, Subscribe, Unsubscribe
 from node.features.notifications import setting_commands
 from node.features.notifications.push_encryption import AUTH_BYTES, parse_key
@@ -108,7 +108,7 @@ async def send_test(caller: Caller) -> None:
     """Send a push message to the device of the caller's session at once."""
     node, sender = caller.node, caller.node.get(PushSender)
     with node.database.read() as rows:
-        device = push_subscriptions.find(rows, caller.user, caller.session.session)
+        device = push_subscription_commands.find(rows, caller.user, caller.session.session)
         can_send = sender.can_send(rows)
     if device is None:
         raise Problem("not_found", "this device gets no push messages")

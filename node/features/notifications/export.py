@@ -5,7 +5,7 @@ from typing import Any
 
 import msgspec
 
-from node.features.accounts import push_subscription_commands as push_subscriptions
+from node.features.accounts import push_subscription_commands
 from node.features.notifications import setting_commands
 from node.features.notifications.reads import OF_OTHERS, EventList, is_shown
 from node.features.posts.reads import visible_users
@@ -40,10 +40,10 @@ def notifications(rows: Reader, user: int) -> Iterator[Any]:
         yield {"type": notification.kind, "by": by, "post": post, "at": rfc3339(time_of(key.notification))}
 
 
-@section("push_messages", push_subscriptions.PUSH_SUBSCRIPTIONS)
+@section("push_messages", push_subscription_commands.PUSH_SUBSCRIPTIONS)
 def push_messages(rows: Reader, user: int) -> Iterator[Any]:
     """Devices that get push messages, without their keys."""
-    for key, subscription in push_subscriptions.subscriptions_of(rows, user):
+    for key, subscription in push_subscription_commands.subscriptions_of(rows, user):
         yield {
             "session": str(key.session),
             "address": subscription.endpoint,

@@ -140,7 +140,11 @@ def _messages(rows: Reader, user: int, device: PushSubscription, now_ms: int) ->
         known = sent.get(listed.id, 0)
         if conversation.number <= known or time_of(conversation.newest) <= oldest_ms:
             continue
-        if me.standing != ACCEPTED or me.muted_until_ms > now_ms or not is_visible(rows, user, conversation):
+        if (
+            me.request_state != ACCEPTED
+            or me.muted_until_ms > now_ms
+            or not is_visible(rows, user, conversation)
+        ):
             continue
         new = [message for message in unread_messages(rows, user, listed) if not message[1].event]
         if not new or new[0][1].number <= known:  # only the group has changed

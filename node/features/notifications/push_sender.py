@@ -22,7 +22,7 @@ from cluster.partition.change_stream import StreamRecord
 from cluster.partition.commands import Refused
 from cluster.replication.engine import Stopped
 from cluster.replication.waiters import Postponed
-from node.features.accounts import push_subscription_commands as push_subscriptions
+from node.features.accounts import push_subscription_commands
 from node.features.accounts.push_subscription_commands import (
     ClaimPush,
     PushSubscription,
@@ -121,7 +121,7 @@ class PushSender:
 
     def can_send(self, rows: Reader) -> bool:
         """Return whether this node has the site's key. Edge nodes do not: push services would refuse them."""
-        return push_subscriptions.public_key(rows) in (b"", self._vapid.public_key)
+        return push_subscription_commands.public_key(rows) in (b"", self._vapid.public_key)
 
     async def aclose(self) -> None:
         await self._client.aclose()
@@ -181,7 +181,7 @@ class PushSender:
         with self._database.read() as rows:
             for partition in new:
                 try:
-                    for user in push_subscriptions.subscribers(rows, partition):
+                    for user in push_subscription_commands.subscribers(rows, partition):
                         self._wake(user, now)
                 except DAMAGE as damage:  # `shard_watch` reports it, and has it repaired
                     log.debug("subscriptions_unreadable", partition=partition, reason=str(damage))
@@ -219,7 +219,7 @@ class PushSender:
         if not self._engine.leads(SITE_PARTITION):
             return
         with self._database.read() as rows:
-            if push_subscriptions.public_key(rows) == self._vapid.public_key:
+            if push_subscription_commands.public_key(rows) == self._vapid.public_key:
                 return
         try:
             await self._database.do(SITE_PARTITION, SetPushKey(self._vapid.public_key), grows=False)
@@ -230,7 +230,7 @@ class PushSender:
     def _sessions_of(self, user: int) -> list[int]:
         """Return the sessions with a subscription."""
         with self._database.read() as rows:
-            return [key.session for key, _ in push_subscriptions.subscriptions_of(rows, user)]
+            return [key.session for key, _ in push_subscription_commands.subscriptions_of(rows, user)]
 
     async def _push_to_user(self, user: int, sessions: list[int]) -> None:
         try:
@@ -251,7 +251,7 @@ class PushSender:
 
     async def _push_news(self, user: int, session: int) -> None:
         with self._database.read() as rows:
-            device = push_subscriptions.find(rows, user, session)
+            device = push_subscription_commands.find(rows, user, session)
             at_ms = self._when(rows, user, session, device) if device else 0
         if device is None or not at_ms:
             return

@@ -4,7 +4,7 @@ from typing import Annotated, Literal
 
 import msgspec
 
-from node.features.accounts import push_subscription_commands as push_subscriptions
+from node.features.accounts import push_subscription_commands
 from node.features.notifications import setting_commands
 from node.features.notifications.actions import TIME
 from node.features.notifications.setting_commands import TOPICS, ZONE_MAX
@@ -66,7 +66,7 @@ def view_settings(node: ReadNode, rows: Reader, viewer: int) -> SettingsView:
 
 
 def view_push(rows: Reader, viewer: int, session: int) -> PushView:
-    key = push_subscriptions.public_key(rows)
+    key = push_subscription_commands.public_key(rows)
     devices = [
         DeviceView(
             str(place.session),
@@ -74,6 +74,6 @@ def view_push(rows: Reader, viewer: int, session: int) -> PushView:
             rfc3339(subscription.made_ms),
             place.session == session,
         )
-        for place, subscription in push_subscriptions.subscriptions_of(rows, viewer)
+        for place, subscription in push_subscription_commands.subscriptions_of(rows, viewer)
     ]
     return PushView(to_text(key) if key else None, tuple(devices))

@@ -7,7 +7,7 @@ import msgspec
 
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
-from node.features.posts import preference_commands as preferences
+from node.features.posts import preference_commands
 from node.social.audiences import NAMES, checked_audience
 from node.social.feature_levels import Level
 from node.social.records import PhotoFacts, PostMore
@@ -68,7 +68,7 @@ def new_more(apply: Apply, author: int, choices: Choices | None) -> PostMore:
     """Return the decisions about a new post: preferences, and what the author chose instead."""
     if apply.level < Level.VIDEOS:
         return PostMore()
-    usual = preferences.read(apply, author)
+    usual = preference_commands.read(apply, author)
     more = PostMore(
         license=usual.license, shows=usual.shows, offers_original=usual.offers_original,
         audience=usual.audience,
@@ -95,7 +95,7 @@ def changed_more(more: PostMore, choices: Choices) -> PostMore:
 
 def usual_choices(rows: Reader, viewer: int) -> dict[str, Any]:
     """Return the author's preferences, as the template of the options takes them."""
-    usual = preferences.read(rows, viewer)
+    usual = preference_commands.read(rows, viewer)
     return {
         "license": usual.license or ALL_RIGHTS_RESERVED,
         "show_facts": usual.shows,

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from typing import Any
 
-from node.features.posts import preference_commands as preferences
+from node.features.posts import preference_commands
 from node.features.posts.choices import ALL_RIGHTS_RESERVED
 from node.social import records
 from node.social.audiences import NAMES
@@ -60,9 +60,9 @@ def _author_of(rows: Reader, post_id: int, user: int) -> str:
     return username_of(rows, post.author) if post else ""
 
 
-@section("settings", preferences.PREFERENCES, own=True)
+@section("settings", preference_commands.PREFERENCES, own=True)
 def settings(rows: Reader, user: int) -> Iterator[Any]:
-    usual = preferences.read(rows, user)
+    usual = preference_commands.read(rows, user)
     yield {
         "license": usual.license or ALL_RIGHTS_RESERVED,
         "show_facts": usual.shows,

@@ -1,7 +1,6 @@
 """The preferences for new posts."""
 
-from node.features.posts import actions
-from node.features.posts import preference_commands as preferences
+from node.features.posts import actions, preference_commands
 from node.features.posts.choices import (
     ALL_RIGHTS_RESERVED,
     Choices,
@@ -38,7 +37,7 @@ class PreferencesChange(Body, frozen=True):
     "GET", "/v1/users/me/preferences", "Your preferences for new posts", answers={200: PreferencesView}
 )
 def show_preferences(rows: Reader, viewer: int) -> Response:
-    usual = preferences.read(rows, viewer)
+    usual = preference_commands.read(rows, viewer)
     view = PreferencesView(
         license=usual.license or ALL_RIGHTS_RESERVED,
         show_facts=list(usual.shows),

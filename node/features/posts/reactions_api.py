@@ -5,8 +5,7 @@ from typing import Annotated
 
 import msgspec
 
-from node.features.posts import actions, reads
-from node.features.posts import comment_commands as comments
+from node.features.posts import actions, comment_commands, reads
 from node.features.posts.reads import CommentView
 from node.features.posts.threads import REPLIES_SHOWN, Thread, replies_page, threads_page
 from node.http.callers import caller_of
@@ -24,7 +23,7 @@ routes = Routes("posts")
 
 
 class NewComment(Body, frozen=True):
-    text: Annotated[str, msgspec.Meta(min_length=1, max_length=comments.COMMENT_MAX)]
+    text: Annotated[str, msgspec.Meta(min_length=1, max_length=comment_commands.COMMENT_MAX)]
     reply_to: str | None = None  # the id of the comment that it answers
 
 

@@ -10,7 +10,7 @@ from typing import Final, NamedTuple, TypeVar
 
 import msgspec
 
-from node.features.posts import draft_commands as drafts
+from node.features.posts import draft_commands
 from node.social import grids
 from node.social.audiences import audience_of
 from node.social.keys import (
@@ -132,7 +132,7 @@ def _place(cursor: GridCursor | None) -> grids.Place:
 def drafts_page(rows: Reader, author: int, after: int | None, limit: int) -> DraftsPage:
     """Return the author's drafts and scheduled posts, newest first."""
     limit = max(1, min(limit, LIMIT_MAX))
-    post_ids = drafts.drafts(rows, author, after, limit + 1)
+    post_ids = draft_commands.drafts(rows, author, after, limit + 1)
     following = post_ids[limit - 1] if len(post_ids) > limit else None
     return DraftsPage(load_posts(rows, post_ids[:limit], author), following)
 

@@ -11,7 +11,7 @@ from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
 from node.features.guests import commands as guest_uploads
 from node.features.imports import commands as imports
-from node.features.media import upload_commands as uploads
+from node.features.media import upload_commands
 from node.features.posts import commands as posts
 from node.social.blob_references import SWEEP_AFTER_MS
 from node.social.keys import CountsKey
@@ -32,7 +32,7 @@ EXPIRED_MAX: Final = 500  # claims that one command deletes
 
 AddsMedia = (
     posts.CreatePhoto
-    | uploads.StoreUpload
+    | upload_commands.StoreUpload
     | guest_uploads.AddGuestPhoto
     | imports.ImportPost
     | imports.AddImportedPhotos
@@ -40,7 +40,7 @@ AddsMedia = (
 )
 _ADDS_MEDIA: Final[dict[type, Callable[..., Any]]] = {
     **posts.COMMANDS,
-    **uploads.COMMANDS,
+    **upload_commands.COMMANDS,
     **guest_uploads.COMMANDS,
     **imports.COMMANDS,
 }

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from typing import Any
 
-from node.features.accounts import second_factor_commands as second_factors
+from node.features.accounts import second_factor_commands
 from node.features.sign_in.recovery_commands import RECOVERIES
 from node.social import api_keys, records, session_details
 from node.social.people import rfc3339
@@ -11,16 +11,16 @@ from node.social.sections import exclude, section
 from storage.rows import Reader
 
 
-@section("sign_in", second_factors.FACTORS, second_factors.PASSKEYS)
+@section("sign_in", second_factor_commands.FACTORS, second_factor_commands.PASSKEYS)
 def sign_in(rows: Reader, user: int) -> Iterator[Any]:
     """Without secrets and keys."""
-    factors = second_factors.read(rows, user)
+    factors = second_factor_commands.read(rows, user)
     yield {
         "authenticator_app": bool(factors.app),
         "recovery_codes": len(factors.codes),
         "passkeys": [
             {"name": passkey.name, "added_at": rfc3339(passkey.made_ms)}
-            for passkey in second_factors.passkeys(rows, user).values()
+            for passkey in second_factor_commands.passkeys(rows, user).values()
         ],
     }
 

@@ -11,7 +11,7 @@ import trio
 from cluster.partition.commands import Refused
 from cluster.replication.engine import Stopped
 from cluster.replication.waiters import Postponed
-from node.features.mail import address_commands as mail_addresses
+from node.features.mail import address_commands
 from node.features.mail.mailer import LINK, Mailer
 from node.features.sign_in.recovery_commands import MailRecoveryLink
 from node.runtime.cluster_secret import partition_of_name
@@ -67,7 +67,7 @@ class ForgottenPasswords:
         if address is not None:
             await self._database.require_current(address.home)
             with self._database.read() as rows:
-                return mail_addresses.owners(rows, address.home, address.digest)
+                return address_commands.owners(rows, address.home, address.digest)
         try:
             validation.check_username(account)
         except Refused:
@@ -80,7 +80,7 @@ class ForgottenPasswords:
 
     async def _mail(self, user: int) -> None:
         with self._database.read() as rows:
-            language = mail_addresses.read(rows, user).language
+            language = address_commands.read(rows, user).language
         letter = self._mailer.letter(language, "recovery", user, link=LINK)
         try:
             await self._database.do(partition_of(user), MailRecoveryLink(user, letter), grows=False)

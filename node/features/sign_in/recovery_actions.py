@@ -1,10 +1,9 @@
 """New passwords with a link or a recovery code, and the confirmation of mail addresses."""
 
-from node.features.mail import address_commands as mail_addresses
+from node.features.mail import address_commands
 from node.features.mail.address_commands import CONFIRM, RECOVER, ConfirmAddress
 from node.features.mail.mailer import Mailer, link_path
-from node.features.sign_in import recovery_codes
-from node.features.sign_in import recovery_commands as recovery
+from node.features.sign_in import recovery_codes, recovery_commands
 from node.features.sign_in.forgotten_passwords import ForgottenPasswords
 from node.features.sign_in.new_passwords import check_length, check_password
 from node.features.sign_in.passwords import Passwords
@@ -91,7 +90,10 @@ class AccountRecovery:
         await check_password(password, *names, self._node.site.view().name)
 
     async def _change(
-        self, caller: Caller, user: int, command: recovery.UseRecoveryLink | recovery.UseRecoveryCode
+        self,
+        caller: Caller,
+        user: int,
+        command: recovery_commands.UseRecoveryLink | recovery_commands.UseRecoveryCode,
     ) -> None:
         await caller.do(partition_of(user), command, grows=False)
         await self._node.get(Mailer).notify(user, "password_reset")
@@ -101,7 +103,7 @@ class AccountRecovery:
         node = self._node
         user, number = self.find_link(CONFIRM, link)
         with node.database.read() as rows:
-            language = mail_addresses.read(rows, user).language
+            language = address_commands.read(rows, user).language
         notice = node.get(Mailer).letter(language, "address_changed", user)
         command = ConfirmAddress(user, number, notice)
         # The account can be found by its address only after the message to that partition.

@@ -12,14 +12,11 @@ import msgspec
 
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
-from node.features.accounts import second_factor_commands as second_factors
-from node.features.accounts import session_commands as sessions
-from node.features.mail import address_commands as mail_addresses
-from node.features.mail import queue_commands as mail_queue
-from node.features.mail import throttle
+from node.features.accounts import second_factor_commands, session_commands
+from node.features.mail import address_commands, queue_commands, throttle
 from node.features.mail.address_commands import RECOVER
 from node.features.mail.queue_commands import Letter
-from node.features.sign_in import second_step_commands as second_steps
+from node.features.sign_in import second_step_commands
 from node.social.keys import USER_ROWS, CredentialKey, UserKey
 from node.social.records import CREDENTIALS, USERS
 from storage.keys import Id, Key
@@ -96,7 +93,7 @@ class UseRecoveryCode(msgspec.Struct, array_like=True, frozen=True, tag=461):
 
 def mail_recovery_link(apply: Apply, command: MailRecoveryLink) -> None:
     user = command.user
-    address, before = mail_addresses.read(apply, user).confirmed, _read(apply, user)
+    address, before = address_commands.read(apply, user).confirmed, _read(apply, user)
     if address is None:
         raise Refused("not_found", "this account has no confirmed address")
     mails_due_ms = throttle.spend(before.mails_due_ms, apply.now, MAIL_MS, MAILS_MAX)
@@ -105,7 +102,7 @@ def mail_recovery_link(apply: Apply, command: MailRecoveryLink) -> None:
     link = _new_link(apply, user, MAILED_LINK_MS, removes_factors=False)
     row = msgspec.structs.replace(before, mailed=link, mails_due_ms=mails_due_ms)
     RECOVERIES.put(apply, RecoveryKey(user), row)
-    mail_queue.add(apply, user, address.text, command.letter, MAILED_LINK_MS, RECOVER, link.number)
+    queue_commands.add(apply, user, address.text, command.letter, MAILED_LINK_MS, RECOVER, link.number)
 
 
 def make_recovery_link(apply: Apply, command: MakeRecoveryLink) -> Made:
@@ -127,7 +124,7 @@ def _password_ms(apply: Apply, user: int) -> int:
 
 def use_recovery_link(apply: Apply, command: UseRecoveryLink) -> None:
     user, row = command.user, _read(apply, command.user)
-    is_current = row.mailed is not None and row.mailed.number > mail_addresses.read(apply, user).since
+    is_current = row.mailed is not None and row.mailed.number > address_commands.read(apply, user).since
     links = [
         link
         for link in (row.mailed if is_current else None, row.by_admin)
@@ -138,21 +135,21 @@ def use_recovery_link(apply: Apply, command: UseRecoveryLink) -> None:
     _reset(apply, user, command.password_hash)
     RECOVERIES.put(apply, RecoveryKey(user), Recovery(mails_due_ms=row.mails_due_ms))
     if links[0].removes_factors:
-        second_factors.clear(apply, user)
+        second_factor_commands.clear(apply, user)
 
 
 def use_recovery_code(apply: Apply, command: UseRecoveryCode) -> None:
     user = command.user
-    if not second_steps.use_recovery_code(apply, user, command.code):
+    if not second_step_commands.use_recovery_code(apply, user, command.code):
         raise Refused("wrong_code", "wrong username or recovery code")
-    if second_factors.is_needed(apply, user):
+    if second_factor_commands.is_needed(apply, user):
         raise Refused("second_factor_needed", "here, recovery codes replace only the second factor")
     _reset(apply, user, command.password_hash)
 
 
 def _reset(apply: Apply, user: int, password_hash: str) -> None:
     _require_credential(apply, user, "link_ended", "this account was deleted")
-    sessions.reset_password(apply, sessions.ResetPassword(user, password_hash))
+    session_commands.reset_password(apply, session_commands.ResetPassword(user, password_hash))
 
 
 def _require_credential(apply: Apply, user: int, code: str, detail: str) -> None:

@@ -9,7 +9,7 @@ from typing import Final
 import msgspec
 
 from cluster.clock import now_s
-from node.features.accounts import second_factor_commands as second_factors
+from node.features.accounts import second_factor_commands
 from node.features.sign_in.passkeys import credential_id, to_text
 from node.runtime.node import Node
 from node.runtime.problems import Problem
@@ -51,7 +51,7 @@ class SecondFactorNeeded(Problem):
 def check_second_factor(node: Node, user: int, changed_ms: int) -> None:
     """Called after the password of `changed_ms` was checked. Raises SecondFactorNeeded."""
     with node.database.read() as rows:
-        if not second_factors.is_needed(rows, user):
+        if not second_factor_commands.is_needed(rows, user):
             return
         until = now_s() + STEP_S
         values = (str(user), str(changed_ms))
@@ -61,7 +61,7 @@ def check_second_factor(node: Node, user: int, changed_ms: int) -> None:
 
 
 def describe(rows: Reader, user: int, token: str) -> SecondStep:
-    factors, passkeys = second_factors.read(rows, user), second_factors.passkeys(rows, user)
+    factors, passkeys = second_factor_commands.read(rows, user), second_factor_commands.passkeys(rows, user)
     methods = (*([APP] if factors.app else []), *([PASSKEY] if passkeys else []), RECOVERY_CODE)
     ids = tuple(to_text(credential_id(passkey.credential)) for passkey in passkeys.values())
     return SecondStep(token, STEP_S, methods, ids)

@@ -8,7 +8,7 @@ from blake3 import blake3
 from msgspec import Meta
 
 from cluster.clock import now_s
-from node.features.accounts import second_factor_commands as second_factors
+from node.features.accounts import second_factor_commands
 from node.features.accounts.second_factor_commands import UsedChallenge
 from node.features.mail.mailer import Mailer
 from node.features.sign_in import recovery_codes, totp
@@ -90,7 +90,7 @@ class SecondSteps:
             command = OpenWithRecoveryCode(user, first.changed_ms, digest, *end)
         else:
             with node.database.read() as rows:
-                number = second_factors.read(rows, user).app
+                number = second_factor_commands.read(rows, user).app
             app = totp.secret_of(node.signer, user, number)
             step = totp.find_step(app, code, now_s()) if number else 0
             command = OpenWithApp(user, first.changed_ms, step, *end)
@@ -150,7 +150,7 @@ class SecondSteps:
             raise BadPasskey("this passkey belongs to no account")
         await node.database.require_current(home)
         with node.database.read() as rows:
-            known = second_factors.passkeys(rows, user)
+            known = second_factor_commands.passkeys(rows, user)
         passkey_id = next(
             (id for id, passkey in known.items() if credential_id(passkey.credential) == given.credential_id),
             0,

@@ -13,8 +13,7 @@ import msgspec
 
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
-from node.features.accounts import second_factor_commands as second_factors
-from node.features.accounts import session_commands as sessions
+from node.features.accounts import second_factor_commands, session_commands
 from node.features.accounts.second_factor_commands import PASSKEYS, PasskeyKey, UsedChallenge
 from node.features.accounts.session_commands import Client, Opened
 from node.features.mail import throttle
@@ -83,22 +82,22 @@ class ReopenSession(_Command, frozen=True, tag=443):
 
 def open_with_app(apply: Apply, command: OpenWithApp) -> Entered:
     user = command.user
-    sessions.check_unchanged(apply, user, command.changed_ms)
-    factors = second_factors.read(apply, user)
+    session_commands.check_unchanged(apply, user, command.changed_ms)
+    factors = second_factor_commands.read(apply, user)
     if not factors.app:
         raise Refused("unauthenticated", "this account has no authenticator app any more")
     wrong_due_ms = throttle.spend(factors.wrong_due_ms, apply.now, WRONG_CODE_MS, WRONG_CODES_MAX)
     if wrong_due_ms is None:
         raise Refused("rate_limited", "too many wrong codes: wait an hour, or use a recovery code or passkey")
     if command.step <= factors.app_step:  # wrong, or used before
-        second_factors.put(apply, user, msgspec.structs.replace(factors, wrong_due_ms=wrong_due_ms))
+        second_factor_commands.put(apply, user, msgspec.structs.replace(factors, wrong_due_ms=wrong_due_ms))
         return Entered(0)
-    second_factors.put(apply, user, msgspec.structs.replace(factors, app_step=command.step))
+    second_factor_commands.put(apply, user, msgspec.structs.replace(factors, app_step=command.step))
     return _open(apply, command)
 
 
 def open_with_recovery_code(apply: Apply, command: OpenWithRecoveryCode) -> Entered:
-    sessions.check_unchanged(apply, command.user, command.changed_ms)
+    session_commands.check_unchanged(apply, command.user, command.changed_ms)
     if not use_recovery_code(apply, command.user, command.code):
         return Entered(0)
     return _open(apply, command)
@@ -106,25 +105,27 @@ def open_with_recovery_code(apply: Apply, command: OpenWithRecoveryCode) -> Ente
 
 def use_recovery_code(apply: Apply, user: int, code: bytes) -> bool:
     """Remove a code. Returns whether there was one with this digest."""
-    factors = second_factors.read(apply, user)
+    factors = second_factor_commands.read(apply, user)
     if code not in factors.codes:
         return False
     left = tuple(other for other in factors.codes if other != code)
-    second_factors.put(apply, user, msgspec.structs.replace(factors, codes=left))
+    second_factor_commands.put(apply, user, msgspec.structs.replace(factors, codes=left))
     return True
 
 
 def open_with_passkey(apply: Apply, command: OpenWithPasskey) -> Entered:
     user, key = command.user, PasskeyKey(command.user, command.passkey)
     if command.changed_ms:
-        sessions.check_unchanged(apply, user, command.changed_ms)
+        session_commands.check_unchanged(apply, user, command.changed_ms)
     passkey = PASSKEYS.get(apply, key)
     if passkey is None:
         raise Refused("unauthenticated", "this passkey was removed from the account")
     if (command.count or passkey.count) and command.count <= passkey.count:
         return Entered(0)  # a copy of the authenticator was used in between (WebAuthn §6.1.1)
-    factors = second_factors.with_challenge(second_factors.read(apply, user), command.challenge, apply.now)
-    second_factors.put(apply, user, factors)
+    factors = second_factor_commands.with_challenge(
+        second_factor_commands.read(apply, user), command.challenge, apply.now
+    )
+    second_factor_commands.put(apply, user, factors)
     PASSKEYS.put(apply, key, msgspec.structs.replace(passkey, count=command.count, used_ms=apply.now))
     return _open(apply, command)
 
@@ -134,8 +135,8 @@ def _open(apply: Apply, command: OpenWithApp | OpenWithRecoveryCode | OpenWithPa
     account = USERS.get(apply, UserKey(user))
     if account is not None and account.state == "suspended":
         return Entered(0, is_suspended=True)
-    sessions.check_may_sign_in(apply, user)
-    session = sessions.begin(apply, user, command.refresh_hash, command.expires_ms, command.client)
+    session_commands.check_may_sign_in(apply, user)
+    session = session_commands.begin(apply, user, command.refresh_hash, command.expires_ms, command.client)
     session_details.change(apply, user, session, second_factor=True)
     return Entered(session)
 
@@ -143,12 +144,12 @@ def _open(apply: Apply, command: OpenWithApp | OpenWithRecoveryCode | OpenWithPa
 def reopen_session(apply: Apply, command: ReopenSession) -> Opened:
     user = command.user
     require_active_user(apply, user)
-    sessions.check_checked_password(apply, user, command.changed_ms)
+    session_commands.check_checked_password(apply, user, command.changed_ms)
     before = SESSIONS.get(apply, SessionKey(user, command.session))
     if before is None or before.expires_ms <= apply.now:
         raise Refused("unauthenticated", "this session is at an end; sign in again")
     details = session_details.read(apply, user, command.session)
-    session = sessions.begin(apply, user, command.refresh_hash, command.expires_ms)
+    session = session_commands.begin(apply, user, command.refresh_hash, command.expires_ms)
     session_details.change(apply, user, session, device=details.device, second_factor=details.second_factor)
     return Opened(session)
 

@@ -11,7 +11,7 @@ from typing import Final
 import msgspec
 
 from cluster.clock import now_ms, now_s
-from node.features.accounts import second_factor_commands as second_factors
+from node.features.accounts import second_factor_commands
 from node.features.accounts.second_factor_commands import (
     Added,
     AddPasskey,
@@ -22,7 +22,7 @@ from node.features.accounts.second_factor_commands import (
     SetRecoveryCodes,
     UsedChallenge,
 )
-from node.features.mail import address_commands as mail_addresses
+from node.features.mail import address_commands
 from node.features.mail.address_commands import RemoveAddress, SetAddress
 from node.features.mail.mailer import LINK, Mailer
 from node.features.sign_in import passkeys, recovery_codes, totp
@@ -117,7 +117,7 @@ class AccountSecurity:
         if not step:
             raise Problem("wrong_code", "this code is wrong; if that persists, check the clock of your phone")
         with node.database.read() as rows:
-            needs_codes = not second_factors.read(rows, user).codes
+            needs_codes = not second_factor_commands.read(rows, user).codes
         codes = recovery_codes.make_codes() if needs_codes else ()
         command = SetApp(user, caller.session.session, number, step, self._digests(user, codes))
         await self._change(caller, command, "app_added")
@@ -144,7 +144,7 @@ class AccountSecurity:
         node, user = self._node, caller.user
         site = relying_party(device.origin)
         with node.database.read() as rows:
-            known = [passkey.credential for passkey in second_factors.passkeys(rows, user).values()]
+            known = [passkey.credential for passkey in second_factor_commands.passkeys(rows, user).values()]
         return PasskeySetup(
             challenge=make_challenge(node.signer, passkeys.ADD, now_s()),
             rp_id=site.id,
@@ -210,7 +210,7 @@ class AccountSecurity:
         self._require_recent(caller)
         mail, user = self._node.get(Mailer), caller.user
         with self._node.database.read() as rows:
-            language = mail_addresses.read(rows, user).language
+            language = address_commands.read(rows, user).language
         notice = mail.letter(language, "address_changed", user)
         await self._change(caller, RemoveAddress(user, notice), "")
         mail.hurry()

@@ -8,7 +8,7 @@ from blake3 import blake3
 
 from cluster.clock import now_ms, now_s
 from cluster.partition.commands import Refused
-from node.features.accounts import session_commands as sessions
+from node.features.accounts import session_commands
 from node.features.mail.mailer import Mailer
 from node.features.sign_in.decision_access import suspended
 from node.features.sign_in.device_names import device_name
@@ -45,7 +45,7 @@ NAME_CHARACTERS_MAX: Final = 64  # of a typed username, in the keys of rate limi
 BROWSER_REUSE_S: Final = 24 * 3600.0
 NEVER_MS: Final = -1  # a time at which no password was changed
 
-Entering = sessions.OpenSession | OpenWithApp | OpenWithRecoveryCode | OpenWithPasskey
+Entering = session_commands.OpenSession | OpenWithApp | OpenWithRecoveryCode | OpenWithPasskey
 
 
 class SignedIn(msgspec.Struct, frozen=True):
@@ -101,7 +101,7 @@ class Sessions:
         if may_appeal:
             raise suspended(self._node.signer, user)
         secret = urandom(SECRET_BYTES)
-        command = sessions.OpenSession(user, changed_ms, blake3(secret).digest(), self.expires_ms())
+        command = session_commands.OpenSession(user, changed_ms, blake3(secret).digest(), self.expires_ms())
         return await self.enter(caller, device, user, username, command, secret)
 
     async def enter(
@@ -140,7 +140,7 @@ class Sessions:
             by=user,
             retry=retry,
             grows=False,
-            step=sessions.OpenSession.__name__,
+            step=session_commands.OpenSession.__name__,
         )
         if entered.is_suspended:
             raise suspended(self._node.signer, user)
@@ -151,13 +151,13 @@ class Sessions:
     async def end(self, caller: Caller, user: int, session: int) -> None:
         """End a session, if it has not ended yet. The client must have proved that the session is its own
         user's."""
-        await caller.do(partition_of(user), sessions.EndSession(user, session), grows=False)
+        await caller.do(partition_of(user), session_commands.EndSession(user, session), grows=False)
 
     async def end_others(self, caller: Caller) -> None:
         """End all sessions of the caller except this one."""
         caller.require_session()
         await caller.do(
-            caller.home, sessions.EndOtherSessions(caller.user, caller.session.session), grows=False
+            caller.home, session_commands.EndOtherSessions(caller.user, caller.session.session), grows=False
         )
 
     async def show(self, token: RefreshToken) -> SignedIn:
@@ -193,11 +193,11 @@ class Sessions:
         name, user = folded(username)[:NAME_CHARACTERS_MAX], token.user
         self._mark_device(device, name)
         client = self._client(caller, device, name)
-        command = sessions.DescribeSession(user, token.session, client.device, client.address)
+        command = session_commands.DescribeSession(user, token.session, client.device, client.address)
         await self._node.database.do(partition_of(user), command, grows=False)
 
-    def _client(self, caller: Caller, device: Device, name: str) -> sessions.Client:
-        return sessions.Client(
+    def _client(self, caller: Caller, device: Device, name: str) -> session_commands.Client:
+        return session_commands.Client(
             device_name(device.user_agent), self._devices.digest_address(name, caller.address_key)
         )
 
@@ -235,7 +235,7 @@ class Sessions:
 
     async def _renew_hash(self, user: int, changed_ms: int, password: str) -> None:
         """Replace a hash from before passwords were normalised, so that every keyboard works."""
-        command = sessions.RenewHash(user, changed_ms, await self._node.get(Passwords).hash(password))
+        command = session_commands.RenewHash(user, changed_ms, await self._node.get(Passwords).hash(password))
         await self._node.database.do(partition_of(user), command, grows=False)
 
     async def change_password(
@@ -263,7 +263,7 @@ class Sessions:
             # can decide, the new one stays behind, but its token was never sent.
             token = await self._reopen(caller, changed_ms) if replaces_session else None
             kept = token.session if token else caller.session.session
-            command = sessions.ChangePassword(caller.user, kept, changed_ms, password_hash)
+            command = session_commands.ChangePassword(caller.user, kept, changed_ms, password_hash)
             await caller.do(caller.home, command, grows=False)
         except Refused as refusal:
             if refusal.code == "unauthenticated":  # the password was changed during the check
@@ -305,11 +305,13 @@ class Sessions:
         with database.read() as rows:
             if is_suspended(rows, token.user):
                 raise Problem("suspended")
-        command = sessions.RefreshSession(
+        command = session_commands.RefreshSession(
             token.user, token.session, token.hash, blake3(secret).digest(), self.expires_ms(),
             int(reuse_s * 1000),
         )  # fmt: skip
-        refreshed = await caller.do(partition_of(token.user), command, sessions.Refreshed, grows=False)
+        refreshed = await caller.do(
+            partition_of(token.user), command, session_commands.Refreshed, grows=False
+        )
         if refreshed.revoked:
             raise Problem("unauthenticated", "this refresh token was already used; sign in again")
         return RefreshToken(token.user, token.session, secret)
@@ -324,7 +326,7 @@ class Sessions:
         with self._node.database.read() as rows:
             session = SESSIONS.get(rows, SessionKey(token.user, token.session))
         reuse_ms = int(BROWSER_REUSE_S * 1000)
-        return session is not None and sessions.accepts_token(session, token.hash, reuse_ms, now_ms())
+        return session is not None and session_commands.accepts_token(session, token.hash, reuse_ms, now_ms())
 
     def tokens(self, token: RefreshToken) -> Tokens:
         access = self._node.keyring.issue(token.user, token.session, now_s())

@@ -7,9 +7,8 @@ from typing import Final
 import msgspec
 
 from cluster.clock import now_ms
-from node.features.accounts import second_factor_commands as second_factors
-from node.features.mail import address_commands as mail_addresses
-from node.features.mail import queue_commands as mail_queue
+from node.features.accounts import second_factor_commands
+from node.features.mail import address_commands, queue_commands
 from node.features.mail.mailer import Mailer
 from node.features.mail.sender import Sender
 from node.runtime.api_key_format import key_text
@@ -89,7 +88,7 @@ class MailStatus(msgspec.Struct, frozen=True):
 
 
 def security_view(node: Node, rows: Reader, user: int) -> SecurityView:
-    factors, address = second_factors.read(rows, user), mail_addresses.read(rows, user)
+    factors, address = second_factor_commands.read(rows, user), address_commands.read(rows, user)
     now = now_ms()
     views = tuple(
         PasskeyView(
@@ -98,7 +97,7 @@ def security_view(node: Node, rows: Reader, user: int) -> SecurityView:
             rfc3339(passkey.made_ms),
             rfc3339(passkey.used_ms) if passkey.used_ms else None,
         )
-        for id, passkey in second_factors.passkeys(rows, user).items()
+        for id, passkey in second_factor_commands.passkeys(rows, user).items()
     )
     is_waiting = address.wanted is not None and address.until_ms > now
     return SecurityView(
@@ -143,7 +142,7 @@ async def current_security_view(node: Node, user: int) -> SecurityView:
 
 def mail_status(node: Node, rows: Reader) -> MailStatus:
     partitions = range(node.partitions)
-    failed = chain.from_iterable(mail_queue.failed_mails(rows, partition) for partition in partitions)
+    failed = chain.from_iterable(queue_commands.failed_mails(rows, partition) for partition in partitions)
     newest = sorted(failed, key=lambda mail: mail.at_ms, reverse=True)[:FAILED_SHOWN_MAX]
     accounts = USERS.get_many(rows, [UserKey(mail.user) for mail in newest])
     names = {key.user: account.username for key, account in accounts.items()}
@@ -151,7 +150,7 @@ def mail_status(node: Node, rows: Reader) -> MailStatus:
     return MailStatus(
         configured=node.get(Mailer).is_configured,
         waiting=sum(
-            mail_queue.count_waiting(rows, partition, WAITING_COUNTED_MAX) for partition in partitions
+            queue_commands.count_waiting(rows, partition, WAITING_COUNTED_MAX) for partition in partitions
         ),
         sent=counts.sent,
         postponed=counts.postponed,

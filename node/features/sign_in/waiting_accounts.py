@@ -4,7 +4,7 @@ import hmac
 from typing import Final
 
 from cluster.clock import now_ms
-from node.features.accounts import waiting_account_commands as waiting_accounts
+from node.features.accounts import waiting_account_commands
 from node.runtime.tokens import Signer
 from node.social.keys import UserKey
 from node.social.records import USERS
@@ -21,8 +21,8 @@ _GROUP_CHARACTERS: Final = 4
 
 
 def why_claimed(rows: Reader, account: int) -> str:
-    waiting = waiting_accounts.find(rows, account)
-    if waiting is None or waiting.kind != waiting_accounts.IMPORTED:
+    waiting = waiting_account_commands.find(rows, account)
+    if waiting is None or waiting.kind != waiting_account_commands.IMPORTED:
         return "invitation_used"
     return "" if waiting.until_ms > now_ms() else "invitation_expired"
 

@@ -1,6 +1,6 @@
 """Signing in to an account that waits: its owner learns what the account waits for."""
 
-from node.features.accounts import waiting_account_commands as waiting_accounts
+from node.features.accounts import waiting_account_commands
 from node.features.sign_in.waiting_accounts import is_one_time_password, personal_token
 from node.runtime.node import Node
 from node.runtime.problems import Problem
@@ -28,10 +28,10 @@ def check_not_waiting(node: Node, user: int) -> None:
     """Called after the password was checked, because others must not learn this. Raises Problem waiting,
     application_rejected, password_needed."""
     with node.database.read() as rows:
-        waiting = waiting_accounts.find(rows, user)
+        waiting = waiting_account_commands.find(rows, user)
         if waiting is None:
             return
-        if waiting.kind == waiting_accounts.IMPORTED:
+        if waiting.kind == waiting_account_commands.IMPORTED:
             raise PasswordNeeded(personal_token(node.signer, rows, user))
     if waiting.rejected_ms:
         raise Problem("application_rejected", waiting.reason)

@@ -25,7 +25,7 @@ from node.features.sign_in.known_devices import Device
 from node.features.sign_in.new_passwords import check_length, check_password
 from node.features.sign_in.passwords import Passwords
 from node.features.sign_in.session_actions import BROWSER_REUSE_S, Sessions
-from node.features.sign_up import invitation_commands as invitations
+from node.features.sign_up import invitation_commands
 from node.features.sign_up.imported_account_commands import ClaimAccount
 from node.features.sign_up.invitation_commands import Held
 from node.features.sign_up.invitations import SiteInvitations
@@ -252,14 +252,18 @@ class SignUps:
         database, id = self._node.database, invitation.id
         invitation_home = partition_of(id)
         attempt = caller.retry.command_id("invitation") if caller.retry else urandom(ATTEMPT_BYTES)
-        held = (await database.do(invitation_home, invitations.HoldInvitation(id, attempt), Held)).result
+        held = (
+            await database.do(invitation_home, invitation_commands.HoldInvitation(id, attempt), Held)
+        ).result
         invited = Invited(id, attempt, held.until_ms, held.role, invitation.row.by if invitation.row else 0)
         create = CreateAccount(command, checked.accepted_texts, invited, None)
-        step = invitations.SignUpInvited.__name__
+        step = invitation_commands.SignUpInvited.__name__
         try:
             return await caller.do(home, create, SignedUp, by=SIGN_UP_SCOPE, step=step)
         except Refused:
-            await database.do(invitation_home, invitations.ReleaseInvitation(id, attempt), grows=False)
+            await database.do(
+                invitation_home, invitation_commands.ReleaseInvitation(id, attempt), grows=False
+            )
             raise
 
     async def _check_unchanged(self, token: RefreshToken, reuse_s: float) -> None:

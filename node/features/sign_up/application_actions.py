@@ -1,7 +1,7 @@
 """Approves and rejects sign-ups."""
 
 from cluster.partition.commands import Refused
-from node.features.accounts import waiting_account_commands as waiting_accounts
+from node.features.accounts import waiting_account_commands
 from node.features.accounts.waiting_account_commands import DecideApplication
 from node.features.mail.mailer import Mailer
 from node.runtime.caller import Caller
@@ -23,7 +23,7 @@ async def decide_applicants(
         raise Problem("invalid_field", f"user_ids: {error}") from None
     with node.database.read() as rows:
         accounts = USERS.get_many(rows, [UserKey(user) for user in users])
-        waiting = {user: waiting_accounts.find(rows, user) for user in users}
+        waiting = {user: waiting_account_commands.find(rows, user) for user in users}
     decided = []
     for user in users:
         try:

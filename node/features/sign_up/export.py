@@ -3,9 +3,8 @@
 from collections.abc import Iterator
 from typing import Any
 
-from node.features.accounts import waiting_account_commands as waiting_accounts
-from node.features.sign_up import imported_account_commands as imported_accounts
-from node.features.sign_up import invitation_commands as invitations
+from node.features.accounts import waiting_account_commands
+from node.features.sign_up import imported_account_commands, invitation_commands
 from node.social import records
 from node.social.people import rfc3339
 from node.social.sections import section
@@ -14,18 +13,23 @@ from storage.rows import Reader
 
 
 @section(
-    "invitations", invitations.SIGN_UP_INVITATIONS, invitations.INVITATION_USES, invitations.OWN_INVITATIONS
+    "invitations",
+    invitation_commands.SIGN_UP_INVITATIONS,
+    invitation_commands.INVITATION_USES,
+    invitation_commands.OWN_INVITATIONS,
 )
 def invitations_made(rows: Reader, user: int) -> Iterator[Any]:
-    of_site = [(id, invitation) for id, invitation in invitations.list_all(rows) if invitation.by == user]
-    for id, row in (*invitations.made_by(rows, user), *of_site):
+    of_site = [
+        (id, invitation) for id, invitation in invitation_commands.list_all(rows) if invitation.by == user
+    ]
+    for id, row in (*invitation_commands.made_by(rows, user), *of_site):
         yield {"note": row.note, "uses": row.uses, "used": row.used, "made_at": rfc3339(time_of(id))}
 
 
-@section("application", records.WAITING, imported_accounts.IMPORTED)
+@section("application", records.WAITING, imported_account_commands.IMPORTED)
 def application(rows: Reader, user: int) -> Iterator[Any]:
     """The answer of somebody who waits for approval, and the group in an imported list."""
-    waiting, imported = waiting_accounts.find(rows, user), imported_accounts.find(rows, user)
+    waiting, imported = waiting_account_commands.find(rows, user), imported_account_commands.find(rows, user)
     if waiting is not None:
         yield {"answer": waiting.answer, "email": waiting.email, "reason": waiting.reason}
     if imported is not None:

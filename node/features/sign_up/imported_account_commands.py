@@ -16,8 +16,7 @@ import msgspec
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
 from node.features.accounts import commands as accounts
-from node.features.accounts import session_commands as sessions
-from node.features.accounts import waiting_account_commands as waiting_accounts
+from node.features.accounts import session_commands, waiting_account_commands
 from node.features.accounts.commands import SignedUp, SignUp
 from node.social import site_texts, validation
 from node.social.keys import USER_ROWS, CredentialKey, NameKey
@@ -94,36 +93,38 @@ def import_account(apply: Apply, command: ImportAccount) -> ImportedAccount:
     sign_up = SignUp(command.username, command.display_name, "", b"", 0)
     user = accounts.sign_up(apply, sign_up, more, "waiting").user
     IMPORTED.put(apply, ImportedKey(user), record)
-    waiting_accounts.begin(apply, user, Waiting(waiting_accounts.IMPORTED, apply.now, command.until_ms))
+    waiting_account_commands.begin(
+        apply, user, Waiting(waiting_account_commands.IMPORTED, apply.now, command.until_ms)
+    )
     return ImportedAccount(user, NEW)
 
 
 def _extend(apply: Apply, user: int, until_ms: int) -> str:
     """Let an account from an earlier import wait longer. Returns its state."""
-    waiting = waiting_accounts.find(apply, user)
+    waiting = waiting_account_commands.find(apply, user)
     if waiting is None:
         return JOINED
     if until_ms > waiting.until_ms:
-        waiting_accounts.end(apply, user)
-        waiting_accounts.begin(apply, user, msgspec.structs.replace(waiting, until_ms=until_ms))
+        waiting_account_commands.end(apply, user)
+        waiting_account_commands.begin(apply, user, msgspec.structs.replace(waiting, until_ms=until_ms))
     return WAITING
 
 
 def claim_account(apply: Apply, command: ClaimAccount) -> SignedUp:
     user = command.user
-    waiting = waiting_accounts.find(apply, user)
-    if waiting is None or waiting.kind != waiting_accounts.IMPORTED:
+    waiting = waiting_account_commands.find(apply, user)
+    if waiting is None or waiting.kind != waiting_account_commands.IMPORTED:
         raise Refused("invitation_used", "this account has a password already")
     account = accounts.require_account(apply, user)
     if account.state != "waiting" or waiting.until_ms <= apply.now:
         raise Refused("invitation_expired", "this invitation has expired")
-    waiting_accounts.end(apply, user)
+    waiting_account_commands.end(apply, user)
     CREDENTIALS.put(apply, CredentialKey(user), Credential(command.password_hash, apply.now))
     more = msgspec.structs.replace(account.more or UserMore(), accepted_terms=command.accepted_texts)
     active = msgspec.structs.replace(account, state="active", more=more if more != UserMore() else None)
     accounts.put(apply, user, account, active)
     site_texts.note_acceptance(apply, user, command.accepted_texts)
-    return SignedUp(user, sessions.begin(apply, user, command.refresh_hash, command.expires_ms))
+    return SignedUp(user, session_commands.begin(apply, user, command.refresh_hash, command.expires_ms))
 
 
 def forget(apply: Apply, user: int) -> None:

@@ -9,7 +9,7 @@ from typing import Final
 from cluster.clock import now_ms
 from cluster.partition.commands import Refused
 from cluster.replication.waiters import Postponed
-from node.features.sign_up import invitation_commands as invitations
+from node.features.sign_up import invitation_commands
 from node.features.sign_up.invitation_commands import SignUpInvitation
 from node.runtime.account_links import last_part
 from node.runtime.logs import get_logger
@@ -33,8 +33,8 @@ class SiteInvitations:
         """Return the id of the invitation for the first admin; None if it has been used or revoked."""
         now = now_ms()
         with self._database.read() as rows:
-            for id, row in invitations.list_all(rows):
-                if row.role == "admin" and not invitations.why_ended(row, now):
+            for id, row in invitation_commands.list_all(rows):
+                if row.role == "admin" and not invitation_commands.why_ended(row, now):
                     return id
         return None
 
@@ -59,23 +59,23 @@ class SiteInvitations:
         return await self._invite(by, uses, now_ms() + int(days * DAY_MS), note, "user")
 
     async def _invite(self, by: int, uses: int, expires_ms: int, note: str, role: str) -> int:
-        command = invitations.MakeInvitation(by, uses, expires_ms, note, role)
+        command = invitation_commands.MakeInvitation(by, uses, expires_ms, note, role)
         # On a full disk, users cannot be invited. The first admin can, because a new node must start.
         grows = role == "user"
-        created = await self._database.do(SITE_PARTITION, command, invitations.Made, grows=grows)
+        created = await self._database.do(SITE_PARTITION, command, invitation_commands.Made, grows=grows)
         await self._database.visible(SITE_PARTITION)
         return created.result.invitation
 
     async def revoke(self, invitation: int) -> None:
         """Raises Refused `not_found`."""
-        command = invitations.RevokeInvitation(invitation)
+        command = invitation_commands.RevokeInvitation(invitation)
         await self._database.do(SITE_PARTITION, command, grows=False)
         await self._database.visible(SITE_PARTITION)
 
     def invitations(self) -> list[tuple[int, SignUpInvitation]]:
         """All invitations except the one for the first admin, newest first."""
         with self._database.read() as rows:
-            return [(id, row) for id, row in invitations.list_all(rows) if row.role == "user"]
+            return [(id, row) for id, row in invitation_commands.list_all(rows) if row.role == "user"]
 
     # --- the first admin -------------------------------------------------------------------------------
     async def prepare_setup(self) -> int | None:
@@ -85,7 +85,7 @@ class SiteInvitations:
         if invitation is not None or not self._database.is_single_node or self._site.has_accounts():
             return invitation
         with self._database.read() as rows:
-            if invitations.list_all(rows):
+            if invitation_commands.list_all(rows):
                 return None  # the site was set up, and all its accounts have been deleted
         return await self._invite(0, 1, 0, "", "admin")
 

@@ -5,7 +5,7 @@ from typing import Annotated, Final
 import msgspec
 from msgspec import Meta
 
-from node.features.sign_up import invitation_commands as invitations
+from node.features.sign_up import invitation_commands
 from node.features.sign_up.invitation_actions import (
     invite_as_admin,
     invite_as_member,
@@ -31,13 +31,15 @@ DAYS_MAX: Final = 365
 
 
 class NewOwnInvitation(Body, frozen=True):
-    note: Annotated[str, Meta(max_length=invitations.NOTE_MAX)] = ""  # only its maker and admins see it
+    note: Annotated[str, Meta(max_length=invitation_commands.NOTE_MAX)] = (
+        ""  # only its maker and admins see it
+    )
 
 
 class NewSignUpInvitation(Body, frozen=True):
-    uses: Annotated[int, Meta(ge=1, le=invitations.USES_MAX)] = 1
+    uses: Annotated[int, Meta(ge=1, le=invitation_commands.USES_MAX)] = 1
     days: Annotated[float, Meta(gt=0, le=DAYS_MAX)] = 7.0
-    note: Annotated[str, Meta(max_length=invitations.NOTE_MAX)] = ""  # for the admins' list
+    note: Annotated[str, Meta(max_length=invitation_commands.NOTE_MAX)] = ""  # for the admins' list
 
 
 class Invitations(msgspec.Struct, frozen=True):

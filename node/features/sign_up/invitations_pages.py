@@ -3,7 +3,7 @@
 from typing import Final
 
 from cluster.partition.commands import Refused
-from node.features.sign_up import invitation_commands as invitations
+from node.features.sign_up import invitation_commands
 from node.features.sign_up.invitation_actions import (
     invite_as_admin,
     invite_as_member,
@@ -72,8 +72,8 @@ def invitations_page(
     views = invitation_views(node, web.base(request))
     return admin_page(
         web, request, "admin_invitations.html", error, invitations=views, fields=fields, days=DAYS,
-        uses_max=invitations.USES_MAX, note_max=invitations.NOTE_MAX, sign_up=node.site.view().sign_up,
-        only_here=is_on_this_machine(web.base(request)),
+        uses_max=invitation_commands.USES_MAX, note_max=invitation_commands.NOTE_MAX,
+        sign_up=node.site.view().sign_up, only_here=is_on_this_machine(web.base(request)),
     )  # fmt: skip
 
 

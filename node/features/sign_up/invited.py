@@ -12,7 +12,7 @@ import msgspec
 from cluster.clock import now_ms
 from cluster.partition.commands import Refused
 from node.features.sign_in.waiting_accounts import ID_CHARACTERS, LINK, created, why_claimed
-from node.features.sign_up import invitation_commands as invitations
+from node.features.sign_up import invitation_commands
 from node.features.sign_up.invitation_commands import SignUpInvitation
 from node.features.sign_up.invitations import SiteInvitations
 from node.runtime.account_links import last_part
@@ -60,12 +60,12 @@ def read_invitation(node: ReadNode, rows: Reader, link: str) -> FoundInvitation:
         id = node.get(SiteInvitations).find_invitation(link)
     except Refused:
         return UNKNOWN
-    row = invitations.find(rows, id)
+    row = invitation_commands.find(rows, id)
     if row is None:
         return msgspec.structs.replace(UNKNOWN, id=id)
     maker = USERS.get(rows, UserKey(row.by)) if row.by else None
     is_suspended = maker is not None and maker.state == "suspended"
-    ended = invitations.why_ended(row, now_ms()) or (UNKNOWN.ended if is_suspended else "")
+    ended = invitation_commands.why_ended(row, now_ms()) or (UNKNOWN.ended if is_suspended else "")
     return FoundInvitation(ended, id, row)
 
 

@@ -13,8 +13,8 @@ import trio
 
 from cluster.clock import now_ms
 from cluster.partition.commands import Refused
-from node.features.accounts import waiting_account_commands as waiting_accounts
-from node.features.sign_up import imported_account_commands as imported_accounts
+from node.features.accounts import waiting_account_commands
+from node.features.sign_up import imported_account_commands
 from node.features.sign_up.imported_account_commands import (
     JOINED,
     NEW,
@@ -88,9 +88,9 @@ def _plan_one(node: Node, rows: Reader, person: Person, taken: set[str], matched
         home = node.partition_of_name(username)
         user = people.user_named(rows, home, username)
         if user is not None:
-            known = imported_accounts.find(rows, user)
+            known = imported_account_commands.find(rows, user)
             if known is not None and known.person in (digest, *others) and user not in matched_users:
-                is_waiting = waiting_accounts.find(rows, user) is not None
+                is_waiting = waiting_account_commands.find(rows, user) is not None
                 return Planned(person, username, WAITING if is_waiting else JOINED, known.person, user)
             account = USERS.get(rows, UserKey(user))
             if account is not None and account.display_name.casefold() == person.display_name.casefold():

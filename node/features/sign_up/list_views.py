@@ -8,9 +8,9 @@ from typing import Final
 import msgspec
 import trio
 
-from node.features.accounts import waiting_account_commands as waiting_accounts
+from node.features.accounts import waiting_account_commands
 from node.features.sign_in.waiting_accounts import one_time_password, personal_token
-from node.features.sign_up import imported_account_commands as imported_accounts
+from node.features.sign_up import imported_account_commands
 from node.features.sign_up.imported_account_commands import JOINED, WAITING
 from node.features.sign_up.list_actions import PLANNED_AT_ONCE, Planned
 from node.features.sign_up.lists.errors import Finding
@@ -88,7 +88,9 @@ def findings_of(listed: PeopleList, planned: Iterable[Planned]) -> list[Finding]
 def users_not_joined(node: Node, rows: Reader) -> list[int]:
     """Everybody from a list who has not chosen a password yet."""
     partitions = range(node.partitions)
-    return [user for partition in partitions for user, _ in waiting_accounts.imported(rows, partition)]
+    return [
+        user for partition in partitions for user, _ in waiting_account_commands.imported(rows, partition)
+    ]
 
 
 async def not_joined(node: Node, base: str) -> list[ImportedPerson]:
@@ -97,7 +99,7 @@ async def not_joined(node: Node, base: str) -> list[ImportedPerson]:
     with node.database.read() as rows:
         accounts = USERS.get_many(rows, [UserKey(user) for user in users_not_joined(node, rows)])
         for key, account in accounts.items():
-            record = imported_accounts.find(rows, key.user)
+            record = imported_account_commands.find(rows, key.user)
             person = Person(0, "", "", account.display_name, "", record.group if record else "", "")
             planned.append(Planned(person, account.username, WAITING, b"", key.user))
     views = await _views(node, base, planned)

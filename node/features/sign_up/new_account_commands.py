@@ -12,7 +12,7 @@ import msgspec
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
 from node.features.accounts import commands as accounts
-from node.features.accounts import waiting_account_commands as waiting_accounts
+from node.features.accounts import waiting_account_commands
 from node.features.accounts.commands import SignedUp, SignUp
 from node.features.sign_up.invitation_commands import InvitationUsed
 from node.social import site_texts
@@ -57,17 +57,17 @@ def create_account(apply: Apply, command: CreateAccount) -> SignedUp:
         more = msgspec.structs.replace(more, invited_by=invited.by, invitation=invited.invitation)
     sign_up, state = command.sign_up, "active"
     if application is not None:
-        waiting_accounts.check_application(apply, application.answer, application.email)
+        waiting_account_commands.check_application(apply, application.answer, application.email)
         sign_up, state = msgspec.structs.replace(sign_up, refresh_hash=b""), "waiting"
     signed_up = accounts.sign_up(apply, sign_up, more if more != UserMore() else None, state)
     site_texts.note_acceptance(apply, signed_up.user, command.accepted_texts)
     if application is not None:
-        until_ms = apply.now + waiting_accounts.APPLIED_MS
+        until_ms = apply.now + waiting_account_commands.APPLIED_MS
         waiting = Waiting(
-            waiting_accounts.APPLIED, apply.now, until_ms, application.answer, application.email,
+            waiting_account_commands.APPLIED, apply.now, until_ms, application.answer, application.email,
             language=application.language,
         )  # fmt: skip
-        waiting_accounts.begin(apply, signed_up.user, waiting)
+        waiting_account_commands.begin(apply, signed_up.user, waiting)
     if invited is not None:
         if invited.role != "user":
             accounts.set_role(apply, accounts.SetRole(signed_up.user, invited.role))

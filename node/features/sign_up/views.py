@@ -6,9 +6,8 @@ from typing import Final, Literal
 import msgspec
 
 from cluster.clock import now_ms
-from node.features.accounts import waiting_account_commands as waiting_accounts
-from node.features.sign_up import imported_account_commands as imported_accounts
-from node.features.sign_up import invitation_commands as invitations
+from node.features.accounts import waiting_account_commands
+from node.features.sign_up import imported_account_commands, invitation_commands
 from node.features.sign_up.invitation_commands import SignUpInvitation
 from node.features.sign_up.invitations import SiteInvitations
 from node.runtime.node import Node, ReadNode
@@ -82,7 +81,7 @@ class OwnInvitations(msgspec.Struct, frozen=True):
 
 
 def invitation_view(node: Node, base: str, invitation: int, row: SignUpInvitation, by: str) -> InvitationView:
-    ended = invitations.why_ended(row, now_ms())
+    ended = invitation_commands.why_ended(row, now_ms())
     states: dict[str, Literal["valid", "used", "expired", "revoked"]] = {
         "": "valid",
         "invitation_used": "used",
@@ -106,7 +105,7 @@ def read_applications(
     node: ReadNode, rows: Reader, after: str, limit: int = APPLICATIONS_PAGE
 ) -> Applications:
     undecided = heapq.merge(
-        *(waiting_accounts.undecided(rows, partition) for partition in range(node.partitions)),
+        *(waiting_account_commands.undecided(rows, partition) for partition in range(node.partitions)),
         key=lambda entry: (entry[1].since_ms, entry[0]),
     )
     everybody = list(undecided)
@@ -135,9 +134,9 @@ def read_origin(rows: Reader, user: int) -> AccountOrigin:
     account = USERS.get(rows, UserKey(user))
     if account is None:
         raise user_not_found(user)
-    more, imported = account.more, imported_accounts.find(rows, user)
-    invitation = invitations.find(rows, more.invitation) if more and more.invitation else None
-    people = invitations.people_invited_by(rows, user)
+    more, imported = account.more, imported_account_commands.find(rows, user)
+    invitation = invitation_commands.find(rows, more.invitation) if more and more.invitation else None
+    people = invitation_commands.people_invited_by(rows, user)
     accounts = USERS.get_many(rows, [UserKey(invitee) for invitee in people])
     return AccountOrigin(
         id=str(user),
@@ -153,7 +152,7 @@ def read_origin(rows: Reader, user: int) -> AccountOrigin:
         invited=tuple(
             InvitedPerson(
                 str(key.user), invitee.username, invitee.state, rfc3339(invitee.created_ms),
-                len(invitations.people_invited_by(rows, key.user)),
+                len(invitation_commands.people_invited_by(rows, key.user)),
             )
             for key, invitee in accounts.items()
         ),
@@ -170,9 +169,9 @@ def inviter_of(rows: Reader, user: int) -> str:
 
 def own_invitations_view(node: Node, user: int, base: str) -> OwnInvitations:
     with node.database.read() as rows:
-        own = invitations.made_by(rows, user)
+        own = invitation_commands.made_by(rows, user)
     limit, now = node.site.view().invitations_each, now_ms()
-    taken = sum(row.used or not invitations.why_ended(row, now) for _, row in own)
+    taken = sum(row.used or not invitation_commands.why_ended(row, now) for _, row in own)
     views = tuple(invitation_view(node, base, id, row, "") for id, row in own)
     return OwnInvitations(views, limit, max(0, limit - taken))
 

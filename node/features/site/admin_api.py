@@ -8,7 +8,7 @@ from typing import Annotated
 import msgspec
 from msgspec import Meta
 
-from node.features.moderation import removal_commands as removals
+from node.features.moderation import removal_commands
 from node.features.moderation.decision_actions import remove_content
 from node.features.sign_up.invitations import SiteInvitations, setup_url
 from node.features.site.actions import change_settings
@@ -73,7 +73,7 @@ class SiteStatus(SiteView, frozen=True):
 
 
 class Reason(Body, frozen=True):
-    reason: Annotated[str, Meta(min_length=1, max_length=removals.REASON_MAX)]  # its author reads it
+    reason: Annotated[str, Meta(min_length=1, max_length=removal_commands.REASON_MAX)]  # its author reads it
 
 
 class LogQuery(Body, frozen=True):
@@ -119,7 +119,7 @@ async def change_site(node: Node, caller: Caller, body: SiteChange) -> Response:
     body=Reason, answers={204: None}, problems=("not_found", "invalid_field", "conflict"),
 )  # fmt: skip
 async def remove_post(caller: Caller, body: Reason, post_id: int) -> Response:
-    await remove_content(caller, removals.POST, post_id, body.reason)
+    await remove_content(caller, removal_commands.POST, post_id, body.reason)
     return empty()
 
 
@@ -128,7 +128,7 @@ async def remove_post(caller: Caller, body: Reason, post_id: int) -> Response:
     body=Reason, answers={204: None}, problems=("not_found", "invalid_field", "conflict"),
 )  # fmt: skip
 async def remove_comment(caller: Caller, body: Reason, comment_id: int) -> Response:
-    await remove_content(caller, removals.COMMENT, comment_id, body.reason)
+    await remove_content(caller, removal_commands.COMMENT, comment_id, body.reason)
     return empty()
 
 

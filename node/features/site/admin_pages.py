@@ -6,7 +6,7 @@ They are plain forms that work without scripts.
 from typing import Final
 
 from cluster.partition.commands import Refused
-from node.features.moderation import removal_commands as removals
+from node.features.moderation import removal_commands
 from node.features.moderation.decision_actions import remove_content
 from node.features.moderation.reads import author_name, visible_text
 from node.features.site.actions import change_settings
@@ -72,24 +72,24 @@ async def save_site(web: Web, request: Request, caller: Caller) -> Response:
 # --- removals ------------------------------------------------------------------------------------------
 @routes.add("GET", "/admin/remove/post/<id:post_id>", "Remove a post: the form", moderators_only=True)
 def post_removal_form(node: Node, web: Web, request: Request, post_id: int) -> Response:
-    return removal_page(node, web, request, removals.POST, post_id)
+    return removal_page(node, web, request, removal_commands.POST, post_id)
 
 
 @routes.add("POST", "/admin/remove/post/<id:post_id>", "Remove a post", moderators_only=True)
 async def remove_post(web: Web, request: Request, caller: Caller, post_id: int) -> Response:
-    return await remove(caller, web, request, removals.POST, post_id)
+    return await remove(caller, web, request, removal_commands.POST, post_id)
 
 
 @routes.add(
     "GET", "/admin/remove/comment/<id:comment_id>", "Remove a comment: the form", moderators_only=True
 )
 def comment_removal_form(node: Node, web: Web, request: Request, comment_id: int) -> Response:
-    return removal_page(node, web, request, removals.COMMENT, comment_id)
+    return removal_page(node, web, request, removal_commands.COMMENT, comment_id)
 
 
 @routes.add("POST", "/admin/remove/comment/<id:comment_id>", "Remove a comment", moderators_only=True)
 async def remove_comment(web: Web, request: Request, caller: Caller, comment_id: int) -> Response:
-    return await remove(caller, web, request, removals.COMMENT, comment_id)
+    return await remove(caller, web, request, removal_commands.COMMENT, comment_id)
 
 
 def removal_page(
@@ -102,7 +102,7 @@ def removal_page(
         raise Problem("not_found")
     return admin_page(
         web, request, "admin_remove.html", error, kind=kind, author=author, reason=reason,
-        text=text, reason_max=removals.REASON_MAX,
+        text=text, reason_max=removal_commands.REASON_MAX,
     )  # fmt: skip
 
 

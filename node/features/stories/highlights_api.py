@@ -6,8 +6,7 @@ import msgspec
 import trio
 
 from cluster.clock import now_ms
-from node.features.stories import actions
-from node.features.stories import highlight_commands as highlights
+from node.features.stories import actions, highlight_commands
 from node.features.stories.views import HighlightView, Stories, find_highlight, view_highlights, view_stories
 from node.http.problems import Body, checked_id
 from node.http.request import Response, empty, render
@@ -20,8 +19,8 @@ from storage.rows import Reader
 
 PATH: Final = "/v1/highlights/<id:highlight_id>"
 
-Title = Annotated[str, msgspec.Meta(min_length=1, max_length=highlights.TITLE_MAX)]
-StoryIds = Annotated[list[str], msgspec.Meta(min_length=1, max_length=highlights.STORIES_MAX)]
+Title = Annotated[str, msgspec.Meta(min_length=1, max_length=highlight_commands.TITLE_MAX)]
+StoryIds = Annotated[list[str], msgspec.Meta(min_length=1, max_length=highlight_commands.STORIES_MAX)]
 routes = Routes("stories")
 
 
@@ -32,7 +31,7 @@ class NewHighlight(Body, frozen=True):
 
 
 class HighlightOrder(Body, frozen=True):
-    highlight_ids: Annotated[list[str], msgspec.Meta(max_length=highlights.HIGHLIGHTS_MAX)]
+    highlight_ids: Annotated[list[str], msgspec.Meta(max_length=highlight_commands.HIGHLIGHTS_MAX)]
 
 
 class MadeHighlight(msgspec.Struct, frozen=True):

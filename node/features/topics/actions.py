@@ -22,7 +22,7 @@ from node.images.probe import MediaType
 from node.runtime.caller import Caller
 from node.runtime.database import ALL_DESTINATIONS, join_tokens
 from node.runtime.problems import Problem
-from node.social import blob_references as blobs
+from node.social import blob_references
 from node.social.feature_levels import Level
 from storage.ids import partition_of
 from storage.part_list import list_name
@@ -32,7 +32,7 @@ DAY_MS: Final = 24 * 3600 * 1000
 # What new topics have if their owners do not say otherwise.
 DEFAULTS: Final[Mapping[str, Any]] = {"keep_ms": 7 * DAY_MS, "keep_bytes": 64 << 20}
 # The same bytes may also be a photo, whose type must stay.
-STORED_TYPE: Final = MediaType("file of a topic", blobs.PART_TYPE, "")
+STORED_TYPE: Final = MediaType("file of a topic", blob_references.PART_TYPE, "")
 FULL_RETRY_AFTER_S: Final = "1"  # when a log gets more records than can be stored
 
 

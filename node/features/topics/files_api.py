@@ -26,7 +26,7 @@ from node.http.request import Request, Response, render
 from node.http.routes import Routes
 from node.runtime.node import Node
 from node.runtime.problems import Problem
-from node.social import blob_references as blobs
+from node.social import blob_references
 from node.social.people import rfc3339
 from storage.part_list import PartList
 
@@ -98,11 +98,11 @@ async def _find_parts(node: Node, topic: TopicInfo, digest: bytes) -> PartList |
     look at the newest data: another node may just have stored it."""
     for is_last in (False, True):
         with node.database.read() as rows:
-            blob = blobs.served(rows, digest) if has_file(rows, topic.id, digest) else None
+            blob = blob_references.served(rows, digest) if has_file(rows, topic.id, digest) else None
             if blob is not None:
-                return blobs.part_list(rows, digest, blob)
+                return blob_references.part_list(rows, digest, blob)
         if not is_last:
-            homes = (node.get(Topics).home(topic.name), blobs.blob_partition(digest))
+            homes = (node.get(Topics).home(topic.name), blob_references.blob_partition(digest))
             await node.database.require_current(*homes)
     raise _file_not_found(topic.name)
 

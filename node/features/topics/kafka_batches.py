@@ -9,7 +9,7 @@ returns offsets and times within their limits, or an error.
 
     checked = check(data)                            # raises BadBatch
     check_records(data)                              # the same
-    place(data, first=40, epoch=3)                   # the bytes for a client
+    with_offset(data, first=40, epoch=3)                   # the bytes for a client
     decode(data, 40, Record)                         # [(40, Record(…))]
     encode([(40, Record(…))], first=40, end=41, at_ms=…)
 """
@@ -190,7 +190,7 @@ def _check_headers(body: bytes, at: int, value: int) -> int:
     return at
 
 
-def place(data: bytes, first: int, epoch: int) -> bytearray:
+def with_offset(data: bytes, first: int, epoch: int) -> bytearray:
     """Return the batch with the offset that its first record got."""
     placed = bytearray(data)
     _OFFSET.pack_into(placed, 0, first)

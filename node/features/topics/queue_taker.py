@@ -35,7 +35,7 @@ READ_BYTES: Final = 64 << 10  # of the batches that are read for some records
 TURNS_MAX: Final = 1000  # queues whose state is kept
 WAIT_MIN_S: Final = 0.01  # before a record that is due is tried again, if clocks differ
 
-Place = tuple[int, int]  # a partition of the topic, and an offset
+RecordPosition = tuple[int, int]  # a partition of the topic, and an offset
 
 
 class Work(NamedTuple):
@@ -122,7 +122,7 @@ class QueueTaker:
 
     async def _find_new(
         self, topic: TopicInfo, order: Order, turn: _Turn
-    ) -> tuple[dict[Place, RecordView], bool]:
+    ) -> tuple[dict[RecordPosition, RecordView], bool]:
         """Return the next records that nobody has taken yet. If there are none, the second value says whether
         to search on."""
         first, position = next(self._first), Position()
@@ -168,7 +168,7 @@ class QueueTaker:
             await self._database.visible(home)  # nobody should try again what was taken
 
     async def _read(
-        self, topic: TopicInfo, order: Order, taken: Sequence[Taken], new: Mapping[Place, RecordView]
+        self, topic: TopicInfo, order: Order, taken: Sequence[Taken], new: Mapping[RecordPosition, RecordView]
     ) -> list[Work]:
         """Return the content of the records. Those that do not exist any more are done, and those that would
         make the response too large are returned to the queue."""
@@ -191,9 +191,9 @@ class QueueTaker:
 
     async def _contents(
         self, topic: TopicInfo, viewer: int, taken: Iterable[Taken]
-    ) -> tuple[Mapping[Place, RecordView], list[Taken]]:
+    ) -> tuple[Mapping[RecordPosition, RecordView], list[Taken]]:
         """Return the records by partition and offset, and those for which there was no room."""
-        contents: dict[Place, RecordView] = {}
+        contents: dict[RecordPosition, RecordView] = {}
         unread: list[Taken] = []
         left = PAGE_BYTES
         in_order = sorted(taken, key=lambda record: (record.log, record.offset))
@@ -228,7 +228,7 @@ class QueueTaker:
         return contents, unread
 
 
-def runs(places: Iterable[Place]) -> tuple[Available, ...]:
+def runs(places: Iterable[RecordPosition]) -> tuple[Available, ...]:
     """Successive offsets as one range each."""
     ranges: list[Available] = []
     for log, offset in places:

@@ -25,7 +25,7 @@ from node.http.request import Request
 from node.http.sendfile import FilePart
 from node.runtime.node import Node
 from node.runtime.problems import Problem
-from node.social import blob_references as blobs
+from node.social import blob_references
 from node.social.keys import PostKey, UserKey
 from node.social.records import POSTS, USERS, Post, Video
 from node.social.visibility import find_post, find_story, is_public
@@ -65,8 +65,8 @@ def _find_post(rows: Reader, post_id: int, viewer: int) -> Post:
 def _parts_of(node: Node, digest: bytes) -> PartList:
     """Raises Problem not_found."""
     with node.database.read() as rows:
-        blob = blobs.served(rows, digest)
-        parts = blobs.part_list(rows, digest, blob) if blob else None
+        blob = blob_references.served(rows, digest)
+        parts = blob_references.part_list(rows, digest, blob) if blob else None
     if blob is None:
         raise Problem("not_found")
     return parts or PartList([Part(digest, blob.size)])

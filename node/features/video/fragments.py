@@ -195,7 +195,7 @@ def _default_duration(head: bytes) -> int:
 
 
 # --- joining -------------------------------------------------------------------------------------------
-class Piece(NamedTuple):
+class FileFragment(NamedTuple):
     """A fragment of one of several files."""
 
     file: int
@@ -207,7 +207,7 @@ class Joined(NamedTuple):
     """The plan of a joined file: `head`, then these pieces, numbered from 1 with `numbered`."""
 
     head: bytes
-    pieces: tuple[Piece, ...]
+    pieces: tuple[FileFragment, ...]
     duration_ms: int
 
 
@@ -220,13 +220,13 @@ def join(files: Sequence[FragmentedFile]) -> Joined:
         raise InvalidFragments("no file has a fragment")
     first = full[0][1]
     setup = _sample_entry(first.head)
-    pieces: list[Piece] = []
+    pieces: list[FileFragment] = []
     spans: list[tuple[int, int, int]] = []  # size, start, duration
     for number, file in full:
         if file.timescale != first.timescale or _sample_entry(file.head) != setup:
             raise InvalidFragments(f"piece {number} was encoded with other settings than the first one")
         for fragment in file.fragments:
-            pieces.append(Piece(number, fragment.offset, fragment.size))
+            pieces.append(FileFragment(number, fragment.offset, fragment.size))
             spans.append((fragment.size, fragment.start, fragment.duration))
     # A piece does not know how long its last frame is shown: until the next piece begins.
     durations = [after - start for (_, start, _), (_, after, _) in pairwise(spans)]

@@ -20,7 +20,7 @@ from node.blobs.blob_index import had
 from node.blobs.receiver import first_error
 from node.features.video.parts_file import GIVEN, NUMBER_BYTES, WANTED, part_path
 from node.runtime.database import Database
-from node.social import blob_references as blob_rows
+from node.social import blob_references
 from storage.blobs import BlobMissing, Blobs
 from storage.part_list import Part
 
@@ -39,12 +39,12 @@ class Originals:
         """Return the parts of a blob; a file is its only part. Raises BlobMissing, BlobUnavailable."""
         for _ in range(2):
             with self._database.read() as rows:
-                served = blob_rows.served(rows, blob)
+                served = blob_references.served(rows, blob)
                 if served is not None:
-                    listed = blob_rows.part_list(rows, blob, served)
+                    listed = blob_references.part_list(rows, blob, served)
                     return listed.parts if listed else (Part(blob, served.size),)
             # This node may have applied the medium's row earlier than the blob's, in another partition.
-            if not await self._database.catch_up(None, (blob_rows.blob_partition(blob),)):
+            if not await self._database.catch_up(None, (blob_references.blob_partition(blob),)):
                 raise BlobUnavailable(f"blob {blob.hex()}: this node may not know it yet")
         raise BlobMissing(f"blob {blob.hex()} does not exist")
 

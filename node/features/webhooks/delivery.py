@@ -18,7 +18,7 @@ from node.features.topics.service import TopicInfo, Topics
 from node.features.webhooks import commands as webhooks
 from node.features.webhooks.commands import GONE, REASON_MAX, RESULTS_MAX, UNDELIVERED_MAX, SaveDeliveries
 from node.features.webhooks.messages import body_of, is_wanted, message_id, order_of, type_of
-from node.features.webhooks.schedule import Place, Schedule
+from node.features.webhooks.schedule import RecordPosition, Schedule
 from node.features.webhooks.sending import HTTP_GONE, MessageSender
 from node.features.webhooks.stream_watch import StreamWatch
 from node.runtime.database import Database
@@ -72,7 +72,7 @@ class Delivery:
         self._webhook = webhook
         self._wake = trio.Event()
         self._kinds: frozenset[str] = frozenset()  # types of events that the watch reports
-        self._fresh: dict[Place, _Fresh] = {}
+        self._fresh: dict[RecordPosition, _Fresh] = {}
         self._fresh_bytes = 0
         self._is_dirty = False  # something was sent since the last save
         self._saved_ms = now_ms()
@@ -230,14 +230,14 @@ class Delivery:
                 schedule.next[number] = offset + 1
                 if not is_wanted(self._webhook, record):
                     continue
-                place, size = Place(number, offset), len(record.value or b"")
+                place, size = RecordPosition(number, offset), len(record.value or b"")
                 schedule.add(place, order_of(record))
                 if self._fresh_bytes + size <= FRESH_BYTES_MAX:
                     self._fresh[place] = _Fresh(record, batch.at_ms, now)
                     self._fresh_bytes += size
         schedule.next[number] = max(schedule.next[number], fetched.next)
 
-    async def _find(self, topic: TopicInfo, place: Place) -> _Fresh | None:
+    async def _find(self, topic: TopicInfo, place: RecordPosition) -> _Fresh | None:
         """Return the record at a place, as its owner may see it now."""
         fresh = self._fresh.pop(place, None)
         if fresh is not None:
@@ -252,7 +252,7 @@ class Delivery:
         return None
 
     # --- sending ---------------------------------------------------------------------------------------
-    async def _deliver(self, topic: TopicInfo, place: Place) -> None:
+    async def _deliver(self, topic: TopicInfo, place: RecordPosition) -> None:
         schedule = self._schedule
         try:
             fresh = await self._find(topic, place)
@@ -268,7 +268,7 @@ class Delivery:
         self._is_dirty = True
         self._wake.set()
 
-    async def _send(self, topic: TopicInfo, place: Place, fresh: _Fresh) -> None:
+    async def _send(self, topic: TopicInfo, place: RecordPosition, fresh: _Fresh) -> None:
         id = message_id(self._sender.key, self._hook, topic.id, *place)
         body = body_of(topic.name, fresh.record, fresh.appended_ms)
         outcome = await self._sender.send(self.owner, self._webhook, id, body)

@@ -31,7 +31,7 @@ PROBE_MS_MAX: Final = 15 * 60_000  # between two attempts while the receiver is 
 PAUSE_MS: Final = 3 * 24 * 3_600_000  # without success
 
 
-class Place(NamedTuple):
+class RecordPosition(NamedTuple):
     """Where a record is in its topic."""
 
     log: int
@@ -44,7 +44,7 @@ class _Chain:
     __slots__ = ("attempts", "due_ms", "places", "since_ms")
 
     def __init__(self) -> None:
-        self.places: deque[Place] = deque()
+        self.places: deque[RecordPosition] = deque()
         self.begin()
 
     def begin(self) -> None:
@@ -72,14 +72,14 @@ class Schedule:
         self.paused = ""
         self._probe_ms = 0  # no attempt before this time while the receiver is down
         self._chains: dict[_Name, _Chain] = {}
-        self._of: dict[Place, _Name] = {}  # all records
+        self._of: dict[RecordPosition, _Name] = {}  # all records
         self._ready: deque[_Name] = deque()
         self._later: list[tuple[int, _Name]] = []  # a heap by time
         self._sending: set[_Name] = set()
-        self._rows: dict[Place, Undelivered] = {}  # as they are stored
+        self._rows: dict[RecordPosition, Undelivered] = {}  # as they are stored
         self._given_up: list[GivenUp] = []
         for log, offset, row in sorted(undelivered, key=lambda entry: entry[:2]):
-            place = Place(log, offset)
+            place = RecordPosition(log, offset)
             self._rows[place] = row
             self._append(place, row.key)
         for name, chain in self._chains.items():
@@ -93,12 +93,12 @@ class Schedule:
         """Return how many records can be added."""
         return UNDELIVERED_MAX - len(self._of)
 
-    def add(self, place: Place, key: int) -> None:
+    def add(self, place: RecordPosition, key: int) -> None:
         """Add the next record of a log. After a change of the leader, some are known already."""
         if place not in self._of and self._append(place, key):
             self._ready.append((place.log, key))
 
-    def _append(self, place: Place, key: int) -> bool:
+    def _append(self, place: RecordPosition, key: int) -> bool:
         """Returns whether the chain is new."""
         name = (place.log, key)
         chain = self._chains.get(name)
@@ -118,7 +118,7 @@ class Schedule:
     def is_sending(self) -> bool:
         return bool(self._sending)
 
-    def start(self, now: int) -> Place | None:
+    def start(self, now: int) -> RecordPosition | None:
         """Return the next record to send, if there is one now."""
         if self.paused or len(self._sending) >= (1 if self.is_down else PARALLEL_MAX):
             return None
@@ -144,7 +144,7 @@ class Schedule:
             return self._probe_ms
         return 0 if self._ready else self._later[0][0]
 
-    def delivered(self, place: Place) -> None:
+    def delivered(self, place: RecordPosition) -> None:
         if self.is_down:  # it is back, so nothing has to wait any longer
             self._ready.extend(name for _, name in sorted(self._later))
             self._later.clear()
@@ -164,11 +164,11 @@ class Schedule:
         self._ready.clear()
         self._later.clear()
 
-    def drop(self, place: Place) -> None:
+    def drop(self, place: RecordPosition) -> None:
         """Leave out a record that does not exist any more, or that the owner may not read any more."""
         self._finish(place)
 
-    def postpone(self, place: Place, now: int) -> None:
+    def postpone(self, place: RecordPosition, now: int) -> None:
         """Try again later, because this node could not read the record. The receiver did not fail."""
         name = self._of[place]
         chain = self._chains[name]
@@ -176,7 +176,7 @@ class Schedule:
         self._sending.discard(name)
         heappush(self._later, (chain.due_ms, name))
 
-    def failed(self, place: Place, now: int, reason: str, wait_ms: int = 0) -> bool:
+    def failed(self, place: RecordPosition, now: int, reason: str, wait_ms: int = 0) -> bool:
         """Note a failed attempt. `wait_ms`: what the receiver asked for. Returns whether the record was given
         up."""
         name = self._of[place]
@@ -201,7 +201,7 @@ class Schedule:
         heappush(self._later, (chain.due_ms, name))
         return False
 
-    def _finish(self, place: Place) -> None:
+    def _finish(self, place: RecordPosition) -> None:
         name = self._of.pop(place)
         chain = self._chains[name]
         chain.places.popleft()
@@ -228,7 +228,7 @@ class Schedule:
         # What does not fit into one command is saved by the next. Positions must not pass rows that are not
         # stored yet.
         for log, offset, _ in put[SAVED_MAX:]:
-            if Place(log, offset) not in self._rows:
+            if RecordPosition(log, offset) not in self._rows:
                 positions[log] = min(positions[log], offset)
         given_up = tuple(self._given_up[:GIVEN_UP_MAX])
         return Saved(tuple(positions), tuple(put[:SAVED_MAX]), tuple(done[:SAVED_MAX]), given_up)
@@ -236,13 +236,13 @@ class Schedule:
     def saved(self, what: Saved) -> None:
         """Note that this was stored."""
         for log, offset, row in what.put:
-            self._rows[Place(log, offset)] = row
+            self._rows[RecordPosition(log, offset)] = row
         for log, offset in what.done:
-            del self._rows[Place(log, offset)]
+            del self._rows[RecordPosition(log, offset)]
         del self._given_up[: len(what.given_up)]
 
-    def _wanted_rows(self) -> dict[Place, Undelivered]:
-        rows: dict[Place, Undelivered] = {}
+    def _wanted_rows(self) -> dict[RecordPosition, Undelivered]:
+        rows: dict[RecordPosition, Undelivered] = {}
         for (_, key), chain in self._chains.items():
             for number, place in enumerate(chain.places):
                 if number == 0 and chain.attempts:

@@ -26,7 +26,7 @@ from node.operations.admin.letter_views import (
 from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
-from node.social import media_jobs as jobs
+from node.social import media_jobs
 from storage.ids import partition_of
 from storage.rows import Reader
 
@@ -53,7 +53,7 @@ def failed_media(node: Node, query: ListQuery) -> Response:
     problems=("not_found",),
 )  # fmt: skip
 def failed_medium(rows: Reader, media_id: int) -> Response:
-    letter = jobs.failed_job(rows, partition_of(media_id), media_id)
+    letter = media_jobs.failed_job(rows, partition_of(media_id), media_id)
     if letter is None:
         raise Problem("not_found", f"medium {media_id} has no failed job")
     return render(view_failed_medium(rows, media_id, letter))

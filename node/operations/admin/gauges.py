@@ -34,7 +34,7 @@ from node.features.mail.sender import Sender
 from node.features.media.derived_files import DerivedFiles
 from node.features.media.job_runner import JobRunner
 from node.features.media.upload_commands import ExpireUploads
-from node.features.moderation import case_commands as cases
+from node.features.moderation import case_commands
 from node.features.notifications.push_sender import PushSender
 from node.features.topics.appends import BackgroundAppends
 from node.features.topics.streams import TopicStreams
@@ -131,7 +131,10 @@ class NodeCollector:
 
     def _moderation(self) -> Iterator[Metric]:
         with self._node.database.read() as rows:
-            first, count = cases.queue(rows, cases.OPEN, None, 1), cases.counts(rows).open
+            first, count = (
+                case_commands.queue(rows, case_commands.OPEN, None, 1),
+                case_commands.counts(rows).open,
+            )
         overdue_s = max(0, now_ms() - first[0][1].due_ms) / 1000 if first else 0
         yield GaugeMetricFamily("heliograph_cases_open", "Cases that wait for a moderator", count)
         yield GaugeMetricFamily(

@@ -15,7 +15,7 @@ from node.operations.admin.cluster_view import ClusterView, LetterView, Line, cl
 from node.operations.admin.move_admin import MoveAdmin
 from node.runtime.node import Node
 from node.runtime.problems import Problem
-from node.social import media_jobs as jobs
+from node.social import media_jobs
 from node.social.keys import UserKey
 from node.social.people import rfc3339
 from node.social.records import USERS, FailedJob
@@ -93,7 +93,7 @@ def _failed_after(rows: Reader, partitions: int, after: int | None, limit: int) 
     failed: list[FailedMedium] = []
     for partition in range(start, partitions):
         beyond = after if after is not None and partition == start else 0
-        for media_id, letter in jobs.failed_jobs(rows, partition, beyond, limit - len(failed)):
+        for media_id, letter in media_jobs.failed_jobs(rows, partition, beyond, limit - len(failed)):
             failed.append(view_failed_medium(rows, media_id, letter))
         if len(failed) >= limit:
             break

@@ -12,8 +12,8 @@ import msgspec
 
 INSIDE: Final = 50.0  # radii, in units of which the picture is 2 * EDGE wide
 OUTSIDE: Final = 96.0
-MARK_INSIDE: Final = 99.0  # of the mark for a lagging replica
-MARK_OUTSIDE: Final = 105.0
+LAG_TICK_INSIDE: Final = 99.0  # of the mark for a lagging replica
+LAG_TICK_OUTSIDE: Final = 105.0
 EDGE: Final = 108.0
 OPENING: Final = 16.0  # degrees at the top, for the letters of the lanes
 FILLED: Final = 0.8  # share of a segment's angle; the rest is the gap to the next one
@@ -41,7 +41,7 @@ def name(lane: int, is_behind: bool) -> str:
 def shapes(lanes: int, segments: int) -> tuple[Shape, ...]:
     """Return all shapes of a segment, drawn at the top of the ring; `lanes` and `segments` are at least 1."""
     width = (360 - OPENING) / segments * FILLED
-    mark = _arc(MARK_INSIDE, MARK_OUTSIDE, width)
+    mark = _arc(LAG_TICK_INSIDE, LAG_TICK_OUTSIDE, width)
     paths = {-1: _arc(INSIDE + BETWEEN, OUTSIDE - BETWEEN, width)}
     for lane, track in enumerate(tracks(lanes)):
         paths[lane] = _arc(track.radius - track.width / 2, track.radius + track.width / 2, width)

@@ -145,6 +145,6 @@ class ReplicaComparison:
             )
         for shard in by_shard.keys() - rebuilt:
             named = ", ".join(map(str, by_shard[shard][:NAMED_MAX]))
-            shard_rebuild.mark(self._paths[shard], f"partition {named} {REASON}")
+            shard_rebuild.request_rebuild(self._paths[shard], f"partition {named} {REASON}")
         if by_shard.keys() - rebuilt:
             raise ShardsDamaged(f"partitions of shards {sorted(by_shard)} differ from those of the majority")

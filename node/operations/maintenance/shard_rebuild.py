@@ -67,7 +67,7 @@ _FAILED: Final = (
 )
 
 
-def mark(path: Path, finding: str) -> None:
+def request_rebuild(path: Path, finding: str) -> None:
     """Make the next start rebuild the shard at `path`, whatever its own check finds."""
     write_durably(path / DAMAGED, finding.encode())
 
@@ -106,7 +106,7 @@ async def rebuild(
     if not addresses:
         return False
     for number, finding in findings.items():
-        mark(_path(directory, number), finding)
+        request_rebuild(_path(directory, number), finding)
     logs = await trio.to_thread.run_sync(_read_journal, directory)
     await _Rebuild(directory, findings, logs, addresses, report, settings.storage.map_bytes).run(
         settings.cluster

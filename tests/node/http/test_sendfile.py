@@ -17,15 +17,15 @@ from hypothesis import strategies as st
 from node.http.files import answer_file
 from node.http.request import Request
 from node.http.routes import Routes
-from node.http.sendfile import PIECE_BYTES, FilePart, in_page_cache, send_file
+from node.http.sendfile import SEND_BYTES, FilePart, in_page_cache, send_file
 from node.runtime.problems import Problem
 from node.server.application import make_application
 from tests.node.server.servers import H2, exchange, make_settings, running_server
 from tests.node.server.test_server import make_certificate
 
-DATA = os.urandom(3 * PIECE_BYTES + 12_345)
+DATA = os.urandom(3 * SEND_BYTES + 12_345)
 HEADERS = {"Content-Type": "image/webp", "Cache-Control": "public, max-age=86400, immutable"}
-SIZES = (1, 2, 65_535, 65_536, 200_001, PIECE_BYTES - 1, PIECE_BYTES, PIECE_BYTES + 1, len(DATA))
+SIZES = (1, 2, 65_535, 65_536, 200_001, SEND_BYTES - 1, SEND_BYTES, SEND_BYTES + 1, len(DATA))
 
 
 class Files:

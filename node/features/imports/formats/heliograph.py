@@ -6,7 +6,7 @@ from typing import Any, Final
 
 import msgspec
 
-from node.features.archives.documents import SOURCE, ArchivedMedium, ArchivedPost, Index, mark_of
+from node.features.archives.documents import SOURCE, ArchivedMedium, ArchivedPost, Index, import_mark
 from node.features.imports.formats.planned import (
     LIKES,
     NO_MEDIA,
@@ -60,7 +60,7 @@ def posts(_document: str, items: list[Any]) -> Iterator[Planned]:
             original_download=archived.original_download,
             draft=archived.draft,
             sensitive=archived.sensitive,
-            post_id=archived.id if archived.key == mark_of(SOURCE, archived.id).hex() else None,
+            post_id=archived.id if archived.key == import_mark(SOURCE, archived.id).hex() else None,
             audience=archived.audience,
             publish_at=archived.publish_at,
             unpublished=archived.draft and archived.published_at is None,

@@ -7,7 +7,7 @@ from typing import Any, Final, TypeVar
 
 import msgspec
 
-from node.features.archives.documents import mark_of
+from node.features.archives.documents import import_mark
 from node.features.imports.formats.quotes import PlannedComment
 from node.features.posts.commands import ALBUM_MAX, CAPTION_MAX, LOCATION_MAX
 from node.social.audiences import AudienceName
@@ -151,7 +151,7 @@ def post(
     other_identity: str = "",
 ) -> Iterator[Planned]:
     """Yield one post, or several for an album with more than ALBUM_MAX files: as equal as possible, the first
-    one on top. `source` and `identity` are for `mark_of`; `other_identity` is that of the same post in
+    one on top. `source` and `identity` are for `import_mark`; `other_identity` is that of the same post in
     another format."""
     name = name_of(caption, files)
     if not files:
@@ -170,8 +170,8 @@ def post(
         text = caption if not number else (first_line + part).strip()
         suffix = f"#{number}" if number else ""
         yield PlannedPost(
-            key=mark_of(source, identity + suffix).hex(),
-            other_key=mark_of(source, other_identity + suffix).hex() if other_identity else None,
+            key=import_mark(source, identity + suffix).hex(),
+            other_key=import_mark(source, other_identity + suffix).hex() if other_identity else None,
             name=name + part,
             created_at=rfc3339(max(1, at_ms - number)),
             files=tuple(files[start:end]),

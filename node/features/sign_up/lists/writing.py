@@ -4,13 +4,13 @@ import re
 from collections.abc import Iterable, Sequence
 from typing import Final
 
-MARK: Final = "\ufeff"  # without it, Excel takes UTF-8 for an older character set
+BYTE_ORDER_MARK: Final = "\ufeff"  # without it, Excel takes UTF-8 for an older character set
 FORMULA: Final = re.compile("[=+@\t\r-]")
 GUARD: Final = "'"
 
 
 def write_table(rows: Iterable[Sequence[str]], delimiter: str = ";") -> bytes:
-    return (MARK + "".join(delimiter.join(map(_cell, row)) + "\r\n" for row in rows)).encode()
+    return (BYTE_ORDER_MARK + "".join(delimiter.join(map(_cell, row)) + "\r\n" for row in rows)).encode()
 
 
 def _cell(text: str) -> str:

@@ -13,7 +13,7 @@ import msgspec
 from blake3 import blake3
 
 from cluster.partition.commands import Refused
-from node.social import blob_references as blobs
+from node.social import blob_references
 from node.social.keys import USER_ROWS
 from storage.ids import SEQUENCE_MAX, compose, partition_of
 from storage.keys import U16, U64, Id, Key, Text
@@ -196,7 +196,7 @@ def log_id(topic: int, number: int) -> int:
     value = int.from_bytes(digest, "big")
     time = _LOG_TIMES | (value >> 10) % (1 << _LOG_BITS)
     # Successive partitions; like blobs, logs use no more than 256.
-    partition = (partition_of(topic) + number) % blobs.BLOB_PARTITIONS
+    partition = (partition_of(topic) + number) % blob_references.BLOB_PARTITIONS
     return compose(time, partition, value & SEQUENCE_MAX)
 
 

@@ -4,7 +4,7 @@ import re
 from hashlib import sha256
 from pathlib import Path
 
-from node.features.booking.draw_commands import HoldDraw, drawn_entries, place_in_draw
+from node.features.booking.draw_commands import HoldDraw, draw_rank, drawn_entries
 from node.features.booking.rows import WAITING_LIST
 from tests.node.features.booking.booking_fixture import HOUR_MS, SECRET, Box
 from tests.node.social.social_fixture import refused
@@ -27,7 +27,7 @@ def test_seats_are_drawn_and_the_rest_waits_in_order(network, ann):
     assert box.give() == []  # until the draw was held
     box.run(HoldDraw(box.id, SECRET))
     network.settle()
-    order = sorted(people, key=lambda user: place_in_draw(SECRET, user % 2**63))
+    order = sorted(people, key=lambda user: draw_rank(SECRET, user % 2**63))
     assert box.sale.used == 20 and box.attendee(order[0]).seats
     first_waiting = next(i for i, user in enumerate(order) if not box.attendee(user).seats)
     assert first_waiting >= 9

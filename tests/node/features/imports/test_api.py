@@ -5,7 +5,7 @@ import json
 import pytest
 import trio
 
-from node.features.archives.documents import SOURCE, mark_of
+from node.features.archives.documents import SOURCE, import_mark
 from node.features.imports import imported_media
 from tests.node.features.answers import problem
 from tests.node.features.archives.test_api import (
@@ -128,7 +128,7 @@ async def test_several_photos_in_one_body(node):
 async def test_documents_with_wrong_ids_and_broken_html_are_planned(node):
     ada = await node.sign_up("ada")
     media = {"file": "a.jpg", "type": "image/jpeg", "width": 1, "height": 1, "alt": ""}
-    own = {"id": "x", "key": mark_of(SOURCE, "x").hex(), "media": [media]}
+    own = {"id": "x", "key": import_mark(SOURCE, "x").hex(), "media": [media]}
     fields = {"created_at": "2020-01-01T00:00:00Z", "caption": "", "location": "", "published_at": None}
     [post] = (await planned(ada, [own | fields], "posts/0001.json", "posts"))["posts"]
     assert post["post_id"] is None

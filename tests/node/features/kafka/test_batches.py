@@ -33,7 +33,7 @@ from node.features.topics.kafka_batches import (
     TooLarge,
     check,
     check_records,
-    place,
+    with_offset,
 )
 from node.features.topics.kafka_batches import encode as encode_for_kafka
 from node.features.topics.log_reads import Fetched
@@ -110,7 +110,7 @@ def test_clients_cross_a_very_long_gap_in_steps():
 
 def test_only_the_offset_is_written_into_a_batch():
     data = batch()
-    placed = place(data, 1000, 3)
+    placed = with_offset(data, 1000, 3)
     assert (placed[:8], placed[12:16]) == ((1000).to_bytes(8, "big"), (3).to_bytes(4, "big"))
     assert (placed[8:12], placed[16:]) == (data[8:12], data[16:])
     assert check(placed) == check(data)

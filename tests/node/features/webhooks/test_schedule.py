@@ -14,7 +14,7 @@ from node.features.webhooks.schedule import (
     POSTPONE_MS,
     PROBE_MS_MAX,
     RETRY_MS,
-    Place,
+    RecordPosition,
     Schedule,
 )
 from node.features.webhooks.signing import signature
@@ -32,7 +32,7 @@ def with_records(*keys, state=None):
     """A schedule with one record per key, in order."""
     schedule = Schedule(state or empty(), ())
     for offset, key in enumerate(keys):
-        schedule.add(Place(0, offset), key)
+        schedule.add(RecordPosition(0, offset), key)
         schedule.next[0] = offset + 1
     return schedule
 
@@ -63,9 +63,9 @@ def test_the_signature_is_that_of_the_specification():
 def test_records_with_the_same_key_are_sent_one_after_the_other():
     schedule = with_records(1, 2, 1, 1, 3)
     assert started(schedule) == [0, 1, 4]
-    schedule.delivered(Place(0, 0))
+    schedule.delivered(RecordPosition(0, 0))
     assert started(schedule) == [2]
-    assert not schedule.failed(Place(0, 2), NOW, "status 500")
+    assert not schedule.failed(RecordPosition(0, 2), NOW, "status 500")
     assert started(schedule) == []
     assert schedule.next_ms() == NOW + RETRY_MS
     assert started(schedule, NOW + RETRY_MS) == [2]
@@ -80,11 +80,13 @@ def test_a_record_is_given_up_after_a_day_and_the_next_one_follows():
     schedule, now, attempts = with_records(1, 1), NOW, 0
     while started(schedule, now):
         attempts += 1
-        if schedule.failed(Place(0, 0), now, "status 400"):
+        if schedule.failed(RecordPosition(0, 0), now, "status 400"):
             break
-        schedule.add(Place(0, 100 + attempts), 100 + attempts)  # others arrive, so the receiver is not down
+        schedule.add(
+            RecordPosition(0, 100 + attempts), 100 + attempts
+        )  # others arrive, so the receiver is not down
         assert started(schedule, now) == [100 + attempts]
-        schedule.delivered(Place(0, 100 + attempts))
+        schedule.delivered(RecordPosition(0, 100 + attempts))
         now = schedule.next_ms()
     assert GIVE_UP_MS <= now - NOW < GIVE_UP_MS + 4 * HOUR_MS and 8 <= attempts <= 16
     assert [one.reason for one in schedule.to_save().given_up] == ["status 400"]
@@ -96,7 +98,7 @@ def test_a_receiver_that_is_down_gets_few_attempts_and_is_paused_after_days():
     while not schedule.paused:
         for offset in started(schedule, now):
             attempts += 1
-            schedule.failed(Place(0, offset), now, "ConnectError")
+            schedule.failed(RecordPosition(0, offset), now, "ConnectError")
         now = schedule.next_ms() or now
         assert now - NOW <= PAUSE_MS + PROBE_MS_MAX
     assert schedule.paused == FAILING and now - NOW >= PAUSE_MS
@@ -107,7 +109,7 @@ def test_a_receiver_that_is_down_gets_few_attempts_and_is_paused_after_days():
 def test_a_record_that_this_node_cannot_read_counts_as_no_failure():
     schedule = with_records(1, 1, 2)
     assert started(schedule) == [0, 2]
-    schedule.postpone(Place(0, 0), NOW)
+    schedule.postpone(RecordPosition(0, 0), NOW)
     assert started(schedule) == [] and (schedule.failures, schedule.failing_ms) == (0, 0)
     assert schedule.to_save().positions == (0,)
     assert started(schedule, NOW + POSTPONE_MS) == [0]
@@ -116,33 +118,33 @@ def test_a_record_that_this_node_cannot_read_counts_as_no_failure():
 def test_everything_is_sent_at_once_when_the_receiver_is_back():
     schedule = with_records(*range(PARALLEL_MAX))
     for offset in started(schedule):
-        schedule.failed(Place(0, offset), NOW, "status 503")
+        schedule.failed(RecordPosition(0, offset), NOW, "status 503")
     assert schedule.is_down and schedule.next_ms() == NOW + RETRY_MS
     (first,) = started(schedule, NOW + RETRY_MS)
-    schedule.delivered(Place(0, first))
+    schedule.delivered(RecordPosition(0, first))
     assert len(started(schedule, NOW + RETRY_MS)) == PARALLEL_MAX - 1
 
 
 def test_the_next_leader_continues_where_the_last_one_saved():
     schedule = with_records(1, 2, 1, 3, 4)
     assert started(schedule) == [0, 1, 3, 4]
-    schedule.failed(Place(0, 0), NOW, "status 500")
-    schedule.delivered(Place(0, 1))
-    schedule.delivered(Place(0, 4))  # 3 is still under way
+    schedule.failed(RecordPosition(0, 0), NOW, "status 500")
+    schedule.delivered(RecordPosition(0, 1))
+    schedule.delivered(RecordPosition(0, 4))  # 3 is still under way
     after = reloaded(schedule)
     assert after.next == [3]  # 0 and 2 have rows, so they are not read again
     assert started(after, NOW) == []
     for offset, key in ((3, 3), (4, 4)):
-        after.add(Place(0, offset), key)
+        after.add(RecordPosition(0, offset), key)
     assert started(after, NOW + RETRY_MS) == [3, 4, 0]
-    after.delivered(Place(0, 0))
+    after.delivered(RecordPosition(0, 0))
     assert started(after, NOW + RETRY_MS) == [2]
 
 
 def test_a_dead_letter_that_is_retried_does_not_move_the_position_back():
     schedule = with_records(1, state=WebhookState(0, 0, (0,), 0, 0, 0, 0))
     (first,) = started(schedule)
-    schedule.failed(Place(0, first), NOW, "status 400")
+    schedule.failed(RecordPosition(0, first), NOW, "status 400")
     after = reloaded(schedule)
     after.next[0] = 500
     assert after.to_save().positions == (500,)
@@ -155,12 +157,12 @@ def test_whatever_fails_each_key_stays_in_order_and_nothing_is_lost(steps):
     offset = 0
     for key, count, succeeds in steps:
         for _ in range(count):
-            schedule.add(Place(0, offset), key)
+            schedule.add(RecordPosition(0, offset), key)
             known[offset] = key
             offset += 1
             schedule.next[0] = offset
         assert schedule.room >= UNDELIVERED_MAX - offset
-        for place in [Place(0, one) for one in started(schedule, now)]:
+        for place in [RecordPosition(0, one) for one in started(schedule, now)]:
             if succeeds:
                 sent.setdefault(known[place.offset], []).append(place.offset)
                 schedule.delivered(place)
@@ -170,13 +172,13 @@ def test_whatever_fails_each_key_stays_in_order_and_nothing_is_lost(steps):
         if count == 4:
             schedule = reloaded(schedule)
             for again in range(schedule.next[0], offset):
-                schedule.add(Place(0, again), known[again])
+                schedule.add(RecordPosition(0, again), known[again])
             schedule.next[0] = offset
     for _ in range(10 * offset + 10 * DOWN_AFTER):
         now += PROBE_MS_MAX
         for one in started(schedule, now):
             sent.setdefault(known[one], []).append(one)
-            schedule.delivered(Place(0, one))
+            schedule.delivered(RecordPosition(0, one))
     assert sorted({one for places in sent.values() for one in places}) == list(range(offset))
     for places in sent.values():
         assert list(dict.fromkeys(places)) == sorted(set(places))

@@ -192,7 +192,7 @@ async def test_a_node_reports_that_it_is_repairing_its_data(tmp_path):
         await well(a, 2)
         await stopped(b)
         await stopped(a)
-    shard_rebuild.mark(tmp_path / "b" / "shards" / "00", "it was lost")
+    shard_rebuild.request_rebuild(tmp_path / "b" / "shards" / "00", "it was lost")
     with trio.socket.socket() as free:
         await free.bind(("127.0.0.1", 0))
         port = free.getsockname()[1]
@@ -254,7 +254,7 @@ def test_an_interrupted_rebuild_is_completed(tmp_path):
         transaction = new.begin()
         transaction.write({b"\0\0": b"new"})
         transaction.commit()
-    shard_rebuild.mark(tmp_path / "00", "why")
+    shard_rebuild.request_rebuild(tmp_path / "00", "why")
     assert shard_rebuild.resume(tmp_path / "00") == "why"
     with closing(Shard(tmp_path / "00")) as shard, shard.reading() as rows:
         assert rows.get(b"\0\0") is None
