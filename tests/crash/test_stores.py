@@ -223,7 +223,7 @@ BLOB_SYNCS = [
     "self._sync_directory(leaf)",
     "list((threads.map if threads else map)(self._sync_directory, parents.values()))",
     "self._sync_directory(self._root)",
-    "self._sync_directory(found.parent)",
+    "self._sync_directory(path.parent)",
 ]
 
 
