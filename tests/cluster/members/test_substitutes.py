@@ -8,7 +8,7 @@ from cluster.members.layout_commands import ApplyLayout
 from cluster.members.layout_rows import RESTORED
 from cluster.members.meta import Revoke
 from cluster.members.substitutes import Absences, are_replaced, with_substitutes
-from tests.cluster.members.test_layout_commands import (
+from tests.cluster.members.test_layout_commands import (  # noqa: F401
     ADA,
     BOB,
     CAM,
@@ -18,6 +18,7 @@ from tests.cluster.members.test_layout_commands import (
     PARTITIONS,
     apply,
     computed,
+    group,
     join,
     owners,
     restore,
@@ -48,14 +49,14 @@ def test_a_suspended_process_does_not_count_the_time():
 
 # --- which -------------------------------------------------------------------------------------------
 @pytest.fixture
-def five(group):
+def five(group):  # noqa: F811
     """A cluster of five with an applied layout."""
     join(group, EVE)
     apply(group)
     return group
 
 
-def replace(group, lost, possible=(ADA, BOB, CAM, DAN, EVE)):
+def replace(group, lost, possible=(ADA, BOB, CAM, DAN, EVE)):  # noqa: F811
     """Apply the layout with substitutes for the lost nodes, and return the substitutes of each partition."""
     layout = with_substitutes(valid(group), lost, possible)
     assert group.do(ApplyLayout(meta_rows.layout_version(group.rows), layout)) == "ok"

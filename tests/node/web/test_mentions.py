@@ -53,6 +53,7 @@ def test_html_in_texts_is_escaped():
     assert "&lt;script&gt;" in html and 'ada</a>&#34; onclick=x <a class="mention" href="/@b">' in html
 
 
+@pytest.mark.slow
 def test_long_texts_are_rendered_quickly():
     """A pattern with quadratic running time would take hours for these texts."""
     for text in ("@" * 1_000_000, "@a" * 500_000, " @" + "." * 1_000_000, " @" + "a" * 1_000_000 + "@"):

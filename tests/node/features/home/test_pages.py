@@ -187,6 +187,7 @@ async def test_every_page_shows_the_number_of_follow_requests(node):
         assert "1 follow request" in (await visitor.get("/people")).text
 
 
+@pytest.mark.slow
 async def test_a_link_with_another_readers_cursor_leads_to_the_first_page(node):
     ada = await node.sign_up("ada")
     post = await ada.post_photo(caption="Dusk")
@@ -399,6 +400,7 @@ async def test_users_are_found_by_username_and_display_name(node):
         assert "No results." in (await visitor.get("/people?name=%3Cb%3E")).text
 
 
+@pytest.mark.slow
 async def test_visitors_see_the_latest_public_photos(node):
     ada = await node.sign_up("ada")
     post = await ada.post_photo(caption="Dusk")

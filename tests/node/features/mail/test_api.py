@@ -166,6 +166,7 @@ async def test_without_a_mail_server_an_admin_makes_a_link(tmp_path):
         assert (await node.admin.get("/v1/admin/mail")).json()["configured"] is False
 
 
+@pytest.mark.slow
 async def test_a_mail_survives_a_rejected_password_and_a_restart(tmp_path, monkeypatch):
     monkeypatch.setattr(mail_queue, "RETRY_MS", 10)
     password = tmp_path / "password"

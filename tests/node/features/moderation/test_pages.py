@@ -2,6 +2,8 @@
 
 import re
 
+import pytest
+
 from node.features.moderation import legal_hold_commands
 from tests.node.features.sign_up.test_pages import admin_visitor
 from tests.node.node_fixture import picture
@@ -14,6 +16,7 @@ def links(html, start):
     return [one["href"] for one in Elements(html).named("a") if one.get("href", "").startswith(start)]
 
 
+@pytest.mark.slow
 async def test_reports_lead_to_a_decision_and_an_appeal(node):
     ada, _ben = await node.sign_up("ada"), await node.sign_up("ben")
     posts = [
@@ -250,6 +253,7 @@ async def test_admins_keep_evidence_and_decide_how_long_data_is_stored(node, mon
         assert "deleted after 3 days" in log and "Evidence downloaded:" in log
 
 
+@pytest.mark.slow
 async def test_moderators_decide_only_what_they_have_seen(node):
     ada, mod, ben = [await node.sign_up(name) for name in ("ada", "mod", "ben")]
     await node.admin.post(f"/v1/admin/accounts/{mod.id}/role", json={"role": "moderator"})

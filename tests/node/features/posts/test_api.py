@@ -2,6 +2,7 @@
 
 import re
 
+import pytest
 import trio
 from blake3 import blake3
 
@@ -401,6 +402,7 @@ async def test_an_upload_for_a_deleted_post_is_refused(node):
     problem(await node.http.put(promise["upload_url"], content=data), 404, "not_found")
 
 
+@pytest.mark.slow
 async def test_the_pages_of_a_grid_neither_repeat_nor_skip_posts(node):
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
     made = [(await ada.post_photo(picture((number, 0, 0))))["id"] for number in range(5)]

@@ -141,6 +141,7 @@ async def test_csrf_tokens_differ_on_each_page_and_all_are_valid(node):
             assert (await ada.http.post(f"/v1/users/{bob.id}/follow", headers=headers)).status_code == 200
 
 
+@pytest.mark.slow
 async def test_a_session_is_renewed_when_its_access_token_expires(tmp_path):
     async with running(tmp_path / "node", "accounts.access_token_s=1") as node, Visitor(node) as ada:
         await ada.sign_up("ada")

@@ -98,6 +98,7 @@ async def test_an_account_without_an_app_signs_in_as_before(node):
     assert (await node.sign_in("ada")).id == ada.id
 
 
+@pytest.mark.slow
 async def test_wrong_codes_are_limited_and_a_new_password_ends_the_second_step(tmp_path):
     async with running(tmp_path / "node", "limits.sign_in_count=5") as node:
         ada = await node.sign_up("ada")
@@ -238,6 +239,7 @@ async def test_users_see_and_end_their_sessions(node):
     assert len((await ada.call("GET", "/v1/sessions"))["sessions"]) == 1
 
 
+@pytest.mark.slow
 async def test_a_code_works_once_on_two_nodes_and_a_second_step_continues_on_another(tmp_path):
     async with running_cluster(tmp_path, "ab", f"http.public_url={ORIGIN}") as (a, b):
         ada = await a.node.sign_up("ada")

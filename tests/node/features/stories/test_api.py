@@ -1,5 +1,6 @@
 """Stories over HTTP: posting, who has some, views, reactions, highlights, and what strangers get."""
 
+import pytest
 import trio
 
 from node.features.stories import seen_stories
@@ -34,6 +35,7 @@ async def authors(user):
     return [(one["user"]["username"], one["seen"]) for one in found]
 
 
+@pytest.mark.slow
 async def test_a_story_is_seen_by_followers_for_its_time(node):
     ada, bob, eve = [await node.sign_up(name) for name in ("ada", "bob", "eve")]
     await bob.follow(ada)
@@ -98,6 +100,7 @@ async def test_many_views_are_one_command(node, monkeypatch):
     assert (await ada.call("GET", f"/v1/stories/{story['id']}"))["view_count"] == 6
 
 
+@pytest.mark.slow
 async def test_highlights_are_on_the_profile_in_order(node, monkeypatch):
     monkeypatch.setattr(story_rows, "STORY_MS", 4000)
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
@@ -135,6 +138,7 @@ async def test_bad_stories_are_refused(node):
     assert not await authors(ada)
 
 
+@pytest.mark.slow
 async def test_a_profile_page_reads_one_story_of_each_highlight(node, monkeypatch):
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
     await bob.follow(ada)

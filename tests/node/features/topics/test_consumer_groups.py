@@ -5,6 +5,7 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
 import trio
 
 from node.features.topics import group_views
@@ -184,6 +185,7 @@ async def test_topics_of_the_site_can_be_read_in_groups(node):
         assert found["lag"] is None and not found["partitions"] and not found["unfinished"]
 
 
+@pytest.mark.slow
 async def test_the_documented_program_works(node):
     ada = await node.sign_up("ada")
     topic = await make_topic(ada, "goals")
