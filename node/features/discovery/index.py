@@ -45,6 +45,8 @@ LOOK_INTERVAL_S: Final = 60.0  # without changes, all streams are compared in ca
 RETRY_DELAY_S: Final = 10.0  # after a failure, such as a full disk
 LATE_S: Final = 30.0  # new posts are usually found within a second
 SCRUB_REST_RATIO: Final = 100  # seconds between two scrubs for each second that the first one took
+OPEN_TIMEOUT_S: Final = 5.0  # for a search that arrives before the thread has opened the index
+OPEN_INTERVAL_S: Final = 0.01
 READS_MAX: Final = 4  # at the same time; further ones wait
 READ_CACHE_KIB: Final = 8 << 10  # of each connection that reads
 SQLITE_MIN: Final = (3, 35)  # for RETURNING
@@ -165,7 +167,10 @@ class DiscoveryIndex:
 
     # --- reading ---------------------------------------------------------------------------------------
     async def read(self, query: Callable[[sqlite3.Connection], T]) -> T:
-        """Call `query` in a thread. Raises NotReady."""
+        """Call `query` in a thread. Right after the start, wait until the index is open. Raises NotReady."""
+        with trio.move_on_after(OPEN_TIMEOUT_S):
+            while not self._files and not self._failure:
+                await trio.sleep(OPEN_INTERVAL_S)
         return await trio.to_thread.run_sync(partial(self.read_now, query), limiter=self._reading)
 
     def read_now(self, query: Callable[[sqlite3.Connection], T]) -> T:
