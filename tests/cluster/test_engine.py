@@ -368,6 +368,7 @@ class FrozenRows:
         return next((value for _, value in self.scan(key, key + b"\0")), None)
 
 
+@pytest.mark.slow
 async def test_a_frozen_copy_is_consistent_during_transfers(tmp_path):
     async with running(Node(tmp_path / "n")) as node:
         for partition in range(PARTITIONS):

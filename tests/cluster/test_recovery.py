@@ -49,6 +49,7 @@ async def test_a_clean_stop_leaves_nothing_to_replay(tmp_path):
             await node.engine.at_rest()
 
 
+@pytest.mark.slow
 async def test_a_node_can_stop_right_after_its_start(tmp_path):
     for _ in range(30):  # all apply threads have started, or some, or none
         async with running(Node(tmp_path / "n")):

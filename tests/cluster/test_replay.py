@@ -97,6 +97,7 @@ class InLmdb:
         self._shard.close()
 
 
+@pytest.mark.slow
 @settings(max_examples=60, deadline=None)
 @given(STEPS, st.integers(1, 12))
 def test_a_replayed_log_gives_the_same_state(steps, batch):

@@ -46,6 +46,7 @@ async def three(path):
         yield cluster, cluster.leader(P), *[node for node in cluster.nodes if not node.engine.leads(P)]
 
 
+@pytest.mark.slow
 async def test_a_command_takes_effect_once_from_any_node(tmp_path):
     async with formed(tmp_path, 3) as cluster:
         indexes = {}
@@ -67,6 +68,7 @@ async def test_results_and_refusals_are_returned_by_the_leader(tmp_path):
                 await node.router.execute(P, encode(["give", 1, 5]))
 
 
+@pytest.mark.slow
 async def test_messages_of_forwarded_commands_are_waited_for(tmp_path):
     async with three(tmp_path) as (_, _leader, follower, _other):
         await follower.router.execute(P, add(100))
@@ -95,6 +97,7 @@ async def test_a_follower_shows_its_own_writes(tmp_path):
             assert follower.balance(P) == number
 
 
+@pytest.mark.slow
 async def test_catch_up_shows_writes_of_other_nodes(tmp_path):
     async with three(tmp_path) as (_, leader, follower, other):
         for number in range(1, 20):
@@ -211,6 +214,7 @@ async def test_decisions_wait_longer_than_readers_for_a_distant_leader(tmp_path,
         assert follower.router.statistics().stale == 1
 
 
+@pytest.mark.slow
 async def test_a_leader_waits_for_distant_voters_unless_others_have_confirmed(tmp_path, monkeypatch):
     monkeypatch.setattr("cluster.routing.read_index.SERVE_TIMEOUT_S", 0.02)
     monkeypatch.setattr("cluster.routing.read_index.CONFIRM_TIMEOUT_S", 60.0)
@@ -289,6 +293,7 @@ async def test_a_stopped_leader_only_delays_commands(tmp_path):
         assert max(pauses) < 8
 
 
+@pytest.mark.slow
 async def test_a_leadership_transfer_under_load_fails_no_command(tmp_path):
     async with three(tmp_path) as (cluster, leader, follower, other):
         done = 0
@@ -313,6 +318,7 @@ async def test_a_leadership_transfer_under_load_fails_no_command(tmp_path):
         assert {node.balance(P) for node in cluster.nodes} == {done}
 
 
+@pytest.mark.slow
 async def test_commands_do_not_wait_for_a_hanging_leader(tmp_path):
     """Its connections are frozen: nothing breaks, and nothing is answered. Commands that it accepted have no
     effect."""
@@ -335,6 +341,7 @@ async def called(cluster, node, leader):
     await cluster.until(lambda: node.links._peers[leader.me]._calls)
 
 
+@pytest.mark.slow
 async def test_a_request_lost_with_its_link_is_repeated(tmp_path):
     async with three(tmp_path) as (cluster, leader, follower, _other):
         await follower.router.execute(P, add(5))
@@ -391,6 +398,7 @@ async def test_a_response_lost_with_its_link_is_found_among_applied_commands(tmp
         assert {node.balance(P) for node in cluster.nodes} == {7}
 
 
+@pytest.mark.slow
 async def test_a_closed_lane_accepts_no_commands(tmp_path):
     async with three(tmp_path) as (_, leader, follower, other):
         term = leader.engine.leader_status(P).term
@@ -407,6 +415,7 @@ async def test_a_closed_lane_accepts_no_commands(tmp_path):
                 await follower.links.call(asked.me, question, deadline_s=5)
 
 
+@pytest.mark.slow
 async def test_a_command_lost_with_its_leader_is_proposed_again(tmp_path):
     async with three(tmp_path) as (cluster, leader, follower, other):
         await leader.router.execute(P, add(5))
@@ -428,6 +437,7 @@ async def test_a_command_lost_with_its_leader_is_proposed_again(tmp_path):
         assert leader.router.statistics().repeated >= 1
 
 
+@pytest.mark.slow
 async def test_without_a_majority_writes_fail_and_reads_are_stale(tmp_path, soon_given_up):
     async with three(tmp_path) as (cluster, leader, follower, other):
         await leader.router.execute(P, add(5))
@@ -461,6 +471,7 @@ async def test_a_leader_without_followers_reports_an_unknown_outcome(tmp_path, s
         assert leader.engine.leader_status(P).role is not Role.LEADER
 
 
+@pytest.mark.slow
 async def test_a_follower_without_space_forwards_commands(tmp_path):
     async with three(tmp_path) as (_, leader, follower, _other):
         follower.full = True

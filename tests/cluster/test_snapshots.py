@@ -85,6 +85,7 @@ def quick(monkeypatch):
     monkeypatch.setattr(snapshots, "RETRY_DELAY_S", 0.01)
 
 
+@pytest.mark.slow
 async def test_a_state_is_installed_on_another_node(tmp_path):
     async with nodes(tmp_path) as (a, b):
         for partition in (PARTITION, META_PARTITION):
@@ -179,6 +180,7 @@ async def test_a_state_damaged_in_transit_is_refused(tmp_path, monkeypatch):
         assert await a.snapshots.send(B, PARTITION, 1) == 7
 
 
+@pytest.mark.slow
 async def test_a_half_installed_state_is_not_sent(tmp_path):
     """A node offered its state as the leader. Before it is fetched, another leader replaces it in steps,
     while the head is still the old one."""

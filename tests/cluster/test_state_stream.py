@@ -192,6 +192,7 @@ def test_the_size_of_a_state_is_limited(rows):
         checked([b"\xff\xff\xff\xff"])
 
 
+@pytest.mark.slow
 def test_a_damaged_row_is_not_sent(rows):
     key = NoteKey(PARTITION, 1000).encode()
     rows.write({key: NOTES.codec.encode(key, b"text")[:-1] + b"!"})

@@ -169,6 +169,7 @@ os.unlink(here / "old")
     assert found == {("new", "old"), ("new",)}
 
 
+@pytest.mark.slow
 def test_threads_and_child_processes_are_recorded(scratch):
     program = """
 import threading, multiprocessing

@@ -15,6 +15,7 @@ from tests.node.operations.maintenance.test_keys import heliograph
 NOBODY = 65534
 
 
+@pytest.mark.slow
 async def test_photos_are_posted_and_served_by_a_python_with_few_system_calls(tmp_path, monkeypatch):
     for name in ("memfd_create", "pidfd_open", "RWF_NOWAIT", "splice"):
         monkeypatch.delattr(os, name, raising=False)

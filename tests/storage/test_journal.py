@@ -54,6 +54,7 @@ def changed_copy(source, target, offset, data, *, keep=None):
     return target
 
 
+@pytest.mark.slow
 def test_an_unfinished_write_is_cut_off_at_any_byte(tmp_path):
     _, (start, end) = crashed(tmp_path / "a", FIRST, LAST)
     seen = set()
@@ -67,6 +68,7 @@ def test_an_unfinished_write_is_cut_off_at_any_byte(tmp_path):
     assert seen == {2, 3, 4, 5}
 
 
+@pytest.mark.slow
 def test_a_flipped_bit_after_the_last_mark_cuts_the_rest_off(tmp_path):
     segment, (start, end) = crashed(tmp_path / "a", FIRST, LAST)
     data = segment.read_bytes()

@@ -110,6 +110,7 @@ def test_kinds_of_the_application_begin_above_those_of_the_cluster():
             assert constants[0] >= 0x20
 
 
+@pytest.mark.slow
 def test_each_key_type_reads_its_own_bytes_and_rejects_those_of_all_others():
     examples = {key_type: key_example(key_type).encode() for key_type in KEY_TYPES}
     for key_type in KEY_TYPES:

@@ -93,6 +93,7 @@ def test_a_damaged_record_leaves_the_others_usable(path, rows):
     assert sum(not is_intact(key, value) for key, value in read(path).items()) == 2
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("at", [16, 44, 94, 128, 142])  # magic, flags, depth, root, last page
 def test_a_damaged_meta_page_is_replaced(path, rows, at):
     pages = Pages(path)

@@ -156,6 +156,7 @@ def test_the_photos_of_a_folder_are_used(photos):
     assert pictures[0].read() == landscape(0)
 
 
+@pytest.mark.slow
 def test_drawn_pictures_differ_and_are_reproducible():
     pictures = drawn()
     assert len(pictures) == 24

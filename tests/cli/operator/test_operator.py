@@ -318,6 +318,7 @@ def test_settings_are_shown_and_checked(tmp_path):
     assert heliograph("config", "check", "--set", "http.tls_cert=x").returncode == 2
 
 
+@pytest.mark.slow
 def test_toml_has_the_same_values_and_nothing_that_a_terminal_obeys(tmp_path):
     zone = "\x9b2J \x7f \u202eeno \U000e0041 🌄"
     shown = heliograph("config", "show", "--changed", "--toml", "--set", f"cluster.zone={zone}").stdout

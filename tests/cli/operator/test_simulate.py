@@ -16,6 +16,7 @@ def run(*arguments):
     return CliRunner().invoke(main, [*SHORT, *arguments])
 
 
+@pytest.mark.slow
 def test_the_output_summarises_one_history(tmp_path):
     trace = tmp_path / "trace"
     said = run("--seed", "4", "--trace", str(trace))

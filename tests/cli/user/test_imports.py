@@ -234,6 +234,7 @@ def test_files_that_are_no_archives(node, tmp_path):
     assert "only the beginning" in eli.type("import", tmp_path / "begun.zip", code=1).stderr
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("path", "service"), [("photo_1.json", "Flickr"), ("Takeout/Google Fotos/a.jpg.json", "Google Takeout")]
 )

@@ -69,6 +69,7 @@ def test_the_operator_tests_the_mail_server(node, data, server):
     assert json.loads(operate(data, "mail", "status", "--json").stdout)["configured"] is True
 
 
+@pytest.mark.slow
 def test_admins_can_be_required_to_have_a_second_factor(node, data, tmp_path):
     eve = Person(node, tmp_path / "eve").sign_up("eve")
     operate(data, "account", "role", "eve", "--role", "admin")

@@ -212,6 +212,7 @@ class AsksOnlyOneOwner(SurplusRules):
         return await super()._release(version, owners[:1], files)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("rules", [IgnoresTheVersionOfTheLayout, AsksOnlyOneOwner])
 def test_broken_rules_are_found(rules):
     assert any(Cluster(seed, rules).run() < OWNERS for seed in range(SEEDS))

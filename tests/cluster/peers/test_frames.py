@@ -36,6 +36,7 @@ def test_any_pieces_give_the_same_frames(given_frames, data):
     assert reader.kept == 0
 
 
+@pytest.mark.slow
 @given(FRAMES)
 def test_byte_by_byte_each_frame_comes_with_its_last_byte(given_frames):
     reader = Reader(1000)

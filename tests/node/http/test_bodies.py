@@ -293,6 +293,7 @@ async def test_a_handler_ends_when_its_client_disconnects():
             await left.wait()
 
 
+@pytest.mark.slow
 async def test_a_large_form_needs_constant_memory():
     size = 48 * 2**20
     piece = bytes(range(256)) * 256

@@ -80,6 +80,7 @@ def escaped(name):
     return f"/file/%{ord(name[0]):02x}{name[1:]}"
 
 
+@pytest.mark.slow
 async def test_every_size_and_range_is_the_same_directly_and_from_the_framework(files):
     ranges = ("bytes=0-0", "bytes=-1", "bytes=100-70000", "bytes=1048575-", "bytes=-3000000")
     async with running_server(files.app) as running, httpx.AsyncClient(base_url=running.url) as client:

@@ -105,6 +105,7 @@ PQ = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("curve", CURVES)
 @pytest.mark.parametrize("declared_in", ["container", "stream"])
 def test_an_hdr_heic_looks_like_its_sdr_version(tmp_path, curve, declared_in):
@@ -151,6 +152,7 @@ def test_an_hdr_image_keeps_the_colours_of_display_p3(tmp_path):
     assert red > 225 and green < 30 and blue < 30
 
 
+@pytest.mark.slow
 def test_an_hdr_image_looks_like_the_base_image_of_its_gain_map(tmp_path):
     """Phones store an ordinary picture, and how much brighter its light parts are: up to five times. A few
     pixels are the sun."""

@@ -65,6 +65,7 @@ def slow(original):
     return original(progressive_with_scans(Image.new("L", (5_000, 5_000), 128), 60), "slow")
 
 
+@pytest.mark.slow
 async def test_one_worker_processes_every_format(original, tmp_path):
     async with open_pool(PoolSettings(workers=1)) as pool:
         for name in FORMATS:
@@ -102,6 +103,7 @@ async def test_a_refused_image_leaves_no_files_and_keeps_the_worker(original, tm
         await pool.process(original(sample("jpeg")), tmp_path / "out")
 
 
+@pytest.mark.slow
 async def test_workers_start_on_demand_and_end_when_idle(original, tmp_path):
     async with open_pool(PoolSettings(workers=1, idle_s=0.05)) as pool:
         assert pool.statistics().worker_pids == ()
@@ -149,6 +151,7 @@ def cpu_ticks(pid):
     return sum(map(int, Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()[11:13]))
 
 
+@pytest.mark.slow
 async def test_a_worker_that_died_while_idle_is_replaced(original, tmp_path):
     async with open_pool(PoolSettings(workers=1)) as pool:
         await pool.process(original(sample("jpeg")), tmp_path / "out")
@@ -190,6 +193,7 @@ async def test_a_worker_that_exceeds_its_memory_is_ended(original, tmp_path):
         assert (await pool.process(large, tmp_path / "out")).width == 10_000
 
 
+@pytest.mark.slow
 async def test_a_variant_over_the_file_size_limit_is_a_failed_attempt(original, tmp_path):
     async with open_pool(PoolSettings(workers=1, file_bytes=4_000)) as pool:
         with pytest.raises(WorkerDied, match="File too large"):
@@ -280,6 +284,7 @@ async def test_a_cancelled_call_in_the_queue_has_no_effect(slow, original, tmp_p
         nursery.cancel_scope.cancel()
 
 
+@pytest.mark.slow
 async def test_the_queue_and_the_number_of_workers_are_limited(original, tmp_path):
     picture = original(sample("jpeg"))
     refused = []

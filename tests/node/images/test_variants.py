@@ -118,6 +118,7 @@ def test_variants_of_a_small_original_have_its_size(make):
     assert len({v.digest for v in processed.variants}) == 4
 
 
+@pytest.mark.slow
 def test_pure_noise_at_full_size_is_encoded(make):
     noise = Image.frombytes("RGB", (1080, 1080), random.Random(5).randbytes(1080 * 1080 * 3))
     processed, _ = make(encode(noise, "png"))

@@ -129,6 +129,7 @@ def test_invalid_input_ends_the_worker_with_an_error(sent, said):
     assert said in ended.stderr.splitlines()[-1]
 
 
+@pytest.mark.slow
 def test_the_node_loads_no_image_codecs():
     program = (
         "import sys, node.images.worker_pool, node.images.probe; "

@@ -21,6 +21,7 @@ def test_every_setting_has_a_default_and_a_description():
             assert any(word in row.meaning for word in ("second", "byte", "address space")), row
 
 
+@pytest.mark.slow
 def test_every_setting_is_used():
     readers = [
         file for file in Path(settings.__file__).parents[1].rglob("*.py") if file.name != "settings.py"

@@ -186,6 +186,7 @@ async def test_requests_run_in_turn_and_not_for_clients_that_have_left(running, 
     assert running.app.served == 1 and load.abandoned == 1
 
 
+@pytest.mark.slow
 async def test_a_silent_new_connection_is_closed_despite_the_overload(monkeypatch):
     monkeypatch.setattr(waiting_room, "TASKLESS_MAX_S", 0.1)
     async with running_server(make_app(), idle_s=0.1) as running:

@@ -48,6 +48,7 @@ async def ask(node, request, *lines, body=b""):
         return got
 
 
+@pytest.mark.slow
 async def test_photos_support_conditional_requests_and_ranges(node):
     whole = Answer(await ask(node, f"GET {node.photo}"))
     size, etag = len(whole.body), whole.headers["etag"]
@@ -75,6 +76,7 @@ async def test_photos_support_conditional_requests_and_ranges(node):
                 assert answer.headers["content-length"] == str(size) and "content-range" not in answer.headers
 
 
+@pytest.mark.slow
 async def test_arguments_that_other_sites_add_to_a_photos_link_are_ignored(node):
     whole = Answer(await ask(node, f"GET {node.photo}"))
     for line in ([], [f"Origin: {ORIGIN}"]):  # with an Origin, the web framework serves the file
@@ -144,6 +146,7 @@ async def test_cached_photos_are_readable_by_allowed_origins_whoever_requested_t
     assert unchanged.status == 304 and unchanged.headers["vary"] == "Origin"
 
 
+@pytest.mark.slow
 async def test_scripts_of_allowed_origins_can_use_all_headers_of_the_api(node):
     wanted = ["Access-Control-Request-Method: POST", "Access-Control-Request-Headers: heliograph-device"]
     preflight = Answer(await ask(node, "OPTIONS /v1/sessions", f"Origin: {ORIGIN}", *wanted))
@@ -158,6 +161,7 @@ async def test_scripts_of_allowed_origins_can_use_all_headers_of_the_api(node):
     assert "heliograph-device" in names and names <= set(exposed)
 
 
+@pytest.mark.slow
 async def test_every_form_of_a_request_target_is_accepted(node):
     port = node.addresses.http.port
     for request, status in [

@@ -121,6 +121,7 @@ async def test_an_early_response_on_http2_ends_plain_hypercorn_but_not_this_serv
             assert await client.events_until(h2.events.StreamEnded, second)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("send", [stray_byte_after_upgrade, stray_byte_with_upgrade])
 async def test_a_stray_byte_after_an_upgrade_ends_plain_hypercorn_but_not_this_server(send):
     assert await run_plain_hypercorn(make_app(), send)
@@ -263,6 +264,7 @@ async def test_slow_headers_and_idle_connections_are_closed():
         assert running.server.statistics().cut_total == 2
 
 
+@pytest.mark.slow
 async def test_clients_that_read_nothing_are_disconnected():
     async with running_server(make_app(), send_stall_s=0.3) as running:
         first = await running.connect()

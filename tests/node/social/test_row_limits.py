@@ -82,6 +82,7 @@ def clip(network, owner):
     return media_id
 
 
+@pytest.mark.slow
 def test_the_last_video_of_four_albums_publishes_them(network, ann):
     last = network.promise(ann).media
     albums = [
@@ -152,6 +153,7 @@ def test_a_post_is_deleted_while_its_long_videos_are_encoded(network, ann):
     assert not any(recorded_pieces(network.rows, one.media[0], 0) for one in made)
 
 
+@pytest.mark.slow
 def test_media_of_older_releases_never_use_up_the_room(network, ann, monkeypatch):
     """If they did, nodes of an older release would write other rows during an upgrade."""
     network.level = 4

@@ -42,6 +42,7 @@ async def site(request, tmp_path):
             yield node, ask
 
 
+@pytest.mark.slow
 async def test_every_address_in_a_page_begins_with_the_path(site):
     node, ask = site
     signing_up = (await ask("GET", f"{ROOT}/sign-up?next=/people")).text

@@ -95,6 +95,7 @@ def check_pages(found):
     assert seen == {name for name in names if name.endswith(".html")} and len(seen) == 3
 
 
+@pytest.mark.slow
 async def test_photos_sent_in_messages_are_in_the_archive_of_their_sender_alone(node, monkeypatch):
     monkeypatch.setattr(builder, "MEDIA_AT_ONCE", 1)
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")

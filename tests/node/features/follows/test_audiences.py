@@ -1,9 +1,12 @@
 """Audiences of posts, close friends and muted people, through the API and on pages without scripts."""
 
+import pytest
+
 from tests.node.node_fixture import picture
 from tests.node.web.visitors import Elements, Visitor
 
 
+@pytest.mark.slow
 async def test_an_audience_applies_to_posts_files_and_guests(node):
     ada, bob, eve = [await node.sign_up(name) for name in ("ada", "bob", "eve")]
     await bob.follow(ada)
@@ -59,6 +62,7 @@ async def test_new_posts_have_the_usual_audience(node):
     assert (await ada.ask("PATCH", "/v1/users/me/preferences", json={"audience": "x"})).status_code == 422
 
 
+@pytest.mark.slow
 async def test_people_are_muted_and_chosen_without_scripts(node):
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
     await bob.follow(ada)

@@ -125,6 +125,7 @@ async def test_attempts_at_a_password_are_limited(tmp_path):
             assert found == [403] * 10 + [429]
 
 
+@pytest.mark.slow
 async def test_moderators_see_the_photos_that_guests_added_to_a_reported_post(node):
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
     post = await ada.post_photo()
@@ -151,6 +152,7 @@ async def test_moderators_see_the_photos_that_guests_added_to_a_reported_post(no
     assert (await node.admin.delete(path)).status_code == 204
 
 
+@pytest.mark.slow
 async def test_a_shared_profile_has_pages_of_its_posts(node, monkeypatch):
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
     await ada.call("PATCH", "/v1/users/me", json={"private": True})
@@ -188,6 +190,7 @@ async def test_links_work_on_a_site_that_only_members_can_read(node):
                 assert answer.headers["Content-Type"].startswith("image/")
 
 
+@pytest.mark.slow
 async def test_a_download_continues_from_any_byte(node):
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
     data = large_picture(PART_BYTES + 1000)

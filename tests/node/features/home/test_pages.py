@@ -202,6 +202,7 @@ async def test_a_link_with_another_readers_cursor_leads_to_the_first_page(node):
             assert "Dusk" in page and "No. 31." in page
 
 
+@pytest.mark.slow
 async def test_earlier_comments_can_be_read_without_scripts(node):
     ada = await node.sign_up("ada")
     post = await ada.post_photo()

@@ -213,6 +213,7 @@ async def test_old_photos_are_made_again(tmp_path, monkeypatch):
         assert (await node.admin.post(f"{path}/stop", json={})).json()["state"] == "complete"
 
 
+@pytest.mark.slow
 async def test_new_posts_get_avif_files_while_the_node_is_idle(tmp_path, monkeypatch):
     monkeypatch.setattr("node.features.media.derived_queue.POST_DELAY_S", 0.0)
     monkeypatch.setattr("node.features.media.derived_files.IDLE_INTERVAL_S", 0.05)

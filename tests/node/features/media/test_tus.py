@@ -91,6 +91,7 @@ async def test_an_upload_becomes_a_medium(node, size):
     assert list((node.data / "staging").iterdir()) == []
 
 
+@pytest.mark.slow
 async def test_an_interrupted_request_keeps_what_has_arrived(node):
     ada = await node.sign_up("ada")
     photo = large_picture(3 * PART_BYTES + 1000)
@@ -106,6 +107,7 @@ async def test_an_interrupted_request_keeps_what_has_arrived(node):
     assert await download(node, original_of(await post(ada, path))) == photo
 
 
+@pytest.mark.slow
 async def test_small_requests_are_joined_to_whole_parts(node):
     ada = await node.sign_up("ada")
     photo = large_picture(PART_BYTES + 5 * MIB)
@@ -357,6 +359,7 @@ def test_videos_are_detected_by_their_first_bytes(tmp_path, kind):
     assert probe.sniff_video(clip[:4]) is None or kind is probe.MKV
 
 
+@pytest.mark.slow
 async def test_unfinished_uploads_expire_with_their_bytes(tmp_path, monkeypatch):
     monkeypatch.setattr(gc, "ROUND_INTERVAL_S", 0.2)
     monkeypatch.setattr(gc, "SHORT_ROUND_INTERVAL_S", 0.1)

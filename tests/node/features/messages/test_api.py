@@ -1,5 +1,7 @@
 """Messages over HTTP: photos for the members alone, attachments, read receipts, retries, reports."""
 
+import pytest
+
 from tests.node.features.answers import problem
 from tests.node.node_fixture import picture
 
@@ -11,6 +13,7 @@ async def befriend(one, other):
     await other.follow(one)
 
 
+@pytest.mark.slow
 async def test_two_people_exchange_messages_photos_and_posts(node):
     ada, bob, cem = [await node.sign_up(name) for name in ("ada", "bob", "cem")]
     await befriend(ada, bob)

@@ -175,6 +175,7 @@ async def test_moderators_read_the_texts_that_wait_for_them(node):
         assert "My &lt;blurb&gt; is long." in (await root.get(case)).text
 
 
+@pytest.mark.slow
 async def test_several_cases_are_decided_at_once(node):
     ben = await node.sign_up("ben")
     for name in ("ada", "cem"):
@@ -209,6 +210,7 @@ async def test_only_moderators_see_the_queue(node):
         await mo.get("/admin/site", 404)
 
 
+@pytest.mark.slow
 async def test_admins_keep_evidence_and_decide_how_long_data_is_stored(node, monkeypatch):
     ada = await node.sign_up("ada")
     post = (await ada.post_photo(caption="<Illegal>"))["id"]

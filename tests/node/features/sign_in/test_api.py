@@ -248,6 +248,7 @@ async def test_wrong_passwords_from_one_address_do_not_lock_the_owner_out(tmp_pa
             assert (await owner.post("/v1/sessions", json=right)).status_code == 201
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("known_by", ["device", "address"])
 async def test_wrong_passwords_from_ten_addresses_do_not_lock_the_owner_out(tmp_path, known_by):
     limits = ("limits.sign_in_count=10", "limits.sign_in_window_s=86400", "http.trusted_proxies=127.0.0.1")

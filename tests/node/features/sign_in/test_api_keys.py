@@ -2,6 +2,8 @@
 
 import re
 
+import pytest
+
 from node.features.sign_in.api_keys_api import PATH
 from tests.node.cluster_fixture import running_cluster
 from tests.node.features.answers import problem
@@ -58,6 +60,7 @@ async def test_keys_end_with_the_account(node):
     assert (await ask(node, key, "GET", "/v1/users/me")).status_code in (401, 403)
 
 
+@pytest.mark.slow
 async def test_a_key_works_on_all_nodes_at_once(tmp_path):
     async with running_cluster(tmp_path, "ab") as (a, b):
         ada = await a.node.sign_up("ada")

@@ -120,6 +120,7 @@ async def test_a_forgotten_password_is_replaced_by_a_link_or_a_code(tmp_path):
             assert "Your password has been changed" in done.text
 
 
+@pytest.mark.slow
 async def test_admins_help_others_and_can_be_required_to_have_a_second_factor(node):
     async with Visitor(node) as ada, Visitor(node) as bob:
         await ada.sign_up("ada")

@@ -4,6 +4,8 @@ site's look. All of them work without scripts."""
 import re
 from urllib.parse import quote
 
+import pytest
+
 from node.features.sign_up.list_views import group_order
 from tests.node.node_fixture import PASSWORD, picture
 from tests.node.web.visitors import Elements, Visitor, csrf_of
@@ -195,6 +197,7 @@ async def test_members_invite_people_if_the_admins_allow_it(node):
         await node.admin.post(f"/v1/admin/accounts/{found['id']}/suspend")
 
 
+@pytest.mark.slow
 async def test_an_admin_changes_the_look_after_a_preview(node):
     ada = await node.sign_up("ada")
     shown = (await ada.post_photo(picture((9, 200, 9)), caption="chosen"))["id"]

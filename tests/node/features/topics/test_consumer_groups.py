@@ -86,6 +86,7 @@ async def shares(user, group):
     return [{**one, "member": names.get(one["member"])} for one in found["partitions"]]
 
 
+@pytest.mark.slow
 async def test_a_group_can_be_reset_and_deleted(node, monkeypatch):
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
     topic = await make_topic(ada, partitions=1, readers="members")

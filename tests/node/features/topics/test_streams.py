@@ -3,6 +3,7 @@
 import json
 from contextlib import asynccontextmanager
 
+import pytest
 import trio
 
 from node.features.topics import streams
@@ -86,6 +87,7 @@ async def test_a_node_that_lags_returns_nothing_again(node, monkeypatch):
         assert await again.values(1) == [4]
 
 
+@pytest.mark.slow
 async def test_a_slow_client_misses_nothing_and_delays_nobody(node):
     ada = await node.sign_up("ada")
     await create(ada, readers="everyone")

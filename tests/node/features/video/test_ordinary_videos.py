@@ -261,6 +261,7 @@ def test_each_picture_lasts_until_the_next_one(tmp_path, name, codec, times, end
         assert number_of(frame) == sum(one <= round(at * 1000) for one in times) - 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["a.webm", "a.mkv"])
 def test_the_last_picture_of_a_file_that_was_cut_off_does_not_stay(tmp_path, name):
     path = video(tmp_path / name, SIZE, 8, 10, codec="libvpx", sound=None)

@@ -43,6 +43,7 @@ async def test_the_page_does_not_exist_for_other_users(node):
         problem(await stranger.http.get(OVERVIEW), 401, "unauthenticated")
 
 
+@pytest.mark.slow
 async def test_a_single_node_explains_how_to_create_a_cluster(node):
     await make_admin(node, await node.sign_up("ada"))
     async with Visitor(node) as ada:

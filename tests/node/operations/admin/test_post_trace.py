@@ -78,6 +78,7 @@ async def test_a_post_is_traced_to_all_nodes(tmp_path, monkeypatch):
         assert all(one["unknown_on"] == [cam] for one in found["files"])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_restarted", [False, True])
 async def test_a_restarted_node_only_knows_that_it_has_an_old_post(tmp_path, is_restarted):
     async with running(tmp_path / "node") as node:

@@ -84,6 +84,7 @@ async def test_a_restored_backup_has_all_data_and_a_new_identity(tmp_path):
         assert len(await bob.feed()) == 2
 
 
+@pytest.mark.slow
 async def test_a_second_backup_adds_only_new_blobs_and_both_are_complete(tmp_path):
     destination = tmp_path / "backups"
     async with running(tmp_path / "node") as node:
@@ -165,6 +166,7 @@ async def test_damaged_files_are_detected_and_not_restored(tmp_path):
     assert not (tmp_path / "never").exists() and not (tmp_path / "never.restoring").exists()
 
 
+@pytest.mark.slow
 async def test_a_backup_reveals_nothing_without_its_passphrase(tmp_path):
     destination, photo = tmp_path / "backups", picture()
     async with running(tmp_path / "node") as node:
@@ -186,6 +188,7 @@ async def test_a_backup_reveals_nothing_without_its_passphrase(tmp_path):
         open_backup(backup, None)
 
 
+@pytest.mark.slow
 async def test_exchanged_files_are_detected(tmp_path):
     destination = tmp_path / "backups"
     async with running(tmp_path / "node") as node:
@@ -228,6 +231,7 @@ async def test_exchanged_files_are_detected(tmp_path):
     assert not (tmp_path / "never").exists()
 
 
+@pytest.mark.slow
 async def test_the_passphrase_can_be_changed_without_rewriting_the_backups(tmp_path):
     destination, second = tmp_path / "backups", "für später noch eines"
     async with running(tmp_path / "node") as node:
@@ -416,6 +420,7 @@ async def test_a_frozen_copy_does_not_contain_later_writes(tmp_path):
     shard.close()
 
 
+@pytest.mark.slow
 async def test_a_backup_ends_when_its_client_disconnects(tmp_path):
     destination = tmp_path / "backups"
     body = {"destination": str(destination), "passphrase": PASSPHRASE}
