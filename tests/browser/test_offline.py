@@ -314,8 +314,11 @@ def test_queued_likes_wait_until_their_user_signs_in_again(visit, people, url):
     with visit(service_workers="block") as browser:
         browser.expected = [*AWAY, "401"]
         page = browser.sign_in(bob)
-        bob.call("POST", "/v1/users/me/password", json={"current": bob.password, "new": "another good one"})
+        browser.context.set_offline(True)  # otherwise any request could notice the end before the click
         page.get_by_role("button", name="Like").click()
+        expect(page.get_by_text("Your like will be saved when you’re online.")).to_be_visible()
+        bob.call("POST", "/v1/users/me/password", json={"current": bob.password, "new": "another good one"})
+        browser.context.set_offline(False)
         page.wait_for_url(f"{url}/sign-in?next=%2F")
         bob.password = "another good one"
         sign_in_as(page, bob)
