@@ -20,7 +20,7 @@ from hypothesis.internal.conjecture import providers
 
 from node.app import GC_THRESHOLDS
 from node.runtime import supervision
-from tests import forks, late, proof_scale, quick
+from tests import forks, hangs, late, proof_scale, quick
 from tests.node.node_fixture import spread_blobs
 
 COUNTED = "counted"
@@ -43,6 +43,7 @@ OF_NEW_PROCESSES = (
 NEW_MODULES_MIN = 100  # fewer are compiled sooner than pytest starts
 PROOFS_LEFT_OUT = pytest.StashKey[int]()
 TEMPORARY = pytest.StashKey[str]()
+TERMINAL = pytest.StashKey[int]()  # standard error as it is without capturing
 
 
 def is_worker(config):
@@ -64,6 +65,7 @@ def compile_once():
 
 def pytest_configure(config):
     config.stash[PROOFS_LEFT_OUT] = 0
+    config.stash[TERMINAL] = os.dup(sys.__stderr__.fileno())
     gc.set_threshold(*GC_THRESHOLDS)
     quick.install()
     late.install()
@@ -83,6 +85,17 @@ def pytest_configure(config):
     config.stash[TEMPORARY] = tempfile.mkdtemp(prefix="run-", dir=TEST_DATA)
     os.environ["PYTEST_DEBUG_TEMPROOT"] = os.fspath(TEST_DATA)
     os.environ["TMPDIR"] = tempfile.tempdir = config.stash[TEMPORARY]
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_protocol(item):
+    timeout_s = hangs.TEST_TIMEOUT_S
+    if item.get_closest_marker("proof") or "browser" in item.path.parts:
+        timeout_s = hangs.PART_OF_PROOF_TIMEOUT_S if proof_scale.IS_PART or os.environ.get("WEB") else 0
+    elif item.config.getoption("hypothesis_profile") or item.config.getoption("usepdb"):
+        timeout_s = 0
+    with hangs.limited(item.nodeid, timeout_s, item.config.stash[TERMINAL]):
+        return (yield)
 
 
 @pytest.hookimpl(tryfirst=True)

@@ -1,0 +1,40 @@
+"""Ends a test that hangs, and shows where its threads and tasks wait.
+
+The process exits, because a task that is shielded or waits for a thread cannot be cancelled. With several
+workers, pytest reports the test as failed and runs the others in a new worker.
+"""
+
+import faulthandler
+import gc
+import os
+import signal
+import traceback
+from contextlib import contextmanager
+
+import trio
+
+TEST_TIMEOUT_S = 150  # the slowest test takes a fifth of this on a busy machine
+PART_OF_PROOF_TIMEOUT_S = 600
+
+
+@contextmanager
+def limited(name, timeout_s, output):
+    """Exit if the block takes longer than `timeout_s`; 0 is no limit. `output` is a file descriptor."""
+
+    def give_up(*_):
+        with open(output, "w", closefd=False) as file:
+            print(f"\n{name} did not end within {timeout_s} s.", file=file)
+            for task in gc.get_objects():
+                if type(task) is trio.lowlevel.Task and task.coro.cr_frame is not None:
+                    stack = traceback.StackSummary.extract(task.iter_await_frames())
+                    places = (f"{os.path.basename(frame.filename)}:{frame.lineno}" for frame in stack)
+                    print(f"{task.name}: {' > '.join(places)}", file=file)
+        faulthandler.dump_traceback(output)
+        os._exit(1)
+
+    signal.signal(signal.SIGALRM, give_up)
+    signal.alarm(timeout_s)
+    try:
+        yield
+    finally:
+        signal.alarm(0)
