@@ -18,7 +18,7 @@ from rich.markup import escape
 from rich.table import Table
 
 from bench import chart, machine
-from bench.registry import AGAINST, BENCHMARKS, DATA, Benchmark, Run, find
+from bench.registry import AGAINST, AGAINST_PARTS, BENCHMARKS, DATA, Benchmark, Run, find
 from bench.results import Report, Row, Verdict, failed
 from bench.servers.baselines import missing_programs
 
@@ -29,6 +29,7 @@ COLOURS: Final = {
     Verdict.SKIPPED: "yellow",
     Verdict.FAILED: "bold red",
 }
+NAMES: Final = tuple(benchmark.name for benchmark in BENCHMARKS)
 STOP_TIMEOUT_S: Final = 10  # for a benchmark that exceeded its time limit to stop its servers
 
 
@@ -36,9 +37,9 @@ STOP_TIMEOUT_S: Final = 10  # for a benchmark that exceeded its time limit to st
 @click.option(
     "--only",
     multiple=True,
-    type=click.Choice([benchmark.name for benchmark in BENCHMARKS]),
     metavar="NAME",
-    help="Run only this benchmark; may be repeated. One of: " + ", ".join(q.name for q in BENCHMARKS) + ".",
+    help=f"Run only this benchmark; may be repeated. One of: {', '.join(NAMES)}. "
+    f"With --against, one of: {', '.join(AGAINST_PARTS)}.",
 )
 @click.option("--quick", is_flag=True, help="A tenth of the data and shorter rounds.")
 @click.option("--tiny", is_flag=True, help="Hardly any data: only shows that the benchmarks work.")
@@ -60,6 +61,9 @@ def main(
 
     Exits with 1 if a benchmark crashes or does not end. A missed goal is no failure.
     """
+    known = AGAINST_PARTS if against else NAMES
+    if unknown := [name for name in only if name not in known]:
+        raise click.BadParameter(f"{unknown[0]} is not one of {', '.join(known)}", param_hint="--only")
     quick = quick or tiny
     console = Console(stderr=True)
     began, started = datetime.now(UTC), time.monotonic()
@@ -79,7 +83,7 @@ def main(
                 rows.append(failed(benchmark.name, "the data could not be generated"))
                 continue
             with console.status(f"{benchmark.name} …"):
-                run = Run(benchmark.name, folder.resolve(), quick, against and against.resolve(), tiny)
+                run = Run(benchmark.name, folder.resolve(), quick, against and against.resolve(), tiny, only)
                 rows += run_benchmark(benchmark, run, console)
     report = Report(
         line, began.isoformat(timespec="seconds"), time.monotonic() - started, quick, rows, missing

@@ -1,20 +1,29 @@
-"""Compares two running nodes with the same requests, in alternating rounds."""
+"""Compares two running servers with the same requests, in alternating rounds."""
 
+import itertools
+import os
 import statistics
-from collections.abc import Callable, Sequence
+import time
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import ExitStack, closing
 from typing import Final
 
 import msgspec
 
-from bench.clients.load import Load
+from bench.clients.load import Batches, Load
 from bench.clients.load import run as run_load
-from bench.measure import cpu_seconds, with_children
+from bench.machine import CLIENT_CORE, pin
+from bench.measure import CpuMeter, cpu_seconds, with_children
 from bench.registry import Run
-from bench.results import Row
+from bench.results import Goal, Row
 from bench.servers.cli_node import CliNode
 
 CONNECTIONS: Final = 16
 WARM_S: Final = 4.0  # fills caches, and lets a node start further processes
+WARM_ROUNDS: Final = 2
+QUIET_SHARE: Final = 0.1  # of a core; a server that uses less has finished its deferred work
+QUIET_S: Final = 0.25
+QUIET_TIMEOUT_S: Final = 20.0
 
 Requests = Callable[[int], list[bytes]]  # by the number of the round
 
@@ -22,6 +31,87 @@ Requests = Callable[[int], list[bytes]]  # by the number of the round
 class Round(msgspec.Struct, frozen=True):
     rate: float  # responses per second
     cpu_us: float  # CPU time of the node per response
+
+
+class Contender(msgspec.Struct, frozen=True):
+    port: int
+    pids: tuple[int, ...]  # the processes whose CPU time counts, with their children
+
+    @classmethod
+    def of(cls, node: CliNode) -> "Contender":
+        return cls(node.port, (node.pid,))
+
+
+class Cost(msgspec.Struct, frozen=True):
+    """What the same requests took on one server."""
+
+    rounds: list[Round]
+    total_cpu_us: float  # per response, over all rounds and until the server was quiet again
+    body_bytes: float
+
+    def describe(self) -> str:
+        return f"{_describe(self.rounds)}, {self.body_bytes / 1000:.1f} KB"
+
+
+def compare_cpu(
+    run: Run,
+    what: str,
+    other_name: str,
+    contenders: tuple[Contender, Contender],
+    requests: Iterator[bytes],
+    per_round: int,
+    goal: Goal | None = None,
+) -> Row:
+    """Measure how many times more CPU time the first contender needs for a request than the second."""
+    theirs, ours = costs(contenders, requests, run.size(41, quick=15), per_round)
+    ratio = statistics.median(a.cpu_us / b.cpu_us for a, b in zip(theirs.rounds, ours.rounds, strict=True))
+    details = (
+        f"{ours.describe()}; {other_name}: {theirs.describe()}; "
+        f"sums of all rounds: {theirs.total_cpu_us / ours.total_cpu_us:.2f}×"
+    )
+    return Row(
+        run.benchmark, f"{what}: requests per CPU second relative to {other_name}", "×", ratio, goal, details
+    )
+
+
+def costs(
+    contenders: Sequence[Contender], requests: Iterator[bytes], rounds: int, per_round: int
+) -> list[Cost]:
+    """Send the same requests to the contenders, in turn. The CPU time of a round lasts until the contender's
+    next one begins, so it includes work that is deferred beyond the response."""
+    meters = [CpuMeter(contender.pids) for contender in contenders]
+    cpu_s: list[list[float]] = [[] for _ in contenders]
+    wall_s: list[list[float]] = [[] for _ in contenders]
+    with ExitStack() as stack:
+        stack.callback(os.sched_setaffinity, 0, os.sched_getaffinity(0))
+        pin(CLIENT_CORE)
+        _wait_until_quiet(meters)
+        clients = [stack.enter_context(closing(Batches(each.port, CONNECTIONS))) for each in contenders]
+        for _ in range(WARM_ROUNDS + rounds):
+            batch = list(itertools.islice(requests, per_round))
+            for client, meter, cpu, wall in zip(clients, meters, cpu_s, wall_s, strict=True):
+                cpu.append(meter.lap())  # of the round before
+                wall.append(client.send(batch))
+        for cpu, last in zip(cpu_s, _wait_until_quiet(meters), strict=True):
+            cpu.append(last)
+    results = []
+    for client, cpu, wall in zip(clients, cpu_s, wall_s, strict=True):
+        laps = zip(wall[WARM_ROUNDS:], cpu[WARM_ROUNDS + 1 :], strict=True)
+        measured = [Round(per_round / seconds, used / per_round * 1e6) for seconds, used in laps]
+        results.append(Cost(measured, statistics.mean(each.cpu_us for each in measured), client.body_bytes))
+    return results
+
+
+def _wait_until_quiet(meters: Sequence[CpuMeter]) -> list[float]:
+    """Return the CPU time of each server from its last lap until all are quiet."""
+    totals, deadline = [meter.lap() for meter in meters], time.monotonic() + QUIET_TIMEOUT_S
+    while time.monotonic() < deadline:
+        time.sleep(QUIET_S)
+        laps = [meter.lap() for meter in meters]
+        totals = [total + lap for total, lap in zip(totals, laps, strict=True)]
+        if max(laps) < QUIET_SHARE * QUIET_S:
+            break
+    return totals
 
 
 def compare(

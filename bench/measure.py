@@ -1,15 +1,19 @@
 """Medians of alternating rounds, percentiles, and CPU time, memory and writes of processes."""
 
 import contextlib
+import ctypes
 import os
 import statistics
 import threading
+import time
 from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
 from typing import Final
 
 ROUNDS: Final = 5
 POLL_INTERVAL_S: Final = 0.1
+
+_LIBC: Final = ctypes.CDLL(None)
 
 
 def alternating(measurements: Sequence[Callable[[], float]], *, rounds: int = ROUNDS) -> list[float]:
@@ -43,13 +47,29 @@ def written_bytes(pid: int | str = "self") -> int:
 
 
 def cpu_seconds(pids: Iterable[int]) -> float:
-    """Return the CPU time of these processes so far: user and system time of all threads."""
-    ticks = 0
+    """Return the CPU time of these processes so far. It is the scheduler's count in nanoseconds, as in
+    `/proc/PID/task/*/schedstat`, but includes threads that have ended."""
+    seconds, clock = 0.0, ctypes.c_int()
     for pid in pids:
-        with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # a worker may have exited
-            fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
-            ticks += int(fields[11]) + int(fields[12])
-    return ticks / os.sysconf("SC_CLK_TCK")
+        if _LIBC.clock_getcpuclockid(pid, ctypes.byref(clock)) == 0:
+            with contextlib.suppress(OSError):  # a worker may have exited
+                seconds += time.clock_gettime(clock.value)
+    return seconds
+
+
+class CpuMeter:
+    """The CPU time of processes and their children, which may start and end at any time."""
+
+    def __init__(self, pids: Sequence[int]) -> None:
+        self._pids = pids
+        self._used: dict[int, float] = {}
+        self.lap()
+
+    def lap(self) -> float:
+        """Return the seconds since the last call."""
+        before = self._used
+        self._used = {pid: cpu_seconds([pid]) for parent in self._pids for pid in with_children(parent)}
+        return sum(max(0.0, used - before.get(pid, 0.0)) for pid, used in self._used.items())
 
 
 def with_children(pid: int) -> list[int]:

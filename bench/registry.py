@@ -33,6 +33,7 @@ class Run(msgspec.Struct, frozen=True):
     quick: bool
     against: Path | None = None  # another checkout, for the benchmark that compares versions
     tiny: bool = False  # only shows that the benchmark works; implies `quick`
+    parts: tuple[str, ...] = ()  # of the comparison of versions; empty: all
 
     def size(self, full: T, *, quick: T) -> T:
         """Choose counts, or durations in seconds. A tiny run has a fifth of those of a quick one."""
@@ -51,7 +52,11 @@ class Run(msgspec.Struct, frozen=True):
 
 
 DATA: Final = "data"
-AGAINST: Final = Benchmark("against", "bench.against", 1200, needs_data=False)  # not in `BENCHMARKS`
+AGAINST: Final = Benchmark("against", "bench.against", 5400, needs_data=False)  # not in `BENCHMARKS`
+AGAINST_PARTS: Final = (
+    "feed", "home", "profile", "profile-json", "variant", "feed-with-likes", "like", "comment", "mixed",
+    "create-posts", "start", "idle", "three-nodes", "six-nodes", "import",
+)  # fmt: skip
 
 # In this order, because benchmarks that add to the data must come after those that only read it.
 BENCHMARKS: Final = (

@@ -19,12 +19,13 @@ from typing import Final
 import msgspec
 
 from bench.cases import bench_data
+from bench.content.api_content import call
 from bench.content.pictures import photograph_of
 from bench.measure import PeakMemory, cpu_seconds, percentile, with_children
 from bench.registry import Run
 from bench.results import Row, at_least, at_most
 from bench.servers import single_node
-from bench.servers.cli_node import PROGRAM, ROOT
+from bench.servers.cli_node import ROOT, environment, program
 from bench.servers.in_process import copied_data
 
 PHOTOS: Final = 3_000
@@ -33,9 +34,10 @@ PHOTO_BYTES: Final = 3 << 20
 PHOTO_SIZE: Final = (3000, 2250)
 POSTS_EACH: Final = 5  # photos of an album
 DOCUMENT: Final = "content/posts_1.json"
-FEEDS_EVERY_S: Final = 0.05
-QUIET_S: Final = 10.0
+FEEDS_EVERY_S: Final = 0.01  # so that the p99 of a short import is not just its slowest page
+READERS: Final = 200
 FIRST_S: Final = 1_500_000_000  # when the first photo was posted
+FLAGS: Final = ("limits.imports_count=1000000000",)
 PASSWORD: Final = "three quiet herons"
 
 
@@ -48,20 +50,17 @@ def compare(run: Run, photos: int) -> list[Row]:
     folder = run.folder / "archives"
     shutil.rmtree(folder, ignore_errors=True)
     source = folder / "source"
-    _write_archive(source, photos)
-    flags = ["limits.imports_count=1000000000"]
+    write_archive(source, photos)
     try:
-        with copied_data(run) as data, single_node.running(data, flags=flags, leaves_imported=True) as node:
-            tokens = single_node.tokens(data, manifest.members[:1000])
-            person = _Person(node.port, folder / "home")
-            person.type("login", "importer", "--sign-up", "--password-stdin", stdin=PASSWORD + "\n")
-            with _Feeds(node.port, tokens) as quiet:
-                time.sleep(QUIET_S)
+        with copied_data(run) as data, single_node.running(data, flags=FLAGS, leaves_imported=True) as node:
+            tokens = single_node.tokens(data, manifest.members[:READERS])
+            person = Person(node.port, folder / "home")
+            quiet = quiet_feeds(run, node.port, tokens)
             copy_s = _copy(source, folder / "copy")
             synced_s = _copy(source, folder / "copy", is_synced=True)
-            with _Feeds(node.port, tokens) as importing, PeakMemory(node.pid, data) as memory:
+            with Feeds(node.port, tokens) as importing, PeakMemory(node.pid, data) as memory:
                 imported = person.type("import", str(source), "--json", node=node.pid)
-            with _Feeds(node.port, tokens) as exporting, PeakMemory(node.pid, data) as later_memory:
+            with Feeds(node.port, tokens) as exporting, PeakMemory(node.pid, data) as later_memory:
                 target = folder / "archive.zip"
                 exported = person.type("export", "--output", str(target), node=node.pid)
             again_s = _copy(source, folder / "copy")
@@ -78,7 +77,7 @@ def compare(run: Run, photos: int) -> list[Row]:
     ]
 
 
-class _Done(msgspec.Struct, frozen=True):
+class Done(msgspec.Struct, frozen=True):
     """What a command took."""
 
     seconds: float
@@ -87,7 +86,7 @@ class _Done(msgspec.Struct, frozen=True):
     node_cpu_s: float
 
 
-def _rate(run: Run, what: str, photos: int, copy_s: float, done: _Done) -> Row:
+def _rate(run: Run, what: str, photos: int, copy_s: float, done: Done) -> Row:
     speed, copy_speed = (photos * PHOTO_BYTES / 1e6 / seconds for seconds in (done.seconds, copy_s))
     details = f"{speed:.0f} and {copy_speed:.0f} MB/s; CPU time for a photo: node "
     details += f"{1000 * done.node_cpu_s / photos:.1f} ms, command {1000 * done.cpu_s / photos:.1f} ms"
@@ -95,7 +94,7 @@ def _rate(run: Run, what: str, photos: int, copy_s: float, done: _Done) -> Row:
     return Row(run.benchmark, name, "×", copy_s / done.seconds, at_least(0.5), details)
 
 
-def _synced(run: Run, photos: int, copy_s: float, done: _Done) -> Row:
+def _synced(run: Run, photos: int, copy_s: float, done: Done) -> Row:
     """An import is durable at its end, so the disk limits it; a copy is not, until it is larger than what the
     system keeps in memory."""
     name = "import: rate relative to `cp -r` followed by `sync -f`"
@@ -103,34 +102,45 @@ def _synced(run: Run, photos: int, copy_s: float, done: _Done) -> Row:
     return Row(run.benchmark, name, "×", copy_s / done.seconds, at_least(0.5), details)
 
 
-def _memory(run: Run, what: str, node: int, done: _Done) -> list[Row]:
+def _memory(run: Run, what: str, node: int, done: Done) -> list[Row]:
     return [
         Row(run.benchmark, f"{what}: resident memory of the node", "MB", node / 1e6, at_most(200)),
         Row(run.benchmark, f"{what}: resident memory of the command", "MB", done.memory / 1e6, at_most(200)),
     ]
 
 
-def _feeds(run: Run, what: str, quiet: "_Feeds", busy: "_Feeds") -> Row:
-    before, during = percentile(quiet.times_ms, 99), percentile(busy.times_ms, 99)
+def _feeds(run: Run, what: str, quiet: "Feeds", busy: "Feeds") -> Row:
+    before, during = quiet.p99_ms, busy.p99_ms
     details = f"{before:.1f} and {during:.1f} ms, {len(busy.times_ms):,} requests"
     return Row(
         run.benchmark, f"{what}: feed page p99 relative to before", "×", during / before, at_most(2), details
     )
 
 
-class _Person:
-    """Somebody at a terminal."""
+def quiet_feeds(run: Run, port: int, tokens: Sequence[str]) -> "Feeds":
+    """Read feeds while nothing else happens. The first pages of each reader take longer, and do not count."""
+    for token in (*tokens, *tokens):
+        call(port, "GET", "/v1/feed", token)
+    with Feeds(port, tokens) as quiet:
+        time.sleep(run.size(10.0, quick=5.0))
+    return quiet
 
-    def __init__(self, port: int, home: Path) -> None:
+
+class Person:
+    """Somebody at a terminal, who has signed up with the command of the version in `tree`."""
+
+    def __init__(self, port: int, home: Path, tree: Path = ROOT) -> None:
         variables = {"HELIOGRAPH_URL": f"http://127.0.0.1:{port}", "HELIOGRAPH_HOME": str(home)}
-        self._environment = {**os.environ, **variables, "PYTHONPATH": str(ROOT)}
+        self._environment = {**environment(tree), **variables}
+        self._tree = tree
+        self.type("login", "importer", "--sign-up", "--password-stdin", stdin=PASSWORD + "\n")
 
-    def type(self, *words: str, stdin: str = "", node: int | None = None) -> _Done:
+    def type(self, *words: str, stdin: str = "", node: int | None = None) -> Done:
         """Run a command. `node`: the process whose CPU time counts, too. Raises RuntimeError."""
         before = cpu_seconds(with_children(node)) if node else 0.0
         began = time.monotonic()
         process = subprocess.Popen(
-            [sys.executable, "-c", PROGRAM, *words],
+            [*program(self._tree), *words], cwd=self._tree,
             env=self._environment, stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, text=True,
         )  # fmt: skip
         assert process.stdin is not None
@@ -143,10 +153,10 @@ class _Person:
             raise RuntimeError(f"heliograph {words[0]} exited with status {code}")
         seconds = time.monotonic() - began
         node_s = cpu_seconds(with_children(node)) - before if node else 0.0
-        return _Done(seconds, memory.bytes, usage.ru_utime + usage.ru_stime, node_s)
+        return Done(seconds, memory.bytes, usage.ru_utime + usage.ru_stime, node_s)
 
 
-class _Feeds:
+class Feeds:
     """Reads feed pages of several people while the block runs."""
 
     def __init__(self, port: int, tokens: Sequence[str]) -> None:
@@ -156,7 +166,11 @@ class _Feeds:
         self._finished = threading.Event()
         self._thread = threading.Thread(target=self._read)
 
-    def __enter__(self) -> "_Feeds":
+    @property
+    def p99_ms(self) -> float:
+        return percentile(self.times_ms, 99)
+
+    def __enter__(self) -> "Feeds":
         self._thread.start()
         return self
 
@@ -177,7 +191,7 @@ class _Feeds:
             self.times_ms.append((time.perf_counter() - began) * 1000)
 
 
-def _write_archive(folder: Path, photos: int) -> None:
+def write_archive(folder: Path, photos: int) -> None:
     """An archive such as Instagram's with different photos, as a folder."""
     photo = photograph_of(PHOTO_BYTES, PHOTO_SIZE)
     at = photo.index(b"\xff\xfe") + 4

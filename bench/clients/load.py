@@ -84,14 +84,94 @@ class _Connection:
         self.began = 0.0
         self.status = 0
 
+    def send(self, data: bytes) -> None:
+        self.began = time.perf_counter()
+        self.socket.sendall(data)
 
-class _Client:
-    def __init__(self, load: Load) -> None:
-        self.load = load
+
+class Batches:
+    """Sends given numbers of requests from this process, over connections that stay open in between."""
+
+    def __init__(self, port: int, connections: int) -> None:
+        self._receiver = _Receiver()
+        opened = [_Connection(port, 0) for _ in range(connections)]
+        self._connections = {connection.socket.fileno(): connection for connection in opened}
+        self._poll = select.epoll()
+        for number in self._connections:
+            self._poll.register(number, select.EPOLLIN)
+
+    @property
+    def body_bytes(self) -> float:
+        """The average size of a body."""
+        return self._receiver.bytes / self._receiver.statuses.total()
+
+    def send(self, requests: Sequence[bytes]) -> float:
+        """Return the seconds until all are answered. Raises RuntimeError unless all succeed."""
+        began, unsent, missing = time.perf_counter(), iter(requests), len(requests)
+        for connection, data in zip(self._connections.values(), unsent, strict=False):
+            connection.send(data)
+        while missing:
+            for number in _ready(self._poll):
+                connection = self._connections[number]
+                if self._receiver.receive(connection):
+                    missing -= 1
+                    if data := next(unsent, b""):
+                        connection.send(data)
+        if any(status // 100 != 2 for status in self._receiver.statuses):
+            raise RuntimeError(f"statuses {dict(self._receiver.statuses)} for {requests[-1][:60]!r}")
+        return time.perf_counter() - began
+
+    def close(self) -> None:
+        self._poll.close()
+        for connection in self._connections.values():
+            connection.socket.close()
+
+
+def _ready(poll: select.epoll) -> list[int]:
+    ready = poll.poll(RESPONSE_TIMEOUT_S)
+    if not ready:
+        raise RuntimeError(f"no response within {RESPONSE_TIMEOUT_S:.0f} s")
+    return [number for number, _ in ready]
+
+
+class _Receiver:
+    """Reads responses, and counts them."""
+
+    def __init__(self) -> None:
         self.buffer = memoryview(bytearray(BUFFER_BYTES))
         self.latencies: list[float] = []
         self.statuses: Counter[int] = Counter()
         self.bytes = 0
+
+    def receive(self, connection: _Connection) -> bool:
+        """Read what has arrived. Returns whether the response is complete."""
+        size = connection.socket.recv_into(self.buffer)
+        if not size:
+            raise RuntimeError("the server closed a persistent connection")
+        if connection.body_left < 0:
+            connection.head += self.buffer[:size].tobytes()
+            end = connection.head.find(b"\r\n\r\n")
+            if end < 0:
+                return False
+            match = _LENGTH.search(connection.head, 0, end + 2)
+            length = int(match[1]) if match else 0
+            connection.status = int(connection.head[9:12])
+            self.bytes += length
+            connection.body_left = length - (len(connection.head) - end - 4)
+        else:
+            connection.body_left -= size
+        if connection.body_left <= 0:
+            self.latencies.append(time.perf_counter() - connection.began)
+            self.statuses[connection.status] += 1
+            connection.head, connection.body_left = b"", -1
+            return True
+        return False
+
+
+class _Client(_Receiver):
+    def __init__(self, load: Load) -> None:
+        super().__init__()
+        self.load = load
         self.answers_before = 0
 
     def closed_loop(self) -> LoadResult:
@@ -111,11 +191,9 @@ class _Client:
                 self.latencies.clear()
                 self.statuses.clear()
                 self.bytes = 0
-            ready = poll.poll(RESPONSE_TIMEOUT_S)
-            if not ready:
-                raise RuntimeError(f"no response within {RESPONSE_TIMEOUT_S:.0f} s")
-            for number, _ in ready:
-                self._receive(by_number[number])
+            for number in _ready(poll):
+                if self.receive(by_number[number]):
+                    self._send(by_number[number])
         seconds = time.perf_counter() - began
         answers = sum(self.statuses.values())
         return LoadResult(
@@ -131,30 +209,7 @@ class _Client:
         requests = self.load.requests
         data = requests[connection.next % len(requests)]
         connection.next += self.load.connections
-        connection.began = time.perf_counter()
-        connection.socket.sendall(data)
-
-    def _receive(self, connection: _Connection) -> None:
-        size = connection.socket.recv_into(self.buffer)
-        if not size:
-            raise RuntimeError("the server closed a persistent connection")
-        if connection.body_left < 0:
-            connection.head += self.buffer[:size].tobytes()
-            end = connection.head.find(b"\r\n\r\n")
-            if end < 0:
-                return
-            match = _LENGTH.search(connection.head, 0, end + 2)
-            length = int(match[1]) if match else 0
-            connection.status = int(connection.head[9:12])
-            self.bytes += length
-            connection.body_left = length - (len(connection.head) - end - 4)
-        else:
-            connection.body_left -= size
-        if connection.body_left <= 0:
-            self.latencies.append(time.perf_counter() - connection.began)
-            self.statuses[connection.status] += 1
-            connection.head, connection.body_left = b"", -1
-            self._send(connection)
+        connection.send(data)
 
 
 if __name__ == "__main__":

@@ -21,7 +21,7 @@ PROGRAM: Final = "from cli.main import main; main(prog_name='heliograph')"
 START_TIMEOUT_S: Final = 60.0
 STOP_TIMEOUT_S: Final = 60.0  # a node finishes requests and commits before it exits
 HEALTHY_TIMEOUT_S: Final = 120.0  # until all replicas of a new cluster are up to date
-POLL_INTERVAL_S: Final = 0.05
+POLL_INTERVAL_S: Final = 0.01
 OUTPUT_SHOWN: Final = 2000  # characters of a failed node's output
 FLAGS: Final = (
     *(f"limits.{name}_count=1000000000" for name in ("reads", "writes", "uploads", "sign_in", "sign_up")),
@@ -36,11 +36,12 @@ class CliNode(msgspec.Struct, frozen=True):
     data: Path
     pid: int
     port: int
+    start_s: float  # until it served requests
 
     def command(self, *words: str) -> Any:
         """Run a command of the node's own version on its data directory. Returns the result of `--json`."""
-        command = [*_program(self.tree), *words, "--data", str(self.data), "--json"]
-        done = subprocess.run(command, cwd=self.tree, env=_environment(self.tree), stdout=subprocess.PIPE)
+        command = [*program(self.tree), *words, "--data", str(self.data), "--json"]
+        done = subprocess.run(command, cwd=self.tree, env=environment(self.tree), stdout=subprocess.PIPE)
         return msgspec.json.decode(done.stdout)
 
 
@@ -49,12 +50,13 @@ def running(
     tree: Path, data: Path, core: int | None = None, flags: Sequence[str] = (), words: Sequence[str] = ()
 ) -> Iterator[CliNode]:
     """Run a node of the version in `tree`. `core`: pin it to this core. `words`: further arguments."""
-    has_floods = (tree / "node" / "social" / "groups.py").exists()  # older versions do not know the setting
-    own = ("moderation.flood_accounts=0",) if has_floods else ()
+    known = "".join(path.read_text() for path in (tree / "node").rglob("settings.py"))
+    own = ("moderation.flood_accounts=0",) if "flood_accounts" in known else ()  # older versions lack it
     settings = [word for flag in (*FLAGS, *own, *flags) for word in ("--set", flag)]
     addresses = [word for name in ("http", "admin", "cluster") for word in (f"--{name}", "127.0.0.1:0")]
-    command = [*_program(tree), "node", "run", "--data", str(data), *addresses, *settings, *words]
+    command = [*program(tree), "node", "run", "--data", str(data), *addresses, *settings, *words]
     log = data.with_name(data.name + ".log")
+    began = time.monotonic()
     with log.open("wb") as output:
         process = subprocess.Popen(
             command,
@@ -62,11 +64,12 @@ def running(
             stdout=output,
             stderr=output,
             cwd=tree,
-            env=_environment(tree),
+            env=environment(tree),
             preexec_fn=None if core is None else lambda: os.sched_setaffinity(0, {core}),
         )
     try:
-        yield CliNode(tree, data, process.pid, _wait_until_serving(process, log))
+        port = _wait_until_serving(process, log)
+        yield CliNode(tree, data, process.pid, port, time.monotonic() - began)
     finally:
         process.send_signal(signal.SIGTERM)
         try:
@@ -90,23 +93,35 @@ def cluster(
             token = nodes[0].command("cluster", "invite")["token"]
             core, flags = (last_core, last_flags) if folder == joining[-1] else (None, ())
             nodes.append(stack.enter_context(running(tree, folder, core, flags, ("--join", token))))
-        deadline = time.monotonic() + HEALTHY_TIMEOUT_S
-        while not (status := nodes[0].command("cluster", "status"))["healthy"]:
-            if time.monotonic() > deadline:
-                raise RuntimeError(f"the cluster is not healthy after {HEALTHY_TIMEOUT_S:.0f} s: {status}")
-            time.sleep(POLL_INTERVAL_S)
+        wait_until_healthy(nodes[0])
         yield nodes
 
 
-def _program(tree: Path) -> list[str]:
+def wait_until_healthy(node: CliNode) -> None:
+    """Return when all replicas of the node's cluster are up to date."""
+    deadline = time.monotonic() + HEALTHY_TIMEOUT_S
+    while not (status := node.command("cluster", "status"))["healthy"]:
+        if time.monotonic() > deadline:
+            raise RuntimeError(f"the cluster is not healthy after {HEALTHY_TIMEOUT_S:.0f} s: {status}")
+        time.sleep(POLL_INTERVAL_S)
+
+
+def python_of(tree: Path) -> str:
     """Return the interpreter of the tree's own environment, or this one if it has none."""
     own = tree / ".venv" / "bin" / "python"
-    return [str(own) if own.exists() else sys.executable, "-c", PROGRAM]
+    return str(own) if own.exists() else sys.executable
 
 
-def _environment(tree: Path) -> dict[str, str]:
-    """Return this environment without settings. The path comes before that of an editable installation."""
-    kept = {name: value for name, value in os.environ.items() if not name.startswith("HELIOGRAPH_")}
+def program(tree: Path) -> list[str]:
+    """Return the words that run the tree's `heliograph`."""
+    return [python_of(tree), "-c", PROGRAM]
+
+
+def environment(tree: Path) -> dict[str, str]:
+    """Return this environment without settings, and with bytecode files, which make starts faster. The path
+    comes before that of an editable installation."""
+    dropped = ("HELIOGRAPH_", "PYTHONDONTWRITEBYTECODE")
+    kept = {name: value for name, value in os.environ.items() if not name.startswith(dropped)}
     return {**kept, "PYTHONPATH": str(tree)}
 
 

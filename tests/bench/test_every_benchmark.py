@@ -8,7 +8,8 @@ import tempfile
 
 import pytest
 
-from bench.registry import BENCHMARKS, DATA
+from bench.registry import AGAINST_PARTS, BENCHMARKS, DATA
+from bench.servers.cli_node import ROOT
 from tests import proof_scale
 
 NAMES = [benchmark.name for benchmark in BENCHMARKS if benchmark.name != DATA]
@@ -31,6 +32,14 @@ def test_a_benchmark_runs_with_tiny_data(tmp_path, name):
     done, rows = bench(tmp_path, "--only", name)
     assert done.returncode == 0, done.stderr
     assert any(row["benchmark"] == name and (row["value"] is not None or row["note"]) for row in rows)
+
+
+@pytest.mark.proof
+def test_a_version_is_compared_with_itself(tmp_path):
+    parts = [AGAINST_PARTS[proof_scale.part_of_commit(len(AGAINST_PARTS))]] if proof_scale.IS_PART else []
+    done, rows = bench(tmp_path, "--against", ROOT, *(f"--only={part}" for part in parts))
+    assert done.returncode == 0, done.stderr
+    assert len(rows) >= len(parts or AGAINST_PARTS) and all(row["value"] > 0 for row in rows)
 
 
 def test_a_benchmark_that_crashes_fails_the_run(tmp_path):

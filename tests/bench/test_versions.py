@@ -4,11 +4,12 @@ from pathlib import Path
 
 import pytest
 
-from bench.against import MIX, _mix
+from bench.against import OTHER_PARTS
 from bench.content import api_content
 from bench.content.api_content import Content
-from bench.registry import Run
+from bench.registry import AGAINST_PARTS, Run
 from bench.servers import cli_node
+from bench.versions.requests import MIX, PARTS, mix
 
 
 @pytest.mark.parametrize("against", [None, Path("/another/checkout")])
@@ -17,9 +18,13 @@ def test_the_arguments_of_a_benchmark_survive_their_way_to_its_process(against):
     assert Run.decode(run.encode()) == run
 
 
+def test_every_part_can_be_selected():
+    assert (*PARTS, *OTHER_PARTS) == AGAINST_PARTS
+
+
 def test_each_like_of_a_round_is_a_new_one():
     content = Content([f"token-{number}" for number in range(40)], [str(number) for number in range(400)])
-    rounds = [_mix(content, "/media/x", number) for number in range(8)]
+    rounds = [mix(content, "/media/x", number) for number in range(8)]
     likes = [sent for requests in rounds for sent in requests if sent.startswith(b"POST")]
     assert len(likes) == len(set(likes)) == sum(map(len, rounds)) // len(MIX)
 

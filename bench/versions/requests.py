@@ -1,0 +1,146 @@
+"""The CPU time of common requests in two versions."""
+
+import itertools
+import random
+from collections.abc import Callable, Iterator, Sequence
+from functools import partial
+from typing import Final, NamedTuple
+
+import msgspec
+
+from bench.cases.bench_data import WORDS
+from bench.clients.load import request
+from bench.comparison import Contender, compare, compare_cpu
+from bench.content.api_content import Content, call
+from bench.machine import SERVER_CORE
+from bench.results import Row, at_least
+from bench.versions.pair import OTHER, Pair
+
+FEED: Final = "/v1/feed?limit=20"
+PAGES_PER_LIKE: Final = 20
+MIXED_CONNECTIONS: Final = 32
+MIX: Final = ("feed",) * 18 + ("image",) * 2 + ("like",)  # the mixed load without photos
+MIX_TURNS: Final = 800  # of the mix in a round, more than it needs; twice the number of posts
+SEED: Final = 23
+
+
+class Part(NamedTuple):
+    what: str
+    goal: float  # how many times cheaper than in 310c4d2
+    per_round: int  # requests
+    requests: Callable[[Pair, int], Iterator[bytes]]  # gets the port of a node with the content
+
+
+def _bearer(token: str) -> list[tuple[str, str]]:
+    return [("authorization", f"Bearer {token}")]
+
+
+def _page(path: str, token: str) -> bytes:
+    return request("GET", path, [("cookie", f"heliograph-session={token}~"), ("accept-encoding", "gzip")])
+
+
+def feeds(content: Content) -> list[bytes]:
+    return [request("GET", FEED, _bearer(token)) for token in content.tokens]
+
+
+def _feeds_with_likes(pair: Pair, port: int) -> Iterator[bytes]:
+    """Yield feeds, and likes of posts that they show. After all possible likes, these are removed again."""
+    shown = [
+        (token, post["id"], post["liked_by_me"])
+        for token in pair.content.tokens
+        for post in call(port, "GET", FEED, token)["posts"]
+    ]
+    random.Random(SEED).shuffle(shown)
+    pages = itertools.cycle(feeds(pair.content))
+    for is_undoing in itertools.cycle((False, True)):
+        for token, post, was_liked in shown:
+            yield from itertools.islice(pages, PAGES_PER_LIKE)
+            method = "POST" if was_liked == is_undoing else "DELETE"
+            yield request(method, f"/v1/posts/{post}/like", _bearer(token))
+
+
+def _profiles(pair: Pair, port: int, *, as_json: bool) -> Iterator[bytes]:
+    """Yield requests in which each user looks at the posts of another."""
+    tokens = pair.content.tokens
+    users = [call(port, "GET", "/v1/users/me", token) for token in tokens]
+    for token, user in itertools.cycle(zip(tokens, users[1:] + users[:1], strict=True)):
+        if as_json:
+            yield request("GET", f"/v1/users/{user['id']}/photos", _bearer(token))
+        else:
+            yield _page(f"/@{user['username']}", token)
+
+
+def _users_and_posts(content: Content) -> list[tuple[str, str]]:
+    """Return every pair of a token and a post once, in random order."""
+    pairs = list(itertools.product(content.tokens, content.posts))
+    random.Random(SEED).shuffle(pairs)
+    return pairs
+
+
+def _likes(pair: Pair, _port: int) -> Iterator[bytes]:
+    for token, post in _users_and_posts(pair.content):
+        yield request("POST", f"/v1/posts/{post}/like", _bearer(token))
+
+
+def _comments(pair: Pair, _port: int) -> Iterator[bytes]:
+    randomness = random.Random(SEED)
+    for token, post in _users_and_posts(pair.content):
+        body = msgspec.json.encode({"text": " ".join(randomness.choices(WORDS, k=randomness.randint(3, 12)))})
+        headers = [*_bearer(token), ("content-type", "application/json")]
+        yield request("POST", f"/v1/posts/{post}/comments", headers, body)
+
+
+# Reads come first, because writes change what they show.
+PARTS: Final = {
+    "feed": Part("feed page as JSON", 2.5, 400, lambda pair, _: itertools.cycle(feeds(pair.content))),
+    "home": Part(
+        "home page as compressed HTML", 3, 120,
+        lambda pair, _: itertools.cycle([_page("/", token) for token in pair.content.tokens]),
+    ),
+    "profile": Part("profile grid as compressed HTML", 2, 200, partial(_profiles, as_json=False)),
+    "profile-json": Part("profile grid as JSON", 2, 200, partial(_profiles, as_json=True)),
+    "variant": Part("variant", 2, 400, lambda pair, _: itertools.repeat(request("GET", pair.variant))),
+    "feed-with-likes": Part(
+        f"feed pages as JSON, with a like of one of their posts after every {PAGES_PER_LIKE}", 2.5,
+        15 * (PAGES_PER_LIKE + 1), _feeds_with_likes,
+    ),
+    "like": Part("like", 3, 160, _likes),
+    "comment": Part("comment", 3, 160, _comments),
+}  # fmt: skip
+
+
+def on_one_core(pair: Pair, names: Sequence[str]) -> list[Row]:
+    if not names:
+        return []
+    rows = []
+    with pair.nodes(SERVER_CORE) as (other, this):
+        for part in (PARTS[name] for name in names):
+            contenders = Contender.of(other), Contender.of(this)
+            requests = part.requests(pair, other.port)
+            rows.append(
+                compare_cpu(
+                    pair.run, part.what, OTHER, contenders, requests, part.per_round, at_least(part.goal)
+                )
+            )
+    return rows
+
+
+def mixed(pair: Pair) -> list[Row]:
+    with pair.nodes(None) as (other, this):
+        what = "mixed load without photos, all cores"
+        requests = partial(mix, pair.content, pair.variant)
+        return [compare(pair.run, what, (OTHER, other), this, requests, MIXED_CONNECTIONS)]
+
+
+def mix(content: Content, image: str, number: int) -> list[bytes]:
+    """Return the requests of a round. Each like is a new one: reader and post are never the same twice."""
+    pages, picture = feeds(content), request("GET", image)
+    requests: list[bytes] = []
+    for turn in range(MIX_TURNS):
+        again, post = divmod(turn, len(content.posts))
+        reader = content.tokens[(post + again + 2 * number) % len(content.tokens)]
+        like = request("POST", f"/v1/posts/{content.posts[post]}/like", _bearer(reader))
+        for place, kind in enumerate(MIX):
+            feed = pages[(turn * len(MIX) + place) % len(pages)]
+            requests.append({"feed": feed, "image": picture, "like": like}[kind])
+    return requests

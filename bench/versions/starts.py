@@ -1,0 +1,62 @@
+"""The start of a single node in two versions, and what it uses while it is idle."""
+
+import shutil
+import statistics
+import time
+from collections.abc import Sequence
+from contextlib import ExitStack
+from pathlib import Path
+from typing import Final
+
+from bench.measure import cpu_seconds, resident_bytes, with_children
+from bench.results import Row, at_most
+from bench.servers import cli_node
+from bench.servers.cli_node import CliNode
+from bench.versions import commands
+from bench.versions.pair import Pair
+
+SETTLE_S: Final = 4.0  # after this time, the tasks of a start are finished and groups are quiet
+
+
+def start(pair: Pair) -> list[Row]:
+    empty = [pair.new_folder(f"empty-{number}") for number in range(2)]
+    rows = [pair.row("start until ready, empty", "s", _start_times(pair, empty), at_most(1))]
+    full = [pair.copy(commands.own_data(pair, tree)) for tree in pair.trees]
+    what = "… with the data of the benchmarks, after a clean stop"
+    rows.append(pair.row(what, "s", _start_times(pair, full), at_most(2)))
+    for data in full:
+        shutil.rmtree(data)
+    return rows
+
+
+def _start_times(pair: Pair, folders: Sequence[Path]) -> list[float]:
+    """Return the median for each version. The first start, which creates files, does not count."""
+    times: list[list[float]] = [[], []]
+    for _ in range(1 + pair.run.size(7, quick=3)):
+        for tree, data, measured in zip(pair.trees, folders, times, strict=True):
+            with cli_node.running(tree, data) as node:
+                measured.append(node.start_s)
+    return [statistics.median(measured[1:]) for measured in times]
+
+
+def idle(pair: Pair) -> list[Row]:
+    with ExitStack() as stack:
+        empty = [stack.enter_context(cli_node.running(tree, pair.new_folder("empty"))) for tree in pair.trees]
+        nodes = [*empty, *stack.enter_context(pair.nodes(None))]
+        shares = idle_shares(pair, nodes)
+        memory = [resident_bytes(node.pid, node.data) / 1e6 for node in nodes]
+    with_content = f"with {len(pair.content.posts)} posts: {memory[3]:.0f} and {memory[2]:.0f} MB"
+    return [
+        pair.row("resident memory of an idle, empty node", "MB", memory[:2], at_most(70), with_content),
+        pair.row("idle node, alone", "% of a core", shares[2:], at_most(0.5)),
+    ]
+
+
+def idle_shares(pair: Pair, nodes: Sequence[CliNode]) -> list[float]:
+    """Return the percentage of a core that each node uses, with its child processes."""
+    time.sleep(SETTLE_S)
+    processes = [with_children(node.pid) for node in nodes]
+    before, began = [cpu_seconds(pids) for pids in processes], time.monotonic()
+    time.sleep(pair.run.size(20.0, quick=6.0))
+    used = [cpu_seconds(pids) - earlier for pids, earlier in zip(processes, before, strict=True)]
+    return [100 * seconds / (time.monotonic() - began) for seconds in used]
