@@ -26,7 +26,7 @@ from node.blobs.services import BlobServices, make_blob_services
 from node.blobs.worker_files import FETCHES_MAX, PhotoFiles
 from node.engine_start import open_engine
 from node.features.installation import App, install_all
-from node.features.kafka.listener import run_kafka
+from node.features.kafka.brokers import withdraw
 from node.features.sign_up.invitations import first_admin_url
 from node.http.idempotency import IdempotencyKeys
 from node.images.worker_pool import PoolSettings, open_pools
@@ -39,6 +39,7 @@ from node.operations.admin.cluster_admin import ClusterAdmin
 from node.operations.maintenance import startup
 from node.operations.maintenance.crash_log import crashes_logged
 from node.operations.maintenance.shard_repair import StartCheck
+from node.operations.maintenance.shard_watch import ShardWatch
 from node.operations.readers.supervisor import Readers
 from node.public_listener import make_api
 from node.runtime import cluster_secret
@@ -62,6 +63,7 @@ from node.runtime.site_settings import Site
 from node.runtime.tokens import Keyring, derive, load_secret
 from node.server.server import Address, Server
 from node.web import asset_pages, device_pages
+from storage import clean_stop
 from storage.blob_cache import BlobCache
 from storage.blobs import Blobs
 from storage.directory import DataDirectory, write_durably
@@ -110,7 +112,9 @@ async def run_node(
             await check_free(listener.host, listener.port)
         start_check = await startup.prepare(directory, settings, stop)
         with crashes_logged(directory.path):
-            await _serve(directory, settings, stop, start_check, task_status)
+            is_intact = await _serve(directory, settings, stop, start_check, task_status)
+        if is_intact:
+            clean_stop.mark(directory)
 
 
 async def _serve(
@@ -119,7 +123,8 @@ async def _serve(
     stop: trio.Event,
     start_check: StartCheck,
     task_status: trio.TaskStatus[Addresses],
-) -> None:
+) -> bool:
+    """Serve until `stop` is set. Returns whether no damage of the shards is known."""
     async with open_node(directory, settings, stop, start_check) as node:
         public = Server(make_api(node), settings.http, node.get(Readers))
         admin_settings = msgspec.structs.replace(
@@ -144,13 +149,13 @@ async def _serve(
                     task_status=task_status,
                 )
             )
-            kafka = await listeners.start(run_kafka, node, settings.kafka, stop)
+            kafka = await _start_kafka(listeners, node, stop)
             node.get(ClusterAdmin).serve(http_address.url, node.urls.own)
             node.urls.own = node.urls.own or http_address.url
             addresses = Addresses(
                 http_address,
                 admin_address,
-                f"{kafka.host}:{kafka.port}" if kafka else "",
+                kafka,
                 "" if node.keys.signer.is_edge else await first_admin_url(node),
             )
             # Programs that wait for the log line below may read this file at once.
@@ -165,6 +170,19 @@ async def _serve(
             await node.get(Rebalancer).leave()  # meanwhile, the public listener finishes its requests
             admin_stop.set()
     log.info("stopped")
+    return not node.get(ShardWatch).suspects_damage
+
+
+async def _start_kafka(listeners: trio.Nursery, node: Node, stop: trio.Event) -> str:
+    """Return the address that Kafka's clients see. If they are not accepted, it is empty, and the modules of
+    the protocol are not imported."""
+    if not node.settings.kafka.enabled:
+        listeners.start_soon(withdraw, node)
+        return ""
+    from node.features.kafka.listener import run_kafka
+
+    own = await listeners.start(run_kafka, node, node.settings.kafka, stop)
+    return f"{own.host}:{own.port}"
 
 
 async def _open_directory(data: Path, settings: Settings, token: str | None) -> DataDirectory:

@@ -8,6 +8,7 @@
     reserve*            space for deletes and for starts on a full disk, see storage/space.py
     journal.state       what the next start needs if the journal is damaged, see storage/journal_state.py
     crash               why damaged data ended the last run, see node/operations/maintenance/crash_log.py
+    stopped             the last run ended cleanly, see storage/clean_stop.py
     journal/ shards/    the write-ahead log, and the rows
     blobs/ quarantine/  blobs, and files whose bytes no longer match their hash
     cache/              copies of blobs that other nodes store, see storage/blob_cache.py
@@ -49,7 +50,7 @@ _REPLACED = (_IDENTITY, _BOOTS, _CLUSTER, _FINGERPRINT, JOURNAL_STATE)
 _OURS = {
     *_REPLACED,
     *(name + _NEW_SUFFIX for name in _REPLACED),
-    *(_LOCK, _RESERVE, "crash"),
+    *(_LOCK, _RESERVE, "crash", "stopped"),
     *(path.name for path in kept_for_starts(Path(_RESERVE))),
     *FOLDERS,
 }

@@ -44,6 +44,10 @@ class Restarts:
         """Record that the node serves requests."""
         self._serves_since = time.monotonic()
 
+    def skips_check(self) -> None:
+        """Record that this start does not check the shards first. If it meets damage, another one helps."""
+        self.serves()
+
     def take(self) -> bool:
         """Count a restart. Returns whether it is allowed."""
         if self._serves_since is None:

@@ -33,6 +33,7 @@ from node.runtime.cluster_secret import SecretLost
 from node.runtime.listeners import CannotListen
 from node.runtime.logs import get_logger, set_up
 from node.runtime.settings import Settings, SettingsError, load
+from storage import clean_stop
 from storage.blobs import BlobsFailed
 from storage.directory import DirectoryDamaged, DirectoryForeign, DirectoryInUse, DirectoryTooNew
 from storage.journal import JournalDamaged, JournalFailed, JournalFull
@@ -70,6 +71,8 @@ async def _run(data: Path, settings: Settings, token: str | None, restarts: Rest
     """Run the node. If it finds damaged data, restart it at once, because the start repairs them."""
     while True:
         serving = trio.Event()
+        if clean_stop.is_marked(data):
+            restarts.skips_check()
         try:
             await _run_node(data, settings, token, serving, restarts)
         except Exception as error:  # noqa: BLE001  # the outermost frame reports every error

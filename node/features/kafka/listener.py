@@ -7,7 +7,7 @@ from typing import Any, Final
 import trio
 from prometheus_client import Gauge
 
-from node.features.kafka.brokers import Brokers, withdraw
+from node.features.kafka.brokers import Brokers
 from node.features.kafka.calls import KafkaServer
 from node.features.kafka.connection import Connection
 from node.features.kafka.sign_in import SignIn, Verifiers
@@ -29,14 +29,10 @@ async def run_kafka(
     settings: Kafka,
     stop: trio.Event,
     *,
-    task_status: trio.TaskStatus[KafkaListener | None] = trio.TASK_STATUS_IGNORED,
+    task_status: trio.TaskStatus[KafkaListener] = trio.TASK_STATUS_IGNORED,
 ) -> None:
-    """Serve Kafka's clients until `stop` is set. Reports the address that clients see; None if the listener
-    is off. Raises CannotListen, and SettingsError for unusable TLS files."""
-    if not settings.enabled:
-        task_status.started(None)
-        await withdraw(node)
-        return
+    """Serve Kafka's clients until `stop` is set. Reports the address that clients see.
+    Raises CannotListen, and SettingsError for unusable TLS files."""
     tls = _tls_context(settings)
     tcp = await open_listeners(settings.host, settings.port)
     own = _advertised(settings, tcp[0].socket.getsockname())

@@ -72,6 +72,11 @@ def request_rebuild(path: Path, finding: str) -> None:
     write_durably(path / DAMAGED, finding.encode())
 
 
+def is_pending(directory: DataDirectory) -> bool:
+    """Return whether the rebuild of a shard was requested or interrupted."""
+    return any(any(directory.shards.glob(f"*/{name}")) for name in (DAMAGED, REBUILT))
+
+
 def resume(path: Path) -> str:
     """Return the damage of a shard that must be rebuilt, or whose rebuild was interrupted; empty if there is
     none. If only the last step of a rebuild is missing, do it."""

@@ -133,6 +133,11 @@ class ShardWatch:
             if len(kept) > DIGESTS_KEPT:
                 del kept[next(iter(kept))]
 
+    @property
+    def suspects_damage(self) -> bool:
+        """Whether a check or a read has met damage."""
+        return bool(self._damaged or self._errors)
+
     def digests(self) -> list[PartitionDigest]:
         """Return the digests of the last checks."""
         return [

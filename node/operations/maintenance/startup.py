@@ -1,15 +1,22 @@
-"""Prepares the node's data at a start: checks the shards and repairs damaged ones, before they are opened."""
+"""Prepares the node's data at a start: checks the shards and repairs damaged ones, before they are opened.
+
+After a clean stop, the check is left to `node.operations.maintenance.shard_watch`, which runs it while the
+node serves. Until then, damage is found in the same way as damage that occurs later: each read verifies its
+rows, and a fatal signal or a damaged page restarts the node, which then checks first.
+"""
 
 from typing import Final
 
 import trio
 
+from node.operations.maintenance import shard_rebuild
 from node.operations.maintenance.crash_log import has_crashed
 from node.operations.maintenance.shard_repair import StartCheck, check_and_repair
 from node.runtime.key_files import admin_token
 from node.runtime.logs import get_logger
 from node.runtime.settings import Settings
 from node.server.repair_notice import repair_notice
+from storage import clean_stop
 from storage.directory import DataDirectory
 from storage.file_system_type import NETWORK_TYPES, file_system_type
 
@@ -26,11 +33,13 @@ async def prepare(directory: DataDirectory, settings: Settings, stop: trio.Event
     """Check and repair the data until `stop` is set. Raises StoppedEarly, and the exceptions of
     `check_and_repair`."""
     warn_of_network_file_system(directory)
+    is_suspect = has_crashed(directory.path)
+    if clean_stop.take(directory) and not is_suspect and not shard_rebuild.is_pending(directory):
+        return StartCheck()
     start_check: StartCheck | None = None
     async with trio.open_nursery() as nursery:
         nursery.start_soon(_cancel_after, stop, nursery.cancel_scope)
         async with repair_notice(settings, admin_token(directory.keys)) as report:
-            is_suspect = has_crashed(directory.path)
             start_check = await check_and_repair(directory, settings, is_suspect=is_suspect, report=report)
         nursery.cancel_scope.cancel()
     if start_check is None:

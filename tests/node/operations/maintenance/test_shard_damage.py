@@ -11,12 +11,15 @@ from node.operations.maintenance import shard_rebuild, shard_watch
 from node.operations.maintenance.replica_comparison import find_differences
 from node.operations.maintenance.shard_watch import ShardsDamaged
 from node.operations.maintenance.startup import StoppedEarly
+from node.runtime import supervision
 from node.runtime.settings import load
 from node.social.keys import UserKey
-from storage.directory import PARTITION_COUNT  # enough rows for branch pages
+from storage import clean_stop
+from storage.directory import PARTITION_COUNT, DataDirectory  # enough rows for branch pages
 from storage.shard import Shard, ShardDamaged
 from storage.shard_check import check
 from tests.cli.operator.test_operator import heliograph
+from tests.cli.operator.test_operator import node as node_process
 from tests.node.cluster_fixture import ready, running_cluster
 from tests.node.node_fixture import PARTITIONS, SMALL, running
 from tests.node.test_cluster import ends_with, leaves, stopped, well
@@ -63,6 +66,47 @@ async def test_a_single_node_continues_from_the_commit_before_a_damaged_page(tmp
         for number in range(6):
             await node.sign_in(f"person{number}")
     assert not check(data / "shards" / "00").finding
+
+
+def hide_damage(data):
+    """A disk loses data without changing the times of files, so the mark of a clean stop stays valid."""
+    with DataDirectory.open(data, now=0, boot=False) as directory:
+        clean_stop.mark(directory)
+
+
+@pytest.mark.slow
+async def test_after_a_clean_stop_damage_is_found_while_the_node_serves(tmp_path):
+    data = tmp_path / "node"
+    async with running(data) as node:
+        ada = (await populated(node))[0]
+    assert clean_stop.is_marked(data)
+    key = UserKey(int(ada.id)).encode()
+    Pages(data / "shards" / f"{key[1] & 1:02}").damage_value(key)
+    hide_damage(data)
+    async with running(data) as node:
+        assert (await node.http.get(f"/v1/users/{ada.id}")).status_code == 503
+        await until_damaged(node)
+    supervision.failures.clear()  # tasks that read next to the damaged row fail too
+    assert not clean_stop.is_marked(data)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("damage", ["branches", "root"])
+async def test_a_start_without_a_check_restarts_to_repair_the_damage_that_it_meets(tmp_path, damage):
+    data = tmp_path / "node"
+    async with running(data, partitions=PARTITION_COUNT) as node:
+        await populated(node)
+    pages = Pages(data / "shards" / "00")
+    if damage == "branches":
+        pages.change_separators()
+    else:
+        pages.zero(pages.branches[0])
+    hide_damage(data)
+    with node_process(data):
+        pass
+    assert not check(data / "shards" / "00").finding
+    async with running(data) as node:
+        await node.sign_in("person3")
 
 
 @pytest.mark.slow
