@@ -27,11 +27,12 @@ MAY_IMPORT = {  # layer → the layers that it may import
 }
 CLUSTER_MAY_IMPORT = {  # package or module of cluster/ → the others of cluster/ that it may import
     "clock": set(),
+    "late_imports": set(),
     "partition": set(),
     "raft": set(),
     "status": {"gossip", "partition", "raft"},
     "gossip": set(),
-    "peers": {"gossip", "raft"},
+    "peers": {"gossip", "late_imports", "raft"},
     "replication": {"clock", "gossip", "partition", "peers", "raft"},
     "snapshots": {"partition", "peers", "raft"},
     "blob_replication": {"peers", "raft"},

@@ -1,6 +1,9 @@
 """`heliograph node run|status|reindex|check|compact|reset-boots|drop-journal`."""
 
 import gc
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
@@ -72,11 +75,6 @@ def run(
     Settings come from --set, then HELIOGRAPH_SECTION_KEY in the environment, then --config, then defaults;
     `heliograph config show` lists them.
     """
-    gc.disable()  # importing creates no garbage, and searching for it takes a fifth of the time
-    from cli.operator.serve import run_until_signal
-
-    gc.enable()
-
     named = [("http", http), ("admin", admin_at), ("cluster", peers)]
     addresses = [
         flag for section, at in named if at for flag in (f"{section}.host={at[0]}", f"{section}.port={at[1]}")
@@ -85,8 +83,27 @@ def run(
         addresses.append(f"cluster.zone={zone}")
     if edge:
         addresses.append("cluster.edge=true")
-    code = run_until_signal(data, [*flags, *addresses], config, token)
+    with _without_module("rich"):
+        gc.disable()  # importing creates no garbage, and searching for it takes a fifth of the time
+        from cli.operator.serve import run_until_signal
+
+        gc.freeze()  # modules stay forever, so later searches skip them too
+        gc.enable()
+        code = run_until_signal(data, [*flags, *addresses], config, token)
     raise SystemExit(code)
+
+
+@contextmanager
+def _without_module(name: str) -> Iterator[None]:
+    """Let imports of a module fail, unless it is loaded. structlog and httpx import Rich if they can, for
+    output that a node never makes."""
+    modules: dict[str, Any] = sys.modules
+    modules.setdefault(name, None)
+    try:
+        yield
+    finally:
+        if modules[name] is None:
+            del modules[name]
 
 
 @node.command("status")

@@ -6,28 +6,30 @@ and by nothing else. The CA takes only the key from a certificate request, and c
 is Unix time in ms; only a TLS handshake reads the machine's clock.
 """
 
+from __future__ import annotations
+
 import os
 import ssl
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 import blake3
 import msgspec
-from cryptography import x509
 from cryptography.exceptions import InvalidSignature, InvalidTag
 from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.ciphers.aead import ChaCha20Poly1305
-from cryptography.hazmat.primitives.serialization import (
-    Encoding,
-    NoEncryption,
-    PrivateFormat,
-    load_pem_private_key,
-)
-from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
+from cluster.late_imports import LateModule
 from cluster.peers.hello import Name, parse_name
+
+if TYPE_CHECKING:
+    from cryptography import x509
+    from cryptography.hazmat.primitives import serialization
+else:
+    x509 = LateModule("cryptography.x509")
+    serialization = LateModule("cryptography.hazmat.primitives.serialization")
 
 AUTHORITY_DAYS: Final = 20 * 365  # never renewed: the lifetime of a cluster
 NODE_DAYS: Final = 30
@@ -74,7 +76,7 @@ def request(key: bytes, name: Name) -> bytes:
         .subject_name(_subject(name.node.hex()))
         .add_extension(_uri(name), critical=False)
         .sign(_load_key(key), hashes.SHA256())
-        .public_bytes(Encoding.PEM)
+        .public_bytes(serialization.Encoding.PEM)
     )
 
 
@@ -101,7 +103,7 @@ def make_authority(cluster: bytes, now: int) -> Authority:
         )
         .sign(key, hashes.SHA256())
     )
-    return Authority(certificate.public_bytes(Encoding.PEM), _key_pem(key))
+    return Authority(certificate.public_bytes(serialization.Encoding.PEM), _key_pem(key))
 
 
 def issue(authority: Authority, csr: bytes, name: Name, now: int, *, days: int = NODE_DAYS) -> bytes:
@@ -121,7 +123,9 @@ def issue(authority: Authority, csr: bytes, name: Name, now: int, *, days: int =
         .add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)
         .add_extension(_key_usage(signs_certificates=False), critical=True)
         .add_extension(
-            x509.ExtendedKeyUsage([ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH]),
+            x509.ExtendedKeyUsage(
+                [x509.oid.ExtendedKeyUsageOID.SERVER_AUTH, x509.oid.ExtendedKeyUsageOID.CLIENT_AUTH]
+            ),
             critical=False,
         )
         .add_extension(_uri(name), critical=True)
@@ -131,7 +135,7 @@ def issue(authority: Authority, csr: bytes, name: Name, now: int, *, days: int =
         )
         .sign(_load_key(authority.key), hashes.SHA256())
     )
-    return certificate.public_bytes(Encoding.PEM)
+    return certificate.public_bytes(serialization.Encoding.PEM)
 
 
 def seal_key(authority: Authority, cluster_secret: bytes) -> bytes:
@@ -283,7 +287,7 @@ def _public_key(certificate: x509.Certificate) -> ec.EllipticCurvePublicKey:
 
 def _load_key(key: bytes) -> ec.EllipticCurvePrivateKey:
     try:
-        loaded = load_pem_private_key(key, password=None)
+        loaded = serialization.load_pem_private_key(key, password=None)
     except (ValueError, TypeError) as error:
         raise BadCertificate(f"not a private key in PEM: {error}") from None
     if not isinstance(loaded, ec.EllipticCurvePrivateKey):
@@ -292,7 +296,9 @@ def _load_key(key: bytes) -> ec.EllipticCurvePrivateKey:
 
 
 def _key_pem(key: ec.EllipticCurvePrivateKey) -> bytes:
-    return key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
+    return key.private_bytes(
+        serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
+    )
 
 
 def _seal(cluster_secret: bytes) -> ChaCha20Poly1305:
@@ -300,7 +306,7 @@ def _seal(cluster_secret: bytes) -> ChaCha20Poly1305:
 
 
 def _subject(text: str) -> x509.Name:
-    return x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, text)])
+    return x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, text)])
 
 
 def _uri(name: Name) -> x509.SubjectAlternativeName:

@@ -19,6 +19,7 @@ import struct
 from array import array
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
+from functools import cache
 from itertools import accumulate
 from mmap import mmap
 from typing import Final, NamedTuple
@@ -36,8 +37,12 @@ _ENTRY_BYTES: Final = 2 + _NUMBER_BYTES
 _ALIGNED: Final = 8
 _ONE_BIT: Final = (0, *(1 << bit for bit in range(16)))
 _NEAR: Final = re.compile(b"[\x00-\x03]")  # bits in which a pair may differ
-# For each byte: a table that maps another one to the number of bits in which they differ.
-_DISTANCES: Final = [bytes((byte ^ other).bit_count() for other in range(256)) for byte in range(256)]
+
+
+@cache
+def _distances(byte: int) -> bytes:
+    """Return a table that maps another byte to the number of bits in which the two differ."""
+    return bytes((byte ^ other).bit_count() for other in range(256))
 
 
 class InvalidIndex(Exception):
@@ -149,8 +154,8 @@ class HashIndex:
                 ]
             )
             other = 2 * (word ^ 1)
-            left = entries[0::_ENTRY_BYTES].translate(_DISTANCES[perceptual_hash[other]])
-            right = entries[1::_ENTRY_BYTES].translate(_DISTANCES[perceptual_hash[other + 1]])
+            left = entries[0::_ENTRY_BYTES].translate(_distances(perceptual_hash[other]))
+            right = entries[1::_ENTRY_BYTES].translate(_distances(perceptual_hash[other + 1]))
             # Both have at most 8 in each byte, so one addition of large numbers adds them all.
             both = int.from_bytes(left, "big") + int.from_bytes(right, "big")
             for match in _NEAR.finditer(both.to_bytes(len(left), "big")):

@@ -8,17 +8,26 @@ hosts of the own network with `outgoing.allowed_hosts`.
 Nothing else in the node calls URLs, except those that are settings (`tests/test_layering.py`).
 """
 
+from __future__ import annotations
+
 import ipaddress
 import re
 import ssl
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterable, Mapping
 from contextlib import aclosing, asynccontextmanager, suppress
 from itertools import zip_longest
-from typing import Final, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple, cast
 
-import httpcore
-import httpx
 import trio
+
+from cluster.late_imports import LateModule
+
+if TYPE_CHECKING:
+    import httpcore
+    import httpx
+else:
+    httpcore = LateModule("httpcore")
+    httpx = LateModule("httpx")
 
 URL_MAX: Final = 2048  # characters; longer ones are not usual
 CONNECT_TIMEOUT_S: Final = 10.0  # for name and connection together, and again for the TLS handshake
@@ -37,10 +46,9 @@ PORTS: Final = {"https": 443, "http": 80}
 _HOST: Final = re.compile(r"[a-z0-9._:-]{1,253}")  # or an address
 _UNICAST: Final = ipaddress.IPv6Network("2000::/3")  # all other IPv6 addresses have special purposes
 _NAT64: Final = ipaddress.IPv6Network("64:ff9b::/96")  # the last four bytes are an IPv4 address
-_ERRORS: Final = (httpcore.NetworkError, httpcore.TimeoutException, httpcore.ProtocolError)
 
 Resolve = Callable[[str, int], Awaitable[list[str]]]
-Connect = Callable[[str, int], Awaitable[httpcore.AsyncNetworkStream]]
+Connect = Callable[[str, int], Awaitable["httpcore.AsyncNetworkStream"]]
 
 
 class UrlNotAllowed(Exception):
@@ -81,7 +89,7 @@ class GuardedClient:
         the functions, to connect to nothing but their own servers."""
         self._connections_max = connections_max
         self._network = _CheckedNetwork(frozenset(map(str.lower, allowed_hosts)), resolve, connect)
-        self._create_tls = create_tls or httpx.create_ssl_context
+        self._create_tls = create_tls or (lambda: httpx.create_ssl_context())
         self._pool: httpcore.AsyncConnectionPool | None = None
 
     async def call(
@@ -142,6 +150,8 @@ class GuardedClient:
         timeout_s: float,
         redirects_max: int,
     ) -> AsyncGenerator[Reply, None]:
+        if self._pool is None:
+            await trio.to_thread.run_sync(lambda: (httpx.URL, httpcore.URL))  # imports both libraries
         target = self._parse(url)
         with trio.move_on_after(timeout_s) as scope:
             for _ in range(redirects_max + 1):
@@ -209,21 +219,21 @@ class GuardedClient:
                 max_connections=self._connections_max,
                 max_keepalive_connections=self._connections_max // IDLE_CONNECTIONS_PART,
                 keepalive_expiry=IDLE_S,
-                network_backend=self._network,
+                network_backend=cast(httpcore.AsyncNetworkBackend, self._network),
             )
         try:
             return await self._pool.handle_async_request(request)
-        except _ERRORS as error:
+        except _errors() as error:
             raise RequestFailed(_reason(error)) from error
 
 
-class _CheckedNetwork(httpcore.AsyncNetworkBackend):
-    """Connects to the addresses of a name that may be called."""
+class _CheckedNetwork:
+    """A network backend of httpcore that connects to the addresses of a name that may be called."""
 
     def __init__(self, allowed: frozenset[str], resolve: Resolve | None, connect: Connect | None) -> None:
         self._allowed = allowed
         self._resolve = resolve or _resolve
-        self._connect = connect or httpcore.TrioBackend().connect_tcp
+        self._connect = connect or (lambda address, port: httpcore.TrioBackend().connect_tcp(address, port))
 
     def is_allowed(self, host: str, port: int) -> bool:
         """Return whether the operator allows this host, whatever its address."""
@@ -325,8 +335,12 @@ async def _limited(
             if size > bytes_max:
                 raise RequestFailed(f"a response of more than {bytes_max} bytes")
             yield chunk
-    except _ERRORS as error:
+    except _errors() as error:
         raise RequestFailed(_reason(error)) from error
+
+
+def _errors() -> tuple[type[Exception], ...]:
+    return httpcore.NetworkError, httpcore.TimeoutException, httpcore.ProtocolError
 
 
 def _text(value: bytes) -> str:

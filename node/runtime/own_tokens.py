@@ -6,12 +6,18 @@ verifies a signature in half the time of OpenSSL.
 """
 
 import binascii
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 import msgspec
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
-from nacl.bindings import crypto_sign_open
-from nacl.exceptions import BadSignatureError
+
+from cluster.late_imports import LateModule
+
+if TYPE_CHECKING:
+    from nacl import bindings, exceptions
+else:
+    bindings = LateModule("nacl.bindings")
+    exceptions = LateModule("nacl.exceptions")
 
 # base64url has two other characters than base64, whose own become invalid here, like its padding.
 _TO_BASE64: Final = bytes.maketrans(b"-_+/=", b"+/!!!")
@@ -48,8 +54,8 @@ def read_payload(token: str, key: Ed25519PublicKey) -> Payload | None:
     if len(signature) != SIGNATURE_BYTES:
         return None
     try:
-        crypto_sign_open(signature + signed, key.public_bytes_raw())
-    except BadSignatureError:
+        bindings.crypto_sign_open(signature + signed, key.public_bytes_raw())
+    except exceptions.BadSignatureError:
         raise WrongSignature from None
     return payload
 

@@ -12,17 +12,22 @@ import os
 from base64 import urlsafe_b64decode, urlsafe_b64encode
 from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 import blake3
-import jwt
 import msgspec
-from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey, Ed25519PublicKey
 
+from cluster.late_imports import LateModule
 from cluster.members.meta_rows import PublicKey
 from node.runtime.logs import get_logger
 from node.runtime.own_tokens import WrongSignature, read_payload
 from storage.directory import write_durably
+
+if TYPE_CHECKING:
+    import jwt
+else:
+    jwt = LateModule("jwt")
 
 log = get_logger("node")
 
@@ -292,9 +297,7 @@ class Keyring(TokenVerifier):
 
     def _add(self, now: int) -> str:
         private = Ed25519PrivateKey.generate()
-        raw = serialization.Encoding.Raw
-        public = private.public_key().public_bytes(raw, serialization.PublicFormat.Raw)
-        secret = private.private_bytes(raw, serialization.PrivateFormat.Raw, serialization.NoEncryption())
+        public, secret = private.public_key().public_bytes_raw(), private.private_bytes_raw()
         kid = _kid(public)
         record = KeyRecord(kid, now, _to_text(public), private=_to_text(secret))
         self._write(record)

@@ -8,13 +8,13 @@ the classifier does not answer, they wait for up to a day.
 import re
 from collections.abc import Iterable, Sequence
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple
 
-import httpx
 import msgspec
 import trio
 
 from cluster.clock import now_ms
+from cluster.late_imports import LateModule
 from cluster.partition.commands import Refused
 from node.blobs.worker_files import HINDERED, ORIGINAL, PhotoFiles, remove_folder
 from node.features.checks.jobs import Classify
@@ -30,6 +30,11 @@ from node.social import media as media_rows
 from node.social.checked_media import ToClassify, ToClassifyKey
 from node.social.findings import CLASSIFIER, FINDINGS_MAX, Classified, Review
 from storage.ids import partition_of
+
+if TYPE_CHECKING:
+    import httpx
+else:
+    httpx = LateModule("httpx")
 
 log = get_logger("checks")
 
@@ -193,10 +198,12 @@ class Classifier(LeaderTask):
         one."""
         body = bytearray()
         timeout_s = self._settings.classifier_timeout_s
+        # The client imports its libraries and reads the trusted certificates.
+        client = await trio.to_thread.run_sync(lambda: httpx.AsyncClient(timeout=timeout_s, trust_env=False))
         try:
             with trio.fail_after(timeout_s):
                 async with (
-                    httpx.AsyncClient(timeout=timeout_s, trust_env=False) as client,
+                    client,
                     client.stream(
                         "POST",
                         self._settings.classifier_url,

@@ -1,20 +1,28 @@
 """Gives one mail to the site's mail server, with Python's smtplib in a worker thread."""
 
+from __future__ import annotations
+
 import os
 import re
-import smtplib
 import ssl
 from base64 import b64encode
 from contextlib import suppress
 from datetime import UTC, datetime
-from email import policy
 from email.message import EmailMessage
 from email.utils import format_datetime, formataddr
 from pathlib import Path
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
+from cluster.late_imports import LateModule
 from node.runtime.settings import Mail as MailSettings
 from node.runtime.text_input import NotText, first_line
+
+if TYPE_CHECKING:
+    import smtplib
+    from email import policy
+else:
+    smtplib = LateModule("smtplib")
+    policy = LateModule("email.policy")
 
 PASSWORD: Final = "HELIOGRAPH_MAIL_PASSWORD"  # an environment variable
 RESPONSE_TIMEOUT_S: Final = (
@@ -25,8 +33,6 @@ RESPONSE_TIMEOUT_S: Final = (
 ACCEPT_TIMEOUT_S: Final = 150.0
 QUIT_TIMEOUT_S: Final = 5.0
 REASON_MAX: Final = 250  # characters
-# Not every mail server accepts bytes above 127.
-ASCII: Final = policy.SMTP.clone(cte_type="7bit")
 _SPECIALS: Final = re.compile(r'[()<>@,:;".\[\]\\]')  # RFC 5322 §3.2.3
 # Explanations of errors of OpenSSL.
 _HINTS: Final = {
@@ -54,7 +60,7 @@ def compose(
     settings: MailSettings, site: str, to: str, subject: str, text: str, id: str, now_s: int
 ) -> EmailMessage:
     """`id` is the same for each attempt, so that mail servers recognise a repetition."""
-    message = EmailMessage(ASCII)
+    message = EmailMessage(policy.SMTP.clone(cte_type="7bit"))  # not every server accepts bytes above 127
     # Python 3.11 does not quote a comma next to an encoded word, so the header would have two senders.
     name = site if site.isascii() else _SPECIALS.sub(" ", site)
     message["From"] = formataddr((" ".join(name.split()), settings.sender))

@@ -13,14 +13,14 @@ from collections.abc import AsyncGenerator, Awaitable, Callable
 from datetime import datetime
 from hashlib import sha256
 from io import FileIO
-from typing import Final, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 import msgspec
 import trio
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
-from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
 from cluster.clock import now_ms
+from cluster.late_imports import LateModule
 from cluster.partition.commands import Refused
 from node.features.archives.builder import FileMissing, SizedFile, sized_files
 from node.features.archives.file_checksums import READ_BYTES
@@ -31,6 +31,11 @@ from node.runtime.database import Reads
 from node.runtime.logs import get_logger
 from node.social.people import rfc3339
 from storage.shared_files import SharedFile
+
+if TYPE_CHECKING:
+    from cryptography.hazmat.primitives import serialization
+else:
+    serialization = LateModule("cryptography.hazmat.primitives.serialization")
 
 SUMS: Final = "SHA256SUMS"
 SIGNATURE: Final = "SHA256SUMS.sig"
@@ -80,13 +85,17 @@ class Package(NamedTuple):
 def public_pem(key: bytes) -> str:
     """Return the public key of signatures, as OpenSSL reads it."""
     public = Ed25519PrivateKey.from_private_bytes(key).public_key()
-    return public.public_bytes(Encoding.PEM, PublicFormat.SubjectPublicKeyInfo).decode()
+    return public.public_bytes(
+        serialization.Encoding.PEM, serialization.PublicFormat.SubjectPublicKeyInfo
+    ).decode()
 
 
 def fingerprint(key: bytes) -> str:
     """Return the SHA-256 hash of the public key in DER form."""
     public = Ed25519PrivateKey.from_private_bytes(key).public_key()
-    return sha256(public.public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo)).hexdigest()
+    return sha256(
+        public.public_bytes(serialization.Encoding.DER, serialization.PublicFormat.SubjectPublicKeyInfo)
+    ).hexdigest()
 
 
 def read_package(database: Reads, hold_id: int, site: Site) -> Package:

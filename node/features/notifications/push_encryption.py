@@ -8,7 +8,6 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.kdf.hkdf import HKDF
-from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
 AUTH_BYTES: Final = 16
 KEY_BYTES: Final = 65  # an uncompressed point of P-256
@@ -26,7 +25,9 @@ def parse_key(key: bytes) -> ec.EllipticCurvePublicKey:
 
 
 def point_of(key: ec.EllipticCurvePublicKey) -> bytes:
-    return key.public_bytes(Encoding.X962, PublicFormat.UncompressedPoint)
+    """Return the key as an uncompressed point (SEC 1 §2.3.3)."""
+    point, size = key.public_numbers(), KEY_BYTES // 2
+    return b"\x04" + point.x.to_bytes(size, "big") + point.y.to_bytes(size, "big")
 
 
 def encrypt(

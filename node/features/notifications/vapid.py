@@ -5,13 +5,18 @@ to create or store it. Browsers bind each subscription to the key; with another 
 """
 
 from base64 import urlsafe_b64encode
-from typing import Final
+from typing import TYPE_CHECKING, Final
 from urllib.parse import urlsplit
 
-import jwt
 from cryptography.hazmat.primitives.asymmetric import ec
 
+from cluster.late_imports import LateModule
 from node.features.notifications.push_encryption import point_of
+
+if TYPE_CHECKING:
+    import jwt
+else:
+    jwt = LateModule("jwt")
 
 P256_ORDER: Final = 0xFFFFFFFF00000000FFFFFFFFFFFFFFFFBCE6FAADA7179E84F3B9CAC2FC632551
 TOKEN_S: Final = 12 * 3600  # push services accept at most 24 hours

@@ -17,15 +17,21 @@ returns offsets and times within their limits, or an error.
 import zlib
 from collections.abc import Callable, Iterable, Iterator
 from struct import Struct, error
-from typing import Any, Final, NamedTuple, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol, TypeVar
 
-import cramjam
 import msgspec
-from crc32c import crc32c
 
+from cluster.late_imports import LateModule
 from node.features.topics.state.logs import BATCH_BYTES_MAX, RECORDS_MAX
 from node.features.topics.state.rows import INFLATED_BYTES_MAX
 from node.social.people import TIME_MS_MAX
+
+if TYPE_CHECKING:
+    import cramjam
+    import crc32c
+else:
+    cramjam = LateModule("cramjam")
+    crc32c = LateModule("crc32c")
 
 # First offset, length after this field, epoch, version, checksum, attributes, last offset as a difference to
 # the first, first and newest time, producer, its epoch, its sequence, number of records.
@@ -56,7 +62,7 @@ _LENGTH, _TIME, _NUMBER, _KEY, _VALUE, _HEADERS = _FIELDS = range(6)
 _ONE_BYTE: Final = 0x7F  # the largest number with so many bytes
 _TWO_BYTES: Final = 0x3FFF
 
-_DAMAGE: Final = (error, IndexError, ValueError, zlib.error, cramjam.DecompressionError)
+_DAMAGE: Final = (error, IndexError, ValueError, zlib.error)
 
 
 class Fields(Protocol):
@@ -112,7 +118,7 @@ def check(data: bytes | memoryview) -> Checked:
         raise BadBatch(f"record batches of version {version} are not supported")
     if length + _LENGTH_END != len(data):
         raise BadBatch("want exactly one batch for each partition")
-    if crc32c(data[_CHECKED_FROM:]) != checksum:
+    if crc32c.crc32c(data[_CHECKED_FROM:]) != checksum:
         raise BadBatch("the checksum does not match")
     if count < 1 or count != delta + 1 or attributes & _CONTROL:
         raise InvalidRecords("want a batch of records without gaps")
@@ -137,7 +143,7 @@ def check_records(data: bytes | memoryview) -> int:
         _check_records(body, first_ms, count)
     except BadBatch:
         raise
-    except _DAMAGE as wrong:
+    except (*_DAMAGE, cramjam.DecompressionError) as wrong:
         raise InvalidRecords(f"the records cannot be read: {wrong}") from None
     return len(body)
 
@@ -224,7 +230,7 @@ def encode(records: Iterable[tuple[int, Fields]], first: int, end: int, at_ms: i
         head, 0, first, length, epoch, _VERSION, 0, 0, min(end - first - 1, _LAST_MAX), at_ms, newest_ms,
         _NO_PRODUCER, -1, -1, count,
     )  # fmt: skip
-    checksum = crc32c(out, crc32c(head[_CHECKED_FROM:]))
+    checksum = crc32c.crc32c(out, crc32c.crc32c(head[_CHECKED_FROM:]))
     head[_CHECKED_FROM - 4 : _CHECKED_FROM] = checksum.to_bytes(4, "big")
     return bytes(head + out)
 
@@ -259,7 +265,7 @@ def decode(data: bytes, first: int, record: Callable[..., T]) -> Iterator[tuple[
         attributes, last, first_ms, count = header[5], header[6], header[7], header[12]
         body = _unpack(attributes & _COMPRESSION, data[_HEADER.size :])
         yield from _records(body, first, last, first_ms, count, record)
-    except (*_DAMAGE, BadBatch) as wrong:
+    except (*_DAMAGE, cramjam.DecompressionError, BadBatch) as wrong:
         raise msgspec.DecodeError(f"a damaged batch of a Kafka client: {wrong}") from None
 
 

@@ -8,10 +8,15 @@ read the index at the head of each file themselves.
 from collections.abc import Iterable, Sequence
 from itertools import accumulate, pairwise
 from math import ceil
-from typing import Final, NamedTuple
-from xml.sax.saxutils import quoteattr
+from typing import TYPE_CHECKING, Final, NamedTuple
 
+from cluster.late_imports import LateModule
 from node.features.video.fragments import Index
+
+if TYPE_CHECKING:
+    from xml.sax import saxutils
+else:
+    saxutils = LateModule("xml.sax.saxutils")
 
 HLS_TYPE: Final = "application/vnd.apple.mpegurl"
 DASH_TYPE: Final = "application/dash+xml"
@@ -200,4 +205,4 @@ def _plain(text: str) -> str:
 
 
 def _text(text: str) -> str:
-    return quoteattr(text)[1:-1]
+    return saxutils.quoteattr(text)[1:-1]

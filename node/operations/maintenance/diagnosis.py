@@ -5,13 +5,18 @@ Each check is given what it needs as values, and returns a finding. A check that
 
 from collections.abc import Iterable
 from ipaddress import ip_address
-from typing import Final, Literal
+from typing import TYPE_CHECKING, Final, Literal
 from urllib.parse import urlsplit
 
 import msgspec
-from cryptography import x509
 
+from cluster.late_imports import LateModule
 from storage.file_system_type import NETWORK_TYPES
+
+if TYPE_CHECKING:
+    from cryptography import x509
+else:
+    x509 = LateModule("cryptography.x509")
 
 DAY_MS: Final = 24 * 3600 * 1000
 BACKUP_DAYS_MAX: Final = 7  # a week of photos is the most that people forgive
@@ -199,7 +204,7 @@ def certificate_age(days: int) -> Finding:
     return fine("certificate", f"valid for {days} days")
 
 
-def _covers(certificate: x509.Certificate, host: str) -> bool:
+def _covers(certificate: "x509.Certificate", host: str) -> bool:
     try:
         names = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
     except x509.ExtensionNotFound:
