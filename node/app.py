@@ -43,6 +43,7 @@ from node.operations.maintenance.shard_watch import ShardWatch
 from node.operations.readers.supervisor import Readers
 from node.public_listener import make_api
 from node.runtime import cluster_secret
+from node.runtime.activity import sleep_until_next
 from node.runtime.attempts import Attempts
 from node.runtime.audit_log import AuditLog
 from node.runtime.cursors import Cursors
@@ -73,7 +74,7 @@ log = get_logger("node")
 
 # A busy thread delays the event loop by up to one switch interval; Python's default is 5 ms.
 SWITCH_INTERVAL_S: Final = 0.001
-BLOB_CHECK_INTERVAL_S: Final = 0.5
+BLOB_CHECK_INTERVAL_S: Final = 1.0
 # A page creates hundreds of short-lived objects and no cycles. With Python's default thresholds, looking for
 # cycles takes a fourteenth of a request's time. 50,000 objects occupy about 5 MB.
 GC_THRESHOLDS: Final = (50_000, 20, 100)
@@ -351,7 +352,7 @@ async def _stop_on_failed_sync(blobs: Blobs) -> None:
     error was only reported to the request that caused it."""
     while True:
         blobs.check()
-        await trio.sleep(BLOB_CHECK_INTERVAL_S)
+        await sleep_until_next(BLOB_CHECK_INTERVAL_S)
 
 
 def _usage(engine: Engine, blobs: Blobs, cached_bytes: int) -> Usage:

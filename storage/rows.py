@@ -68,6 +68,11 @@ class Overlay:
         """The number of changes since the savepoint. A row that was changed twice counts twice."""
         return len(self._undo)
 
+    def has_changed(self, key: bytes) -> bool:
+        """Return whether this row was written or deleted. Another thread may ask this about finished
+        commands: their rows enter `_written` before they leave `_rows`."""
+        return key in self._rows or any(key in rows for rows in self._written)
+
     def savepoint(self) -> None:
         self._undo.clear()
 

@@ -44,6 +44,9 @@ class OutboxRelay:
     def is_idle(self) -> bool:
         return not self._undelivered and not self._trims
 
+    def is_under_way(self, message_id: MessageId) -> bool:
+        return message_id in self._undelivered
+
     def add(self, messages: Iterable[Message]) -> None:
         """Add messages of outboxes, those of each source in the order of their sequences."""
         for destination, delivery in messages:

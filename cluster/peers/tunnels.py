@@ -8,11 +8,14 @@ neither read nor change what they send, and Raft, requests and streams work as o
 
 from typing import Final
 
+import structlog
 import trio
 
 from cluster.peers import bulk, frames, messages
 from cluster.peers.errors import PeerRefused, PeerSilent
 from cluster.peers.handshake import BROKEN, LinkBroken, Wire
+
+log = structlog.stdlib.get_logger("heliograph.peers")
 
 TUNNEL_LEVEL: Final = 9  # the feature level that introduced tunnels
 TUNNELS_MAX: Final = 256  # through one helper; each uses two sockets and 100 KB
@@ -45,8 +48,8 @@ async def carry(wire: Wire, target: trio.abc.Stream) -> None:
             async for data in source:
                 scope.deadline = trio.current_time() + SILENT_TIMEOUT_S
                 await destination.send_all(data)
-        except (trio.BrokenResourceError, trio.ClosedResourceError):
-            pass  # both ends notice that their link broke, and count it
+        except (trio.BrokenResourceError, trio.ClosedResourceError) as error:
+            log.debug("tunnel_broken", opener=wire.peer.node.hex(), reason=repr(error))
         scope.cancel()
 
     try:

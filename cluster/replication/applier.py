@@ -7,7 +7,8 @@
 It also decides when to commit to LMDB. If there are few entries, it commits before it reports the results, so
 that every later read shows the write. Under load, it reports the results first, and one commit serves many
 batches. No command can be lost by this, because the journal has synced them. Readers that must see a write
-wait for the commit (`cluster.replication.waiters.CommitWaiters`). If this node proposed none of the entries,
+wait for the commit (`cluster.replication.waiters.CommitWaiters`). Load begins with a large batch, or with two
+commands that allow early results (`Proposal.early`). If this node proposed none of the entries,
 it commits them at once too, but not more often than every `linger_ms`.
 
 A received snapshot is installed in steps, between which entries of other partitions are applied.
@@ -25,9 +26,10 @@ from cluster.partition.apply import Applied, Partition
 from cluster.partition.change_stream import StreamRecord
 from cluster.partition.keys import GROUPS, HEADS_PARTITION, GroupKey, GroupRow
 from cluster.raft.messages import Configuration, decode_configuration, is_configuration
-from cluster.replication.multiraft import Committed, Ticket
+from cluster.replication.multiraft import Committed, Proposal, Ticket
 from storage.rows import BulkWriter, Overlay, Reader
 
+EARLY_COMMANDS_MIN: Final = 2  # in one batch, which shows that several clients write
 _NOTHING: Final[Mapping[int, int]] = {}
 
 
@@ -54,6 +56,7 @@ class ApplyReport(msgspec.Struct):
     installed: int | None = None  # the partition whose state a snapshot has replaced
     indexes: Mapping[int, int] = {}  # partition: the index up to which the commit made it readable
     commit: int = 0  # the number of the shard's last commit, if `committed`
+    uncommitted: Overlay | None = None  # the open transaction, of which only `has_changed` may be called
 
 
 class Store(Protocol):
@@ -108,7 +111,8 @@ class Applier:
         self._finished_at = 0
         self._committed_at = 0
         self._entries = 0  # since the last `finish`
-        self._is_loaded = False  # the open transaction contains a large batch
+        self._is_loaded = False  # the open transaction contains a large batch, or several early commands
+        self._has_early = False  # … the latter
         self._dirty: dict[int, Partition] = {}
         self._results: list[tuple[Ticket, Applied]] = []
         self._changes: list[StreamRecord] = []
@@ -159,8 +163,10 @@ class Applier:
         settings, entries = self._settings, self._entries
         self._entries, self._finished_at = 0, now
         is_large = entries >= settings.early_results_from
-        self._is_loaded = self._is_loaded or is_large
-        is_awaited = bool(self._results or self._terms)
+        early = [type(ticket) is Proposal and ticket.early for ticket, applied in self._results if applied.id]
+        self._has_early = self._has_early or sum(early) >= EARLY_COMMANDS_MIN
+        self._is_loaded = self._is_loaded or is_large or self._has_early
+        is_awaited = bool(self._terms) or (not all(early) if self._has_early else bool(self._results))
         is_due = not self._is_loaded and now - self._committed_at >= settings.linger_ms
         if commit or is_due or (is_awaited and not is_large):
             self.commit(now)
@@ -182,7 +188,7 @@ class Applier:
 
     def commit(self, now: int) -> None:
         """Commit the open transaction, if there is one, and report that everything applied is readable."""
-        self._committed_at, self._is_loaded = now, False
+        self._committed_at, self._is_loaded, self._has_early = now, False, False
         written: Sequence[Iterable[bytes]] = ()
         indexes: dict[int, int] = {}
         if self._overlay is not None:
@@ -214,9 +220,10 @@ class Applier:
         commit = self._store.last_commit if committed else 0
         self._post(
             ApplyReport(
-                self._shard, results, changes, committed, written, seen, terms, installed, indexes, commit
+                self._shard, results, changes, committed, written, seen, terms, installed, indexes, commit,
+                self._overlay,
             )
-        )
+        )  # fmt: skip
 
     # --- snapshots -------------------------------------------------------------------------------------
     def install(self, installation: Installation) -> None:

@@ -37,8 +37,10 @@ from cluster.replication.leader_task_runner import Undelivered as Undelivered
 from cluster.replication.leader_tasks import LeaderTasks
 from cluster.replication.log_recovery import LogGap, LogRecovery
 from cluster.replication.multiraft import LATER, LeaderChange, MultiRaft, Proposal, Question
+from cluster.replication.proposal_batches import ProposalBatches
 from cluster.replication.raft_thread import RaftThread
 from cluster.replication.replicator import RaftReport
+from cluster.replication.row_listeners import RowListener, RowListeners
 from cluster.replication.waiters import (
     CommitWaiters,
     ConsistentCut,
@@ -120,6 +122,7 @@ class Engine:
             for number, shard in enumerate(shards)
         ]
         self._raft_thread: RaftThread
+        self._batches = ProposalBatches(lambda proposal: self._raft_thread.propose(proposal))
         self._token: trio.lowlevel.TrioToken | None = None
         self._peers: frozenset[bytes] = frozenset()
         self._statuses = {number: LeaderStatus(Role.FOLLOWER, 0, None) for number in self.partitions}
@@ -140,7 +143,7 @@ class Engine:
         self._frame_listeners: list[Callable[[bytes, bytes], None]] = []
         self._snapshot_listeners: list[Callable[[int, NeedSnapshot], None]] = []
         self._change_listeners: list[Callable[[list[StreamRecord]], None]] = []
-        self._row_listeners: list[Callable[[Iterable[bytes]], None]] = []
+        self._row_listeners = RowListeners()
         self._report_listeners: list[Callable[[ApplyReport], None]] = []
         self._leader_listeners: list[Callable[[int, LeaderStatus], None]] = []
         self._install_listeners: list[Callable[[int], None]] = []
@@ -168,11 +171,10 @@ class Engine:
         """Call `listener` with new entries of the change streams, after their commit and in their order."""
         self._change_listeners.append(listener)
 
-    def on_rows(self, listener: Callable[[Iterable[bytes]], None]) -> None:
-        """Call `listener` with the keys of the rows that a commit wrote, in several parts. This happens
-        before tasks that wait for the commit continue and before `on_changes`, so caches of rows are
-        current."""
-        self._row_listeners.append(listener)
+    def on_rows(self, listener: RowListener, *kinds: int) -> None:
+        """Call `listener` with the keys that a commit wrote: all, or those of these kinds or families. Tasks
+        that wait for the commit and `on_changes` come later, so caches of rows are current."""
+        self._row_listeners.add(listener, kinds)
 
     def on_report(self, listener: Callable[[ApplyReport], None]) -> None:
         """Call `listener` with each report of an apply thread, after all others and before any task that
@@ -305,21 +307,26 @@ class Engine:
         """Run `ask` in the Raft thread, and return its answer or raise its error."""
         self._calls.check_running()
         done, failed, wait = self._calls.slot()
+        self._batches.flush()  # the question comes after earlier commands
         self._raft_thread.ask(Question(ask, done, failed))
         return await wait()
 
     # --- commands --------------------------------------------------------------------------------------
-    async def propose(self, partition: int, command: Command, *, term: int = 0) -> Applied:
+    async def propose(
+        self, partition: int, command: Command, *, term: int = 0, early: bool = False
+    ) -> Applied:
         """Make the command durable, apply it, and return the result. This node must lead the partition; if
-        `term` is given, in that term.
+        `term` is given, in that term. `early`: as in `Proposal`.
 
         The command may still take effect after a cancellation. Raises NotLeader, Overloaded or StorageFull if
         it did not enter the log, raft.ready.Lost if it certainly had no effect, and multiraft.Unknown or
         Stopped if that is not known.
         """
-        return await self.propose_encoded(partition, commands.encode(command), term)
+        return await self.propose_encoded(partition, commands.encode(command), term, early)
 
-    async def propose_encoded(self, partition: int, data: bytes, term: int = 0) -> Applied:
+    async def propose_encoded(
+        self, partition: int, data: bytes, term: int = 0, early: bool = False
+    ) -> Applied:
         """Like `propose`, for an encoded command."""
         self._calls.check_running()
         status = self._statuses[partition]
@@ -331,7 +338,7 @@ class Engine:
         if self._in_progress >= PROPOSALS_MAX or relay.is_full:
             raise Overloaded(f"{self._in_progress} commands and {relay.queued} messages are in progress")
         done, failed, wait = self._calls.slot()
-        self._submit(Proposal(partition, data, done, failed, term=term))
+        self._submit(Proposal(partition, data, done, failed, term=term, early=early))
         applied: Applied = await wait()
         return applied
 
@@ -353,7 +360,7 @@ class Engine:
         if size > commands.COMMAND_BYTES_MAX:
             raise AssertionError(f"a command of {size} bytes: at most {commands.COMMAND_BYTES_MAX}")
         self._in_progress += 1
-        self._raft_thread.propose(proposal)
+        self._batches.add(proposal)
 
     def watch(self, partition: int, command_id: bytes, term: int) -> TrackedCommand:
         """Track a command before it is sent to the leader of `term`, to learn its outcome even if there is no
@@ -382,6 +389,10 @@ class Engine:
     def readable(self, *partitions: int) -> bool:
         """Return whether `visible` would return at once."""
         return self._commit_waiters.readable(*partitions)
+
+    def shows(self, keys: Iterable[bytes]) -> bool:
+        """Return whether new snapshots show these rows as all returned results have left them."""
+        return self._commit_waiters.shows(keys)
 
     async def visible(self, *partitions: int) -> None:
         """Wait until new snapshots show all results returned for these partitions."""
@@ -494,9 +505,10 @@ class Engine:
                     async with trio.open_nursery() as background:
                         background.start_soon(self.task_runner.run)
                         background.start_soon(self._release_segments)
-                        await self._started.wait()
-                        task_status.started()
-                        await trio.sleep_forever()
+                        with self._batches.running():
+                            await self._started.wait()
+                            task_status.started()
+                            await trio.sleep_forever()
                 finally:
                     self._raft_thread.stop()
                     self._cuts.abandon()
@@ -559,9 +571,7 @@ class Engine:
 
     def _take_apply_report(self, report: ApplyReport) -> None:
         """Process results of an apply thread."""
-        for keys in report.written:
-            for listener in self._row_listeners:
-                listener(keys)
+        self._row_listeners.notify(report.written)
         if report.installed is not None:
             self._outcomes.installed(report.installed)
             for installed in self._install_listeners:
@@ -581,7 +591,7 @@ class Engine:
             self._commit_waiters.committed(report.shard, report.indexes)
             self._activate(report.shard)
         else:
-            self._commit_waiters.applied(report.shard)
+            self._commit_waiters.applied(report.shard, report.uncommitted)
             self._commit_if_elected(report.shard)
         for take in self._report_listeners:
             take(report)

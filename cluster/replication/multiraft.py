@@ -69,10 +69,11 @@ class Proposal:
     """A command that the event loop gives to the Raft thread. Later the event loop calls `done` or `failed`.
 
     `term`: the command is proposed only if this node leads in that term; 0 allows any term. `waits`: if the
-    disk is full, the command waits for space instead of being rejected.
+    disk is full, the command waits for space instead of being rejected. `early`: nobody reads its rows
+    without waiting for them, so the result need not wait for the commit of the shard.
     """
 
-    __slots__ = ("data", "done", "failed", "partition", "term", "waits")
+    __slots__ = ("data", "done", "early", "failed", "partition", "term", "waits")
 
     def __init__(
         self,
@@ -83,6 +84,7 @@ class Proposal:
         *,
         term: int = 0,
         waits: bool = False,
+        early: bool = False,
     ) -> None:
         self.partition = partition
         self.data = data
@@ -90,6 +92,7 @@ class Proposal:
         self.failed = failed
         self.term = term
         self.waits = waits
+        self.early = early
 
 
 class Question:

@@ -21,6 +21,7 @@ from cluster.raft.ready import HandingOver, Lost, NotLeader, Overfull
 from cluster.replication.apply_thread import ApplyThread, Pause
 from cluster.replication.multiraft import Unknown
 from storage.journal import JournalFull
+from storage.rows import Overlay
 from storage.shard import FrozenShard, Snapshot
 
 
@@ -142,21 +143,24 @@ class CommitWaiters:
         self._snapshot = snapshot
         self._calls = calls
         self.uncommitted = [0] * len(threads)  # batches whose results were returned before their commit
+        self._open: list[Overlay | None] = [None] * len(threads)  # the transactions of these batches
         self._reported = {number: index for thread in threads for number, index in thread.committed.items()}
         self._commit_waiters: list[list[trio.Event]] = [[] for _ in threads]
         self._index_waiters: list[list[tuple[int, int, trio.Event]]] = [[] for _ in threads]
         self._message_waiters: list[list[trio.Event]] = [[] for _ in threads]
 
     # --- reports of the apply threads ------------------------------------------------------------------
-    def applied(self, shard: int) -> None:
+    def applied(self, shard: int, rows: Overlay | None) -> None:
         """Note that the results of a batch were returned before its commit."""
         self.uncommitted[shard] += 1
+        self._open[shard] = rows
         if self._index_waiters[shard] or self._message_waiters[shard]:
             self._threads[shard].commit_soon()
 
     def committed(self, shard: int, indexes: Mapping[int, int]) -> None:
         """Note that everything applied so far is committed: these partitions up to these indexes."""
         self.uncommitted[shard] = 0
+        self._open[shard] = None
         self._reported.update(indexes)
         if self._commit_waiters[shard]:
             waiters, self._commit_waiters[shard] = self._commit_waiters[shard], []
@@ -182,6 +186,14 @@ class CommitWaiters:
     def readable(self, *partitions: int) -> bool:
         """Return whether `visible` would return at once."""
         return not any(self.uncommitted[partition & self._mask] for partition in partitions)
+
+    def shows(self, keys: Iterable[bytes]) -> bool:
+        """Return whether no result that was returned before its commit has changed one of these rows."""
+        for key in keys:
+            rows = self._open[key[1] & self._mask]
+            if rows is not None and rows.has_changed(key):
+                return False
+        return True
 
     async def visible(self, *partitions: int) -> None:
         """Wait until new snapshots show all results returned for these partitions."""

@@ -119,11 +119,13 @@ class Router:
         command_id: bytes = b"",
         fingerprint: bytes = b"",
         grows: bool = True,
+        early: bool = False,
     ) -> Executed:
         """Execute a command once, however often it is sent with the same `command_id` (16 bytes; random if
         empty) in the same `scope` (a user of this partition, or 0 if no result is kept).
 
-        `grows`: the command adds data, so it is rejected when the leader has no space.
+        `grows`: the command adds data, so it is rejected when the leader has no space. `early`: as in
+        `multiraft.Proposal`, on a single node.
         """
         if scope and partition_of(scope) != partition:
             raise ValueError(f"scope {scope} does not belong to partition {partition}")
@@ -135,7 +137,7 @@ class Router:
             if grows:
                 self._require_own_space()
             try:
-                applied = await self.engine.propose(partition, command)
+                applied = await self.engine.propose(partition, command, early=early)
             except (NotLeader, Lost):
                 pass  # the node has just started, or other nodes have joined
             else:

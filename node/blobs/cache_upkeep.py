@@ -11,6 +11,7 @@ import trio
 
 from cluster.blob_replication.fetching import ReferenceIndex
 from node.blobs.blob_index import blobs_of
+from node.runtime.activity import sleep_until_next
 from node.runtime.disk_space import DiskSpaceMonitor
 from node.runtime.logs import get_logger
 from storage.blob_cache import BlobCache
@@ -88,7 +89,7 @@ class CacheUpkeep:
                     await trio.to_thread.run_sync(self._cache.sweep)
             except (BlobsFull, OSError) as error:  # some file systems need space to delete a file
                 log.warning("cache_not_reduced", reason=str(error))
-            await trio.sleep(INTERVAL_S)
+            await sleep_until_next(INTERVAL_S)
 
     async def _remove_deleted(self) -> None:
         """Remove the blobs to which no row refers any more."""

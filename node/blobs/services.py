@@ -24,6 +24,7 @@ from node.membership.reachability import Reachability
 from node.runtime.disk_space import DiskSpaceMonitor
 from node.runtime.node import Node
 from node.runtime.supervision import Task, supervised
+from node.social.keys import BlobKey, IdleBlobKey
 from storage.blobs import DIGEST_BYTES
 
 
@@ -102,9 +103,9 @@ def make_blob_services(node: Node, reachability: Reachability) -> BlobServices:
 
 def _connect(services: BlobServices, engine: Engine, disk_space: DiskSpaceMonitor) -> None:
     repair, fetching, collector = services.repair, services.fetching, services.garbage_collector
-    engine.on_rows(collector.rows_changed)
-    engine.on_rows(lambda keys: repair.note(blobs_of(keys)) if fetching.has_peers else None)
-    engine.on_rows(services.cache_upkeep.rows_changed)
+    engine.on_rows(collector.rows_changed, IdleBlobKey.KIND)
+    engine.on_rows(lambda keys: repair.note(blobs_of(keys)) if fetching.has_peers else None, BlobKey.KIND)
+    engine.on_rows(services.cache_upkeep.rows_changed, BlobKey.KIND)
     engine.on_changes(services.prefetcher.changed)
     engine.on_installed(repair.expect_missing)
     engine.on_installed(lambda _: services.cache_upkeep.check_all())

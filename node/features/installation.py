@@ -37,6 +37,10 @@ class Attached(Protocol):
 class Leading(Protocol):
     """A service that works for the partitions that this node leads."""
 
+    @property
+    def row_kinds(self) -> tuple[int, ...]:
+        """The kinds of keys that `rows_changed` gets."""
+
     def rows_changed(self, keys: Any, /) -> None: ...
 
     def leader_changed(self, partition: int, status: LeaderStatus, /) -> None: ...
@@ -87,7 +91,7 @@ class App(ReadApp):
 
     def lead(self, service: Leading) -> None:
         """Run a service that follows the rows and the leaders of partitions."""
-        self.node.engine.on_rows(service.rows_changed)
+        self.node.engine.on_rows(service.rows_changed, *service.row_kinds)
         self.node.engine.on_leader_status(service.leader_changed)
         self.run(service.run, self.partitions)
 

@@ -18,6 +18,9 @@ from node.runtime.caller import check_accepted, check_admin
 from node.runtime.node import Node, ReadNode
 from node.runtime.problems import Problem
 from node.runtime.site_settings import MEMBERS
+from node.runtime.tokens import Claims
+from node.social.api_keys import ApiKeyKey
+from node.social.people import session_keys
 from storage.ids import partition_of
 
 OPERATIONS: Final = "operations"  # the tag of routes that report the node's state, whatever it is
@@ -80,7 +83,7 @@ class RequestChecks:
             keys = [f"user:{claims.user_id}"] if claims else [request.address]
             node.limits.check(limit, keys, now_s())
         own = (partition_of(claims.user_id),) if claims else ()
-        if claims is not None and await self._needs_no_leader(route, request, own):
+        if claims is not None and await self._needs_no_leader(route, request, claims, own):
             with suppress(Problem):  # the session may be about to arrive
                 request.signed = auth.find_session(node, self._known, claims, is_current=True)
             if request.signed is not None:
@@ -91,10 +94,17 @@ class RequestChecks:
             request.signed = auth.find_session(node, self._known, claims, is_current=is_current)
             check_scope(route, request.signed)
 
-    async def _needs_no_leader(self, route: Route, request: Request, own: tuple[int, ...]) -> bool:
+    async def _needs_no_leader(
+        self, route: Route, request: Request, claims: Claims, own: tuple[int, ...]
+    ) -> bool:
         """Return whether this node's copy is new enough, if it has the session."""
         if not route.needs_newest and request.header("heliograph-token") is None:
             return self._node.database.is_current(own)
+        if route.reads_only_session and isinstance(self._node, Node):
+            user, session = claims.user_id, claims.session_id
+            keys = (*session_keys(user, session), ApiKeyKey(user, session).encode())
+            if self._node.database.can_write_after(request.header("heliograph-token"), keys):
+                return True
         is_privileged = route.admins_only or route.moderators_only
         return not is_privileged and await consistency.shows_own_writes(self._node, request)
 

@@ -77,6 +77,8 @@ class Route(msgspec.Struct, frozen=True):
     # Whether a cluster is asked first for writes that have not reached this node yet. Without that, a session
     # that was ended on another node can be used for some more milliseconds.
     needs_newest: bool = True
+    # The state machine decides everything but the session, so the user's other writes need not be readable.
+    reads_only_session: bool = False
     admins_only: bool = False
     moderators_only: bool = False  # for moderators and admins
     publishes: bool = False  # only for users who have accepted the site's present texts

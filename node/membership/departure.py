@@ -8,8 +8,6 @@ owners of all its blobs have confirmed that they have them (`cluster.blob_replic
 from collections.abc import Awaitable, Callable
 from typing import Final
 
-import trio
-
 from cluster.blob_replication.surplus import Surplus
 from cluster.members.layout_rows import REMOVE
 from cluster.partition.commands import Refused
@@ -17,6 +15,7 @@ from cluster.replication.engine import Engine
 from cluster.replication.waiters import Postponed
 from node.membership.blob_owners import BlobOwners
 from node.membership.member import NotAllowed, UnknownNode
+from node.runtime.activity import sleep_until_next
 from node.runtime.logs import get_logger
 
 log = get_logger("cluster")
@@ -57,7 +56,7 @@ class Departure:
     ) -> None:
         """Run until cancelled. `leave` removes this member; after that, the node stops by itself."""
         while True:
-            await trio.sleep(CHECK_INTERVAL_S)
+            await sleep_until_next(CHECK_INTERVAL_S)
             if self._owners.leaving(self._me) == REMOVE and await self.has_left(catch_up):
                 try:
                     await leave()

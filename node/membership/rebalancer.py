@@ -73,12 +73,14 @@ class Rebalancer:
         self._layout: Layout | None = None
         self._hindrances: list[Callable[[], str]] = [lambda: engine.lack]
         self._wake = trio.Event()
+        self._attached = trio.Event()
         engine.on_leader_status(self._leader_changed)
 
     # --- events ----------------------------------------------------------------------------------------
     def attach(self, links: Any) -> None:
         """Connect to the peers."""
         self._links = links
+        self._attached.set()
         links.on_raft(self._frame_received)
         links.on_connected(self._link_changed)
 
@@ -195,12 +197,12 @@ class Rebalancer:
     # --- rounds ----------------------------------------------------------------------------------------
     async def run(self) -> None:
         """Run until cancelled."""
+        await self._attached.wait()
         async with trio.open_nursery() as nursery:
             nursery.start_soon(self._watch)
             while True:
                 self._wake = trio.Event()
-                is_idle = self._links is None or self._planner.is_stopping
-                steps = 0 if is_idle else await self._round()
+                steps = 0 if self._planner.is_stopping else await self._round()
                 if steps:
                     await trio.sleep(STEP_INTERVAL_MS / 1000)
                 else:

@@ -31,6 +31,7 @@ class Options(TypedDict, total=False):
     step: str
     grows: bool
     delivered_to: int | None
+    early: bool
 
 
 class Caller:

@@ -17,6 +17,7 @@ from cluster.partition.commands import Refused
 from cluster.partition.keys import META_PARTITION
 from cluster.partition.outbox_relay import MessageId
 from cluster.routing.router import Router, Unavailable
+from node.runtime.activity import Activity
 from node.social.feature_levels import level_of
 from node.social.state_machine import encode
 from storage.ids import PARTITIONS_MAX, SEQUENCE_BITS
@@ -113,6 +114,7 @@ class Database:
 
     def __init__(self, router: Router) -> None:
         self.router = router
+        self.activity = Activity(router.engine)
         self._partitions = frozenset(router.engine.partitions) - {META_PARTITION}
 
     @overload
@@ -127,6 +129,7 @@ class Database:
         step: str = "",
         grows: bool = True,
         delivered_to: int | None = None,
+        early: bool = False,
     ) -> CommandResult[T]: ...
 
     @overload
@@ -141,6 +144,7 @@ class Database:
         step: str = "",
         grows: bool = True,
         delivered_to: int | None = None,
+        early: bool = False,
     ) -> CommandResult[Any]: ...
 
     async def do(
@@ -154,12 +158,15 @@ class Database:
         step: str = "",
         grows: bool = True,
         delivered_to: int | None = None,
+        early: bool = False,
     ) -> CommandResult[Any]:
         """Execute a command in `partition`.
 
         With `delivered_to`, wait at most 1 s until the command's messages to that partition have taken
         effect. Usually it is the partition of the acting user, who then sees the change in their own lists.
         ALL_DESTINATIONS waits for all messages, and then at most 1 s until this node can read the changes.
+
+        With `early`, the result comes before the rows can be read as soon as several clients write.
 
         With `retry`, the result is stored under the user `by` and an id derived from `step`, and a retry gets
         the stored result. Call `visible` before reading rows that the command wrote. Raises Refused
@@ -176,6 +183,7 @@ class Database:
             command_id=retry.command_id(step or type(command).__name__) if retry else b"",
             fingerprint=retry.fingerprint if retry else b"",
             grows=grows,
+            early=early,
         )
         undelivered: tuple[MessageId, ...] = ()
         if delivered_to == ALL_DESTINATIONS:
@@ -210,6 +218,20 @@ class Database:
     def version(self, partition: int) -> int:
         """Return a number that changes when snapshots show a change of the partition."""
         return self.router.engine.committed_index(partition)
+
+    def can_write_after(self, token: str | None, keys: Sequence[bytes]) -> bool:
+        """Return whether a command would come after all writes that the token names, and snapshots show all
+        acknowledged writes of these rows. Only a single node knows that without asking."""
+        engine = self.router.engine
+        if not self.router.is_single_node or not engine.shows(keys):
+            return False
+        if token is None:
+            return True
+        is_under_way = engine.leader_tasks.outbox_relay.is_under_way
+        try:
+            return not any(len(mark) == 3 and is_under_way(mark) for mark in parse_token(token))
+        except ValueError:
+            return False  # `catch_up` reports it
 
     def read(self) -> Snapshot:
         """Return a snapshot of the last commit, for one synchronous `with` block."""

@@ -18,6 +18,7 @@ from typing import Final
 import msgspec
 import trio
 
+from node.runtime.activity import sleep_until_next
 from node.runtime.logs import get_logger
 from node.runtime.settings import Storage
 from storage.directory import DataDirectory
@@ -172,7 +173,7 @@ class DiskSpaceMonitor:
             if type(before) is not type(self.verdict):
                 for listener in self._listeners:
                     listener()
-            await trio.sleep(POLL_INTERVAL_S)
+            await sleep_until_next(POLL_INTERVAL_S)
 
 
 def _names(verdict: Verdict) -> tuple[str, ...]:

@@ -4,7 +4,7 @@
 """
 
 from collections.abc import Callable, Iterable
-from typing import ClassVar
+from typing import ClassVar, Final
 
 import msgspec
 import trio
@@ -22,6 +22,9 @@ from storage.shard import DAMAGE
 
 log = get_logger("partitions")
 
+# The longest sleep of a task while nothing changes. Due times follow the wall clock, which may jump.
+IDLE_S_MAX: Final = 30.0
+
 NextTime = Callable[[Reader, int], int | None]  # reads it from the rows of a partition; None: nothing waits
 
 
@@ -34,10 +37,22 @@ class DueTimes:
         self._partitions = tuple(partitions)
         self._next_ms = next_ms
         self._known: dict[int, tuple[int, int | None]] = {}  # by partition: its version, and the time
+        self._activity: int | None = None  # its count at the last complete check
+        self._next_at_ms: int | None = None  # the earliest time at that check
+
+    @property
+    def idle_s(self) -> float:
+        """The time in which `due` will return nothing, unless rows or leaders change."""
+        if self._activity != self._database.activity.count:
+            return 0.0
+        return (
+            IDLE_S_MAX if self._next_at_ms is None else min(IDLE_S_MAX, (self._next_at_ms - now_ms()) / 1000)
+        )
 
     def due(self) -> list[int]:
         """Return the partitions whose time has come."""
         database, known, now = self._database, self._known, now_ms()
+        self._activity = database.activity.count
         leads, version = database.router.engine.leads, database.version
         led = [partition for partition in self._partitions if leads(partition)]
         changed = [
@@ -53,9 +68,17 @@ class DueTimes:
                         known[partition] = before, self._next_ms(rows, partition)
                     except DAMAGE as damage:  # `shard_watch` reports it, and has it repaired
                         known.pop(partition, None)
+                        self._activity = None
                         log.debug("due_time_unreadable", partition=partition, reason=str(damage))
-        times = ((partition, known[partition][1]) for partition in led if partition in known)
+        times = [(partition, known[partition][1]) for partition in led if partition in known]
+        self._next_at_ms = min((at_ms for _, at_ms in times if at_ms is not None), default=None)
         return [partition for partition, at_ms in times if at_ms is not None and at_ms <= now]
+
+
+async def sleep_until_check(database: Database, interval_s: float, idle_s: float) -> None:
+    """Sleep for `interval_s`, or for `idle_s` if that is longer and neither rows nor leaders change."""
+    await database.activity.wait(database.activity.count, idle_s - interval_s)
+    await trio.sleep(interval_s)
 
 
 async def propose_when_due(
@@ -70,7 +93,7 @@ async def propose_when_due(
     """Propose a command in each partition whose time has come, until cancelled. If a node stops, the next
     leader does it. `done` is the event in the log."""
     while True:
-        await trio.sleep(interval_s)
+        await sleep_until_check(database, interval_s, times.idle_s)
         if database.level < level_of("command", type(command)):
             continue
         for partition in times.due():
@@ -98,6 +121,10 @@ class LeaderTask:
 
     WAKING_KIND: ClassVar[int]
     _woken: trio.Event
+
+    @property
+    def row_kinds(self) -> tuple[int, ...]:
+        return (self.WAKING_KIND,)
 
     def rows_changed(self, keys: Iterable[bytes]) -> None:
         kind = self.WAKING_KIND

@@ -1,7 +1,9 @@
 """The engine of a single node on real files: results, visibility of writes, load limits, and listeners."""
 
+import os
 import threading
 import time
+from functools import partial
 
 import msgspec
 import pytest
@@ -157,6 +159,7 @@ async def test_listeners_get_changed_rows_before_waiting_readers_continue(tmp_pa
         engine.on_rows(received.extend)
         message = Delivery(4, 0, 1, encode(("note", b"x")))
         engine.submit(2, Deliver(0, 1, b"r" * 16, (message,)), None)
+        engine._batches.flush()
         ends = time.monotonic() + LONG_S
         while engine._apply_threads[0].committed[2] < 2 and time.monotonic() < ends:
             time.sleep(0.001)  # blocks the event loop, so the report is not processed
@@ -443,3 +446,44 @@ async def test_digests_of_files_and_memory_are_equal(tmp_path):
         await node.engine.at_rest()
         with node.shards[0].reading() as rows:
             assert Partition.load(0, Bank(), rows).digest(Overlay(rows)) == cluster.digest(0)
+
+
+# --- early results -----------------------------------------------------------------------------------
+async def add_together(node, *early):
+    """Propose commands in the same round of the event loop."""
+    async with trio.open_nursery() as proposers:
+        for is_early in early:
+            command = Execute(1, 1, os.urandom(16), 0, os.urandom(16), b"", encode(("add", 1)))
+            proposers.start_soon(partial(node.engine.propose, 0, command, early=is_early))
+
+
+async def test_the_engine_knows_which_rows_early_results_have_changed(tmp_path):
+    written = []
+    async with running(Node(tmp_path / "n", settings=COMMIT_ON_DEMAND)) as node:
+        engine = node.engine
+        engine.on_rows(written.extend)
+        await add_together(node, True)
+        assert node.balances()[0] == 1  # a single client reads its write at once
+        account = min(written)
+        for _ in range(100):  # the threads may split a batch
+            if engine.readable(0):
+                await add_together(node, True, True, True)
+        assert not engine.readable(0)
+        assert not engine.shows([account])
+        assert engine.shows([account + b"other"])
+        await add_together(node, False)
+        assert engine.readable(0)
+        assert engine.shows([account])
+
+
+async def test_listeners_get_only_the_kinds_of_rows_that_they_use(tmp_path):
+    written, chosen, calls = [], [], []
+    async with running(Node(tmp_path / "n")) as node:
+        node.engine.on_rows(written.extend)
+        await add_together(node, False)
+        account = min(written)
+        unused = min(set(range(256)) - {key[2] for key in written})
+        node.engine.on_rows(chosen.extend, account[2], unused)
+        node.engine.on_rows(calls.append, unused)
+        await add_together(node, False)
+    assert (chosen, calls) == ([account], [])

@@ -4,7 +4,6 @@ from collections.abc import Iterable
 from typing import Final
 
 import msgspec
-import trio
 
 from cluster.clock import now_ms
 from cluster.partition.commands import Refused
@@ -13,7 +12,7 @@ from node.features.booking.booking_commands import EndReservations, next_expiry_
 from node.features.booking.draw_commands import HoldDraw, due_draws, next_draw_ms
 from node.features.booking.rows import BOOKING_EVENTS, EventKey
 from node.runtime.database import Database
-from node.runtime.leader_tasks import DueTimes
+from node.runtime.leader_tasks import DueTimes, sleep_until_check
 from node.runtime.logs import get_logger
 from node.runtime.tokens import Signer
 from storage.ids import partition_of
@@ -34,7 +33,7 @@ async def run_due(database: Database, signer: Signer, partitions: Iterable[int])
     reservations = DueTimes(database, partitions, next_expiry_ms)
     draws = DueTimes(database, partitions, next_draw_ms)
     while True:
-        await trio.sleep(CHECK_INTERVAL_S)
+        await sleep_until_check(database, CHECK_INTERVAL_S, min(reservations.idle_s, draws.idle_s))
         for partition in reservations.due():
             await _do(database, partition, EndReservations())
         for partition in draws.due():

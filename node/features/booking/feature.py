@@ -1,6 +1,7 @@
 """Installs the routes and pages of booking, and the service that serves requests for seats."""
 
 from node.features.booking import api, log_api, organiser_pages, pages, seats_api
+from node.features.booking.rows import BOOKING_ROWS
 from node.features.booking.service import BookingService
 from node.features.installation import App
 
@@ -8,7 +9,7 @@ from node.features.installation import App
 def install(app: App) -> None:
     booking = BookingService(app.node.database, app.node.signer, app.partitions)
     app.add(booking)
-    app.node.engine.on_rows(booking.rows_changed)
+    app.node.engine.on_rows(booking.rows_changed, BOOKING_ROWS)
     app.node.engine.on_installed(booking.installed)
     app.run(booking.run)
     app.serve(api.routes, log_api.routes, organiser_pages.routes, pages.routes, seats_api.routes)

@@ -3,6 +3,8 @@
 from node.blobs.worker_files import PhotoFiles
 from node.features.checks import admin_api
 from node.features.checks.classifier import Classifier
+from node.features.checks.forbidden_word_commands import ForbiddenWordKey
+from node.features.checks.hash_list_commands import HashListKey
 from node.features.checks.picture_lists import CHECK_POOL, PictureLists
 from node.features.checks.site_checks import SiteChecks
 from node.features.checks.texts import TextChecks
@@ -16,8 +18,8 @@ def install(app: App) -> None:
     texts = TextChecks(node.database)
     classifier = Classifier(settings, node.database, node.get(PhotoFiles), pool, node.directory.work)
     app.add(SiteChecks(texts, lists, classifier))
-    node.engine.on_rows(lists.rows_changed)
-    node.engine.on_rows(texts.rows_changed)
+    node.engine.on_rows(lists.rows_changed, HashListKey.KIND)
+    node.engine.on_rows(texts.rows_changed, ForbiddenWordKey.KIND)
     node.engine.on_installed(lambda _: lists.wake())
     node.engine.on_installed(lambda _: texts.wake())
     app.run(lists.run)

@@ -34,11 +34,17 @@ from cluster.partition.keys import HEADS, HEADS_PARTITION, Head, HeadKey
 from node.features.discovery.index_file import RECORDS_MAX, IndexFile, IndexStatistics, Unusable
 from node.features.discovery.index_part import Feature
 from node.runtime.logs import get_logger
+from node.social.changes import Liked, Unliked, decode
 from storage.shard import Shard, Snapshot
 
 log = get_logger("discovery")
 
 REST_S: Final = 0.05  # after new changes, so that each step has several of them
+# While changes keep coming, the thread rests this many times as long as it worked, because an object that
+# changes repeatedly is processed once. Likes only change the order of results, so they may wait longer.
+BUSY_REST_RATIO: Final = 20
+REST_S_MAX: Final = 0.5
+LIKES_REST_S_MAX: Final = 10.0
 STEP_S: Final = 0.01  # of work between two rests
 REST_RATIO: Final = 1.0  # seconds of rest for each second of such work
 LOOK_INTERVAL_S: Final = 60.0  # without changes, all streams are compared in case a report was missed
@@ -121,6 +127,7 @@ class DiscoveryIndex:
         self._changed: dict[int, float] = {}  # partitions, and since when they have new changes
         self._installed: set[int] = set()  # partitions whose rows a snapshot has replaced
         self._woken = threading.Event()
+        self._hurried = threading.Event()  # there is more to do than likes
         self._stopping = False
         self._rebuild = False
         # The first file answers searches. The last one is built, and replaces the others when it is complete.
@@ -140,18 +147,25 @@ class DiscoveryIndex:
         now = time.monotonic()
         for record in records:
             self._changed.setdefault(record.partition, now)
+            if not self._hurried.is_set() and not isinstance(decode(record.body), Liked | Unliked):
+                self._hurried.set()
+        if not self._woken.is_set():
+            self._woken.set()
+
+    def _hurry(self) -> None:
+        self._hurried.set()
         self._woken.set()
 
     def installed(self, partition: int) -> None:
         """A snapshot has replaced the rows of a partition, with its stream."""
         self._installed.add(partition)
         self._changed.setdefault(partition, time.monotonic())
-        self._woken.set()
+        self._hurry()
 
     def rebuild(self) -> None:
         """Build a new index. The present one answers until the new one is complete."""
         self._rebuild = True
-        self._woken.set()
+        self._hurry()
 
     def statistics(self) -> DiscoveryStatistics:
         latest, oldest = self._statistics, min(self._changed.copy().values(), default=None)
@@ -215,13 +229,15 @@ class DiscoveryIndex:
                 await trio.sleep_forever()
             finally:
                 self._stopping = True
-                self._woken.set()
+                self._hurry()
 
     def _work(self) -> None:
         self._folder.mkdir(mode=0o700, parents=True, exist_ok=True)
         looked = -LOOK_INTERVAL_S
         while not self._stopping:
             self._woken.clear()
+            self._hurried.clear()
+            began = time.thread_time()
             if time.monotonic() - looked >= LOOK_INTERVAL_S:
                 looked = time.monotonic()
                 for partition in self._partitions:
@@ -235,12 +251,20 @@ class DiscoveryIndex:
                 self._woken.wait(RETRY_DELAY_S)
                 continue
             if not is_busy:
-                self._woken.wait(self._idle_s)
-                time.sleep(REST_S)
+                self._rest(BUSY_REST_RATIO * (time.thread_time() - began))
         for index in self._files:
             index.close()
         while self._connections:
             self._connections.pop()[1].close()
+
+    def _rest(self, seconds: float) -> None:
+        """Wait for changes, and then until `seconds` have passed since the last step, within the limits."""
+        ended = time.monotonic()
+        self._woken.wait(self._idle_s)
+        time.sleep(REST_S)
+        self._hurried.wait(ended + min(seconds, LIKES_REST_S_MAX) - time.monotonic())
+        if not self._stopping:
+            time.sleep(max(0.0, ended + min(seconds, REST_S_MAX) - time.monotonic()))
 
     def _step(self) -> bool:
         """Follow the streams, and build something. Returns whether there is more to do."""

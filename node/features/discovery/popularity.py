@@ -18,6 +18,7 @@ from node.features.discovery.reputation import DAY_MS, Reputation, sum_of_groups
 from node.social.keys import LikeKey, TimelineKey
 from node.social.records import LIKE_LIST, TIMELINES, Post
 from storage.ids import time_of
+from storage.keys import after
 from storage.rows import Reader
 
 PERIODS: Final = {"day": DAY_MS, "week": 7 * DAY_MS, "month": 30 * DAY_MS, "year": 365 * DAY_MS}
@@ -26,6 +27,7 @@ HALVINGS: Final = 4  # in a period: a like that is as old as the period counts a
 LIKES_READ_MAX: Final = 5000
 # The author's posts before this one that tell who is a fan. Somebody who liked all of them counts a sixth.
 EARLIER_POSTS: Final = 5
+SCANNED_PER_LOOKUP: Final = 8  # scanning so many likes costs as much as proving that one is absent
 
 Reputations = Callable[
     [Reader, Sequence[int]], Mapping[int, Reputation]
@@ -85,7 +87,13 @@ def _fans(rows: Reader, author: int, published: int, users: Sequence[int]) -> di
     posts = [LikeKey.prefix(entry.post) for _, entry in islice(earlier, EARLIER_POSTS)]
     # There are many keys, and it only matters which ones exist.
     ends = [user.to_bytes(8, "big") for user in users]
-    likes_by_user = Counter(key[-8:] for key in rows.get_many([post + end for post in posts for end in ends]))
+    likes_by_user: Counter[bytes] = Counter()
+    limit = SCANNED_PER_LOOKUP * len(ends)
+    for post in posts:
+        keys = [key for key, _ in islice(rows.scan(post, after(post)), limit)]
+        if len(keys) == limit:
+            keys = list(rows.get_many([post + end for end in ends]))
+        likes_by_user.update([key[-8:] for key in keys])
     return {user: likes_by_user[end] for user, end in zip(users, ends, strict=True)}
 
 

@@ -15,6 +15,7 @@ from cluster.partition.commands import Refused
 from cluster.replication.waiters import Postponed
 from node.features.imports.commands import StartImported, last_waiting, waiting_media
 from node.runtime.database import Database
+from node.runtime.leader_tasks import IDLE_S_MAX
 from node.runtime.logs import get_logger
 from storage.ids import time_of
 from storage.rows import Reader
@@ -39,6 +40,8 @@ async def start_imported_media(
     while True:
         await trio.sleep(interval_s)
         waiting = _waiting(database, partitions)
+        if not waiting:
+            await database.activity.wait(database.activity.count, IDLE_S_MAX)
         interval_s = BUSY_INTERVAL_S if waiting else IDLE_INTERVAL_S
         for partition, media in waiting.items():
             room = JOBS_MIN - running()

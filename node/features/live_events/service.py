@@ -24,6 +24,7 @@ from node.features.live_events.missed_events import TooMuch, find_missed
 from node.features.live_events.positions import EventIds, Positions
 from node.features.live_events.post_counts import INTERVAL_S, NAME, ChangedPosts, counts_of
 from node.features.live_events.recent_events import RecentEvent, RecentEvents
+from node.runtime.activity import sleep_until_next
 from node.runtime.logs import get_logger
 from node.server.event_streams import SLOW, EventStream, HeldSockets
 from node.social import changes
@@ -225,7 +226,7 @@ class LiveEvents:
     async def _send_counts(self) -> None:
         """Tell followers how many people like a post, every few seconds."""
         while True:
-            await trio.sleep(INTERVAL_S)
+            await sleep_until_next(INTERVAL_S)
             for post, author in self._changed_posts.take():
                 with _errors_logged():
                     await self._send_counts_of(post, author)
@@ -428,7 +429,7 @@ class LiveEvents:
     async def _beat(self) -> None:
         """Write to each stream every BEAT_S seconds, so that proxies keep it open, and check its session."""
         while True:
-            await trio.sleep(1)
+            await sleep_until_next(1)
             now = trio.current_time()
             while self._beating and self._beating[0].beats_at <= now:
                 with _errors_logged():

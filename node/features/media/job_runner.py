@@ -113,6 +113,8 @@ class JobRunner:
     `rows_changed` and `leader_changed` receive the engine's events.
     """
 
+    row_kinds = (_JOB, _JOB_DUE)
+
     def __init__(
         self,
         database: Database,

@@ -7,6 +7,7 @@ from node.features.notifications.push_sender import PushSender
 from node.features.notifications.vapid import Vapid, contact_of
 from node.runtime.guarded_client import GuardedClient
 from node.runtime.tokens import derive
+from node.social.keys import USER_ROWS
 
 
 def install_reads(app: ReadApp) -> None:
@@ -20,7 +21,7 @@ def install(app: App) -> None:
     push = PushSender(node.database, client, vapid, node.site, node.avatar_url, app.partitions)
     app.add(push)
     node.get(LiveEvents).add_types(*events.EVENT_TYPES)
-    node.engine.on_rows(push.rows_changed)
+    node.engine.on_rows(push.rows_changed, USER_ROWS)
     node.engine.on_changes(push.changed)
     app.run(push.run)
     app.closers.append(push.aclose)

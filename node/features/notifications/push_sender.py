@@ -6,6 +6,7 @@ lost with a node, and no command or row is needed per event. Before it sends, th
 (`node/features/accounts/push_subscription_commands.py`), and then reads again what the user may see.
 """
 
+import math
 import re
 from collections import Counter
 from collections.abc import Iterable
@@ -38,6 +39,7 @@ from node.features.notifications.vapid import Vapid, to_text
 from node.runtime import supervision
 from node.runtime.database import Database
 from node.runtime.guarded_client import GuardedClient, RequestFailed, UrlNotAllowed
+from node.runtime.leader_tasks import IDLE_S_MAX
 from node.runtime.logs import get_logger
 from node.runtime.site_settings import SiteReader
 from node.social import changes
@@ -192,10 +194,17 @@ class PushSender:
         async with trio.open_nursery() as nursery:
             while True:
                 await trio.sleep(TICK_S)
+                count = self._database.activity.count
                 try:
                     await self._start_due(nursery)
                 except DAMAGE as damage:  # `shard_watch` reports it, and has it repaired
                     log.debug("push_postponed", reason=str(damage))
+                if not self._busy:
+                    await self._database.activity.wait(count, self._idle_s() - TICK_S)
+
+    def _idle_s(self) -> float:
+        """Return the time until the next user is due."""
+        return min(IDLE_S_MAX, (min(self._waiting.values(), default=math.inf) - now_ms()) / 1000)
 
     async def _start_due(self, nursery: trio.Nursery) -> None:
         """Look at the devices of those who may have news."""

@@ -147,9 +147,12 @@ async def _check_texts(
 
 
 # --- likes and comments --------------------------------------------------------------------------------
-async def like(caller: Caller, post: int) -> Likes:
+async def like(caller: Caller, post: int, *, early: bool = False) -> Likes:
+    """Like a post. `early` is that of `Database.do`."""
     caller.require_accepted_texts()
-    return await caller.do(partition_of(post), Like(caller.user, post), Likes, delivered_to=caller.home)
+    return await caller.do(
+        partition_of(post), Like(caller.user, post), Likes, delivered_to=caller.home, early=early
+    )
 
 
 async def unlike(caller: Caller, post: int) -> Likes:
@@ -157,13 +160,15 @@ async def unlike(caller: Caller, post: int) -> Likes:
     return await caller.do(partition_of(post), command, Likes, grows=False, delivered_to=caller.home)
 
 
-async def add_comment(caller: Caller, post: int, text: str, reply_to: int = 0) -> AddedComment:
-    """Comment on a post, or reply to its comment `reply_to`."""
+async def add_comment(
+    caller: Caller, post: int, text: str, reply_to: int = 0, *, early: bool = False
+) -> AddedComment:
+    """Comment on a post, or reply to its comment `reply_to`. `early` is that of `Database.do`."""
     if is_blank(text):
         raise Problem("invalid_field", f"text: empty, want 1 to {COMMENT_MAX} characters")
     review = await before_publishing(caller, COMMENTS, text)
     command = AddComment(caller.user, post, text, review, reply_to, _mentioned(caller.node, text))
-    added = await caller.do(partition_of(post), command, Added, delivered_to=caller.home)
+    added = await caller.do(partition_of(post), command, Added, delivered_to=caller.home, early=early)
     return AddedComment(added.comment, added.created_ms, added.first, is_held=review is not None)
 
 

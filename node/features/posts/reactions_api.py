@@ -45,10 +45,10 @@ class Threads(msgspec.Struct, frozen=True):
 # --- likes ---------------------------------------------------------------------------------------------
 @routes.add(
     "POST", "/v1/posts/<id:post_id>/like", "Like a post", answers={200: LikeState},
-    problems=("not_found", "conflict"), idempotent_by_key=True, publishes=True,
+    problems=("not_found", "conflict"), idempotent_by_key=True, publishes=True, reads_only_session=True,
 )  # fmt: skip
 async def like(caller: Caller, post_id: int) -> Response:
-    likes = await actions.like(caller, post_id)
+    likes = await actions.like(caller, post_id, early=True)
     return render(LikeState(likes.like_count, likes.liked_by_me))
 
 
@@ -75,14 +75,15 @@ def likers(node: ReadNode, rows: Reader, viewer: int, query: PageQuery, post_id:
     "POST", "/v1/posts/<id:post_id>/comments", "Comment on a post", body=NewComment,
     answers={201: CommentView},
     problems=("not_found", "conflict", "invalid_field", "text_not_allowed", "new_account_limit"),
-    idempotent_by_key=True, publishes=True,
+    idempotent_by_key=True, publishes=True, reads_only_session=True,
 )  # fmt: skip
 async def add_comment(
     node: Node, request: Request, idempotency: IdempotencyKeys, viewer: int, body: NewComment, post_id: int
 ) -> Response:
     reply_to = checked_id("reply_to", body.reply_to) if body.reply_to else 0
     async with idempotency.once(request, body.text.encode()) as retry:
-        added = await actions.add_comment(caller_of(node, request, retry), post_id, body.text, reply_to)
+        caller = caller_of(node, request, retry)
+        added = await actions.add_comment(caller, post_id, body.text, reply_to, early=True)
     with node.database.read() as rows:
         author = short_users(rows, [viewer], node.avatar_url)[viewer]
     at, thread = rfc3339(added.created_ms), str(added.thread) if added.thread else None

@@ -8,19 +8,18 @@ meanwhile. The same happens after a node was suspended.
 from collections.abc import Callable, Iterable
 from typing import Final
 
-import trio
-
 from cluster.clock import now_ms
 from cluster.partition.commands import Refused
 from cluster.replication.waiters import Postponed
 from node.features.topics.state.offsets import SweepGroups, next_due_ms
 from node.runtime.database import Database
-from node.runtime.leader_tasks import DueTimes
+from node.runtime.leader_tasks import DueTimes, sleep_until_check
 from node.runtime.logs import get_logger
 
 log = get_logger("topics")
 
 CHECK_INTERVAL_S: Final = 1.0
+IDLE_INTERVAL_S: Final = 5.0  # while nothing changes or is due; well below GAP_MS
 GAP_MS: Final = 10_000  # between two checks: the node was suspended, or its clock has jumped
 
 
@@ -58,7 +57,7 @@ async def sweep_groups(database: Database, partitions: Iterable[int]) -> None:
         lambda partition: engine.leader_status(partition).term if engine.leads(partition) else None
     )
     while True:
-        await trio.sleep(CHECK_INTERVAL_S)
+        await sleep_until_check(database, CHECK_INTERVAL_S, min(times.idle_s, IDLE_INTERVAL_S))
         leaderships.look(partitions, now_ms())
         for partition in times.due():
             try:

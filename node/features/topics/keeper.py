@@ -77,6 +77,8 @@ class Sealed(NamedTuple):
 class LogKeeper:
     """Start `run` in the node's nursery."""
 
+    row_kinds = (DueLogKey.KIND,)
+
     def __init__(self, database: Database, receiver: UploadReceiver, reader: LogReader) -> None:
         self._database = database
         self._receiver = receiver

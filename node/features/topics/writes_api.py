@@ -87,7 +87,8 @@ async def write_records(
     body: NewRecords,
     name: str,
 ) -> Response:
-    topic = await actions.before_appending(caller_of(node, request), name)
+    caller = caller_of(node, request)
+    topic = await actions.before_appending(caller, name)
     has_key = request.header("idempotency-key") is not None
     async with idempotency.once(request, msgspec.json.encode(body) if has_key else b"") as retry:
         batches = _by_partition(topic, body, retry)
@@ -102,7 +103,7 @@ async def write_records(
             )
             for number, records in batches.items()
         ]
-        caller = caller_of(node, request, retry)
+        caller.retry = retry
         if query.acks == "0":
             await actions.append_later(caller, commands)
             return empty(202)

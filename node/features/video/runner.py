@@ -122,6 +122,8 @@ class VideoRunnerStatistics(msgspec.Struct, frozen=True):
 class VideoRunner:
     """Start `run` in the node's nursery. `rows_changed` and `leader_changed` receive the engine's events."""
 
+    row_kinds = (_ENCODING,)
+
     def __init__(
         self,
         database: Database,

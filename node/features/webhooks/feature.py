@@ -8,6 +8,7 @@ from node.features.webhooks.runner import WebhookRunner
 from node.features.webhooks.sending import CONNECTIONS_MAX, MessageSender
 from node.runtime.guarded_client import GuardedClient
 from node.runtime.tokens import webhook_secret
+from node.social.webhook_rows import WebhookKey
 
 
 def install(app: App) -> None:
@@ -16,7 +17,7 @@ def install(app: App) -> None:
     sender = MessageSender(client, node.signer, webhook_secret(app.secret))
     runner = WebhookRunner(node.database, node.get(Topics), sender, node.get(Mailer), app.partitions)
     app.add(runner)
-    node.engine.on_rows(runner.rows_changed)
+    node.engine.on_rows(runner.rows_changed, WebhookKey.KIND)
     node.engine.on_changes(runner.changed)
     node.engine.on_installed(runner.installed)
     app.run(runner.run)

@@ -21,11 +21,12 @@ from node.features.webhooks.messages import message_id
 from node.features.webhooks.sending import MessageSender, Outcome
 from node.features.webhooks.stream_watch import StreamWatch
 from node.runtime.database import Database
+from node.runtime.leader_tasks import IDLE_S_MAX
 from node.runtime.logs import get_logger
 from node.social.webhook_rows import WEBHOOKS, Webhook, WebhookKey
 from storage.shard import DAMAGE
 
-TICK_S: Final = 1.0  # between two looks at which partitions this node leads
+TICK_S: Final = 1.0  # between two looks at which partitions this node leads, unless it is idle
 START_EVERY_S: Final = 0.002  # a new leader may have thousands to start, and others need the event loop
 RESTART_S: Final = 1.0  # before a task reads its rows again
 FAILED_S: Final = 60.0  # the same after an unexpected error
@@ -101,10 +102,12 @@ class WebhookRunner:
         for partition in self._partitions:
             self.installed(partition)
             await trio.lowlevel.checkpoint()
+        activity = self._database.activity
         async with trio.open_nursery() as nursery:
             while True:
                 self._wake = trio.Event()
                 self._look(nursery)
+                await activity.wait(activity.count, IDLE_S_MAX)
                 with trio.move_on_after(TICK_S):
                     await self._wake.wait()
 

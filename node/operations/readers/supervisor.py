@@ -35,6 +35,7 @@ from node.operations.readers.messages import (
 from node.operations.readers.scaling import Scaling
 from node.operations.readers.shared_limit import shared_reads, table_bytes
 from node.operations.readers.shared_memory import CONNECTIONS_MAX, SharedMemory
+from node.runtime.activity import sleep_until_next
 from node.runtime.database import Database
 from node.runtime.logs import get_logger
 from node.runtime.rate_limits import Limits
@@ -44,6 +45,7 @@ from node.server.endpoints import Observe
 from storage.directory import DataDirectory
 
 INTERVAL_S: Final = 0.5  # between decisions about the number of readers
+IDLE_SHARE: Final = 0.05  # of a core; below it, a node without readers decides half as often
 STATES_INTERVAL_S: Final = 0.1  # between updates of the partitions' states, in a cluster
 # Readers report twice a second. Silence is counted in intervals of this process, because its own pauses prove
 # nothing about the readers.
@@ -288,11 +290,13 @@ class Readers:
         try:
             async with trio.open_nursery() as nursery:
                 self._nursery = nursery
-                nursery.start_soon(self._update_memory)
-                own = BusyTime()
+                own, share = BusyTime(), 0.0
+                self._write_states()
                 while True:
-                    await trio.sleep(INTERVAL_S)
-                    self._scale(own.share(), time.monotonic())
+                    is_idle = share < IDLE_SHARE and not self._readers
+                    await sleep_until_next(2 * INTERVAL_S if is_idle else INTERVAL_S)
+                    share = own.share()
+                    self._scale(share, time.monotonic())
         finally:
             for reader in self._readers:
                 reader.process.kill()
@@ -326,9 +330,13 @@ class Readers:
         path, partitions = str(self._directory.path), self._directory.identity.partition_count
         reader.channel.send(Begin(path, self._settings, partitions, tuple(self._commits)))
         self._readers.append(reader)
+        self._write_states()
         log.info("reader_started", process=reader.process.pid)
         try:
-            await reader.channel.run()
+            async with trio.open_nursery() as nursery:
+                nursery.start_soon(self._update_memory, reader)
+                await reader.channel.run()
+                nursery.cancel_scope.cancel()
         finally:
             self._readers.remove(reader)
             # Before it can see that the channel is closed: it would cut its responses off, and a connection
@@ -368,10 +376,12 @@ class Readers:
         """Note that this node belongs to a cluster. From now on, other nodes may write."""
         self._write_states()
 
-    async def _update_memory(self) -> None:
+    async def _update_memory(self, reader: ReaderProcess) -> None:
+        """Keep the states current while the reader runs. All readers share them, so the oldest one does."""
         while True:
-            self._write_states()
-            await trio.sleep(STATES_INTERVAL_S if self._readers else INTERVAL_S)
+            await sleep_until_next(STATES_INTERVAL_S)
+            if reader is self._readers[0]:
+                self._write_states()
 
     def _write_states(self) -> None:
         """Tell the readers how the node is."""
