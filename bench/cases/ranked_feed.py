@@ -66,7 +66,7 @@ def _trending(engine: Engine, posts: list[int]) -> Trending:
     tables, feature, at_ms = sqlite3.connect(":memory:"), PopularPosts(), now_ms()
     tables.executescript(feature.schema)
     with engine.snapshot() as rows:
-        feature.update(tables, rows, Batch(0, posts=posts, is_build=True))
+        feature.update(tables, rows, Batch(posts=posts, is_build=True))
         candidates, popularity, newest = find_candidates(tables, at_ms)
         trends = find_trends(rows, candidates, at_ms, partial(Reputations().read, at_ms=at_ms))
     return Trending(trends, {}, popularity, newest)

@@ -7,6 +7,7 @@ and then stored with the user's rows, where every node finds it. If that fails, 
 import sqlite3
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
+from heapq import nlargest
 from typing import Final, TypeVar
 
 import trio
@@ -114,8 +115,9 @@ class Explorer:
 
 
 def _find_tagged(tables: sqlite3.Connection, names: Sequence[str]) -> list[int]:
+    """Only the newest posts of each hashtag are read, however many it has."""
     find = f"""
-        SELECT DISTINCT post FROM search_tagged JOIN search_tags ON id = tag
-        WHERE name IN ({", ".join("?" * len(names))}) ORDER BY post DESC LIMIT {TAGGED_MAX}
+        SELECT post FROM search_tags CROSS JOIN search_tagged ON tag = id WHERE name = ?
+        ORDER BY published DESC LIMIT {TAGGED_MAX}
     """
-    return [post for (post,) in tables.execute(find, names)]
+    return nlargest(TAGGED_MAX, {post for name in names for (post,) in tables.execute(find, (name,))})

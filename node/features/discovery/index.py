@@ -173,7 +173,7 @@ class DiscoveryIndex:
             records=latest.records,
             behind_s=0.0 if oldest is None else time.monotonic() - oldest,
             building=latest.built < latest.partitions,
-            built_percent=100 * latest.built // max(1, latest.partitions),
+            built_percent=latest.percent,
             rebuilds=self._rebuilds,
             bytes=self._bytes,
             failure=self._failure,
@@ -338,10 +338,14 @@ class DiscoveryIndex:
         if newest.is_built:
             return
         began = time.monotonic()
-        while time.monotonic() - began < STEP_S and not newest.is_built:
-            with self._source.read() as rows, self._replaced_if_unusable(newest):
-                newest.build(rows)
-        rest_after(began)
+
+        def pause() -> None:
+            nonlocal began
+            began = rest_after(began)
+
+        with self._source.read() as rows, self._replaced_if_unusable(newest):
+            newest.build(rows, pause)
+        pause()
 
     # --- files -----------------------------------------------------------------------------------------
     @contextmanager

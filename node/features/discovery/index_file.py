@@ -6,11 +6,15 @@ after a crash.
 
 A partition is followed from the moment its building begins. Objects that change meanwhile are processed
 twice, which has no effect, and new posts can be found before everything older is.
+
+The building merges all partitions in the order of their ids. So SQLite appends to its tables, while partition
+after partition would write a page of each table for each post.
 """
 
+import heapq
 import sqlite3
 import struct
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Generator, Iterable, Sequence
 from itertools import islice
 from pathlib import Path
 from typing import Any, Final, NamedTuple
@@ -29,13 +33,17 @@ from storage.rows import Reader, Table
 
 FORMAT: Final = 1  # of the tables below
 RECORDS_MAX: Final = 200  # in one transaction: about 10 ms of work
-OBJECTS_MAX: Final = 50  # built in one transaction
+# Built in one transaction. Each one writes a segment of words and most pages of the vocabulary, so many
+# objects must share it.
+OBJECTS_MAX: Final = 2000
 CACHE_KIB: Final = 16 << 10  # for the connection that writes
 CHECKPOINT_PAGES: Final = 2000  # 8 MB of changes are copied into the file at once
 BUSY_TIMEOUT_S: Final = 5.0  # of a checkpoint that waits for readers
 MERGED_PAGES: Final = 200  # in one step of `scrub`: about 10 ms
 # Each merge of all segments adds levels to an FTS5 table, and SQLite 3.40 reports one with 2,000 as damaged.
 SCRUBS_MAX: Final = 300
+
+_PREFIX: Final = struct.Struct(">HB")  # of keys: partition and kind
 
 _SCHEMA: Final = """
 CREATE TABLE about(name TEXT PRIMARY KEY, value TEXT NOT NULL) WITHOUT ROWID;
@@ -56,6 +64,7 @@ class IndexStatistics(msgspec.Struct, frozen=True):
     records: int  # processed since the start
     built: int  # partitions that are complete
     partitions: int
+    percent: int = 0  # of the building; an estimate
 
 
 class Stage(NamedTuple):
@@ -64,13 +73,14 @@ class Stage(NamedTuple):
     kind: str  # the field of `Batch`
     table: Table[Any, Any]
     number: Callable[[Any, Any], int]  # of the object, from a key and its record; 0: none
+    percent: range  # its part of the building
 
 
 STAGES: Final = (
-    Stage("users", NAMES, lambda _, name: name.user),
+    Stage("users", NAMES, lambda _, name: name.user, range(5)),
     # Nothing of a story may be left when it ends, so the index does not contain any.
-    Stage("posts", POSTS, lambda key, post: 0 if story_of(post) else key.post),
-    Stage("comments", COMMENT_POSTS, lambda key, _: key.comment),
+    Stage("posts", POSTS, lambda key, post: 0 if story_of(post) else key.post, range(5, 80)),
+    Stage("comments", COMMENT_POSTS, lambda key, _: key.comment, range(80, 100)),
 )
 
 
@@ -82,6 +92,8 @@ class IndexFile:
         self.number = number
         self._features = features
         self._records = 0
+        self._percent = 0
+        self._spans: dict[int, tuple[int, int]] = {}  # by stage: the numbers of its first and last keys
         self._merging: list[tuple[str, int]] = []  # the steps that are left of a scrub: table and pages
         self.tables = sqlite3.connect(
             path, isolation_level=None, check_same_thread=False, timeout=BUSY_TIMEOUT_S
@@ -198,35 +210,51 @@ class IndexFile:
             return 0
         if records[0].offset != following:
             raise Unusable(f"partition {partition} has no change {following} any more")
-        batch = changed_objects(partition, [changes.decode(record.body) for record in records])
+        batch = changed_objects([changes.decode(record.body) for record in records])
         following = records[-1].offset + 1
         with _Transaction(self.tables):
-            self._update(rows, batch)
+            self._update(rows, msgspec.structs.replace(batch, records=batch.read_posts(rows)))
             self.tables.execute("UPDATE followed SET next = ? WHERE partition = ?", (following, partition))
         self._next[partition] = following
         self._records += len(records)
         return len(records)
 
-    def build(self, rows: Reader) -> None:
-        """Process the next objects of a partition that is not complete."""
-        partition = min(self._unbuilt)
-        find = "SELECT stage, beyond FROM followed WHERE partition = ?"
-        stage, beyond = self.tables.execute(find, (partition,)).fetchone()
-        kind, table, number = STAGES[stage]
-        prefix = struct.pack(">HB", partition, table.key.KIND)
-        entries = list(islice(rows.scan(beyond + b"\0" if beyond else prefix, after(prefix)), OBJECTS_MAX))
-        ids = [number(table.key.decode(key), table.codec.decode(key, value)) for key, value in entries]
+    def build(self, rows: Reader, pause: Callable[[], None] = lambda: None) -> None:
+        """Process the next objects of the partitions that are not complete. `pause` is called often."""
+        find = "SELECT partition, beyond, stage FROM followed WHERE stage = (SELECT min(stage) FROM followed)"
+        places = self.tables.execute(find).fetchall()
+        stage = places[0][2]
+        kind, table, number, _ = STAGES[stage]
+        reached: dict[int, tuple[int, bytes]] = {}  # by partition: the new stage and last key
+        scans = [_scan(rows, partition, stage, beyond, reached) for partition, beyond, _ in places]
+        objects: dict[int, Any] = {}
+        last = b""
+        for last, partition, key, value in islice(heapq.merge(*scans), OBJECTS_MAX):  # noqa: B007
+            record = table.codec.decode(key, value)
+            objects[number(table.key.decode(key), record)] = record
+            reached[partition] = stage, key
+            pause()
+        for scan in scans:
+            scan.close()
+        objects.pop(0, None)
+        fields: dict[str, Any] = {kind: list(objects), "records": objects if table is POSTS else {}}
         with _Transaction(self.tables):
-            if objects := [
-                object_id for object_id in ids if object_id
-            ]:  # names of deleted accounts have no user
-                found_objects: dict[str, Any] = {kind: objects}
-                self._update(rows, Batch(partition, is_build=True, **found_objects))
-            stage, beyond = (stage, entries[-1][0]) if len(entries) == OBJECTS_MAX else (stage + 1, b"")
+            self._update(rows, Batch(is_build=True, pause=pause, **fields))
             change = "UPDATE followed SET stage = ?, beyond = ? WHERE partition = ?"
-            self.tables.execute(change, (stage, beyond, partition))
-        if stage == len(STAGES):
-            self._unbuilt.discard(partition)
+            self.tables.executemany(change, [(*place, partition) for partition, place in reached.items()])
+        self._unbuilt -= {partition for partition, place in reached.items() if place[0] == len(STAGES)}
+        self._estimate(rows, stage, _number(last))
+
+    def _estimate(self, rows: Reader, stage: int, reached: int) -> None:
+        """Estimate the progress from the place of a key between the first step and the stage's last key."""
+        percent = STAGES[stage].percent
+        if stage not in self._spans:
+            prefixes = (_PREFIX.pack(partition, STAGES[stage].table.key.KIND) for partition in self._unbuilt)
+            ends = (next(rows.scan(prefix, after(prefix), reverse=True), (b"",))[0] for prefix in prefixes)
+            self._spans[stage] = reached, max((_number(key[_PREFIX.size :]) for key in ends), default=0)
+        first, last = self._spans[stage]
+        done = len(percent) * max(0, reached - first) // max(1, last - first)
+        self._percent = percent[min(done, len(percent) - 1)]
 
     def _update(self, rows: Reader, batch: Batch) -> None:
         for feature in self._features:
@@ -234,10 +262,31 @@ class IndexFile:
 
     def statistics(self) -> IndexStatistics:
         partitions = len(self._next)
-        return IndexStatistics(self._records, partitions - len(self._unbuilt), partitions)
+        return IndexStatistics(
+            self._records,
+            partitions - len(self._unbuilt),
+            partitions,
+            100 if self.is_built else self._percent,
+        )
 
     def close(self) -> None:
         self.tables.close()
+
+
+def _scan(
+    rows: Reader, partition: int, stage: int, beyond: bytes, reached: dict[int, tuple[int, bytes]]
+) -> Generator[tuple[bytes, int, bytes, bytes], None, None]:
+    """Yield a partition's next rows of a stage: the key without its prefix, the partition, the key and the
+    value. When the caller has taken all, the partition has reached the next stage."""
+    prefix = _PREFIX.pack(partition, STAGES[stage].table.key.KIND)
+    for key, value in rows.scan(beyond + b"\0" if beyond else prefix, after(prefix)):
+        yield key[_PREFIX.size :], partition, key, value
+    reached[partition] = stage + 1, b""
+
+
+def _number(fields: bytes) -> int:
+    """Return the beginning of a key's fields as a number, in the order of the keys."""
+    return int.from_bytes(fields[:8].ljust(8, b"\0"), "big")
 
 
 class _Transaction:
@@ -262,7 +311,7 @@ def _description(features: Sequence[Feature]) -> str:
     return msgspec.json.encode(formats).decode()
 
 
-def changed_objects(partition: int, stream_changes: Sequence[Change | changes.Unknown]) -> Batch:
+def changed_objects(stream_changes: Sequence[Change | changes.Unknown]) -> Batch:
     """Return the objects that these changes are about, each once."""
     users: dict[int, None] = {}
     posts: dict[int, None] = {}
@@ -285,4 +334,4 @@ def changed_objects(partition: int, stream_changes: Sequence[Change | changes.Un
                 if post := getattr(change, "post", 0):
                     posts[post] = None
         known.append(change)
-    return Batch(partition, tuple(users), tuple(posts), tuple(comments), tuple(known))
+    return Batch(tuple(users), tuple(posts), tuple(comments), tuple(known))

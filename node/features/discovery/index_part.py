@@ -7,24 +7,33 @@ and an index that was built again equals one that has followed the streams.
 """
 
 import sqlite3
-from collections.abc import Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Protocol
 
 import msgspec
 
 from node.social.changes import Change
+from node.social.keys import PostKey
+from node.social.records import POSTS, Post
 from storage.rows import Reader
 
 
 class Batch(msgspec.Struct, frozen=True):
-    """Objects of one partition. Each of them may have been deleted since."""
+    """Objects of which each may have been deleted since."""
 
-    partition: int
     users: Sequence[int] = ()  # whose account, profile or number of followers may differ
     posts: Sequence[int] = ()  # whose content, visibility or likes may differ
     comments: Sequence[int] = ()
     changes: Sequence[Change] = ()  # the records themselves, in order; none while the tables are built
     is_build: bool = False
+    records: Mapping[int, Post] | None = None  # of the posts that exist, if they were read already
+    pause: Callable[[], None] = lambda: None  # for parts to call often: it lets requests have their turn
+
+    def read_posts(self, rows: Reader) -> Mapping[int, Post]:
+        """Return the records of the posts that exist."""
+        if self.records is not None:
+            return self.records
+        return {key.post: post for key, post in POSTS.get_many(rows, map(PostKey, self.posts)).items()}
 
 
 def note_deleted_words(tables: sqlite3.Connection) -> None:

@@ -14,9 +14,9 @@ from cluster.clock import now_ms
 from node.features.discovery.index_part import Batch
 from node.features.discovery.popularity import PERIODS, measure, rank_of
 from node.features.discovery.reputation import DAY_MS, NO_REPUTATION, Reputation, reputation_of
-from node.social.keys import CountsKey, PostKey, TimelineHeadKey, UserKey
+from node.social.keys import CountsKey, TimelineHeadKey, UserKey
 from node.social.people import post_count
-from node.social.records import COUNTS, POSTS, TIMELINE_HEADS, USERS, Post
+from node.social.records import COUNTS, TIMELINE_HEADS, USERS, Post
 from storage.ids import EPOCH_MS, compose, time_of
 from storage.rows import Reader
 
@@ -25,6 +25,7 @@ POPULARITY_MIN: Final = 0.05  # this year's; older posts below it are deleted
 ROWS_MAX: Final = 200_000  # about 15 MB; the least popular posts are deleted first
 LIKES_SHARE: Final = 50  # a post is measured again after a fiftieth of its likes is new
 CLEANED_EVERY: Final = 2000  # measured posts
+CLEANED_EVERY_BUILT: Final = 50_000  # … while the table is built; cleaning reads all of it
 REPUTATIONS_MAX: Final = 50_000  # about 8 MB
 REPUTATION_MS: Final = 3600 * 1000  # how long a reputation is used; it changes slowly
 
@@ -82,10 +83,10 @@ CREATE TABLE popular(
     def update(self, tables: sqlite3.Connection, rows: Reader, batch: Batch) -> None:
         at_ms = self._now()
         self._reputations.forget(batch.users)
-        posts = POSTS.get_many(rows, [PostKey(post) for post in batch.posts])
-        shown = {key.post: post for key, post in posts.items() if post.published and not post.deleting}
+        posts = batch.read_posts(rows)
+        shown = {post_id: post for post_id, post in posts.items() if post.published and not post.deleting}
         kept = [
-            self._row(rows, post_id, post, at_ms)
+            self._row(rows, post_id, post, at_ms, batch.pause)
             for post_id, post in shown.items()
             if (post.likes or time_of(post.published) > at_ms - NEW_MS)
             and (batch.is_build or has_changed(tables, post_id, post.likes))
@@ -95,11 +96,16 @@ CREATE TABLE popular(
             tables.executemany("DELETE FROM popular WHERE post = ?", gone)
         tables.executemany("INSERT OR REPLACE INTO popular VALUES (?, ?, ?, ?, ?, ?, ?, ?)", kept)
         self._measured += len(kept)
-        if self._measured >= CLEANED_EVERY:
+        if self._measured >= (CLEANED_EVERY_BUILT if batch.is_build else CLEANED_EVERY):
             self._measured = 0
             clean(tables, at_ms)
 
-    def _row(self, rows: Reader, post_id: int, post: Post, at_ms: int) -> tuple[float | None, ...]:
+    def _row(
+        self, rows: Reader, post_id: int, post: Post, at_ms: int, pause: Callable[[], None]
+    ) -> tuple[float | None, ...]:
+        if not post.likes:
+            return post_id, post.author, post.published, 0, None, None, None, None
+        pause()
         measured = measure(rows, post_id, post, at_ms, partial(self._reputations.read, at_ms=at_ms))
         return (*measured[:3], post.likes, *measured[3:])
 

@@ -5,11 +5,14 @@ of the search come before longer words. If little is found, words with one typin
 come last.
 
 A search looks at the newest CANDIDATES_MAX matches, and among the most popular objects. So its time is
-limited, however common a word is.
+limited, however common a word is. For the beginning of a word, SQLite would first merge the matches of all
+words that begin so. Therefore common words among them are searched as whole words, which it reads only as far
+as needed.
 """
 
 import sqlite3
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterator, Sequence
+from itertools import groupby
 from typing import Any, Final, Literal, NamedTuple
 
 import msgspec
@@ -33,6 +36,10 @@ CORRECTIONS_MAX: Final = 6  # of a word
 PLACES_MAX: Final = 200
 EXAMPLES_MAX: Final = 5  # posts of a place: the reader may not see the newest one
 _COUNTED_MAX: Final = 20  # words with the same beginning, to estimate how common it is
+_INDEXED_LETTERS: Final = 3  # beginnings up to this length have an index of their own
+MERGED_MAX: Final = 10_000  # matches of a beginning that SQLite merges: two milliseconds
+COMPLETIONS_MAX: Final = 10_000  # words of the vocabulary that are read to split a beginning
+FORMS_MAX: Final = 200  # into which a beginning is split
 
 Kind = Literal["people", "posts", "tags", "places", "comments"]
 
@@ -101,10 +108,21 @@ def search(
     return matches
 
 
+def split_beginning(start: str, completions: Sequence[tuple[str, int]]) -> Iterator[str]:
+    """Yield words, and beginnings with at most MERGED_MAX matches, that together cover the words which begin
+    with `start`. `completions`: these words in order, each with its number of matches."""
+    if sum(count for _, count in completions) <= MERGED_MAX:
+        yield f"{start}*"
+        return
+    for longer, words in groupby(completions, lambda completion: completion[0][: len(start) + 1]):
+        yield from (start,) if longer == start else split_beginning(longer, list(words))
+
+
 class _Search:
     def __init__(self, tables: sqlite3.Connection, follows: Collection[int]) -> None:
         self._run = tables.execute
         self._follows = follows
+        self._splits: dict[str, list[str]] = {}  # by form
         self._values = {"follows": msgspec.json.encode(sorted(follows)).decode()}
 
     def find(self, kind: Kind, searches: Sequence[Sequence[Term]], is_corrected: int) -> list[Match]:
@@ -119,9 +137,13 @@ class _Search:
             {table.join} WHERE w.words MATCH :match AND {table.shown} ORDER BY w.rowid DESC LIMIT
             {CANDIDATES_MAX}
         """
-        candidates = self._run(
-            newest, {**self._values, "match": " OR ".join(map(match, alternatives))}
-        ).fetchall()
+        # Names are few, so their matches are merged quickly.
+        asked = (
+            alternatives
+            if table.is_name
+            else [[*map(self._split, query_terms)] for query_terms in alternatives]
+        )
+        candidates = self._run(newest, {**self._values, "match": " OR ".join(map(match, asked))}).fetchall()
         if len(candidates) == CANDIDATES_MAX and table.popularity != "0":
             candidates += self._popular(kind, table, what, alternatives)
         complete = [tuple(map(whole, alternative)) for alternative in alternatives]
@@ -132,6 +154,25 @@ class _Search:
             matches[number] = Match(rank, name, popularity if name else 0)
         ordered = sorted(matches.values())
         return self._with_examples(ordered[:PLACES_MAX]) if kind == "places" else ordered
+
+    def _split(self, term: Term) -> Term:
+        """Return a term that finds the same, with common words apart from the beginning that they share."""
+        for form in term.forms:
+            if form not in self._splits:
+                self._splits[form] = self._split_form(form)
+        return Term(tuple(part for form in term.forms for part in self._splits[form]))
+
+    def _split_form(self, form: str) -> list[str]:
+        start = form.removesuffix("*")
+        if start == form or len(start) <= _INDEXED_LETTERS or " " in start or start.isdecimal():
+            return [form]
+        find = """
+            SELECT word, count FROM search_vocabulary WHERE word >= :start AND word < :start || char(1114111)
+            ORDER BY word LIMIT :limit
+        """
+        completions = self._run(find, {"start": start, "limit": COMPLETIONS_MAX}).fetchall()
+        forms = list(split_beginning(start, completions))
+        return forms if len(completions) < COMPLETIONS_MAX and len(forms) <= FORMS_MAX else [form]
 
     def _with_examples(self, places: Sequence[Match]) -> list[Match]:
         find = f"SELECT id FROM search_posts WHERE place = ? AND public ORDER BY id DESC LIMIT {EXAMPLES_MAX}"

@@ -9,7 +9,11 @@ Words have tables of their own, so that the others stay small: a search compares
 
 import sqlite3
 from collections import Counter
+from collections.abc import Iterable
+from itertools import chain
 from typing import Final, NamedTuple
+
+import msgspec
 
 from node.features.discovery.index_part import Batch, note_deleted_words
 from node.features.discovery.text import TYPO_LETTERS_MIN, WORD_MAX, folded, words
@@ -74,6 +78,16 @@ class _Indexed(NamedTuple):
     place_name: str
 
 
+class _Added(NamedTuple):
+    """A post that waits to be written with the others of its batch."""
+
+    number: int
+    post: Post
+    words: str | None  # None: the index has them
+    public: int
+    place: str
+
+
 class SearchTables:
     name: Final = "search"
     format: Final = 5
@@ -83,10 +97,12 @@ class SearchTables:
         update = _Update(tables, rows)
         for user in batch.users:
             update.person(user)
-        for post in batch.posts:
-            update.post(post)
+            batch.pause()
+        if batch.posts:
+            update.posts(batch)
         for comment in batch.comments:
             update.comment(comment)
+            batch.pause()
         update.vocabulary()
 
 
@@ -98,6 +114,7 @@ class _Update:
         self._run = tables.execute
         self._run_many = tables.executemany
         self._rows = rows
+        self._added: list[_Added] = []
         self._counts: Counter[str] = Counter()  # by how much the vocabulary changes
 
     # --- words -----------------------------------------------------------------------------------------
@@ -128,7 +145,7 @@ class _Update:
             INSERT INTO search_vocabulary VALUES (?, ?)
             ON CONFLICT DO UPDATE SET count = count + excluded.count
         """
-        self._run_many(add, changed)
+        self._run_many(add, sorted(changed))
         gone = [(word,) for word, by in changed if by < 0]
         self._run_many("DELETE FROM search_vocabulary WHERE word = ? AND count <= 0", gone)
 
@@ -156,13 +173,12 @@ class _Update:
             self._publish_posts(user, is_public=not closed)
         if account is None or account.state == "deleted":  # the change streams do not name its posts
             for (post,) in self._run("SELECT id FROM search_posts WHERE author = ?", (user,)).fetchall():
-                self.post(post)
+                self._remove_post(post)
 
     def _find_post(self, number: int) -> Post | None:
         """None also if the post or its author is being deleted."""
         post = POSTS.get(self._rows, PostKey(number))
-        author = USERS.get(self._rows, UserKey(post.author)) if post else None
-        return None if post is None or is_gone(post) or author is None or author.state == "deleted" else post
+        return post if post and _exists(post, USERS.get(self._rows, UserKey(post.author))) else None
 
     def _publish_posts(self, author: int, *, is_public: bool) -> None:
         """Change what everybody may see of an author's posts."""
@@ -181,60 +197,112 @@ class _Update:
         self._run(f"UPDATE search_posts SET public = NOT public WHERE {differs}", where)
 
     # --- posts -----------------------------------------------------------------------------------------
-    def post(self, number: int) -> None:
-        post = self._find_post(number)
+    def posts(self, batch: Batch) -> None:
+        """Update the posts of a batch. Those that are new, as all are in a building, share their
+        statements."""
+        records = batch.read_posts(self._rows)
+        authors = {post.author for post in records.values()}
+        accounts = {key.user: user for key, user in USERS.get_many(self._rows, map(UserKey, authors)).items()}
+        known = self._among("search_posts", batch.posts)
+        # The authors as the index knows them, so that both always agree.
+        open_authors = self._among("search_people", authors, "NOT closed")
+        for number in batch.posts:
+            post = records.get(number)
+            if post is None or not _exists(post, accounts.get(post.author)):
+                self._remove_post(number)
+            elif post.published:
+                old = self._indexed(number) if number in known else None
+                self._change_post(number, post, old, is_open=post.author in open_authors)
+            elif number in known:
+                self._withdraw(number)
+            batch.pause()
+        if self._added:
+            self._write_added()
+
+    def _among(self, table: str, ids: Iterable[int], condition: str = "true") -> set[int]:
+        """Return those of the ids that the table has."""
+        find = f"SELECT t.id FROM json_each(?) CROSS JOIN {table} AS t ON t.id = value WHERE {condition}"
+        return {number for (number,) in self._run(find, (msgspec.json.encode(list(ids)).decode(),))}
+
+    def _indexed(self, number: int) -> _Indexed | None:
         find = """
             SELECT post.public, post.place, found.words, post.closed, coalesce(place.name, '')
             FROM search_posts AS post JOIN search_posts_words AS found ON found.rowid = post.id
             LEFT JOIN search_places AS place ON place.id = post.place WHERE post.id = ?
         """
         row = self._run(find, (number,)).fetchone()
-        old = _Indexed(*row) if row else None
-        if post is None:
-            self._remove_comments(number)
-        if post is None or not post.published:
-            if old is not None:
-                self._untag(number, old)
-                self._replace_words("posts", number, old.words, None)
-                self._run("DELETE FROM search_posts WHERE id = ?", (number,))
-            return
-        closed = is_for_some(post)
-        # The author as the index knows it, so that both always agree.
-        author = self._run("SELECT closed FROM search_people WHERE id = ?", (post.author,)).fetchone()
-        public = not closed and author == (0,)
-        new, place = " ".join(words(text_of(post))), " ".join(folded(post.location).split())
-        present = (int(public), new, int(closed), place)
+        return _Indexed(*row) if row else None
+
+    def _remove_post(self, number: int) -> None:
+        self._remove_comments(number)
+        self._withdraw(number)
+
+    def _withdraw(self, number: int) -> None:
+        if (old := self._indexed(number)) is not None:
+            self._untag(number, old)
+            self._replace_words("posts", number, old.words, None)
+            self._run("DELETE FROM search_posts WHERE id = ?", (number,))
+
+    def _change_post(self, number: int, post: Post, old: _Indexed | None, *, is_open: bool) -> None:
+        closed = int(is_for_some(post))
+        public = int(is_open and not closed)
+        new = " ".join(words(text_of(post)))
+        place = " ".join(folded(post.location).split()) if post.location else ""
         if old is not None:
-            if (old.public, old.words, old.closed, old.place_name) == present and self._has_tags(
-                number, post
-            ):
+            is_same = (old.public, old.words, old.closed, old.place_name) == (public, new, closed, place)
+            if is_same and self._has_tags(number, post):
                 self._run("UPDATE search_posts SET likes = ? WHERE id = ?", (post.likes, number))
                 return
             self._untag(number, old)
-        self._replace_words("posts", number, old.words if old else None, new)
-        for tag in post.hashtags:
-            tagged = (self._count("tags", tag, public), publication_order(number, post), number)
-            self._run("INSERT INTO search_tagged VALUES (?, ?, ?)", tagged)
-        of_place = self._count("places", place, public) if place else None
-        change = "INSERT OR REPLACE INTO search_posts VALUES (?, ?, ?, ?, ?, ?)"
-        self._run(change, (number, post.author, post.likes, int(closed), int(public), of_place))
+            self._replace_words("posts", number, old.words, new)
+        self._added.append(_Added(number, post, None if old else new, public, place))
+
+    def _write_added(self) -> None:
+        added = self._added
+        tags = self._count("tags", ((tag, new.public) for new in added for tag in new.post.hashtags))
+        places = self._count("places", ((new.place, new.public) for new in added if new.place))
+        tagged = [
+            (tags[tag], publication_order(new.number, new.post), new.number)
+            for new in added
+            for tag in new.post.hashtags
+        ]
+        self._run_many("INSERT INTO search_tagged VALUES (?, ?, ?)", tagged)
+        posts = [
+            (number, post.author, post.likes, int(is_for_some(post)), public, places.get(place))
+            for number, post, _, public, place in added
+        ]
+        self._run_many("INSERT OR REPLACE INTO search_posts VALUES (?, ?, ?, ?, ?, ?)", posts)
+        texts = [(new.number, new.words) for new in added if new.words is not None]
+        self._run_many("INSERT INTO search_posts_words(rowid, words) VALUES (?, ?)", texts)
+        self._counts.update(chain.from_iterable(set(text.split(" ")) for _, text in texts))
 
     def _has_tags(self, number: int, post: Post) -> bool:
         """Return whether the index has the same hashtags of the post."""
         find = "SELECT name FROM search_tagged JOIN search_tags ON id = tag WHERE post = ?"
         return {name for (name,) in self._run(find, (number,))} == set(post.hashtags)
 
-    def _count(self, kind: str, name: str, public: bool) -> int:
-        """Add a post to a hashtag or place, and return its number."""
-        change = f"UPDATE search_{kind} SET posts = posts + ? WHERE name = ? RETURNING id"
-        known = self._run(change, (int(public), name)).fetchall()
-        if known:
-            return int(known[0][0])
-        new = " ".join(words(name))
-        add = f"INSERT INTO search_{kind}(name, posts) VALUES (?, ?) RETURNING id"
-        ((number,),) = self._run(add, (name, int(public))).fetchall()
-        self._replace_words(kind, number, None, new)
-        return int(number)
+    def _count(self, kind: str, uses: Iterable[tuple[str, int]]) -> dict[str, int]:
+        """Add posts to hashtags or places, and return their numbers by name. `uses`: for each post, the name
+        and whether the post is public."""
+        public_posts: Counter[str] = Counter()
+        for name, public in uses:
+            public_posts[name] += public
+        numbers, new = {}, []
+        for name, count in public_posts.items():
+            if known := self._run(f"SELECT id FROM search_{kind} WHERE name = ?", (name,)).fetchone():
+                numbers[name] = known[0]
+            else:
+                new.append((name, count))
+        change = f"UPDATE search_{kind} SET posts = posts + ? WHERE id = ?"
+        self._run_many(change, [(public_posts[name], number) for name, number in numbers.items()])
+        for name, count in new:
+            number = self._run(
+                f"INSERT INTO search_{kind}(name, posts) VALUES (?, ?)", (name, count)
+            ).lastrowid
+            assert number is not None
+            numbers[name] = number
+            self._replace_words(kind, number, None, " ".join(words(name)))
+        return numbers
 
     def _untag(self, number: int, old: _Indexed) -> None:
         """Remove the post from its hashtags and its place. Those without posts are removed, too."""
@@ -275,6 +343,10 @@ class _Update:
     def _remove_comments(self, post: int) -> None:
         for (number,) in self._run("SELECT id FROM search_comments WHERE post = ?", (post,)).fetchall():
             self._remove_comment(number, self._words_of("comments", number))
+
+
+def _exists(post: Post, author: User | None) -> bool:
+    return not is_gone(post) and author is not None and author.state != "deleted"
 
 
 def publication_order(number: int, post: Post) -> int:

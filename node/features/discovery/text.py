@@ -46,7 +46,7 @@ _SPELLED_OUT: Final = str.maketrans({"ä": "ae", "ö": "oe", "ü": "ue", "ø": "
 _NASALS: Final = re.compile(
     "ङ\u094d(?=[क-घ])|ञ\u094d(?=[च-झ])|ण\u094d(?=[ट-ढ])|न\u094d(?=[त-ध])|म\u094d(?=[प-भ])"
 )
-_ACUTE: Final = str.maketrans("´", "'")  # an apostrophe on German keyboards, but it decomposes to an accent
+_ACUTE: Final = "´"  # an apostrophe on German keyboards, but it decomposes to an accent
 
 # Joiners become `-`: apostrophes, hyphens, the marks of Hebrew abbreviations and the Persian non-joiner.
 _JOINERS: Final = "'`’‘ʼʻ\"״׳-‐‑–_·־\u200c"
@@ -137,7 +137,7 @@ def folded(text: str) -> str:
 
 def _joined(text: str) -> str:
     """Return the same, but with `-` inside words that have a joiner."""
-    plain = unicodedata.normalize("NFKD", text.translate(_ACUTE).casefold()).translate(_LETTERS)
+    plain = unicodedata.normalize("NFKD", text.replace(_ACUTE, "'").casefold()).translate(_LETTERS)
     if not plain.isascii():
         plain = unicodedata.normalize("NFC", plain)
     if "." in plain:
@@ -147,7 +147,8 @@ def _joined(text: str) -> str:
 
 def words(text: str) -> list[str]:
     """Return the words of a text as the index has them."""
-    text = _HUMP.sub("-", text)
+    if not text.islower():
+        text = _HUMP.sub("-", text)
     text_words = _index_words(_joined(text))
     spelled_out = _spelled_out(text)
     if spelled_out is not None:
@@ -157,6 +158,8 @@ def words(text: str) -> list[str]:
 
 def _spelled_out(text: str) -> str | None:
     """Return the text as others write it, with `ue` instead of `ü`; None if that changes nothing."""
+    if text.isascii():
+        return None
     usual = unicodedata.normalize("NFC", text.casefold())
     changed = _NASALS.sub("\u0902", usual.translate(_SPELLED_OUT))
     return None if changed == usual else _joined(changed)
@@ -165,9 +168,14 @@ def _spelled_out(text: str) -> str | None:
 def _index_words(plain: str) -> list[str]:
     """Return the words of the text in its order, so that searches find several in a row, and then their
     further forms."""
+    if plain.isascii() and "-" not in plain:
+        return plain.split()
     index_words: list[str] = []
     further: list[str] = []
     for part in _PARTS.findall(plain):
+        if part.isascii() and "-" not in part:
+            index_words.append(part)
+            continue
         if _UNSPACED.match(part):
             index_words += [part[at : at + 2] for at in range(len(part))]
             further += map(_keys_of, _HANGUL.findall(part))

@@ -5,6 +5,7 @@ import sqlite3
 import pytest
 
 from node.features.accounts import commands as accounts
+from node.features.discovery import index_file, search
 from node.features.discovery.index_file import IndexFile, Unusable
 from node.features.imports.commands import ImportedComment
 from node.features.posts import comment_commands as comments
@@ -103,3 +104,44 @@ def test_an_index_behind_its_streams_or_of_another_format_is_unusable(network, t
     path.write_bytes(b"no database" * 1000)
     with pytest.raises(sqlite3.DatabaseError):
         IndexFile(path, 1, ())
+
+
+def test_a_building_in_small_steps_continues_after_a_restart(network, tmp_path, monkeypatch):
+    for name in ("ada", "bob", "eve"):
+        user = network.sign_up(name)
+        for number in range(3):
+            post = network.post(user, f"{name} word{number} #dusk")
+            network.run(post, comments.AddComment(user, post, f"comment{number}"))
+    network.settle()
+    expected = rebuilt(network, tmp_path)
+    monkeypatch.setattr(index_file, "OBJECTS_MAX", 2)
+    percents = []
+    for steps in (4, 100):
+        index = open_index(network, tmp_path / "index.db")
+        for _ in range(steps):
+            if not index.is_built:
+                index.build(network.rows)
+                percents.append(index.statistics().percent)
+        found = content(index)
+        index.close()
+    assert found == expected and len(found["posts"]) == len(found["comments"]) == 9
+    assert percents[0] < percents[3] < percents[-2] < percents[-1] == 100
+
+
+@pytest.mark.parametrize("merged_max", [1, 2, 4])
+def test_a_common_beginning_finds_the_same_when_it_is_split(network, tmp_path, monkeypatch, merged_max):
+    ada = network.sign_up("ada")
+    for caption in ("photo", "photo sea", "photo photos", "photograph sea", "photography", "photon", "phone"):
+        network.post(ada, caption)
+    index = open_index(network, tmp_path / "index.db")
+    build(network, index)
+
+    def results():
+        texts = ("phot", "photo", "sea photo", "photog", "photx")
+        return [search.search(index.tables, ["posts"], text, ())["posts"] for text in texts]
+
+    expected = results()
+    monkeypatch.setattr(search, "MERGED_MAX", merged_max)
+    assert results() == expected and all(expected)
+    assert [*search.split_beginning("phot", [("photo", 9), ("photon", 1)])] == ["photo", "photon*"]
+    index.close()

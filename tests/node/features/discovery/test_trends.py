@@ -52,7 +52,7 @@ class Site(MediaNetwork):
         self.settle()
 
     def index(self, posts, **more):
-        self.feature.update(self.tables, self.rows, Batch(0, posts=posts, **more))
+        self.feature.update(self.tables, self.rows, Batch(posts=posts, **more))
 
     def measured(self, post):
         return measure(self.rows, post, self.row(post), self.now, partial(Reputations().read, at_ms=self.now))
