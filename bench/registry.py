@@ -78,6 +78,7 @@ BENCHMARKS: Final = (
     Benchmark("archives", "bench.cases.archives", 1800),
     Benchmark("moderation", "bench.cases.moderation", 400, needs_data=False),
     Benchmark("search", "bench.cases.search", 1200, needs_data=False),
+    Benchmark("small-box", "bench.cases.small_box", 3000, needs_data=False),
     Benchmark("overload", "bench.cases.overload", 300, needs_data=False),
     Benchmark("mixed-load", "bench.cases.mixed_load", 360),
     Benchmark("move-blobs", "bench.cases.move_blobs", 360, needs_data=False),

@@ -46,6 +46,7 @@ SIZES: Final = ((150, 150), (320, 240), (640, 480), (1080, 810))  # of the varia
 NO_PASSWORD: Final = "$argon2id$v=19$m=65536,t=3,p=4$bm9ib2R5IHNpZ25zIGlu$AAAAAAAAAAAAAAAAAAAAAA"
 CAPTION: Final = "a bridge over the river at dusk with friends who brought tea and a small dog #sunday #river"
 WORDS: Final = CAPTION.split()
+PLACE: Final = "Bilbao"  # of all posts
 
 
 class Scale(msgspec.Struct, frozen=True):
@@ -302,7 +303,7 @@ class DataGenerator:
                 created = msgspec.msgpack.decode(result, type=Created)
                 self.manifest.posts.append(Post(created.post, member.user, caption, now))
 
-            post = CreatePost(member.user, caption, "Bilbao", tags, (member.media,))
+            post = CreatePost(member.user, caption, PLACE, tags, (member.media,))
             await self._bulk.propose(partition_of(member.user), post, on_result, self._now)
 
     async def likes(self) -> None:

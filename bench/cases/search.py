@@ -58,12 +58,17 @@ def vocabulary() -> list[str]:
     return entries
 
 
+def frequencies(words: Sequence[str]) -> list[float]:
+    """Return the frequencies of the words by Zipf's law, each added to those before it."""
+    return list(accumulate(1 / (rank + 3) for rank in range(len(words))))
+
+
 def measure(run: Run) -> list[Row]:
     scale = SCALE.tenth.tenth if run.tiny else SCALE.tenth if run.quick else SCALE
     folder, words = run.folder / "data-search", vocabulary()
     if folder.exists():
         shutil.rmtree(folder)
-    weights = list(accumulate(1 / (rank + 3) for rank in range(len(words))))
+    weights = frequencies(words)
     manifest = trio.run(bench_data.generate, folder / "node", scale, words, weights)
     return trio.run(_measure, run, folder / "node", manifest, words, weights)
 
