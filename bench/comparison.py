@@ -10,7 +10,7 @@ from typing import Final
 
 import msgspec
 
-from bench.clients.load import Batches, Load
+from bench.clients.load import Batches, Load, Protocol
 from bench.clients.load import run as run_load
 from bench.machine import CLIENT_CORE, pin
 from bench.measure import CpuMeter, cpu_seconds, with_children
@@ -50,7 +50,7 @@ class Cost(msgspec.Struct, frozen=True):
     body_bytes: float
 
     def describe(self) -> str:
-        return f"{_describe(self.rounds)}, {self.body_bytes / 1000:.1f} KB"
+        return f"{describe(self.rounds)}, {self.body_bytes / 1000:.1f} KB"
 
 
 def compare_cpu(
@@ -123,23 +123,34 @@ def compare(
     connections: int = CONNECTIONS,
 ) -> Row:
     """Measure the rate of `node` relative to that of the `other` one, which has a name for the table."""
-    rounds, seconds = run.size((5, 2.0), quick=(3, 1.5))
     name, other_node = other
-    results: list[tuple[Round, Round]] = []
-    for contender in (other_node, node):
-        run_load(Load(contender.port, requests(0), connections, WARM_S)).require()
-    for number in range(1, rounds + 1):
-        sent = requests(number)
-        first, second = (
-            _measure(contender, Load(contender.port, sent, connections, seconds))
-            for contender in (other_node, node)
-        )
-        results.append((first, second))
+    results = alternate_loads(run, (other_node, node), requests, connections)
     ratio = statistics.median(second.rate / first.rate for first, second in results)
-    theirs, ours = (_describe(rounds) for rounds in zip(*results, strict=True))
+    theirs, ours = (describe(rounds) for rounds in zip(*results, strict=True))
     return Row(
         run.benchmark, f"{what}: rate relative to {name}", "×", ratio, details=f"{ours}; {name}: {theirs}"
     )
+
+
+def alternate_loads(
+    run: Run,
+    nodes: tuple[CliNode, CliNode],
+    requests: Requests,
+    connections: int,
+    protocol: Protocol = "http",
+) -> list[tuple[Round, Round]]:
+    """Let the load client use each of two nodes in turn. Returns the rounds."""
+    rounds, seconds = run.size((5, 2.0), quick=(3, 1.5))
+    for node in nodes:
+        run_load(Load(node.port, requests(0), connections, WARM_S, protocol=protocol)).require()
+    results = []
+    for number in range(1, rounds + 1):
+        sent = requests(number)
+        first, second = (
+            _measure(node, Load(node.port, sent, connections, seconds, protocol=protocol)) for node in nodes
+        )
+        results.append((first, second))
+    return results
 
 
 def _measure(node: CliNode, load: Load) -> Round:
@@ -149,7 +160,7 @@ def _measure(node: CliNode, load: Load) -> Round:
     return Round(result.rate, (cpu_seconds(processes) - before) / result.answers * 1e6)
 
 
-def _describe(rounds: Sequence[Round]) -> str:
+def describe(rounds: Sequence[Round]) -> str:
     rate = statistics.median(measured.rate for measured in rounds)
     cpu_us = statistics.median(measured.cpu_us for measured in rounds)
     return f"{rate:,.0f}/s, {cpu_us:,.0f} µs of CPU"

@@ -70,6 +70,8 @@ BENCHMARKS: Final = (
     Benchmark("create-posts", "bench.cases.create_posts", 300),
     Benchmark("messages", "bench.cases.messages", 300, needs_data=False),
     Benchmark("feed-http", "bench.cases.feed_http", 360),
+    Benchmark("write-http", "bench.cases.write_http", 360),
+    Benchmark("http-processes", "bench.cases.http_processes", 360),
     Benchmark("feed-page", "bench.cases.feed_page", 300),
     Benchmark("cold-start", "bench.cases.cold_start", 300),
     Benchmark("serve-media", "bench.cases.serve_media", 300),

@@ -13,7 +13,7 @@ from typing import Any, Final
 
 import msgspec
 
-from bench.cases import bench_data, http_processes
+from bench.cases import bench_data
 from bench.cases.bench_data import Manifest
 from bench.clients.load import Load, request
 from bench.clients.load import run as run_load
@@ -49,7 +49,7 @@ def measure(run: Run) -> list[Row]:
     body = '{"posts":"' + "x" * (size - 12) + '"}'
     with ExitStack() as stack:
         node = stack.enter_context(single_node.running(data, SERVER_CORE, constant=body))
-        pair, databases, reason = _start_pair(stack, run, manifest)
+        pair, databases, reason = start_pair(stack, run, manifest)
 
         def node_cpu_s() -> float:
             return cpu_seconds([node.pid])
@@ -78,8 +78,6 @@ def measure(run: Run) -> list[Row]:
             database.pin(CLIENT_CORE)
         rate_on_two_cores = measurements[2]().rate if pair.port else 0.0
     rows = [_share_row(run, results, size), _ratio_row(run, results, rate_on_two_cores, reason)]
-    if http_processes.is_supported():
-        rows.append(http_processes.measure(run, manifest))
     return [*rows, client_limit(run, size)]
 
 
@@ -106,7 +104,7 @@ def _round(load: Load, cpu: Callable[[], float]) -> Round:
     return Round(result.rate, result.latencies_ms[2], (cpu() - before) / result.answers * 1e6)
 
 
-def _start_pair(
+def start_pair(
     stack: ExitStack, run: Run, manifest: Manifest
 ) -> tuple[ServerProcess, tuple[baselines.Server, ...], str]:
     """Start the service on Redis and PostgreSQL, with the same data. Returns its web process (port 0 if

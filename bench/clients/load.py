@@ -9,20 +9,24 @@ the open loop.
 import re
 import select
 import socket
+import ssl
 import subprocess
 import sys
 import time
 from collections import Counter
 from collections.abc import Sequence
-from typing import Final
+from typing import Final, Literal
 
 import msgspec
 
+from bench.clients.http2_frames import Exchanges
 from bench.machine import CLIENT_CORE, pin
 from bench.measure import percentile
 
 BUFFER_BYTES: Final = 256 << 10
 RESPONSE_TIMEOUT_S: Final = 30.0  # without any response, the benchmark fails
+
+Protocol = Literal["http", "https", "h2"]  # HTTP/1.1, the same with TLS, and HTTP/2 with TLS
 
 _LENGTH: Final = re.compile(rb"\r\ncontent-length: *(\d+)", re.IGNORECASE)
 
@@ -36,6 +40,7 @@ class Load(msgspec.Struct, frozen=True):
     seconds: float
     warm_s: float = 0.5
     core: int = CLIENT_CORE
+    protocol: Protocol = "http"
 
 
 class LoadResult(msgspec.Struct, frozen=True):
@@ -73,11 +78,17 @@ def request(method: str, path: str, headers: Sequence[tuple[str, str]] = (), bod
 
 
 class _Connection:
-    __slots__ = ("began", "body_left", "head", "next", "socket", "status")
+    __slots__ = ("began", "body_left", "head", "http2", "next", "socket", "status")
 
-    def __init__(self, port: int, first: int) -> None:
+    def __init__(self, port: int, first: int, protocol: Protocol = "http") -> None:
         self.socket = socket.create_connection(("127.0.0.1", port))
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        if protocol != "http":
+            context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+            context.check_hostname, context.verify_mode = False, ssl.CERT_NONE  # it is our own, on loopback
+            context.set_alpn_protocols(["h2" if protocol == "h2" else "http/1.1"])
+            self.socket = context.wrap_socket(self.socket)
+        self.http2 = Exchanges() if protocol == "h2" else None
         self.next = first
         self.head = b""
         self.body_left = -1  # -1: the headers are incomplete
@@ -86,7 +97,7 @@ class _Connection:
 
     def send(self, data: bytes) -> None:
         self.began = time.perf_counter()
-        self.socket.sendall(data)
+        self.socket.sendall(self.http2.request(data) if self.http2 else data)
 
 
 class Batches:
@@ -147,7 +158,14 @@ class _Receiver:
         """Read what has arrived. Returns whether the response is complete."""
         size = connection.socket.recv_into(self.buffer)
         if not size:
-            raise RuntimeError("the server closed a persistent connection")
+            raise ConnectionError("the server closed a persistent connection")
+        if connection.http2 is not None:
+            if not connection.http2.receive(self.buffer[:size].tobytes()):
+                return False
+            self.bytes += connection.http2.body_bytes
+            self.latencies.append(time.perf_counter() - connection.began)
+            self.statuses[connection.http2.status] += 1
+            return True
         if connection.body_left < 0:
             connection.head += self.buffer[:size].tobytes()
             end = connection.head.find(b"\r\n\r\n")
@@ -173,13 +191,11 @@ class _Client(_Receiver):
         super().__init__()
         self.load = load
         self.answers_before = 0
+        self._poll = select.epoll()
+        self._connections: dict[int, _Connection] = {}
 
     def closed_loop(self) -> LoadResult:
-        poll = select.epoll()
-        connections = [_Connection(self.load.port, number) for number in range(self.load.connections)]
-        by_number = {connection.socket.fileno(): connection for connection in connections}
-        for opened in connections:
-            poll.register(opened.socket.fileno(), select.EPOLLIN)
+        for opened in [self._connect(number) for number in range(self.load.connections)]:
             self._send(opened)
         began = time.perf_counter() + self.load.warm_s
         end = began + self.load.seconds
@@ -191,9 +207,8 @@ class _Client(_Receiver):
                 self.latencies.clear()
                 self.statuses.clear()
                 self.bytes = 0
-            for number in _ready(poll):
-                if self.receive(by_number[number]):
-                    self._send(by_number[number])
+            for number in _ready(self._poll):
+                self._continue(self._connections[number])
         seconds = time.perf_counter() - began
         answers = sum(self.statuses.values())
         return LoadResult(
@@ -204,6 +219,24 @@ class _Client(_Receiver):
             self.bytes / max(1, answers),
             self.answers_before + answers,
         )
+
+    def _connect(self, first: int) -> _Connection:
+        connection = _Connection(self.load.port, first, self.load.protocol)
+        self._connections[connection.socket.fileno()] = connection
+        self._poll.register(connection.socket.fileno(), select.EPOLLIN)
+        return connection
+
+    def _continue(self, connection: _Connection) -> None:
+        try:
+            if self.receive(connection):
+                self._send(connection)
+        except (ConnectionError, ssl.SSLEOFError):
+            if self.load.protocol == "http":
+                raise
+            # A node moves connections with TLS to another process by asking their clients to connect again.
+            self._poll.unregister(connection.socket.fileno())
+            connection.socket.close()
+            self._send(self._connect(connection.next))
 
     def _send(self, connection: _Connection) -> None:
         requests = self.load.requests

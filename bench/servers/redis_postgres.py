@@ -1,9 +1,13 @@
-"""The feed API on Redis and PostgreSQL, as a well-tuned service that someone could run instead of a node.
+"""Feeds, likes and comments on Redis and PostgreSQL, as a well-tuned service that someone could run instead
+of a node.
 
 It uses the fastest common parts for Python: uvicorn with uvloop and httptools, Falcon, redis-py with hiredis
 and asyncpg. Redis has the sessions and a list of post ids per reader, which are complete before the
 measurement. PostgreSQL has users, posts, follows and likes. A page takes one round trip to each. The bodies
 are the same as those of a node, except for the cursor and the signed URLs of the reader's own originals.
+
+A like or a comment takes one round trip to Redis for the session, and one prepared statement that checks
+access and writes the row, the post's count and a notification. PostgreSQL syncs it before it answers.
 """
 
 import asyncio
@@ -15,7 +19,7 @@ import time
 from collections import deque
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Any, Final
+from typing import Annotated, Any, Final
 
 import asyncpg
 import falcon
@@ -29,10 +33,11 @@ import uvloop
 from bench.cases.bench_data import Manifest
 from bench.servers.server_process import report_port
 from node.app import GC_THRESHOLDS
+from node.features.posts.comment_commands import COMMENT_MAX
 from node.features.posts.views import Renderer
 from node.runtime.tokens import Claims, Keyring, TokenError
 from node.social.keys import PostKey, UserKey
-from node.social.people import NOBODY, ShortUser
+from node.social.people import NOBODY, ShortUser, rfc3339
 from node.social.records import POSTS, USERS
 from storage.shard import ReadOnlyShard, Snapshot
 
@@ -42,6 +47,7 @@ PIPELINE: Final = 1000  # members whose lists are written at once
 TOKENS_CACHED: Final = 50_000
 READS_COUNT: Final = 1_000_000_000  # a limit that is checked but never reached
 READS_WINDOW_S: Final = 300.0
+BODY_BYTES_MAX: Final = 16 * 1024
 
 # The parts of a post that never change are stored as JSON, so that nothing is built from columns. The
 # subqueries run once per page; as joins they would run once per post. The last one makes sure that the page
@@ -55,11 +61,41 @@ SELECT p.id, u.shown, p.id = ANY (ARRAY(SELECT post FROM likes WHERE user_id = $
  ORDER BY p.id DESC
 """
 TABLES: Final = """
-CREATE TABLE users (id bigint PRIMARY KEY, active boolean NOT NULL, shown text NOT NULL);
+CREATE TABLE users (id bigint PRIMARY KEY, active boolean NOT NULL, shown text NOT NULL,
+    private boolean NOT NULL);
 CREATE TABLE follows (viewer bigint, author bigint, PRIMARY KEY (viewer, author));
 CREATE TABLE posts (id bigint PRIMARY KEY, author bigint NOT NULL, shown text NOT NULL,
-    likes int NOT NULL, comments int NOT NULL, times text NOT NULL);
-CREATE TABLE likes (post bigint, user_id bigint, PRIMARY KEY (post, user_id));
+    likes int NOT NULL, comments int NOT NULL, times text NOT NULL) WITH (fillfactor = 75);
+CREATE TABLE likes (post bigint, user_id bigint, at timestamptz NOT NULL DEFAULT now(),
+    PRIMARY KEY (post, user_id));
+CREATE INDEX ON likes (user_id, post);
+CREATE TABLE blocks (blocker bigint, blocked bigint, PRIMARY KEY (blocker, blocked));
+CREATE TABLE comments (post bigint, id bigserial, author bigint NOT NULL, text text NOT NULL,
+    at timestamptz NOT NULL DEFAULT now(), PRIMARY KEY (post, id));
+CREATE INDEX ON comments (author);
+CREATE TABLE notifications (user_id bigint, id bigserial, actor bigint NOT NULL, post bigint NOT NULL,
+    comment bigint, PRIMARY KEY (user_id, id));
+"""
+# The post $1, if the user $2 may see it. The free room in the pages of `posts` lets counts change in place.
+VISIBLE: Final = """
+WITH visible AS (
+    SELECT p.id, p.author, p.likes FROM posts p JOIN users u ON u.id = p.author AND u.active
+     WHERE p.id = $1::bigint
+       AND NOT EXISTS (SELECT FROM blocks WHERE blocker = p.author AND blocked = $2::bigint)
+       AND (NOT u.private OR u.id = $2 OR EXISTS (SELECT FROM follows WHERE viewer = $2 AND author = u.id))
+)"""
+LIKE: Final = f"""{VISIBLE},
+added AS (INSERT INTO likes (post, user_id) SELECT id, $2 FROM visible ON CONFLICT DO NOTHING RETURNING post),
+counted AS (UPDATE posts SET likes = likes + 1 WHERE id = (SELECT post FROM added) RETURNING author, likes),
+notified AS (INSERT INTO notifications (user_id, actor, post) SELECT author, $2, $1 FROM counted)
+SELECT coalesce((SELECT likes FROM counted), likes) FROM visible
+"""
+COMMENT: Final = f"""{VISIBLE},
+added AS (INSERT INTO comments (post, author, text) SELECT id, $2, $3 FROM visible RETURNING id),
+counted AS (UPDATE posts SET comments = comments + 1 WHERE id = (SELECT id FROM visible)),
+notified AS (INSERT INTO notifications (user_id, actor, post, comment)
+    SELECT author, $2, $1, added.id FROM visible, added)
+SELECT id, (SELECT shown FROM users WHERE id = $2) FROM added
 """
 # Otherwise PostgreSQL plans the statement again for each page, because the lists differ.
 SESSION_SETTINGS: Final = {"plan_cache_mode": "force_generic_plan"}
@@ -108,15 +144,23 @@ async def _fill_postgres(config: DatabaseConfig, manifest: Manifest, data: Path)
     members = [*manifest.members, *manifest.eager]
     posts = list(_posts(manifest, data))
     users = [
-        (member.user, True, _json(ShortUser(str(member.user), member.username, f"Bench {number}", None)))
+        (
+            member.user,
+            True,
+            _json(ShortUser(str(member.user), member.username, f"Bench {number}", None)),
+            False,
+        )
         for number, member in enumerate(members)
     ]
     follows = [(viewer, author) for viewer, authors in manifest.following.items() for author in authors]
     connection = await config.connect_postgres()
     await connection.execute(TABLES)
-    for table, rows in (("users", users), ("follows", follows), ("posts", posts), ("likes", manifest.likes)):
+    for table, rows in (("users", users), ("follows", follows), ("posts", posts)):
         await connection.copy_records_to_table(table, records=rows)
-    await connection.execute("VACUUM ANALYZE")
+    await connection.copy_records_to_table("likes", records=manifest.likes, columns=("post", "user_id"))
+    # Not the tables that are still empty, whose plans would then scan them.
+    await connection.execute("VACUUM ANALYZE users, follows, posts, likes, blocks")
+    await connection.execute("CHECKPOINT")
     await connection.close()
 
 
@@ -182,22 +226,38 @@ class _Sessions:
         self._idle.append(connection)
         return responses
 
+    async def user(self, claims: Claims) -> bytes | None:
+        """Return the session's user."""
+        connection = self._idle.popleft()
+        command = hiredis.pack_command(("GET", f"session:{claims.session_id}"))
+        await connection.send_packed_command(command, check_health=False)
+        user: bytes | None = await connection.read_response()
+        self._idle.append(connection)
+        return user
+
 
 class _Posts:
-    """PostgreSQL, through connections with the prepared statement. One request uses each at a time."""
+    """PostgreSQL, through connections with the prepared statements. One request uses each at a time."""
 
-    def __init__(self, statements: list[Any]) -> None:
-        self._idle = deque(statements)
+    def __init__(self, connections: list[dict[str, Any]]) -> None:
+        self._idle = deque(connections)
 
-    async def read(self, posts: list[int], viewer: int) -> list[asyncpg.Record]:
-        statement = self._idle.popleft()
-        rows: list[asyncpg.Record] = await statement.fetch(posts, viewer)
-        self._idle.append(statement)
+    async def run(self, statement: str, *arguments: object) -> list[asyncpg.Record]:
+        prepared = self._idle.popleft()
+        rows: list[asyncpg.Record] = await prepared[statement].fetch(*arguments)
+        self._idle.append(prepared)
         return rows
 
 
-class _Feed:
-    """The route `/v1/feed`."""
+class _NewComment(msgspec.Struct):
+    text: Annotated[str, msgspec.Meta(min_length=1, max_length=COMMENT_MAX)]
+
+
+_NEW_COMMENT: Final = msgspec.json.Decoder(_NewComment)
+
+
+class _Routes:
+    """The feed, likes and comments."""
 
     def __init__(self, keyring: Keyring, sessions: _Sessions, posts: _Posts) -> None:
         self._keyring = keyring
@@ -206,19 +266,23 @@ class _Feed:
         self._limit = _RateLimit()
         self._places = asyncio.Semaphore(CONNECTIONS)
 
-    async def on_get(self, request: falcon.asgi.Request, response: falcon.asgi.Response) -> None:
+    def _claims(self, request: falcon.asgi.Request) -> Claims:
+        """Check the access token and the rate limit."""
         scheme, _, token = (request.get_header("authorization") or "").partition(" ")
         try:
             claims = self._keyring.verify(token if scheme.lower() == "bearer" else "", int(time.time()))
         except TokenError as error:
             raise falcon.HTTPUnauthorized(description=str(error)) from None
         self._limit.take(claims.user_id)
+        return claims
+
+    async def on_get(self, request: falcon.asgi.Request, response: falcon.asgi.Response) -> None:
+        claims = self._claims(request)
         limit = request.get_param_as_int("limit", min_value=1, max_value=50, default=10)
         async with self._places:
             user, ids = await self._sessions.read(claims, limit + 1)
-            if user is None or int(user) != claims.user_id:
-                raise falcon.HTTPUnauthorized(description="this session has ended: sign in again")
-            rows = await self._posts.read([int(post) for post in ids[:limit]], claims.user_id)
+            _require_session(user, claims)
+            rows = await self._posts.run(PAGE, [int(post) for post in ids[:limit]], claims.user_id)
         posts = ",".join(
             [
                 f'{{"id":"{post}","user":{user},"liked_by_me":{"true" if liked else "false"},{shown},'
@@ -229,6 +293,42 @@ class _Feed:
         cursor = f'"{int(ids[limit - 1])}"' if len(ids) > limit else "null"
         response.content_type = falcon.MEDIA_JSON
         response.data = f'{{"posts":[{posts}],"next_cursor":{cursor}}}'.encode()
+
+    async def on_post_like(
+        self, request: falcon.asgi.Request, response: falcon.asgi.Response, post: int
+    ) -> None:
+        (likes,) = await self._write(self._claims(request), LIKE, post)
+        response.data = b'{"like_count":%d,"liked_by_me":true}' % likes
+
+    async def on_post_comment(
+        self, request: falcon.asgi.Request, response: falcon.asgi.Response, post: int
+    ) -> None:
+        claims = self._claims(request)
+        try:
+            text = _NEW_COMMENT.decode(await request.stream.read(BODY_BYTES_MAX)).text
+        except msgspec.DecodeError as error:
+            raise falcon.HTTPUnprocessableEntity(description=str(error)) from None
+        comment, user = await self._write(claims, COMMENT, post, text)
+        fields = _members_of(text=text, created_at=rfc3339(int(time.time() * 1000)))
+        response.status = 201
+        response.data = f'{{"id":"{comment}","post_id":"{post}","user":{user},{fields}}}'.encode()
+
+    async def _write(self, claims: Claims, statement: str, post: int, *more: object) -> asyncpg.Record:
+        async with self._places:
+            _require_session(await self._sessions.user(claims), claims)
+            rows = await self._posts.run(statement, post, claims.user_id, *more)
+        if not rows:
+            raise falcon.HTTPNotFound
+        return rows[0]
+
+
+def _require_session(user: bytes | None, claims: Claims) -> None:
+    if user is None or int(user) != claims.user_id:
+        raise falcon.HTTPUnauthorized(description="this session has ended: sign in again")
+
+
+async def _prepare(connection: asyncpg.Connection) -> dict[str, Any]:
+    return {statement: await connection.prepare(statement) for statement in (PAGE, LIKE, COMMENT)}
 
 
 async def _connect_redis(path: str) -> redis.asyncio.Connection:
@@ -247,9 +347,12 @@ async def serve(config: DatabaseConfig) -> None:
         now=int(time.time()),
     )
     sessions = _Sessions([await _connect_redis(config.redis_socket) for _ in range(CONNECTIONS)])
-    posts = _Posts([await (await config.connect_postgres()).prepare(PAGE) for _ in range(CONNECTIONS)])
+    posts = _Posts([await _prepare(await config.connect_postgres()) for _ in range(CONNECTIONS)])
     app = falcon.asgi.App()
-    app.add_route("/v1/feed", _Feed(keyring, sessions, posts))
+    routes = _Routes(keyring, sessions, posts)
+    app.add_route("/v1/feed", routes)
+    app.add_route("/v1/posts/{post:int}/like", routes, suffix="like")
+    app.add_route("/v1/posts/{post:int}/comments", routes, suffix="comment")
     listener = socket.create_server(("127.0.0.1", 0), backlog=1024)
     server = uvicorn.Server(
         uvicorn.Config(
