@@ -1,0 +1,121 @@
+"""The commonest requests, and what each makes a node do.
+
+`python -m tests.budgets.common_requests` records their present counts as the budgets.
+"""
+
+import itertools
+import json
+import tempfile
+from contextlib import asynccontextmanager
+from pathlib import Path
+
+import trio
+
+from tests.budgets.counter import Counter, Counts
+from tests.node.node_fixture import running
+
+BUDGETS = Path(__file__).with_name("requests.json")
+POSTS = 20
+READERS = 6  # enough for 120 different likes
+WARM_UPS = 3  # a feed is cached at its second request
+RECORDED_SAMPLES = 31
+SILENCE_S = 0.03  # after a write: by then its commit, its messages and their subscribers have run
+SILENCE_TRIES = 10
+
+
+class Requests:
+    """Sends requests to a node with a few people and posts, one at a time."""
+
+    def __init__(self, node, counter, author, readers, posts):
+        self._http, self._counter = node.http, counter
+        api = {"Authorization": f"Bearer {readers[0].access_token}"}
+        browser = {"Cookie": f"heliograph-session={readers[0].access_token}~", "Accept-Encoding": "gzip"}
+        post = f"/v1/posts/{posts[0]['id']}"
+        reads = {
+            "feed as JSON": (f"/v1/feed?limit={POSTS}", api),
+            "home page": ("/", browser),
+            "profile grid as JSON": (f"/v1/users/{author.id}/photos", api),
+            "profile page": (f"/@{author.name}", browser),
+            "variant": (posts[0]["photo_url"], {}),
+            "one post": (post, api),
+        }
+        self._next = {name: itertools.repeat(("GET", *read, None)) for name, read in reads.items()}
+        self._next["like"] = (
+            (
+                "POST",
+                f"/v1/posts/{liked['id']}/like",
+                {"Authorization": f"Bearer {reader.access_token}"},
+                None,
+            )
+            for reader in readers
+            for liked in posts
+        )
+        self._next["comment"] = itertools.repeat(("POST", f"{post}/comments", api, {"text": "What a view"}))
+        self.names = list(self._next)
+
+    async def warm_up(self, name):
+        for _ in range(WARM_UPS):
+            await self._send(name)
+        await self._count_until_silent(name, self._counter.take())
+
+    async def count(self, name):
+        """Return the counts of one request. Those of a write include what follows its response."""
+        with self._counter.here():
+            self._counter.take()
+            await self._send(name)
+            return await self._count_until_silent(name, self._counter.take())
+
+    async def _send(self, name):
+        method, path, headers, body = next(self._next[name])
+        # Only browsers get compressed responses here, so that the default form of the API is counted.
+        answer = await self._http.request(
+            method, path, headers={"Accept-Encoding": "identity", **headers}, json=body
+        )
+        assert answer.is_success, answer.text
+
+    async def _count_until_silent(self, name, counts):
+        for _ in range(SILENCE_TRIES if name in ("like", "comment") else 0):
+            await trio.sleep(SILENCE_S)
+            later = self._counter.take()
+            if not later.wake_ups:
+                break
+            counts = Counts(*map(sum, zip(counts, later, strict=True)))
+        return counts
+
+
+@asynccontextmanager
+async def common_requests(folder):
+    with Counter() as counter:
+        async with running(folder / "node") as node:
+            author = await node.sign_up("ada")
+            readers = [await node.sign_up(f"reader{number}") for number in range(READERS)]
+            await readers[0].follow(author)
+            posts = [await author.post_photo(caption="A bridge at dusk #river")]
+            album = {"caption": "The same bridge #river", "media_ids": [posts[0]["media"][0]["id"]]}
+            posts += [await author.call("POST", "/v1/posts", json=album) for _ in range(POSTS - 1)]
+            await node.settled()
+            assert len((await readers[0].call("GET", f"/v1/feed?limit={POSTS}"))["posts"]) == POSTS
+            yield Requests(node, counter, author, readers, posts)
+
+
+def load_budgets():
+    return {name: Counts(**counts) for name, counts in json.loads(BUDGETS.read_text()).items()}
+
+
+async def record(folder):
+    lines = []
+    async with common_requests(folder) as requests:
+        for name in requests.names:
+            await requests.warm_up(name)
+            samples = [await requests.count(name) for _ in range(RECORDED_SAMPLES)]
+            calls, reads, wake_ups = map(sorted, zip(*samples, strict=True))
+            # Timers add calls and reads to many samples. Two wake-ups sometimes coincide.
+            usual = Counts(calls[len(calls) // 4], reads[len(reads) // 4], wake_ups[len(wake_ups) // 2])
+            lines.append(f"  {json.dumps(name)}: {json.dumps(usual._asdict())}")
+    return "{\n" + ",\n".join(lines) + "\n}\n"
+
+
+if __name__ == "__main__":
+    with tempfile.TemporaryDirectory() as scratch:
+        BUDGETS.write_text(trio.run(record, Path(scratch)))
+    print(BUDGETS.read_text(), end="")
