@@ -53,10 +53,13 @@ class Connection:
         first: bytes = b"",
         turn: Start | None = None,
         give: Callable[[int], bool] | None = None,
+        should_move: Callable[["Connection"], bool] | None = None,
     ) -> None:
         """`first` are bytes that were received before, and `turn` is the turn of their request. `give` lets
-        another process continue with a descriptor, or returns False."""
+        another process continue with a descriptor, or returns False. That is impossible with TLS, so between
+        requests `should_move` says whether to ask the client to connect again."""
         self._give = give
+        self._should_move = should_move
         self._is_given = False
         self._http1: Http1 | None = None
         self._app = app
@@ -116,7 +119,8 @@ class Connection:
         ends = Endpoints(scheme, client, server)
         first = b""
         if not is_http2:
-            self._http1 = Http1(self, self._app, ends, self._settings, self._context.terminated.is_set)
+            is_last = self._context.terminated.is_set if self._should_move is None else self._is_last
+            self._http1 = Http1(self, self._app, ends, self._settings, is_last)
             other = await self._http1.serve()
             if other is not None:
                 first, is_http2 = other.data, other.is_http2
@@ -130,10 +134,17 @@ class Connection:
                 ends,
                 self._settings,
             )
-            await self._http2.serve(first, is_http2=is_http2)
+            await self._http2.serve(first, is_http2=is_http2, should_move=self._moves)
         self._end_turn()
         if not self._is_given:
             await self._stream.linger()
+
+    def _moves(self) -> bool:
+        return self._should_move is not None and self._should_move(self)
+
+    def _is_last(self) -> bool:
+        """Return whether the current response of HTTP/1.1 must end the connection."""
+        return self._context.terminated.is_set() or self._moves()
 
     # --- for HTTP/1.1 ----------------------------------------------------------------------------------
     async def receive_request(self) -> bytes:

@@ -14,10 +14,11 @@ from typing import Any
 
 import h2.events
 import h2.exceptions
+import trio
 from h2.settings import SettingCodes, Settings
 from h2.utilities import HeaderValidationFlags, validate_headers
 from hypercorn.events import Closed, Event
-from hypercorn.protocol.events import Body
+from hypercorn.protocol.events import Body, EndBody
 from hypercorn.protocol.h2 import H2Protocol
 from hypercorn.protocol.http_stream import HTTPStream
 
@@ -80,6 +81,7 @@ class Http2(H2Protocol):
 
     def __init__(self, *args: Any) -> None:
         super().__init__(*args)
+        self._response_ended = trio.lowlevel.ParkingLot()
         ours = {SettingCodes(code): value for code, value in self.connection.local_settings.items()}
         ours[SettingCodes.INITIAL_WINDOW_SIZE] = STREAM_WINDOW_BYTES
         self.connection.local_settings = Settings(client=False, initial_values=ours)
@@ -93,9 +95,34 @@ class Http2(H2Protocol):
 
     async def handle(self, event: Event) -> None:
         await super().handle(event)
+        if self.closed:
+            self._response_ended.unpark_all()
         # h2 checks the length of a frame only once it is complete, and a frame may announce 16 MiB.
         if len(self.connection.incoming_buffer._data) > HELD_FRAME_BYTES_MAX:
             await self.send(Closed())
+
+    async def stream_send(self, event: Any) -> None:
+        await super().stream_send(event)
+        # Hypercorn returns before the last frame is sent, which a server that stops would then never send.
+        while isinstance(event, EndBody) and event.stream_id in self.stream_buffers and not self.closed:
+            await self._response_ended.park()
+
+    async def _send_data(self, stream_id: int) -> None:
+        await super()._send_data(stream_id)
+        if stream_id not in self.stream_buffers:
+            self._response_ended.unpark_all()
+
+    def has_answered_all(self) -> bool:
+        """Return whether there have been requests, and all their responses are sent."""
+        return (
+            bool(self.connection.highest_inbound_stream_id) and not self.streams and not self.stream_buffers
+        )
+
+    async def go_away(self) -> None:
+        """Tell the client to send all further requests on a new connection, also those that are on their way
+        (RFC 9113 §6.8)."""
+        self.connection.close_connection()
+        await self._flush()
 
     def acknowledge(self, count: int, stream_id: int) -> None:
         """Enlarge the windows by `count` bytes. Sent with the next flush."""

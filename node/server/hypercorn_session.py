@@ -1,5 +1,6 @@
 """Serves HTTP/2 and WebSockets on a connection, with the protocol cores of Hypercorn."""
 
+from collections.abc import Callable
 from math import inf
 from typing import Any, Final
 
@@ -42,8 +43,9 @@ class HypercornSession:
         self._is_closing = False
         self.is_idle = True
 
-    async def serve(self, first: bytes, *, is_http2: bool) -> None:
-        """Serve until either side ends the connection. `first` was received before."""
+    async def serve(self, first: bytes, *, is_http2: bool, should_move: Callable[[], bool]) -> None:
+        """Serve until either side ends the connection. `first` was received before. `should_move` says
+        whether the client should connect again."""
         async with AppTasks(self._settings.send_stall_s, self._stream.abort, self._load) as tasks:
             kind: Any = Http2 if is_http2 else H11Protocol
             protocol = kind(
@@ -59,6 +61,9 @@ class HypercornSession:
             data = first
             while not self._is_closing:
                 data = data or await self._stream.receive(self._deadline())
+                if is_http2 and data and self.is_idle and protocol.has_answered_all() and should_move():
+                    await protocol.go_away()
+                    break
                 await protocol.handle(RawData(data))
                 if not data:
                     break

@@ -30,6 +30,7 @@ from node.server.connections import Connection, has_left
 from node.server.early_answers import http1_answer, target_of
 from node.server.guarded_stream import RECEIVE_BYTES
 from node.server.overload import Load, Start, starting_when_idle
+from node.server.relayed_requests import RelayedRequest
 from node.server.waiting_room import WaitingRoom
 
 DESCRIPTORS_SPARE = 512  # for files, LMDB and peers, in addition to one per connection
@@ -41,6 +42,8 @@ ACCEPT_RETRY_DELAY_S = 0.1  # after an error for lack of file descriptors or mem
 REJECTION_TIMEOUT_S = 1.0  # for sending 503 to a client beyond the limit
 
 log = get_logger("http")
+
+TakeSocket = Callable[[socket.socket], None]
 
 
 class Statistics(msgspec.Struct, frozen=True):
@@ -67,7 +70,7 @@ class Address(msgspec.Struct, frozen=True):
 
 
 class OtherProcesses(Protocol):
-    """Reader processes (`node.readers`), to which a server gives some of its connections."""
+    """Reader processes (`node.operations.readers`), to which a server gives some of its connections."""
 
     @property
     def connections(self) -> int: ...
@@ -76,7 +79,7 @@ class OtherProcesses(Protocol):
 
     def give(self, sock: socket.socket, own: int, ended: Callable[[str], None]) -> bool: ...
 
-    async def run(self, take_back: Callable[[socket.socket], None]) -> None: ...
+    async def run(self, take_back: TakeSocket, answer_relayed: TakeSocket) -> None: ...
 
     async def leave(self) -> None: ...
 
@@ -85,21 +88,22 @@ class Server:
     """The public or the admin listener, with its connections."""
 
     def __init__(self, app: Any, settings: Http, others: OtherProcesses | None = None) -> None:
-        """`others` get connections without TLS."""
         self._app = app
         self._wrapped = wrap_app(app, 0, "asgi")
         self._settings = settings
-        self._config = _hypercorn_config(settings)
+        self._config = hypercorn_config(settings)
         self._context = WorkerContext(None)
         self._open: set[Connection] = set()
         self._others = others
+        self._moving: set[Connection] = set()  # their clients were asked to connect again
+        self._tls: ssl.SSLContext | None = None
         self._is_serving = False
         most_each = settings.connections_per_address_max or settings.connections_max
         self._limiter = ConnectionLimiter(most_each, Proxies(settings.trusted_proxies))
         self._accepted = self._refused = self._failed = self._cut = 0
         self.load = Load()
-        observe = getattr(app, "observe", lambda _route, _method, _status, _seconds: None)
-        self._room = WaitingRoom(self.load, settings.cors_origins, observe)
+        self._observe = getattr(app, "observe", lambda _route, _method, _status, _seconds: None)
+        self._room = WaitingRoom(self.load, settings.cors_origins, self._observe)
 
     def statistics(self) -> Statistics:
         return Statistics(self._connections_open, self._accepted, self._refused, self._failed, self._cut)
@@ -123,18 +127,17 @@ class Server:
 
         Raises CannotListen, and ssl.SSLError for invalid TLS files.
         """
-        _allow_descriptors(self._settings.connections_max + self._settings.event_streams_max)
-        tls = _tls_context(self._settings)
-        tcp = await open_listeners(host, port)
-        listeners: list[Any] = (
-            [trio.SSLListener(listener, tls, https_compatible=True) for listener in tcp] if tls else list(tcp)
-        )
-        bound = tcp[0].socket.getsockname()
-        address = Address("https" if tls else "http", bound[0], bound[1])
+        settings = self._settings
+        self._tls = tls_context(settings.tls_cert, settings.tls_key) if settings.tls_cert else None
+        relayed_max = settings.connections_max if self._tls and self._others else 0  # each has a socket
+        _allow_descriptors(settings.connections_max + settings.event_streams_max + relayed_max)
+        listeners = await open_listeners(host, port)
+        bound = listeners[0].socket.getsockname()
+        address = Address("https" if self._tls else "http", bound[0], bound[1])
         with starting_when_idle(self.load):
             async with trio.open_nursery() as processes:
                 if self._others is not None:
-                    processes.start_soon(self._others.run, self.take_back)
+                    processes.start_soon(self._others.run, self.take_back, self.answer_relayed)
                 async with trio.open_nursery() as self._connections:
                     self._is_serving = True
                     try:
@@ -161,8 +164,6 @@ class Server:
 
     async def _accept(self, listener: Any, connections: trio.Nursery) -> None:
         """Accept connections until cancelled, then close the listener."""
-        if isinstance(listener, trio.SSLListener):
-            await trio.serve_listeners(self._guard, [listener], handler_nursery=connections)
         async with listener:
             with socket.socket(fileno=os.dup(listener.socket.fileno())) as waiting:
                 waiting.setblocking(False)
@@ -172,10 +173,10 @@ class Server:
                         if self._give(sock, is_new=True):
                             continue
                         is_full = self._connections_open + self._room.new >= self._settings.connections_max
-                        if self._room.is_needed() and not is_full:
+                        if self._tls is None and self._room.is_needed() and not is_full:
                             self._room.enter_new(sock.fileno(), partial(self._leave_room, sock, connections))
                         else:
-                            connections.start_soon(self._guard, _stream_of(sock))
+                            connections.start_soon(self._guard, stream_of(sock, self._tls))
 
     # --- other processes -------------------------------------------------------------------------------
     def _give(self, sock: socket.socket, *, is_new: bool) -> bool:
@@ -214,14 +215,38 @@ class Server:
         copy.close()
         return False
 
+    def _should_move(self, connection: Connection) -> bool:
+        """Return whether the client of a connection with TLS should connect again, because another process
+        would then serve it. That process may have started after all clients had connected."""
+        # Each one that moves will be one less here, and one more there.
+        if self._others is not None and self._others.has_room(len(self._open) - 2 * len(self._moving) - 1):
+            self._moving.add(connection)
+        return connection in self._moving
+
+    def answer_relayed(self, sock: socket.socket) -> None:
+        """Answer a request of a connection that stays in another process."""
+        if self._is_serving:
+            self._connections.start_soon(self._guard_relayed, sock)
+        else:
+            sock.close()
+
+    async def _guard_relayed(self, sock: socket.socket) -> None:
+        request = RelayedRequest(sock, self.load)
+        try:
+            await request.answer(self._app, lambda method: self._observe("none", method, 503, 0.0))
+        except Exception as error:
+            self._failed += 1
+            log.warning("a relayed request failed", exc_info=error)
+
     def take_back(self, sock: socket.socket) -> None:
         """Continue with a connection that another process cannot serve, usually with a request that has
-        arrived. That is answered even if the server has begun to stop."""
+        arrived. That is answered even if the server has begun to stop. With TLS, the handshake must not have
+        begun."""
         first = b""
         try:
             peer = sock.getpeername()[0]
-            first = sock.recv(RECEIVE_BYTES)
-            has_ended = not first
+            first = b"" if self._tls else sock.recv(RECEIVE_BYTES)
+            has_ended = not first and not self._tls
         except BlockingIOError:
             has_ended = False
         except OSError:
@@ -230,7 +255,7 @@ class Server:
         if has_ended or not self._is_serving or not self._limiter.enter(peer):
             sock.close()
             return
-        self._connections.start_soon(partial(self._guard, _stream_of(sock), first, peer=peer))
+        self._connections.start_soon(partial(self._guard, stream_of(sock, self._tls), first, peer=peer))
 
     # --- connections -----------------------------------------------------------------------------------
     def _leave_room(self, sock: socket.socket, connections: trio.Nursery, data: bytes | None) -> None:
@@ -238,14 +263,14 @@ class Server:
         if data == b"":
             sock.close()
         elif not data or self.load.rejects(target_of(data)):
-            connections.start_soon(self._guard, _stream_of(sock), data or b"")
+            connections.start_soon(self._guard, stream_of(sock), data or b"")
         else:
 
             def start() -> bool:
                 if has_left(sock):
                     sock.close()
                     return False
-                connections.start_soon(self._guard, _stream_of(sock), data, start)
+                connections.start_soon(self._guard, stream_of(sock), data, start)
                 return True
 
             self.load.add(start, target_of(data))
@@ -288,6 +313,7 @@ class Server:
             first,
             turn,
             self._give_copy if self._others is not None else None,
+            self._should_move if self._others is not None and self._tls is not None else None,
         )
         self._open.add(connection)
         try:
@@ -305,6 +331,7 @@ class Server:
         finally:
             self._limiter.leave(peer)
             self._open.discard(connection)
+            self._moving.discard(connection)
             if connection.reason:
                 self._cut += 1
                 log.debug("a connection was cut", reason=connection.reason)
@@ -324,7 +351,7 @@ async def serve(
     await Server(app, settings).run(host=host, port=port, shutdown=shutdown, task_status=task_status)
 
 
-def _hypercorn_config(settings: Http) -> Config:
+def hypercorn_config(settings: Http) -> Config:
     config = Config()
     config.h11_max_incomplete_size = settings.header_bytes_max
     config.h2_max_header_list_size = settings.header_bytes_max
@@ -335,16 +362,18 @@ def _hypercorn_config(settings: Http) -> Config:
     return config
 
 
-def _tls_context(settings: Http) -> ssl.SSLContext | None:
-    if not settings.tls_cert:
-        return None
+def tls_context(chain_path: str, key_path: str) -> ssl.SSLContext:
+    """Return a context that offers HTTP/2 and HTTP/1.1."""
     config = Config()
-    config.certfile, config.keyfile = settings.tls_cert, settings.tls_key
-    return config.create_ssl_context()
+    config.certfile, config.keyfile = chain_path, key_path
+    context = config.create_ssl_context()
+    assert context is not None
+    return context
 
 
-def _stream_of(sock: socket.socket) -> trio.SocketStream:
-    return trio.SocketStream(trio.socket.from_stdlib_socket(sock))
+def stream_of(sock: socket.socket, tls: ssl.SSLContext | None = None) -> Any:
+    stream = trio.SocketStream(trio.socket.from_stdlib_socket(sock))
+    return stream if tls is None else trio.SSLStream(stream, tls, server_side=True, https_compatible=True)
 
 
 async def _accepted(waiting: socket.socket) -> list[socket.socket]:

@@ -13,6 +13,7 @@ class Begin(msgspec.Struct, frozen=True, tag=True, array_like=True):
     settings: Settings
     partitions: int
     commits: tuple[int, ...]  # of each shard, up to which no change has been missed
+    tls_pem: bytes = b""  # the certificate chain and key with which the main process started
 
 
 class Serve(msgspec.Struct, frozen=True, tag=True, array_like=True):
@@ -54,6 +55,8 @@ class TokenShown(msgspec.Struct, frozen=True, tag=True, array_like=True):
 class Leave(msgspec.Struct, frozen=True, tag=True, array_like=True):
     """Return all connections when their responses are complete, and end."""
 
+    is_stopping: bool = False  # the whole node
+
 
 # --- from a reader -------------------------------------------------------------------------------------
 class Ready(msgspec.Struct, frozen=True, tag=True, array_like=True):
@@ -64,6 +67,10 @@ class Returned(msgspec.Struct, frozen=True, tag=True, array_like=True):
     """The main process must continue with this connection."""
 
     connection: int
+
+
+class Relayed(msgspec.Struct, frozen=True, tag=True, array_like=True):
+    """Answer a request of a connection with TLS, over the socket that comes with this message."""
 
 
 class Ended(msgspec.Struct, frozen=True, tag=True, array_like=True):
@@ -98,4 +105,4 @@ class Seen(msgspec.Struct, frozen=True, tag=True, array_like=True):
 
 
 ToReader = Begin | Serve | Changed | Cleared | CaughtUp | TokenShown | Leave
-ToMain = Ready | Returned | Ended | CatchUp | ShowToken | Seen
+ToMain = Ready | Returned | Relayed | Ended | CatchUp | ShowToken | Seen

@@ -13,7 +13,7 @@ from collections.abc import Callable, Mapping
 from functools import partial
 from inspect import signature
 from pathlib import Path
-from typing import Any, Final, NoReturn
+from typing import TYPE_CHECKING, Any, Final, NoReturn
 
 import trio
 
@@ -60,6 +60,9 @@ from storage.blob_cache import CacheReader
 from storage.blobs import Blobs
 from storage.shard import ReadOnlyShard
 
+if TYPE_CHECKING:
+    from node.operations.readers.tls_connections import TlsConnections
+
 REPORT_INTERVAL_S: Final = 0.5
 REQUESTS_REPORTED_MAX: Final = 1000  # in one message
 log = get_logger("readers")
@@ -75,6 +78,7 @@ class Reader:
         self._channel: Channel[ToReader] = Channel(channel_socket, ToReader, self._take)
         self._main = MainProcess(self._channel)
         self._connections: dict[int, ReaderConnection] = {}
+        self._tls: TlsConnections | None = None
         self._observed: list[tuple[str, str, int, float]] = []
         self._times = LoopTimes()
         self._feed_totals = (0, 0, 0, 0)
@@ -106,6 +110,8 @@ class Reader:
                 self._is_leaving = True
                 for connection in list(self._connections.values()):
                     connection.leave()
+                if self._tls is not None:
+                    self._nursery.start_soon(self._tls.leave, message.is_stopping)
                 self._end_if_left()
             case Begin():
                 self._begin(message)
@@ -132,6 +138,13 @@ class Reader:
             for route, handler in routes.handlers:
                 if is_local(route, handler, node.services):
                     self._reads.add(Endpoint(route, bind(route, handler, node.services), check, on_problem))
+        if begin.tls_pem:
+            from node.operations.readers import tls_connections  # HTTP/2 takes memory that others do not need
+
+            self._tls = tls_connections.TlsConnections(
+                settings.http, begin.tls_pem, self._reads, self._channel, self._observe
+            )
+            self._nursery.start_soon(self._tls.run)
 
     def _make_node(self, begin: Begin, path: Path) -> ReadNode:
         settings, memory = begin.settings, self._memory
@@ -177,9 +190,14 @@ class Reader:
 
         is_returned, reason = True, ""
         try:
-            connection = ReaderConnection(sock, self._reads, self._settings, self._times, set_answering)
-            self._connections[number] = connection
-            if not self._is_leaving:
+            if self._is_leaving:
+                return
+            if self._tls is not None:
+                set_answering(True)  # from the handshake on, no other process can continue
+                reason = await self._tls.serve(sock)
+            else:
+                connection = ReaderConnection(sock, self._reads, self._settings, self._times, set_answering)
+                self._connections[number] = connection
                 is_returned = await connection.run()
                 reason = connection.reason
         except OSError:

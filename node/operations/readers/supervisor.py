@@ -6,6 +6,8 @@ import subprocess
 import sys
 import time
 from collections.abc import Callable
+from functools import partial
+from pathlib import Path
 from typing import Final
 
 import msgspec
@@ -25,6 +27,7 @@ from node.operations.readers.messages import (
     Ended,
     Leave,
     Ready,
+    Relayed,
     Returned,
     Seen,
     Serve,
@@ -82,7 +85,7 @@ class Held(msgspec.Struct):
 class ReaderProcess:
     """One reader."""
 
-    def __init__(self, memory: SharedMemory, take: Callable[["ReaderProcess", ToMain], None]) -> None:
+    def __init__(self, memory: SharedMemory, take: Callable[["ReaderProcess", ToMain, int], None]) -> None:
         """Raises OSError if the system has no resources for another process."""
         ours, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         with theirs:
@@ -96,7 +99,7 @@ class ReaderProcess:
             except OSError:
                 ours.close()
                 raise
-        self.channel: Channel[ToMain] = Channel(ours, ToMain, lambda message, _: take(self, message))
+        self.channel: Channel[ToMain] = Channel(ours, ToMain, partial(take, self))
         self.is_ready = False
         self.is_leaving = False
         self.misses_changes = False  # some were not sent, because it does not keep up
@@ -126,9 +129,8 @@ class Readers:
         self._engine = engine
         self._database = database
         self._observe = observe
-        # With TLS only the main process can serve, because a connection cannot be passed on with its keys.
-        processes = settings.http.processes or cores()
-        self.processes_max = 1 if settings.http.tls_cert else processes
+        self.processes_max = settings.http.processes or cores()
+        self._tls_pem = b""
         self._scaling = Scaling(self.processes_max)
         self._memory = SharedMemory.create(table_bytes(settings.limits.entries_max))
         with database.read() as rows:
@@ -137,6 +139,7 @@ class Readers:
         self._free: list[int] = []  # numbers of connections that have ended
         self._unused = iter(range(CONNECTIONS_MAX))
         self._take_back: TakeBack = socket.socket.close
+        self._answer_relayed: TakeBack = socket.socket.close
         self._is_stopping = False
         self._start_at = 0.0  # when another reader may start
         self._started = 0
@@ -207,8 +210,10 @@ class Readers:
         return held.sock
 
     # --- messages --------------------------------------------------------------------------------------
-    def _take(self, reader: ReaderProcess, message: ToMain) -> None:
+    def _take(self, reader: ReaderProcess, message: ToMain, descriptor: int) -> None:
         match message:
+            case Relayed() if descriptor >= 0:  # else none was free, and the reader sees a closed socket
+                self._answer_relayed(socket.socket(fileno=descriptor))
             case Returned():
                 self._take_back(self._release(reader, message.connection))
             case Ended():
@@ -284,9 +289,13 @@ class Readers:
                 reader.channel.send(Cleared(tuple(self._commits)))
 
     # --- processes -------------------------------------------------------------------------------------
-    async def run(self, take_back: TakeBack) -> None:
-        """Start and replace readers. `take_back` serves a connection that a reader cannot continue with."""
-        self._take_back = take_back
+    async def run(self, take_back: TakeBack, answer_relayed: TakeBack) -> None:
+        """Start and replace readers. `take_back` serves a connection that a reader cannot continue with, and
+        `answer_relayed` the socket of a request that a reader relays."""
+        self._take_back, self._answer_relayed = take_back, answer_relayed
+        http = self._settings.http
+        if http.tls_cert:  # now, so that all processes show the same certificate when the files change
+            self._tls_pem = b"\n".join(Path(path).read_bytes() for path in (http.tls_cert, http.tls_key))
         try:
             async with trio.open_nursery() as nursery:
                 self._nursery = nursery
@@ -328,7 +337,7 @@ class Readers:
             return
         self._started += 1
         path, partitions = str(self._directory.path), self._directory.identity.partition_count
-        reader.channel.send(Begin(path, self._settings, partitions, tuple(self._commits)))
+        reader.channel.send(Begin(path, self._settings, partitions, tuple(self._commits), self._tls_pem))
         self._readers.append(reader)
         self._write_states()
         log.info("reader_started", process=reader.process.pid)
@@ -368,7 +377,7 @@ class Readers:
         self._is_stopping = True
         for reader in self._readers:
             reader.is_leaving = True
-            reader.channel.send(Leave())
+            reader.channel.send(Leave(is_stopping=True))
         while self.connections:
             await trio.sleep(POLL_INTERVAL_S)
 

@@ -30,7 +30,7 @@ class OtherProcess:
         self.taken.set()
         return True
 
-    async def run(self, take_back):
+    async def run(self, take_back, _answer_relayed):
         self.take_back = take_back
 
     def give_back(self):

@@ -1,0 +1,143 @@
+"""Readers serve connections with TLS, and relay what they cannot answer to the main process."""
+
+import os
+import signal
+import ssl
+from contextlib import asynccontextmanager
+
+import httpx
+import pytest
+import trio
+
+from node.operations.readers.messages import Leave
+from tests.node.node_fixture import User, large_picture
+from tests.node.operations.readers.test_readers import readers as readers
+from tests.node.operations.readers.test_readers import ready, with_reader
+from tests.node.server.test_server import make_certificate
+
+pytestmark = pytest.mark.slow
+both_protocols = pytest.mark.parametrize("http2", [False, True], ids=["http1", "http2"])
+
+
+class Site:
+    """A node with a certificate and a reader, and clients whose connections the reader serves."""
+
+    def __init__(self, node, readers, trusted, http2):
+        self.node, self.readers, self._trusted, self._http2 = node, readers, trusted, http2
+        self.clients = []
+
+    async def connect(self):
+        """Return a new client, and whether the reader has its connection."""
+        trusting = ssl.create_default_context(cadata=self._trusted)
+        client = httpx.AsyncClient(
+            base_url=self.node.url, verify=trusting, http2=self._http2, trust_env=False, timeout=20,
+            limits=httpx.Limits(keepalive_expiry=None),
+        )  # fmt: skip
+        self.clients.append(client)
+        before = self.readers.connections
+        answer = await client.get("/healthz")
+        assert answer.http_version == ("HTTP/2" if self._http2 else "HTTP/1.1")
+        return client, self.readers.connections > before
+
+    async def client_of_reader(self):
+        while True:
+            client, is_of_reader = await self.connect()
+            if is_of_reader:
+                return client
+
+
+@asynccontextmanager
+async def site_with_reader(tmp_path, readers, http2):
+    cert, key = tmp_path / "cert.pem", tmp_path / "key.pem"
+    make_certificate(cert, key)
+    flags = f"http.tls_cert={cert}", f"http.tls_key={key}", "http.graceful_s=20"
+    async with with_reader(tmp_path, readers, *flags) as node:
+        site = Site(node, readers[-1], cert.read_text(), http2)
+        node.http = await site.client_of_reader()
+        yield site
+        for client in site.clients:
+            await client.aclose()
+
+
+async def until(condition):
+    with trio.fail_after(20):
+        while not condition():
+            await trio.sleep(0.02)
+
+
+@both_protocols
+async def test_one_connection_of_a_reader_does_everything(tmp_path, readers, http2):
+    async with site_with_reader(tmp_path, readers, http2) as site:
+        node = site.node
+        ada: User = await node.sign_up("ada")
+        photo = large_picture(5 << 20)  # more than the windows of HTTP/2, and the buffers of sockets
+        post = await ada.post_photo(photo)
+        assert (await node.http.get(post["media"][0]["urls"]["original"])).content == photo
+        assert (await node.http.get(post["photo_url"])).content.startswith(b"\xff\xd8")
+        for number in range(10):
+            await ada.call("PATCH", "/v1/users/me", json={"bio": f"version {number}"})
+            assert (await ada.call("GET", "/v1/users/me"))["bio"] == f"version {number}"
+        assert (await ada.ask("GET", "/v1/posts/1")).status_code == 404
+        assert (await node.http.head("/v1/users")).status_code == 200
+        await until(lambda: site.readers.statistics().answered >= 10)
+        assert (site.readers.connections, site.readers.statistics().died) == (1, 0)
+
+
+@both_protocols
+async def test_clients_leave_a_reader_that_ends_without_an_error(tmp_path, readers, http2):
+    async with site_with_reader(tmp_path, readers, http2) as site:
+        ada = await site.node.sign_up("ada")
+        (reader,) = site.readers._readers
+        listener = await site.client_of_reader()
+        async with listener.stream(
+            "GET", "/v1/events", headers={"Authorization": f"Bearer {ada.access_token}"}
+        ) as events:
+            parts = events.aiter_bytes()
+            assert await anext(parts)
+            reader.is_leaving = True
+            reader.channel.send(Leave())
+            async for _ in parts:  # it ends in order, or this raises
+                pass
+        await listener.aclose()
+        with trio.fail_after(20):
+            while reader in site.readers._readers:
+                await ada.call("PATCH", "/v1/users/me", json={"bio": "still here"})
+        assert site.readers.statistics().died == 0
+
+
+@both_protocols
+async def test_clients_move_to_a_new_reader_that_has_the_certificate_of_the_start(tmp_path, readers, http2):
+    async with site_with_reader(tmp_path, readers, http2) as site:
+        make_certificate(tmp_path / "cert.pem", tmp_path / "key.pem")  # which the clients do not trust
+        site.readers._start_at = float("inf")
+        (process,) = site.readers.statistics().processes
+        os.kill(process, signal.SIGKILL)
+        await until(lambda: site.readers.statistics().died)
+        clients = [(await site.connect())[0] for _ in range(6)]
+        site.readers._start_at = 0.0
+        await ready(site.readers, after=process)
+        with trio.fail_after(20):
+            while site.readers.connections < 3:
+                for client in clients:
+                    assert (await client.get("/v1/users")).status_code == 200
+
+
+@both_protocols
+async def test_a_node_that_stops_finishes_an_upload_in_a_reader(tmp_path, readers, http2):
+    async with site_with_reader(tmp_path, readers, http2) as site:
+        ada = await site.node.sign_up("ada")
+        (reader,) = site.readers._readers
+        has_arrived, answer = trio.Event(), site.readers._answer_relayed
+        site.readers._answer_relayed = lambda sock: (has_arrived.set(), answer(sock))
+
+        async def body():
+            yield b'{"bio": '
+            await has_arrived.wait()
+            site.node.stop.set()
+            await until(lambda: reader.is_leaving)
+            yield b'"the last words"}'
+
+        headers = {"Content-Type": "application/json"}
+        assert (await ada.call("PATCH", "/v1/users/me", content=body(), headers=headers))[
+            "bio"
+        ] == "the last words"
