@@ -9,7 +9,7 @@ PIP    := $(BIN)/pip install --quiet --disable-pip-version-check --constraint re
 INSTALL = { test -x $(BIN)/uv || $(PIP) uv; } 2> /dev/null && $(BIN)/uv pip install --quiet --python $(BIN)/python \
 	--compile-bytecode --constraint requirements.lock --editable '.[$(1)]' 2> /dev/null || $(PIP) --editable '.[$(1)]'
 LOWEST := .venv-lowest
-QUICK  := tests/storage tests/node/http tests/node/media tests/web tests/cli/operator/test_operator.py
+QUICK  := tests/storage tests/node/http tests/node/images tests/node/web tests/cli/operator/test_operator.py
 PYTEST := $(BIN)/python -m pytest --dist worksteal -rs
 SUDO   := $(if $(filter 0,$(shell id -u)),,sudo)
 

@@ -13,12 +13,12 @@ from node.operations.admin import backups_api
 from node.runtime.key_files import admin_token
 from node.runtime.node import Node
 from node.runtime.problems import Problem
-from node.server.application import Application, make_application
+from node.server.listener_routes import ListenerRoutes
 from node.server.server import Server
 
 
-def make_admin(node: Node, public: Server) -> Application:
-    app = make_application(node.settings.http, name="heliograph-admin")
+def make_admin(node: Node, public: Server) -> ListenerRoutes:
+    app = ListenerRoutes(node.settings.http)
     expected = admin_token(node.directory.keys).encode()
 
     async def check(route: Route, request: Request) -> None:

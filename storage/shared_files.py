@@ -7,6 +7,7 @@ import os
 import threading
 from collections import OrderedDict
 from io import FileIO
+from math import inf
 from typing import Final
 
 OPEN_FILES_MAX: Final = 128  # a quarter of the descriptors that a node has besides those of connections
@@ -16,13 +17,14 @@ class SharedFile:
     """An open file that several readers use at the same time, each at positions of its own. The last
     reference to this object keeps it open, so that no reader can get the descriptor of another file."""
 
-    __slots__ = ("_descriptor", "_file", "size")
+    __slots__ = ("_descriptor", "_file", "read_at", "size")
 
     def __init__(self, file: FileIO) -> None:
         """`file` must not change any more. It belongs to this object."""
         self._file = file
         self._descriptor = file.fileno()
         self.size = os.fstat(self._descriptor).st_size
+        self.read_at = -inf  # when all of it was last sent, on the sender's clock
 
     def __del__(self) -> None:
         self._file.close()

@@ -113,14 +113,15 @@ OTHER_CORES = {  # folder of node/ → modules
         "caption_files control_video fragments index_cache playlists recipes schedule webvtt "
     ),
     "features/webhooks": "messages schedule stream_watch",
+    "http": "negotiation",
     "images": (
         "bits colour exif heif jpeg pdq photo_facts png private_data private_heif "
         "private_jpeg private_parts private_profile probe webp xmp "
     ),
     "operations/admin": "cluster_view propagation ring",
     "operations/readers": "scaling",
-    "runtime": "byte_cache hot_rows text_encodings text_input",
-    "web": "negotiation packing text_links",
+    "runtime": "byte_cache derived_values hot_rows text_encodings text_input",
+    "web": "packing text_links",
 }
 # Pure, but they raise errors of the HTTP edge, or know the specifications of variants, which name files.
 EDGE_CORES = (

@@ -8,7 +8,7 @@ from typing import Final
 
 from cluster.clock import now_s
 from node.http.cookies import Cookies
-from node.http.known_sessions import KnownSessions
+from node.http.known_sessions import find_known
 from node.http.problem_mapping import MAJORITY_RETRY_AFTER_S
 from node.http.request import Request
 from node.membership.clock_check import clock_problem
@@ -52,11 +52,11 @@ def _verify(node: ReadNode, token: str) -> Claims:
         raise Problem("unauthenticated", str(error)) from None
 
 
-def find_session(node: ReadNode, known: KnownSessions, claims: Claims, *, is_current: bool) -> Signed:
+def find_session(node: ReadNode, claims: Claims, *, is_current: bool) -> Signed:
     """Return the session of verified claims. `is_current`: this node has all changes of the user's partition.
     Raises Problem unauthenticated, suspended, unavailable."""
     with node.database.read() as rows:
-        signed = known.find(node.hot.over(rows), claims)
+        signed = find_known(node.hot, rows, claims)
         if signed is None and is_suspended(rows, claims.user_id):
             raise Problem("suspended")
     if signed is not None:

@@ -84,9 +84,7 @@ async def shows_own_writes(node: ReadNode, request: Request) -> bool:
 def remember_write(node: ReadNode, request: Request) -> None:
     """Make sure that the response to a write names it, if the next read may go to an edge node. Browsers get
     a cookie, because forms cannot keep a token, and scripts lose theirs with the page."""
-    if request.method in SAFE or request.signed is None:
-        return
-    if not isinstance(node, Node) or node.database.is_single_node:
+    if request.signed is None or not isinstance(node, Node) or node.database.is_single_node:
         return
     with node.database.read() as rows:
         if meta_rows.edges(rows):

@@ -233,7 +233,7 @@ def unmasked(signer: Signer, subject: str, token: str) -> bool:
 
 
 def _xor(mask: bytes, data: bytes) -> bytes:
-    return bytes(mask_byte ^ other for mask_byte, other in zip(mask, data, strict=True))
+    return (int.from_bytes(mask) ^ int.from_bytes(data)).to_bytes(MASK_BYTES)
 
 
 def _text(data: bytes) -> str:

@@ -19,8 +19,8 @@ IGNORED: Final = (
 
 def client_key(node: ReadNode, request: Request) -> str:
     """Return the client's address as a rate limit key."""
-    forwarded_for = request.header("x-forwarded-for") or ""
-    return address_key(node.proxies.client(request.peer, forwarded_for))
+    forwarded_for = request.header("x-forwarded-for")
+    return address_key(node.proxies.client(request.peer, forwarded_for) if forwarded_for else request.peer)
 
 
 def readable_address(request: Request) -> str:

@@ -1,49 +1,29 @@
 """Checks the sessions and API keys of requests. Most requests belong to one that was checked a moment ago, so
-its rows are not decoded again as long as they are unchanged."""
+its rows are not read again as long as they are unchanged."""
 
+from functools import partial
 from typing import Final
 
-import msgspec
-
 from cluster.clock import now_ms
+from node.runtime.hot_rows import HotRows
 from node.runtime.tokens import Claims
-from node.social.api_keys import ApiKeyKey
 from node.social.people import Signed, check_api_key, read_session, session_keys
 from storage.rows import Reader
 
-SESSIONS_KEPT_MAX: Final = 20_000  # about 20 MB
 NEVER_MS: Final = 1 << 62  # when API keys expire
 
 
-class _Known(msgspec.Struct, frozen=True):
-    keys: tuple[bytes, bytes]  # of the rows of the session and its user
-    values: dict[bytes, bytes]
-    expires_ms: int
-    signed: Signed
+def find_known(hot: HotRows, rows: Reader, claims: Claims) -> Signed | None:
+    """Return the session of verified claims; None if it has ended or its account is not active."""
+    name = ("session", claims.user_id, claims.session_id)
+    signed, expires_ms = hot.values_for(rows).get(rows, name, partial(_read, claims))
+    return signed if expires_ms > now_ms() else None
 
 
-class KnownSessions:
-    def __init__(self) -> None:
-        self._known: dict[tuple[int, int], _Known] = {}
-
-    def find(self, rows: Reader, claims: Claims) -> Signed | None:
-        """Return the session of verified claims; None if it has ended or its account is not active."""
-        session, now = (claims.user_id, claims.session_id), now_ms()
-        known = self._known.get(session)
-        if known is not None:
-            if known.expires_ms > now and rows.get_many(known.keys) == known.values:
-                return known.signed
-            del self._known[session]
-        keys = session_keys(*session)
-        values = {key: value for key in keys if (value := rows.get(key)) is not None}
-        if len(values) == len(keys):
-            signed, expires_ms = read_session(values, keys, *session, now)
-        else:
-            signed, expires_ms = check_api_key(rows, *session), NEVER_MS
-            keys = ApiKeyKey(*session).encode(), keys[1]
-            values = rows.get_many(keys) if signed is not None else {}
-        if signed is not None:
-            if len(self._known) >= SESSIONS_KEPT_MAX:
-                del self._known[next(iter(self._known))]
-            self._known[session] = _Known(keys, values, expires_ms, signed)
-        return signed
+def _read(claims: Claims, rows: Reader) -> tuple[Signed | None, int]:
+    user, session = claims.user_id, claims.session_id
+    keys = session_keys(user, session)
+    values = rows.get_many(keys)
+    if len(values) == len(keys):
+        return read_session(values, keys, user, session, 0)
+    return check_api_key(rows, user, session), NEVER_MS

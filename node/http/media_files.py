@@ -8,6 +8,7 @@ the file is deleted or hidden by moderators.
 import re
 from collections.abc import Mapping
 from contextlib import suppress
+from functools import partial
 from typing import Final
 
 import trio
@@ -23,7 +24,9 @@ from node.runtime.problems import Problem
 from node.runtime.tokens import Signer, TokenError
 from node.social import blob_references
 from node.social.media import SIGNED_S, VIDEO_SECONDS_MAX
+from node.social.records import Blob
 from storage.part_list import PartList
+from storage.rows import Reader
 
 PUBLIC: Final = "public, max-age=86400, immutable"  # caches may keep a file for a day after it became private
 # Not even the browser may keep a private file: it could be shown to the next user after signing out. The
@@ -43,6 +46,7 @@ EXTENSIONS: Final = {
 }
 # Players request the parts of a video until its end.
 LONGER_SIGNED_S: Final = {"mp4": VIDEO_SECONDS_MAX, "m4a": VIDEO_SECONDS_MAX, "vtt": VIDEO_SECONDS_MAX}
+_SERVED_BYTES: Final = 400  # of a decoded row of a blob
 _NAME: Final = re.compile(r"([0-9a-f]{64})\.([a-z0-9]{3,5})", re.ASCII)
 
 
@@ -51,6 +55,9 @@ class ViewQuery(Body, frozen=True):
     expires: int | None = None
     signature: str | None = None
     passing: int | None = None  # of a story or message: devices keep no copy for offline use (`sw.js`)
+
+
+_NO_QUERY: Final = ViewQuery()
 
 
 def sign_view(signer: Signer, viewer: int, name: str, until_s: int) -> str:
@@ -97,19 +104,13 @@ def resolve(
     A node without a connection to the leader does not know whether the file was deleted or made private. Its
     response must not be cached, and has another ETag, so that a cache cannot revalidate its copy with a 304.
     """
-    match = _NAME.fullmatch(name)
-    if match is None or match[2] not in EXTENSIONS:
-        raise Problem("not_found")
-    digest = bytes.fromhex(match[1])
     with node.database.read() as rows:
-        served = blob_references.served(rows, digest)
-        parts = blob_references.part_list(rows, digest, served) if served else None
-    if served is None or served.type != EXTENSIONS[match[2]]:
-        raise Problem("not_found")
+        find = partial(_find_served, name)
+        digest, served, parts = node.hot.values_for(rows).get(rows, ("file", name), find, size=_size_of)
     if served.public and arguments:  # other sites add arguments of their own to links, such as `fbclid`
         arguments = {name: text for name, text in arguments.items() if name in ViewQuery.__struct_fields__}
     try:
-        query = parse_query(ViewQuery, arguments)
+        query = parse_query(ViewQuery, arguments) if arguments else _NO_QUERY
     except Problem:
         raise Problem("not_found") from None
     if not served.public:
@@ -126,6 +127,21 @@ def resolve(
         return digest, digest.hex(), headers, parts
     headers |= {"Cache-Control": "no-store", STALE_HEADER: "true"}
     return digest, f"{digest.hex()}-stale", headers, parts
+
+
+def _find_served(name: str, rows: Reader) -> tuple[bytes, Blob, PartList | None]:
+    match = _NAME.fullmatch(name)
+    if match is None or match[2] not in EXTENSIONS:
+        raise Problem("not_found")
+    digest = bytes.fromhex(match[1])
+    served = blob_references.served(rows, digest)
+    if served is None or served.type != EXTENSIONS[match[2]]:
+        raise Problem("not_found")
+    return digest, served, blob_references.part_list(rows, digest, served)
+
+
+def _size_of(served: tuple[bytes, Blob, PartList | None]) -> int:
+    return _SERVED_BYTES + (4 * len(served[2].encode()) if served[2] else 0)
 
 
 def check_signature(signer: Signer, name: str, query: ViewQuery) -> None:

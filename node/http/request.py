@@ -6,7 +6,6 @@ A test can make a `Request` and call a handler with it; no server is needed.
 import os
 import re
 from collections.abc import AsyncIterable, AsyncIterator, Callable, Iterable, Iterator, Mapping, Sequence
-from functools import cached_property
 from typing import Any, Final
 from urllib.parse import parse_qsl
 
@@ -65,9 +64,11 @@ class Request:
         self.path = path  # decoded, without the path of `http.public_url`
         self.query_string = query_string
         self.headers = headers  # names in lower case
-        self._by_name: dict[bytes, bytes] | None = None  # the same, when first needed
+        self._by_name = _joined(headers)
+        self._query: dict[str, str] | None = None
+        self._cookies: dict[str, str] | None = None
         self.parameters = parameters  # of the path, by name
-        self.body = _nothing() if body is None else body
+        self.body = _NOTHING if body is None else body
         self.peer = peer  # the address at the other end of the connection: a client or a proxy
         self.scheme = scheme
         self.http = http  # settings of the listener
@@ -99,25 +100,26 @@ class Request:
     def header(self, name: str) -> str | None:
         """Return the header with this name (in lower case), its lines joined (RFC 9110 §5.3); None if
         absent."""
-        if self._by_name is None:
-            self._by_name = _joined(self.headers)
         value = self._by_name.get(name.encode())
         return None if value is None else value.decode("latin-1")
 
-    @cached_property
+    @property
     def query(self) -> dict[str, str]:
         """The arguments of the query string. If a name is repeated, its first value counts."""
-        return parse_arguments(self.query_string.decode("latin-1"))
+        if self._query is None:
+            self._query = parse_arguments(self.query_string.decode("latin-1")) if self.query_string else {}
+        return self._query
 
-    @cached_property
+    @property
     def cookies(self) -> dict[str, str]:
         """All cookies. If a name is repeated, the first one counts: it has the more specific path."""
-        cookies: dict[str, str] = {}
-        for text in (self.header("cookie") or "").split(";"):
-            name, equals, value = text.partition("=")
-            if equals:
-                cookies.setdefault(name.strip(), value.strip())
-        return cookies
+        if self._cookies is None:
+            self._cookies = {}
+            for text in (self.header("cookie") or "").split(";"):
+                name, equals, value = text.partition("=")
+                if equals:
+                    self._cookies.setdefault(name.strip(), value.strip())
+        return self._cookies
 
     # --- what bodies.py needs --------------------------------------------------------------------------
     @property
@@ -197,8 +199,12 @@ def size_of(headers: Iterable[tuple[bytes, bytes]]) -> int:
     return sum([len(name) + len(value) + 4 for name, value in headers])
 
 
-async def _nothing() -> AsyncIterator[bytes]:
-    yield b""
+class _Nothing:
+    async def __aiter__(self) -> AsyncIterator[bytes]:
+        yield b""
+
+
+_NOTHING: Final = _Nothing()
 
 
 class ArrivedBody:

@@ -11,7 +11,6 @@ from node.http import auth, consistency, forwarded
 from node.http.api_key_scopes import check_scope
 from node.http.conditions import SAFE
 from node.http.cookies import Cookies
-from node.http.known_sessions import KnownSessions
 from node.http.request import Request
 from node.http.routes import Route
 from node.runtime.caller import check_accepted, check_admin
@@ -33,20 +32,21 @@ class RequestChecks:
     def __init__(self, node: ReadNode, cookies: Cookies) -> None:
         self._node = node
         self._cookies = cookies
-        self._known = KnownSessions()
+        self._keys = node.keys if isinstance(node, Node) else None
 
     async def check(self, route: Route, request: Request) -> None:
         """Fill in the request's `signed` and `address`. Raises Problem for a request that is rejected."""
         if not self._node.database.ready and route.tag != OPERATIONS:
             raise joining()
-        if isinstance(self._node, Node) and self._node.keys.is_incomplete():
-            await self._node.keys.receive()
+        if self._keys is not None and self._keys.is_incomplete():
+            await self._keys.receive()
         request.address = forwarded.client_key(self._node, request)
         if route.sign_in != "ignored":
             await self._identify(route, request)
         self._count(route, request)
-        consistency.remember_write(self._node, request)
-        if route.tag == WEB and route.sign_in != "ignored" and request.method in SAFE:
+        if request.method not in SAFE:
+            consistency.remember_write(self._node, request)
+        elif route.tag == WEB and route.sign_in != "ignored":
             await consistency.catch_up_with_scripts(self._node, request)
         if route.admins_only or route.moderators_only:
             self._check_admin(route, request)
@@ -78,20 +78,25 @@ class RequestChecks:
         claims = await auth.read_claims(
             node, self._cookies, request, required=required, checks_csrf=route.tag != WEB
         )
+        own = (partition_of(claims.user_id),) if claims else ()
+        if node.database.shows_all(own) and request.header("heliograph-token") is None:
+            if claims is not None:
+                request.signed = auth.find_session(node, claims, is_current=True)
+                check_scope(route, request.signed)
+            return
         # Checked before anything waits, because a waiting request costs everybody a commit.
         if limit := _limit_of(route, request):
             keys = [f"user:{claims.user_id}"] if claims else [request.address]
             node.limits.check(limit, keys, now_s())
-        own = (partition_of(claims.user_id),) if claims else ()
         if claims is not None and await self._needs_no_leader(route, request, claims, own):
             with suppress(Problem):  # the session may be about to arrive
-                request.signed = auth.find_session(node, self._known, claims, is_current=True)
+                request.signed = auth.find_session(node, claims, is_current=True)
             if request.signed is not None:
                 check_scope(route, request.signed)
                 return
         is_current = await consistency.catch_up(node, request, own)
         if claims is not None:
-            request.signed = auth.find_session(node, self._known, claims, is_current=is_current)
+            request.signed = auth.find_session(node, claims, is_current=is_current)
             check_scope(route, request.signed)
 
     async def _needs_no_leader(

@@ -151,7 +151,8 @@ def bind(route: Route, handler: Callable[..., Any], given: Mapping[type, Any]) -
     body_bytes_max = None if route.sign_in == "required" else VISITOR_BYTES_MAX
 
     async def answer(request: Request) -> Response:
-        check_if_match(request)
+        if request.method not in SAFE:
+            check_if_match(request)
         arguments = {**fixed, **request.parameters}
         if "request" in takes:
             arguments["request"] = request
@@ -217,7 +218,7 @@ def parse_query(kind: type[T], arguments: Mapping[str, str]) -> T:
 def check_if_match(request: Request) -> None:
     """Reject a write that requires certain entity tags, because nothing that can be changed has any. Raises
     Problem precondition_failed."""
-    if request.method in SAFE or (if_match := request.header("if-match")) is None:
+    if (if_match := request.header("if-match")) is None:
         return
     if precondition_status(request.method, None, if_match, None):
         raise Problem("precondition_failed", "what can be changed has no entity tags; leave If-Match out")

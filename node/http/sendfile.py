@@ -6,6 +6,7 @@ for HTTP/1.1 without TLS; other connections read the file in pieces.
 
 import errno
 import os
+import socket
 from io import FileIO
 
 import trio
@@ -15,6 +16,7 @@ from storage.shared_files import SharedFile
 SEND_BYTES = 1024 * 1024  # per call; takes about 0.2 ms of the event loop
 READ_BYTES = 256 * 1024  # per read: 1.15 GB/s, while reads of 8 KiB reached 40 MB/s
 PROBE_BYTES = 64 * 1024  # between samples of the page cache; the kernel frees larger pieces at a time
+CACHED_S = 10.0  # the kernel frees other pages before those that were read so recently
 
 
 class FilePart:
@@ -58,20 +60,21 @@ async def send_file(
     after any error, since part of the response may have been sent.
     """
     due = trio.current_time() + stall_s
+    to, descriptor = sock.fileno(), part.file.fileno()
     while head:
         try:
-            # Trio's own send takes a turn of the event loop, even if it need not wait.
-            head = head[os.write(sock.fileno(), head) :]
+            # Trio's own send takes a turn of the event loop, even if it need not wait. With the flag, the
+            # head leaves in one segment with the file.
+            head = head[_send_more(to, head) :]
         except BlockingIOError:
             await _wait_writable(sock, due)
-    to, descriptor = sock.fileno(), part.file.fileno()
     at, end = part.start, part.start + part.length
     cached = at  # the file is in the page cache up to here
     marked = at  # the position when `due` was set
     while at < end:
         if at >= cached:
             cached = min(at + SEND_BYTES, end)
-            if not in_page_cache(descriptor, at, cached):
+            if not _was_just_read(part, due - stall_s) and not in_page_cache(descriptor, at, cached):
                 await trio.to_thread.run_sync(_fetch, descriptor, at, cached)
                 due = trio.current_time() + stall_s  # the client is not to blame for a slow disk
         try:
@@ -88,6 +91,23 @@ async def send_file(
             await _wait_writable(sock, due)  # the socket is full
         elif at < end:
             await trio.lowlevel.checkpoint()
+
+
+def _send_more(descriptor: int, data: bytes) -> int:
+    borrowed = socket.SocketType(socket.AF_INET, socket.SOCK_STREAM, 0, descriptor)
+    try:
+        return borrowed.send(data, socket.MSG_MORE)
+    finally:
+        borrowed.detach()
+
+
+def _was_just_read(part: FilePart, now: float) -> bool:
+    """Return whether the whole of a small file was read a moment ago, and note that it is read now."""
+    file = part.file
+    if not isinstance(file, SharedFile) or not part.length == file.size <= SEND_BYTES:
+        return False
+    before, file.read_at = file.read_at, now
+    return now - before < CACHED_S
 
 
 async def _wait_writable(sock: trio.socket.SocketType, due: float) -> None:

@@ -103,6 +103,8 @@ class Reads(Protocol):
         """Return a number that changes when snapshots show a change of the partition."""
         ...
 
+    def shows_all(self, own: Sequence[int]) -> bool: ...
+
     async def catch_up(self, token: str | None, own: Sequence[int] = ()) -> bool: ...
 
     def is_current(self, partitions: Sequence[int] | None = None) -> bool: ...
@@ -260,6 +262,10 @@ class Database:
                 await self.router.visible(*partitions)
                 return
             raise Unavailable(partitions[0], int(VISIBLE_TIMEOUT_S * 1000), settled=False)
+
+    def shows_all(self, own: Sequence[int]) -> bool:
+        """Return whether `catch_up` without a token would return True at once, as on a calm single node."""
+        return self.router.is_single_node and self.router.engine.readable(*own)
 
     async def catch_up(self, token: str | None, own: Sequence[int] = ()) -> bool:
         """Wait until reads on this node are current: until they show all writes that any node has

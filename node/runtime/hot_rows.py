@@ -8,6 +8,7 @@ snapshot cannot be older than the last report.
 
 The cache is bounded in bytes, in two generations: a row that is read moves to the young one; when that holds
 half of the bytes it becomes the old one, and the previous old one is dropped. Absent rows are not cached.
+Values that were computed from rows (`derived_values.py`) get half of the memory, and the same reports.
 """
 
 from collections.abc import Iterable
@@ -15,6 +16,7 @@ from typing import Final
 
 import msgspec
 
+from node.runtime.derived_values import DerivedValues, Recorder
 from storage.rows import Reader
 
 ROW_BYTES: Final = 150  # of a cached row besides key and value: two object headers and a dictionary slot
@@ -32,18 +34,25 @@ class HotRows:
     """`over(snapshot)` is a Reader; one task owns the cache. With `bytes_max` 0 nothing is cached."""
 
     def __init__(self, bytes_max: int) -> None:
-        self._half = bytes_max // 2
+        self._half = bytes_max // 4
+        self._values = DerivedValues(bytes_max // 2)
         self._young: dict[bytes, bytes] = {}
         self._old: dict[bytes, bytes] = {}
         self._young_bytes = self._old_bytes = 0
         self._hits = self._misses = self._forgotten = 0
 
     def over(self, rows: Reader) -> "HotReader":
+        assert type(rows) is not Recorder, "rows from the cache would not be recorded"
         return HotReader(self, rows)
+
+    def values_for(self, rows: Reader) -> DerivedValues:
+        """Return the derived values that are valid for this snapshot."""
+        return self._values
 
     def changed(self, keys: Iterable[bytes]) -> None:
         """Drop these rows: a commit that the next snapshot contains has written them."""
         written = set(keys)
+        self._values.changed(written)
         for cached in (self._young, self._old):
             for key in cached.keys() & written:
                 del cached[key]
@@ -51,6 +60,7 @@ class HotRows:
 
     def clear(self) -> None:
         """Drop all rows."""
+        self._values.clear()
         self._young, self._old = {}, {}
         self._young_bytes = self._old_bytes = 0
 

@@ -242,7 +242,10 @@ class Feed(Struct, frozen=True, forbid_unknown_fields=True):
         64 * MIB
     )
     rows_bytes: Annotated[
-        int, _note("bytes of memory for rows that feed pages read often; 0 disables this cache", ge=0)
+        int,
+        _note(
+            "bytes of memory for rows that are read often and pages made of them; 0 disables this cache", ge=0
+        ),
     ] = 48 * MIB
     pull_above: Annotated[Count, _note("has no effect, and is accepted so that old settings still work")] = (
         1000

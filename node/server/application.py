@@ -25,12 +25,12 @@ from node.runtime.problems import Problem
 from node.runtime.settings import Http
 from node.server import response_rules
 from node.server.app_tasks import ENDS_TURN
-from node.server.direct_routes import DirectRoutes
+from node.server.direct_routes import DirectRoutes, Match
 from node.server.early_answers import parts_of
-from node.server.endpoints import Observe, answer_problem, check_nothing
+from node.server.endpoints import Observe, answer_problem, check_nothing, endpoints_of
 from node.server.event_streams import EventBody
 from node.server.http1 import END_TURN
-from node.server.quart_adapter import from_quart, install_problems, mount, to_quart
+from node.server.quart_adapter import from_quart, install_problems, mount_endpoints, to_quart
 from node.server.request_body import LimitedBody
 from node.server.request_target import SERVER, in_origin_form, overridden_method
 
@@ -120,8 +120,9 @@ class RequestHandler(TrioASGIHTTPConnection):
         request.ours = self._ours(request)
         response: Response | None = None
         status = 499  # the client left before the response
+        matched = self.app.direct.match(request.method.encode(), request.path)
         try:
-            response = await self._answer(request)
+            response = await self._answer(request, matched)
             status = response.status
             if not request.body.complete and (request.body.is_wanted or not self._waits_for_continue()):
                 await request.body.drain()
@@ -134,8 +135,9 @@ class RequestHandler(TrioASGIHTTPConnection):
                 await _send(send, response)
         finally:
             rule = request.url_rule
+            route = matched[0].route.path if matched else rule.rule if rule else "none"
             seconds = perf_counter() - began if took is None else took
-            self.app.observe(rule.rule if rule else "none", request.method, status, seconds)
+            self.app.observe(route, request.method, status, seconds)
             if response is not None:
                 response.close()
         if nursery is not None:
@@ -169,9 +171,12 @@ class RequestHandler(TrioASGIHTTPConnection):
             await _send(send, response)
             sending.cancel_scope.cancel()
 
-    async def _answer(self, request: Any) -> Response:
+    async def _answer(self, request: Any, matched: Match | None) -> Response:
         ours = request.ours
-        if self.scope["path"] == SERVER:
+        if matched is not None:
+            endpoint, ours.parameters = matched
+            response = await endpoint.respond(ours)
+        elif self.scope["path"] == SERVER:
             response = response_rules.server_options()
         elif response_rules.is_preflight(ours):
             response = response_rules.preflight()
@@ -260,8 +265,10 @@ class Application(QuartTrio):
         check: Check = check_nothing,
         on_problem: OnProblem = answer_problem,
     ) -> None:
-        """Serve `routes`. The parameters are those of `quart_adapter.mount`."""
-        for endpoint in mount(self, routes, given, check, on_problem):
+        """Serve `routes`. The parameters are those of `endpoints_of`."""
+        endpoints = endpoints_of(routes, given, check, on_problem)
+        mount_endpoints(self, endpoints)
+        for endpoint in endpoints:
             self.direct.add(endpoint)
 
     async def make_response(self, result: Any) -> Any:
@@ -278,6 +285,6 @@ class Application(QuartTrio):
             self.in_flight -= 1
 
 
-def make_application(http: Http, observe: Observe | None = None, name: str = "heliograph") -> Application:
+def make_application(http: Http, observe: Observe | None = None) -> Application:
     """Return an application without routes. `observe` is called for every request (Metrics.observe)."""
-    return Application(name, http, observe or (lambda _route, _method, _status, _seconds: None))
+    return Application("heliograph", http, observe or (lambda _route, _method, _status, _seconds: None))

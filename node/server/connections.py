@@ -6,7 +6,7 @@ connection.
 
 import os
 import select
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from functools import partial
 from math import inf
 from typing import Any, Final
@@ -17,13 +17,12 @@ from hypercorn.trio.worker_context import WorkerContext
 from hypercorn.typing import AppWrapper
 from hypercorn.utils import parse_socket_addr
 
-from node.http.sendfile import FilePart
 from node.runtime.settings import Http
 from node.server.early_answers import target_of
 from node.server.guarded_stream import GuardedStream
 from node.server.http1 import App, Endpoints, Http1
 from node.server.hypercorn_session import HypercornSession
-from node.server.overload import Start
+from node.server.overload import STARTED, Start
 from node.server.waiting_room import WaitingRoom
 
 REJECTED_PAUSE_S: Final = 0.1  # before the next request of a rejected client is read
@@ -71,6 +70,7 @@ class Connection:
         self._load = room.load
         self._turn = turn  # of the current request; HTTP/2 requests take their turns in AppTasks
         self._stream = GuardedStream(stream, settings.send_stall_s, first)
+        self.send, self.send_file = self._stream.send, self._stream.send_file
         self._http2: HypercornSession | None = None
         self._is_idle = True  # between two requests of HTTP/1.1
         self._is_closing = False
@@ -159,6 +159,8 @@ class Connection:
             self._is_idle = False
             if not data or self._is_closing:
                 break
+            if self._turn is None and self._load.starts_at_once():
+                self._turn = STARTED
             if self._turn is not None or await self._take_turn(data):
                 return data
         return b""
@@ -172,14 +174,14 @@ class Connection:
         self._is_given = not self._is_closing and give(descriptor)
         return self._is_given
 
-    async def _receive_beginning(self) -> bytes:
+    def _receive_beginning(self) -> Awaitable[bytes]:
         """Wait for the next request: during overload with all other connections, otherwise by itself."""
         deadline = trio.current_time() + self._settings.idle_s
         if self._stream.descriptor is not None and self._room.is_needed():
-            return await self._stream.receive_with(
+            return self._stream.receive_with(
                 partial(self._room.receive, self._stream.descriptor, self._queue), deadline
             )
-        return await self._stream.receive(deadline)
+        return self._stream.receive(deadline)
 
     def _queue(self, data: bytes, started: trio.Event) -> None:
         """Let a request from the waiting room wait for its turn, while this connection's task sleeps."""
@@ -242,14 +244,6 @@ class Connection:
     async def receive_body(self) -> bytes:
         """Return bytes that arrive during a request; b"" if the client has closed its side."""
         return await self._stream.receive(inf, BODY_RECEIVE_BYTES)
-
-    async def send(self, data: bytes) -> None:
-        """Send all of it. If that fails, the connection's task is cancelled."""
-        await self._stream.send(data)
-
-    async def send_file(self, head: bytes, part: FilePart) -> None:
-        """Send a head and a file. Fails like `send`."""
-        await self._stream.send_file(head, part)
 
     def end_turn(self) -> None:
         """Let other requests run: this response will take hours."""

@@ -2,8 +2,8 @@
 than a cached page of a feed.
 
 These are requests over HTTP/1 with an ordinary path, if they have no body or a JSON body. Their endpoints,
-checks and response headers are the same as for all other requests, which the framework routes: uploads and
-forms, HTTP/2, paths with escaped characters, and paths without a route.
+checks and response headers are the same as for all other requests. Uploads, forms and HTTP/2 pass through
+ASGI, but are routed here as well. The framework routes the rest: HEAD, OPTIONS, and unusual or unknown paths.
 """
 
 import re
@@ -28,6 +28,8 @@ RECENT_PATHS_MAX: Final = 1000  # of each method: thousands of people ask for th
 RECENT_PATH_MAX: Final = 200  # characters
 CONVERTERS: Final = {"": "([^/]+)", "id": "(0|[1-9][0-9]{0,18})"}  # as in application.py
 
+Match = tuple[Endpoint, dict[str, Any]]  # with the parameters in the path
+
 
 class Found(msgspec.Struct, frozen=True):
     """The endpoint of a request, and the parameters in its path."""
@@ -48,7 +50,7 @@ class Paths:
         self._named: dict[int, tuple[Endpoint, list[tuple[str, str]]]] = {}  # by group in the pattern
         self._groups = 1
         self._pattern: re.Pattern[str] | None = None  # of all paths with parameters; made when first needed
-        self._recent: dict[str, tuple[Endpoint, dict[str, Any]]] = {}  # found by the pattern
+        self._recent: dict[str, Match] = {}  # found by the pattern
 
     def add(self, endpoint: Endpoint, names: list[tuple[str, str]]) -> None:
         route = endpoint.route
@@ -65,7 +67,7 @@ class Paths:
         self._pattern = None
         self._recent.clear()
 
-    def find(self, path: str) -> tuple[Endpoint, dict[str, Any]] | None:
+    def find(self, path: str) -> Match | None:
         """Return the endpoint of a path, and its parameters."""
         endpoint = self._fixed.get(path)
         if endpoint is not None:
@@ -103,16 +105,20 @@ class DirectRoutes:
         self._paths: dict[bytes, Paths] = {}  # by method
 
     def add(self, endpoint: Endpoint) -> None:
-        """Add the endpoint if it takes no form or upload, and its parameters are known here."""
+        """Add the endpoint if its parameters are known here."""
         route = endpoint.route
         names = PARAMETER.findall(route.path)
-        has_form = route.method != "GET" and (route.tag == "web" or route.upload is not None or route.form)
         is_known = all(converter in CONVERTERS for converter, _ in names)
-        if route.method in METHODS and is_known and not has_form:
+        if route.method in METHODS and is_known:
             self._paths.setdefault(route.method.encode(), Paths()).add(endpoint, names)
 
+    def match(self, method: bytes, path: str) -> Match | None:
+        """Return the endpoint for a decoded path; None if the web framework must route it."""
+        paths = self._paths.get(method)
+        return None if paths is None else paths.find(path)
+
     def find(self, head: RequestHead) -> Found | None:
-        """Return the endpoint that answers a request; None if the web framework must route it."""
+        """Return the endpoint that answers a request; None if it must pass through ASGI."""
         began = perf_counter()
         paths = self._paths.get(head.method)
         if paths is None or head.upgrade or (head.has_body and head.method == b"GET"):
@@ -124,7 +130,11 @@ class DirectRoutes:
         target, _, query = head.target.partition(b"?")
         path = self._http.within(target.decode("latin-1"))
         matched = paths.find(path)
-        return None if matched is None else Found(matched[0], path, query, matched[1], began)
+        if matched is None:
+            return None
+        route = matched[0].route
+        has_form = route.method != "GET" and (route.tag == "web" or route.upload is not None or route.form)
+        return None if has_form else Found(matched[0], path, query, matched[1], began)
 
     async def respond(
         self,

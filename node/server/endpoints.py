@@ -1,6 +1,7 @@
 """A route as the server calls it: with the checks before its handler, and its errors as problems."""
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Mapping
+from typing import Any
 
 import msgspec
 
@@ -8,7 +9,7 @@ from node.http.conditions import SAFE
 from node.http.problem_mapping import problem_of
 from node.http.problems import answer
 from node.http.request import Request, Response
-from node.http.routes import Answer, Check, OnProblem, Route
+from node.http.routes import Answer, Check, OnProblem, Route, Routes
 from node.runtime.database import BEHIND
 from node.runtime.logs import get_logger
 from node.runtime.node import ForMainProcess
@@ -17,7 +18,7 @@ from node.runtime.problems import Problem
 log = get_logger("http")
 
 Observe = Callable[[str, str, int, float], None]  # route, method, status, seconds
-Respond = Callable[[Request], Awaitable[Response]]
+Fallback = Callable[[Request, Problem], Awaitable[Response]]  # for requests without a route
 
 
 async def check_nothing(_route: Route, _request: Request) -> None:
@@ -52,3 +53,13 @@ class Endpoint(msgspec.Struct, frozen=True):
                 # Clients give up after a 404, and only responses to reads can be marked as stale.
                 problem = Problem("unavailable", BEHIND)
             return self.on_problem(request, problem)
+
+
+def endpoints_of(
+    routes: Routes, given: Mapping[type, Any], check: Check, on_problem: OnProblem
+) -> list[Endpoint]:
+    """`given` are the parameters that handlers can take besides those of the request."""
+    return [
+        Endpoint(route, routes.answer(route, handler, given), check, on_problem)
+        for route, handler in routes.handlers
+    ]

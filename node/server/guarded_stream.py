@@ -112,19 +112,20 @@ class GuardedStream:
             self.reason = self.reason or "no request in time"
         return b""
 
-    async def send(self, data: bytes) -> None:
-        """Send all of it. If that fails, this cancels everything that uses the connection."""
+    async def send(self, data: bytes, body: bytes = b"") -> None:
+        """Send both. If that fails, this cancels everything that uses the connection."""
         sent = 0
         if self.descriptor is not None:
             try:
-                sent = os.write(self.descriptor, data)  # usually takes everything, and needs no event loop
+                sent = os.writev(self.descriptor, (data, body))  # usually takes everything, without waiting
             except BlockingIOError:
                 pass
             except OSError:
                 await self._give_up()
                 return
-            if sent == len(data):
+            if sent == len(data) + len(body):
                 return
+        data += body
         rest = memoryview(data)
         for at in range(sent, len(data), SEND_BYTES):
             try:
@@ -142,11 +143,8 @@ class GuardedStream:
 
     async def send_file(self, head: bytes, part: FilePart) -> None:
         """Send a head and a file on a connection without TLS. Fails like `send`."""
-        sock = self.stream.socket
         try:
-            sock.setsockopt(trio.socket.IPPROTO_TCP, trio.socket.TCP_CORK, 1)  # head and file in one segment
-            await send_file(sock, head, part, self._send_stall_s, SEND_BYTES)
-            sock.setsockopt(trio.socket.IPPROTO_TCP, trio.socket.TCP_CORK, 0)
+            await send_file(self.stream.socket, head, part, self._send_stall_s, SEND_BYTES)
         except trio.TooSlowError:
             await self._give_up(STALLED)
         except OSError as error:

@@ -49,8 +49,8 @@ class Wire(Protocol):
     async def receive_body(self) -> bytes:
         """Return bytes that arrive during a request; b"" if the client has closed its side."""
 
-    async def send(self, data: bytes) -> None:
-        """Send all of it. If that fails, the connection's task is cancelled."""
+    async def send(self, data: bytes, rest: bytes = b"") -> None:
+        """Send both, without joining them. If that fails, the connection's task is cancelled."""
 
     async def send_file(self, head: bytes, part: FilePart) -> None:
         """Send a head and a file. Fails like `send`."""
@@ -166,7 +166,7 @@ class Http1:
             first = encode_text_head(
                 response.status, response.headers, request.version, keeps_open=keeps_open
             )
-            await self._wire.send(first + body)
+            await self._wire.send(first, body)
             return keeps_open
         if isinstance(body, FilePart) and self._ends.scheme == "http":
             first = encode_text_head(
@@ -199,13 +199,13 @@ class Http1:
         events = self._parser.events
         beginning = unparsed = b""
         is_cut = self._parser.is_begun  # its first bytes arrived with the request before
-        deadline = trio.current_time() + self._header_s
+        deadline = 0.0  # set when a part of the head has arrived
         while not events:
             if is_cut or beginning:
+                deadline = deadline or trio.current_time() + self._header_s
                 data = await self._wire.receive_head(deadline)
             else:
                 data = await self._wire.receive_request()
-                deadline = trio.current_time() + self._header_s
             if not data:
                 return None
             beginning += data

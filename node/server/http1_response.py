@@ -64,42 +64,35 @@ class ResponseWriter:
 
 def encode_head(status: int, headers: Headers, version: str = "1.1", *, keeps_open: bool) -> bytes:
     """Return the status line and the headers. Raises ValueError if one of them contains a line break."""
-    fields = b"\r\n".join([name + b": " + value for name, value in headers])
-    return _join(status, len(headers), fields, version, keeps_open)
+    texts = [(name.decode("latin-1"), value.decode("latin-1")) for name, value in headers]
+    return encode_text_head(status, texts, version, keeps_open=keeps_open)
 
 
 def encode_text_head(
     status: int, headers: Sequence[tuple[str, str]], version: str = "1.1", *, keeps_open: bool
 ) -> bytes:
     """Like `encode_head`, for headers that are texts."""
-    fields = "\r\n".join([f"{name.lower()}: {value}" for name, value in headers]).encode("latin-1")
-    return _join(status, len(headers), fields, version, keeps_open)
-
-
-def _join(status: int, count: int, fields: bytes, version: str, keeps_open: bool) -> bytes:
-    """`fields`: the lines of `count` headers."""
-    end = b"" if version == "1.1" else b"\r\nconnection: keep-alive"
-    if not keeps_open:
-        end = b"\r\nconnection: close"
-    start = status_line(status) + b"\r\n" + fields if count else status_line(status)
-    head = b"%b\r\n%b%b\r\n\r\n" % (start, date_line(int(time.time())), end)
-    breaks = count + 3 + bool(end)
-    if head.count(b"\n") != breaks or head.count(b"\r") != breaks or b"\0" in head:
+    lines = [f"{name.lower()}: {value}" for name, value in headers]
+    whole = "".join(lines)
+    if "\n" in whole or "\r" in whole or "\0" in whole:
         raise ValueError("a header of the response contains a line break or NUL")
-    return head
+    lines.append(date_line(int(time.time())))
+    if not keeps_open or version != "1.1":
+        lines.append("connection: keep-alive" if keeps_open else "connection: close")
+    return "\r\n".join((status_line(status), *lines, "\r\n")).encode("latin-1")
 
 
 @lru_cache(maxsize=100)
-def status_line(status: int) -> bytes:
+def status_line(status: int) -> str:
     """For example `HTTP/1.1 200 OK`."""
     try:
         phrase = HTTPStatus(status).phrase
     except ValueError:
         phrase = ""
-    return f"HTTP/1.1 {status} {phrase}".encode("ascii")
+    return f"HTTP/1.1 {status} {phrase}"
 
 
 @lru_cache(maxsize=1)
-def date_line(second: int) -> bytes:
+def date_line(second: int) -> str:
     """The Date header for a Unix time. It changes once a second."""
-    return b"date: " + formatdate(second, usegmt=True).encode("ascii")
+    return "date: " + formatdate(second, usegmt=True)

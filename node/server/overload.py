@@ -24,6 +24,7 @@ RETRY_AFTER_S: Final = 2  # what rejected clients are asked to wait
 
 # Starts a request, or returns False because its client has left.
 Start = Callable[[], bool]
+STARTED: Final[Start] = bool  # stands for a request that never waited
 
 
 class Load:
@@ -50,6 +51,13 @@ class Load:
     def rejects(self, target: bytes) -> bool:
         """Return whether to reject a new request for `target`."""
         return self.waiting * self._interval > WAIT_MAX_S and not is_probe(target)
+
+    def starts_at_once(self) -> bool:
+        """Start a request if it need not wait. Then call `end` with STARTED."""
+        if self.is_busy or self.running >= RUNNING_MAX:
+            return False
+        self.running += 1
+        return True
 
     def add(self, start: Start, target: bytes = b"") -> None:
         """Accept a request. `start` is called when it may run, now or later; then call `end` once."""

@@ -1,10 +1,10 @@
 """Serves routes with Quart. No other module of the routes knows the web framework.
 
-`mount` adds routes to an application. The framework only finds the route of a request: our `Request` and
-`Response` pass through it unchanged.
+`mount_endpoints` adds routes to an application. The framework only finds the route of a request: our
+`Request` and `Response` pass through it unchanged.
 """
 
-from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
+from collections.abc import AsyncIterator, Callable, Iterable, Mapping
 from typing import Any
 
 from quart import Quart, has_request_context
@@ -15,31 +15,18 @@ from werkzeug.exceptions import HTTPException
 
 from node.http.problems import FRAMEWORK_CODES, answer
 from node.http.request import Request, Response
-from node.http.routes import Check, OnProblem, Routes
 from node.runtime.logs import get_logger
 from node.runtime.problems import Problem
-from node.server.endpoints import Endpoint, answer_problem, check_nothing
+from node.server.endpoints import Endpoint, Fallback
 
 log = get_logger("http")
 
 
-def mount(
-    app: Quart,
-    routes: Routes,
-    given: Mapping[type, Any],
-    check: Check = check_nothing,
-    on_problem: OnProblem = answer_problem,
-) -> list[Endpoint]:
-    """Serve `routes`, and return their endpoints. `given` are the parameters that handlers can take besides
-    those of the request."""
-    endpoints = []
-    for route, handler in routes.handlers:
-        endpoint = Endpoint(route, routes.answer(route, handler, given), check, on_problem)
-        view = _view(endpoint)
+def mount_endpoints(app: Quart, endpoints: Iterable[Endpoint]) -> None:
+    for endpoint in endpoints:
+        route, view = endpoint.route, _view(endpoint)
         for path in (route.path, f"{route.path}/") if route.allows_slash else (route.path,):
             app.add_url_rule(path, f"{route.method} {path}", view, methods=[route.method])
-        endpoints.append(endpoint)
-    return endpoints
 
 
 def _view(endpoint: Endpoint) -> Callable[..., Any]:
@@ -49,7 +36,7 @@ def _view(endpoint: Endpoint) -> Callable[..., Any]:
     return view
 
 
-def mount_fallback(app: Quart, fallback: Callable[[Request, Problem], Awaitable[Response]]) -> None:
+def mount_fallback(app: Quart, fallback: Fallback) -> None:
     """Let `fallback` respond to requests without a route: `not_found`, or `method_not_allowed` with
     `Allow`."""
 

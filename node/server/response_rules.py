@@ -6,9 +6,12 @@
 from collections.abc import Iterable, Sequence
 from typing import Final
 
+from isal import isal_zlib
+
 from node.http.conditions import SAFE, precondition_status
+from node.http.negotiation import accepts
 from node.http.problems import answer
-from node.http.request import STALE_HEADER, Request, Response
+from node.http.request import JSON, STALE_HEADER, Request, Response
 from node.runtime.problems import Problem
 
 CORS_METHODS: Final = "GET, HEAD, POST, PUT, PATCH, DELETE"
@@ -31,12 +34,17 @@ CONNECTION_HEADERS: Final = frozenset({"connection", "keep-alive", "transfer-enc
 CONTENT_HEADERS: Final = (
     *("content-length", "content-type", "content-encoding", "content-range", "accept-ranges"),
 )
+ONLY_JSON: Final = [("Content-Type", JSON)]  # the headers of responses that have no ETag and are not cached
+COMPRESSED_BYTES: Final = range(1400, 1 << 20)  # less fits a packet, and more would delay other requests
+GZIP_LEVEL: Final = 1
+GZIP_WINDOW_BITS: Final = 31  # 32 KiB, with the header of gzip
 
 
 def finish(request: Request, response: Response) -> Response:
     """Return the response as it is sent: with the headers that all responses have, or 304 or 412 instead."""
     if response.status == 200 and request.method in SAFE:
         response = _apply_conditions(request, response)
+    status, body = response.status, response.body
     headers = [*response.headers]
     present = {name.lower() for name, _ in headers}
     add = headers.append
@@ -45,33 +53,42 @@ def finish(request: Request, response: Response) -> Response:
         add(("X-Content-Type-Options", "nosniff"))
     if request.last_headers is not None:  # first, because it may change `answer_headers`
         headers += request.last_headers()
-    for name, value in request.answer_headers.items():
-        if name.lower() not in present:
-            add((name, value))
+    if request.answer_headers:
+        headers += [line for line in request.answer_headers.items() if line[0].lower() not in present]
     if STALE_HEADER in request.answer_headers:  # the content may have been deleted or made private since
         headers = [line for line in headers if line[0].lower() != "cache-control"]
         headers.append(("Cache-Control", "no-store"))
     elif "cache-control" not in present:
         # Responses depend on the user, and a photo that is missing now may exist later.
         add(("Cache-Control", "no-store"))
-    is_streamed = not isinstance(response.body, bytes) or "accept-ranges" in present  # also for HEAD
+    is_streamed = not isinstance(body, bytes) or "accept-ranges" in present  # also for HEAD
     if is_streamed and "x-accel-buffering" not in present:
         # nginx would store the body in a file of at most 1 GiB, and then read no more until a timeout.
         headers.append(("X-Accel-Buffering", "no"))
     allowed = request.http.cors_origins
     if allowed and "access-control-allow-origin" not in present:
         headers += cors_headers(request.header("origin"), allowed).items()
-    if response.status in BODILESS:
-        headers = [line for line in headers if line[0].lower() not in CONTENT_HEADERS]
-    elif not present.isdisjoint(CONNECTION_HEADERS):
+    if status in BODILESS:
+        return Response(status, body, [line for line in headers if line[0].lower() not in CONTENT_HEADERS])
+    if not present.isdisjoint(CONNECTION_HEADERS):
         headers = [line for line in headers if line[0].lower() not in CONNECTION_HEADERS]
-    if (
-        response.status not in BODILESS
-        and isinstance(response.body, bytes)
-        and "content-length" not in present
-    ):  # a HEAD may have one
-        headers.append(("Content-Length", str(len(response.body))))
-    return Response(response.status, response.body, headers)
+    if isinstance(body, bytes) and "content-length" not in present:  # a HEAD may have one
+        if response.headers == ONLY_JSON and len(body) in COMPRESSED_BYTES and _wants_gzip(request):
+            body = isal_zlib.compress(body, GZIP_LEVEL, GZIP_WINDOW_BITS)
+            headers += (("Content-Encoding", "gzip"), ("Vary", "Accept-Encoding"))
+        headers.append(("Content-Length", str(len(body))))
+    return Response(status, body, headers)
+
+
+def _wants_gzip(request: Request) -> bool:
+    """Return whether to compress JSON. The size of a compressed text reveals secrets next to words that an
+    attacker chose (BREACH). So responses to writes, which contain tokens, are never compressed, and neither
+    are those to requests that another site made a browser send."""
+    accepted = request.header("accept-encoding")
+    if accepted is None or request.method not in SAFE:
+        return False
+    is_forced = request.by_cookie and request.header("sec-fetch-site") not in ("same-origin", "none")
+    return not is_forced and accepts(accepted, "gzip")
 
 
 def is_preflight(request: Request) -> bool:

@@ -6,6 +6,7 @@ from typing import Any, Final
 import msgspec
 
 from node.http.conditions import SAFE
+from node.http.negotiation import accepts_page
 from node.http.problem_mapping import problem_of
 from node.http.problems import answer
 from node.http.request import Request, Response
@@ -14,7 +15,6 @@ from node.http.routes import Check, Route, Routes
 from node.runtime.problems import Problem
 from node.web import packing
 from node.web.assets import Asset
-from node.web.negotiation import accepts_page
 from node.web.shell import Web, return_path, safe_path
 
 FOREVER: Final = "public, max-age=31536000, immutable"

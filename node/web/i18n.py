@@ -10,8 +10,8 @@ from typing import Final
 
 import msgspec
 
+from node.http.negotiation import best_language
 from node.runtime.text_input import decode
-from node.web.negotiation import best_language
 
 FOLDER: Final = Path(__file__).parent / "words"
 FALLBACK: Final = "en"
@@ -56,4 +56,4 @@ class Catalogue:
         if chosen in self.languages:
             return self.languages[chosen]
         others = [language for language in self.languages if language != FALLBACK]
-        return self.languages[best_language(accepted or "", [FALLBACK, *others]) or FALLBACK]
+        return self.languages[(accepted and best_language(accepted, (FALLBACK, *others))) or FALLBACK]

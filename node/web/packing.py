@@ -10,12 +10,14 @@ import zlib
 from collections.abc import Iterable
 from functools import cached_property
 from struct import pack
-from typing import Final
+from typing import Any, Final
 
-from node.web.negotiation import accepts
+from isal import isal_zlib
+
+from node.http.negotiation import accepts
 
 CACHED_LEVEL: Final = 9  # for parts that are compressed once
-LEVEL: Final = 2  # for parts of a single page
+LEVEL: Final = 1  # of ISA-L, for parts of a single page
 HEAD: Final = b"\x1f\x8b\x08\0\0\0\0\0\0\xff"  # deflate, no name, no time, no system
 LAST_BLOCK: Final = b"\x03\0"  # empty
 STORED_MAX: Final = 100  # bytes; shorter parts are not compressed
@@ -30,7 +32,7 @@ class Piece:
 
     @cached_property
     def packed(self) -> bytes:
-        return _blocks(self.plain, CACHED_LEVEL)
+        return _blocks(self.plain, zlib.compressobj(CACHED_LEVEL, wbits=-zlib.MAX_WBITS))
 
 
 def accepts_gzip(accepted: str) -> bool:
@@ -45,22 +47,24 @@ def plain(parts: Iterable[bytes | Piece]) -> bytes:
 def gzipped(parts: Iterable[bytes | Piece]) -> bytes:
     """Return the joined parts, as one gzip member."""
     packed, checksum, size = [HEAD], 0, 0
+    packer = isal_zlib.compressobj(LEVEL, wbits=-zlib.MAX_WBITS)
     for part in parts:
         if isinstance(part, Piece):
             data = part.plain
             packed.append(part.packed)
         else:
             data = part
-            packed.append(_blocks(data, LEVEL))
-        checksum = zlib.crc32(data, checksum)
+            packed.append(_blocks(data, packer))
+        checksum = isal_zlib.crc32(data, checksum)
         size += len(data)
     packed.append(LAST_BLOCK + pack("<LL", checksum, size & SIZE_MASK))
     return b"".join(packed)
 
 
-def _blocks(data: bytes, level: int) -> bytes:
-    """Complete blocks that end at a byte boundary; none is the last of a stream."""
+def _blocks(data: bytes, packer: Any) -> bytes:
+    """Complete blocks that end at a byte boundary; none is the last of a stream, or refers to earlier
+    ones."""
     if len(data) <= STORED_MAX:
         return pack("<BHH", 0, len(data), len(data) ^ 0xFFFF) + data
-    packer = zlib.compressobj(level, wbits=-zlib.MAX_WBITS)
-    return packer.compress(data) + packer.flush(zlib.Z_SYNC_FLUSH)
+    blocks: bytes = packer.compress(data) + packer.flush(zlib.Z_FULL_FLUSH)
+    return blocks

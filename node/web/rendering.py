@@ -1,12 +1,13 @@
 """Renders pages as HTML, from templates and cached pieces.
 
 Templates escape everything except what was rendered here (`Markup`). Those of a feature are in its folder
-`templates`, and their names are unique among all folders.
+`templates`, and their names are unique among all folders. Import macros without `with context`, which would
+define them again for each page.
 """
 
 import re
-from collections.abc import Mapping, Sequence
-from functools import partial
+from collections.abc import Mapping, MutableMapping, Sequence
+from functools import cache, partial
 from pathlib import Path
 from typing import Any, Final
 
@@ -31,6 +32,7 @@ DESCRIPTION_MAX: Final = 200  # characters, for OpenGraph
 LINKS_KEPT_MAX: Final = 16  # languages and logos; a logo rarely changes
 PIECE_PLACEHOLDER: Final = "<!--piece {}-->"  # where a piece is inserted; escaped user text cannot contain it
 _PLACEHOLDERS: Final = re.compile(PIECE_PLACEHOLDER.format(r"(\w+)"))
+_split: Final = msgspec.json.Decoder(list[msgspec.Raw]).decode
 # The modules of a feed, most of which every page needs. Naming them lets the browser load all at once.
 MODULES: Final = (
     "addresses.js", "announce.js", "api.js", "device.js", "dom.js", "keys.js", "likes.js", "newcomer.js",
@@ -52,6 +54,12 @@ class OpenGraph(msgspec.Struct, frozen=True):
     alt: str = ""
 
 
+class _Environment(Environment):
+    def make_globals(self, own: MutableMapping[str, Any] | None) -> MutableMapping[str, Any]:
+        """Give all templates the same dictionary. Jinja's chain of two is slow to copy for each page."""
+        return self.globals
+
+
 class Pages:
     """Renders all HTML. One task owns it.
 
@@ -65,7 +73,7 @@ class Pages:
         self.assets = assets
         self.catalogue = catalogue
         self.kept: ByteCache[Piece] = ByteCache(KEPT_BYTES_MAX)
-        environment = Environment(
+        environment = _Environment(
             loader=FileSystemLoader(FOLDERS), autoescape=True, undefined=StrictUndefined, trim_blocks=True,
             lstrip_blocks=True, auto_reload=False,
         )  # fmt: skip
@@ -74,8 +82,8 @@ class Pages:
             initial=lambda name: name[:1].upper(), date=lambda written: written[:10],
         )  # fmt: skip
         environment.globals.update(
-            href=self.href, asset=lambda name: self.href(assets.url(name)), modules=MODULES, bare=False,
-            asking_counted=REQUESTS_COUNTED_MAX, audience_names=BY_NAME,
+            href=self.href, asset=cache(lambda name: self.href(assets.url(name))), modules=MODULES,
+            bare=False, asking_counted=REQUESTS_COUNTED_MAX, audience_names=BY_NAME,
         )  # fmt: skip
         self.environment = environment  # features add their filters and globals
         # Parts that all pages of a language share are rendered once: they are half of a template's work.
@@ -87,7 +95,11 @@ class Pages:
         return self.root + path if path.startswith("/") else path
 
     def page(
-        self, template: str, words: Words, values: dict[str, Any], pieces: Mapping[str, Sequence[Piece]]
+        self,
+        template: str,
+        words: Words,
+        values: dict[str, Any],
+        pieces: Mapping[str, Sequence[bytes | Piece]],
     ) -> list[bytes | Piece]:
         """Return the parts of a page. The template renders `values`; `pieces` are inserted unchanged."""
         named = {
@@ -96,8 +108,8 @@ class Pages:
             "places": (self._places(words, values),),
             **pieces,
         }
-        marks = {name: Markup(PIECE_PLACEHOLDER.format(name)) for name in named}
-        text = self.environment.get_template(template).render({**values, **marks}, t=words)
+        marks = {name: _placeholder(name) for name in named}
+        text = self.environment.get_template(template).render(values, **marks, t=words)
         parts: list[bytes | Piece] = []
         for number, part in enumerate(_PLACEHOLDERS.split(text)):
             parts += named[part] if number % 2 else (part.encode(),)
@@ -121,7 +133,7 @@ class Pages:
         is_closed, is_public = site.sign_up == "closed", site.readers == "everyone"
         name = me.username if me else ""
         shown = (words("name"), name, path, unread, asking, cases, bare, site.logo, is_closed, is_public)
-        place = "\0".join(map(str, ("places", words.language, *shown))).encode()
+        place = msgspec.msgpack.encode(("places", words.language, shown))
         kept = self.kept.find(place)
         if kept is None:
             template = self.environment.get_template("places.html")
@@ -135,9 +147,14 @@ class Pages:
         return kept
 
 
+@cache
+def _placeholder(name: str) -> Markup:
+    return Markup(PIECE_PLACEHOLDER.format(name))
+
+
 def split_posts(array: bytes) -> list[bytes]:
     """Return the posts of a JSON array, each with its original bytes."""
-    return [bytes(raw) for raw in msgspec.json.decode(array, type=list[msgspec.Raw])]
+    return [bytes(raw) for raw in _split(array)]
 
 
 def shortened(text: str) -> str:

@@ -28,6 +28,7 @@ from storage.rows import Reader
 
 PAGE_CACHING: Final = "private, no-cache"  # browsers may store a page for their Back button only
 PERMISSIONS: Final = "camera=(), geolocation=(), microphone=(), payment=(), usb=(), browsing-topics=()"
+GZIP: Final = ("Content-Encoding", "gzip")
 ACCEPT: Final = "/settings/texts"
 THEME: Final = "heliograph-theme"
 LANGUAGE: Final = "heliograph-language"
@@ -59,12 +60,21 @@ class Web:
         public = urlsplit(node.settings.http.public_url)
         # With a public URL, the addresses of photos begin with it, whatever the address of the page is.
         origin = f" {public.scheme}://{public.netloc}" if public.netloc else ""
-        self._policy = (
+        policy = (
             f"default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' blob:{origin}; "
             f"media-src 'self' blob:{origin}; "
             f"connect-src 'self'{origin}; manifest-src 'self'; worker-src 'self'; form-action 'self'; "
             "base-uri 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; "
             "trusted-types heliograph"
+        )
+        self._headers = (
+            ("Content-Type", "text/html; charset=utf-8"),
+            ("Content-Security-Policy", policy),
+            ("Referrer-Policy", "same-origin"),  # without a referrer, browsers send no origin either
+            ("Permissions-Policy", PERMISSIONS),
+            ("Cross-Origin-Opener-Policy", "same-origin"),
+            ("Cache-Control", PAGE_CACHING),
+            ("Vary", "Cookie, Accept-Language, Accept-Encoding"),
         )
 
     # --- the reader ------------------------------------------------------------------------------------
@@ -89,7 +99,7 @@ class Web:
         status: int = 200,
         *,
         rows: Reader | None = None,
-        pieces: Mapping[str, Sequence[Piece]] = MappingProxyType({}),
+        pieces: Mapping[str, Sequence[bytes | Piece]] = MappingProxyType({}),
         **values: Any,
     ) -> Response:
         """Render a page. Its header has the links of the signed-in user, unless `me` is None. `rows` is used
@@ -115,7 +125,11 @@ class Web:
         """Return the values for the pages of signed-in users: their name, a CSRF token, and the counts."""
         viewer, moderates = request.viewer, is_moderator(request.signed)
         return {
-            "me": people.short_users(rows, [viewer], self.node.avatar_url)[viewer],
+            "me": self.node.hot.values_for(rows).get(
+                rows,
+                ("me", viewer),
+                lambda rows: people.short_users(rows, [viewer], self.node.avatar_url)[viewer],
+            ),
             "admin": is_admin(request.signed),
             "moderates": moderates,
             "accept_page": self.accept_page(request),
@@ -138,15 +152,7 @@ class Web:
     def _html(self, request: Request, parts: list[bytes | Piece], status: int) -> Response:
         is_packed = packing.accepts_gzip(request.header("accept-encoding") or "")
         body = packing.gzipped(parts) if is_packed else packing.plain(parts)
-        response = Response(status, body, [("Content-Type", "text/html; charset=utf-8")])
-        if is_packed:
-            response.add("Content-Encoding", "gzip")
-        response.add("Content-Security-Policy", self._policy)
-        response.add("Referrer-Policy", "same-origin")  # without a referrer, browsers send no origin either
-        response.add("Permissions-Policy", PERMISSIONS)
-        response.add("Cross-Origin-Opener-Policy", "same-origin")
-        response.add("Cache-Control", PAGE_CACHING)
-        return response.add("Vary", "Cookie, Accept-Language, Accept-Encoding")
+        return Response(status, body, [*self._headers, GZIP] if is_packed else [*self._headers])
 
     def message(
         self,

@@ -74,6 +74,7 @@ class Entry:
         "places",
         "seen",
         "size",
+        "version",
         "viewer",
     )
 
@@ -98,6 +99,7 @@ class Entry:
         self.full = 2 * kept * PLACE_BYTES
         self.kept = kept
         self.ended = len(places) < kept  # there are no posts older than the oldest place
+        self.version = object()  # replaced when the places change
         self.seen = 0  # the number of the first recent change that the places may lack
         held = sum(len(value) for value in packs.values()) + len(authors)
         ids = sys.getsizeof(self.followed) + len(self.followed) * _AUTHOR_BYTES
@@ -106,6 +108,7 @@ class Entry:
     def update(self, changes: list[bytes]) -> int:
         """Apply recent changes. A place that was withdrawn may be used again by the same post, so the last of
         its changes counts. Returns the number of posts that were added."""
+        self.version = object()
         if max(map(len, changes)) > PLACE_BYTES:
             last = {change[:PLACE_BYTES]: len(change) for change in changes}
             changes = [where for where, length in last.items() if length == PLACE_BYTES]

@@ -14,12 +14,14 @@ its posts and authors at once, which is faster than a few reads per post. A chan
 other.
 """
 
+from functools import partial
 from typing import Final
 
 import msgspec
 
 from node.features.feeds.merge import Places, published_of
 from node.features.posts.views import LIKED, Author, Rendered, Renderer
+from node.runtime.derived_values import DerivedValues
 from node.social.audiences import CLOSE, FOLLOWERS
 from node.social.keys import BlockKey, CloseFriendKey, LikeGivenKey, MuteKey
 from node.social.records import CLOSE_FRIENDS, Counts
@@ -28,6 +30,10 @@ from storage.rows import Reader
 LIMIT_MAX: Final = 100  # posts in a page
 PLACES_READ_MAX: Final = 1000  # places read for one page; then it ends short, with a cursor
 LIKES_SCANNED_MAX: Final = 48  # between a page's oldest and newest post; if there are more, look each post up
+_ADMITTED_BYTES: Final = 300  # of a post that passed the checks, with its place
+_NOT_KEPT: Final = DerivedValues(0)
+
+Admitted = tuple[bytes, bytes, Author, bytes]  # a post's id, its key, its author, and one of LIKED
 
 
 class Page(msgspec.Struct, frozen=True):
@@ -45,11 +51,11 @@ class Viewer:
         self.id = viewer
         self.id_bytes = viewer.to_bytes(8, "big")
         # The kinds of rows that hide an author from this viewer, of those that exist at all.
-        self.hides: list[type[BlockKey | MuteKey]] = []
+        self.hides: tuple[type[BlockKey | MuteKey], ...] = ()
         if counts is not None and counts.blocks:
-            self.hides.append(BlockKey)
+            self.hides += (BlockKey,)
         if counts is not None and counts.more is not None and counts.more.mutes:
-            self.hides.append(MuteKey)
+            self.hides += (MuteKey,)
         self.follows_tags = counts is not None and counts.more is not None and counts.more.tags > 0
         self.like_prefix = LikeGivenKey.prefix(viewer)
 
@@ -79,16 +85,24 @@ def fill(
 
 
 class PageBuilder:
-    """A page under construction. Each `append` costs one bulk read for all rows that a batch of places needs,
-    and one read of likes."""
+    """A page under construction. Each `append` costs one bulk read for the checks of a batch of places, one
+    read of likes, and one of posts."""
 
-    def __init__(self, rows: Reader, viewer: Viewer, renderer: Renderer, now_ms: int) -> None:
+    def __init__(
+        self,
+        rows: Reader,
+        viewer: Viewer,
+        renderer: Renderer,
+        now_ms: int,
+        derived: DerivedValues = _NOT_KEPT,
+    ) -> None:
+        """`derived` keeps the checks of the first batch, which a like of somebody else does not change."""
+        self._derived = derived
         self.parts: list[bytes] = []  # each post begins with a comma
         self._rows = rows
         self._viewer = viewer
         self._renderer = renderer
         self._now_ms = now_ms
-        self._denied: set[Author] = set()
 
     def body(self) -> bytes:
         """Return the posts as one JSON array. The bytes of a page are copied once."""
@@ -101,44 +115,12 @@ class PageBuilder:
 
     def append(self, batch: list[bytes]) -> int:
         """Append the posts of the batch that the viewer may see; return their number."""
-        viewer, authors, denied = self._viewer, self._renderer.authors, self._denied
-        viewer_id = viewer.id_bytes
-        keys: list[bytes] = []
-        edges: dict[Author, bytes] = {}
-        posts: list[tuple[bytes, bytes, Author]] = []
-        for place in batch:
-            author = authors[place[16:]]
-            if author not in edges:
-                edges[author] = edge = author.follower_prefix + viewer_id
-                keys += (author.user_key, edge)
-            post = place[8:16]
-            key = author.post_prefix + post
-            keys.append(key)
-            posts.append((post, key, author))
-        for kind in viewer.hides:
-            keys += [kind(viewer.id, author.id).encode() for author in edges]
-        values = self._rows.get_many(keys)
-        for author, edge in edges.items():
-            user = values.get(author.user_key)
-            if user != author.value:
-                author.update(user, self._renderer)
-            if not (author.active and edge in values) or viewer.hides:
-                self._check_access(author, edge in values, values)
-        if denied:
-            posts = [entry for entry in posts if entry[2] not in denied]
-        return self._join(posts, values)
-
-    def _check_access(self, author: Author, follows: bool, values: dict[bytes, bytes]) -> None:
-        viewer = self._viewer
-        hidden = any(kind(viewer.id, author.id).encode() in values for kind in viewer.hides)
-        if not author.active or hidden or not (follows or author.id == viewer.id):
-            self._denied.add(author)
-
-    def _join(self, posts: list[tuple[bytes, bytes, Author]], values: dict[bytes, bytes]) -> int:
         viewer, renderer, parts, count = self._viewer, self._renderer, self.parts, 0
-        known = renderer.posts
-        liked = likes(self._rows, viewer, [post for post, _, _ in posts])
-        for post, key, author in posts:
+        derived, self._derived = self._derived, _NOT_KEPT
+        name, stamp = ("admitted", viewer.id, len(batch)), (b"".join(batch), viewer.hides)
+        posts = derived.get(self._rows, name, partial(self._admit, batch), stamp, _size_of)
+        values, known = self._rows.get_many([post[1] for post in posts]), renderer.posts
+        for post, key, author, liked in posts:
             value = values.get(key)
             if value is None:
                 continue
@@ -154,8 +136,29 @@ class PageBuilder:
             _, shown, before, after, _, _ = rendered
             if shown:
                 count += 1
-                parts += (b",", before, author.user_json, LIKED[post in liked], after)
+                parts += (b",", before, author.user_json, liked, after)
         return count
+
+    def _admit(self, batch: list[bytes], rows: Reader) -> list[Admitted]:
+        """Return the posts of those authors whom the viewer may see in a feed."""
+        viewer, authors = self._viewer, self._renderer.authors
+        posts = [(place[8:16], authors[place[16:]]) for place in batch]
+        edges = {author: author.follower_prefix + viewer.id_bytes for _, author in posts}
+        hiding = {kind(viewer.id, author.id).encode(): author for kind in viewer.hides for author in edges}
+        values = rows.get_many([*[author.user_key for author in edges], *edges.values(), *hiding])
+        denied = {author for key, author in hiding.items() if key in values}
+        for author, edge in edges.items():
+            user = values.get(author.user_key)
+            if user != author.value:
+                author.update(user, self._renderer)
+            if not author.active or not (edge in values or author.id == viewer.id):
+                denied.add(author)
+        liked = likes(rows, viewer, [post for post, _ in posts])
+        return [
+            (post, author.post_prefix + post, author, LIKED[post in liked])
+            for post, author in posts
+            if author not in denied
+        ]
 
     def _personal(
         self, post: bytes, key: bytes, value: bytes, author: Author, known: Rendered | None
@@ -176,6 +179,10 @@ class PageBuilder:
         if author.id == viewer or audience == FOLLOWERS:
             return True
         return audience == CLOSE and CLOSE_FRIENDS.has(self._rows, CloseFriendKey(author.id, viewer))
+
+
+def _size_of(posts: list[Admitted]) -> int:
+    return _ADMITTED_BYTES * len(posts)
 
 
 def likes(rows: Reader, viewer: Viewer, posts: list[bytes]) -> set[bytes]:

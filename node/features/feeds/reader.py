@@ -11,6 +11,7 @@ synchronous block as the call.
 """
 
 from collections.abc import Iterable, Sequence
+from functools import partial
 from typing import NamedTuple, Protocol
 
 import msgspec
@@ -18,18 +19,24 @@ import msgspec
 from cluster.partition.change_stream import StreamRecord
 from node.features.feeds.cache import PLACES_KEPT, CachedPlaces, CacheStatistics, Entry, FeedCache
 from node.features.feeds.merge import Merge, Places, Timelines, authors_in, pack_keys, place_after
-from node.features.feeds.page_builder import LIMIT_MAX, Page, Viewer, fill, likes
+from node.features.feeds.page_builder import LIMIT_MAX, Page, PageBuilder, Viewer, fill, likes
 from node.features.feeds.reels import Reels
 from node.features.feeds.tag_places import TaggedPage, TagPlaces, WithTags
 from node.features.follows.following_index import PACK_AUTHORS_MAX
 from node.features.posts.views import Renderer, joined
+from node.runtime.derived_values import DerivedValues
 from node.runtime.hot_rows import HotRows, HotStatistics
 from node.social.keys import CountsKey, PostKey
+from node.social.media import signed_until
 from node.social.records import COUNTS, POSTS
 from node.social.visibility import find_post, is_gone, muted
 from storage.rows import Reader
 
 _EMPTY = Page(b"[]", 0, None)
+
+
+def _size_of(page: Page) -> int:
+    return len(page.posts)
 
 
 class FeedSettings(Protocol):
@@ -94,7 +101,7 @@ class Feeds:
         """Return up to `limit` posts that come after the cursor `published`. Raises RecordDamaged."""
         self._pages += 1
         limit = max(1, min(limit, LIMIT_MAX))
-        rows = self.hot.over(rows)
+        derived, rows = self.hot.values_for(rows), self.hot.over(rows)
         start = place_after(published)
         entry = self._cache.get(viewer)
         if entry is not None:
@@ -105,10 +112,21 @@ class Feeds:
                 if counts != entry.counts:
                     decoded = COUNTS.codec.decode(entry.keys[0], counts)
                     entry.counts, entry.viewer = counts, Viewer(viewer, decoded)
+                if not start and not entry.viewer.follows_tags:
+                    first_page = partial(self._first_page, derived, entry, limit, now_ms)
+                    stamp = entry.version, entry.viewer.hides, signed_until(now_ms)
+                    return derived.get(rows, ("feed", viewer, limit), first_page, stamp, _size_of)
                 places = CachedPlaces(rows, self._timelines, entry, start)
                 return self._fill(rows, places, entry.viewer, start, limit, now_ms)
             self._cache.stale(entry)
         return self._merged(rows, viewer, start, limit, now_ms)
+
+    def _first_page(
+        self, derived: DerivedValues, entry: Entry, limit: int, now_ms: int, rows: Reader
+    ) -> Page:
+        places = CachedPlaces(rows, self._timelines, entry, b"")
+        page = PageBuilder(rows, entry.viewer, self.renderer, now_ms, derived)
+        return fill(rows, places, entry.viewer, limit, self.renderer, now_ms, page)
 
     def reels(self, rows: Reader, viewer: int, published: int | None, limit: int, now_ms: int) -> Page:
         """Like `page`, with only those posts that show an upright video."""

@@ -4,11 +4,10 @@ from cluster.partition.commands import Refused
 from node.features.discovery.feed_orders import RANKED, Order, newest_page, ranked_page
 from node.features.home.home_feed import FEED_LIMIT
 from node.features.moderation import decision_commands, removal_commands
-from node.features.posts import reads as post_pages
-from node.features.posts.viewing import view_post
+from node.features.posts.compact import CompactPosts, PostsQuery
+from node.features.posts.viewing import render_post
 from node.features.posts.views import PostList, PostView
-from node.http.pagination import PageQuery
-from node.http.request import JSON, Response, render
+from node.http.request import JSON, Response
 from node.http.routes import Routes
 from node.runtime.node import ReadNode
 from node.runtime.problems import Problem
@@ -18,7 +17,7 @@ from storage.rows import Reader
 routes = Routes("posts")
 
 
-class FeedQuery(PageQuery, frozen=True):
+class FeedQuery(PostsQuery, frozen=True):
     order: Order = "newest"
 
 
@@ -28,7 +27,7 @@ class FeedQuery(PageQuery, frozen=True):
 )  # fmt: skip
 def post(node: ReadNode, rows: Reader, viewer: int, post_id: int) -> Response:
     try:
-        return render(view_post(node, rows, viewer, post_pages.post_page(rows, post_id, viewer)))
+        return Response(200, render_post(node, rows, post_id, viewer), [("Content-Type", JSON)])
     except Refused:
         detail = why_removed(rows, viewer, post_id)
         if not detail:
@@ -58,5 +57,6 @@ def feed(node: ReadNode, rows: Reader, viewer: int, query: FeedQuery) -> Respons
         page, cursor = newest_page(node, rows, viewer, query.cursor, limit)
     end = b"null" if cursor is None else b'"' + cursor.encode() + b'"'
     # The posts are JSON already, most of it from a cache, so the page is joined and not encoded.
-    body = b"".join((b'{"posts":', page.posts, b',"next_cursor":', end, b"}"))
+    posts = node.get(CompactPosts).array(page.posts, viewer) if query.form == "compact" else page.posts
+    body = b"".join((b'{"posts":', posts, b',"next_cursor":', end, b"}"))
     return Response(200, body, [("Content-Type", JSON)])

@@ -12,7 +12,6 @@ from cluster.partition.commands import Refused
 from node.features.accounts import waiting_account_commands
 from node.features.accounts.directory import SEARCH_MAX, find_people, list_name
 from node.features.archives.downloads import POSTS_MAX
-from node.features.feeds.post_lists import posts_of
 from node.features.feeds.reader import Feeds
 from node.features.follows import reads as listings
 from node.features.guests.views import view_guest_photos
@@ -26,6 +25,7 @@ from node.features.posts.pictures import heights, widths
 from node.features.posts.reads import GridCursor
 from node.features.posts.threads import threads_page
 from node.features.posts.videos import OF_AUTHOR, album_text
+from node.features.posts.viewing import render_grid
 from node.features.posts.views import PostView, Renderer, decode_post
 from node.features.site.welcome import NewestAuthors, welcome
 from node.features.stories.tray import find_author
@@ -61,10 +61,12 @@ def home(node: ReadNode, web: Web, request: Request, rows: Reader, newest_author
     raws, is_empty = split_posts(home.page.posts), home.is_first and not home.page.count
     newest = newest_authors.read(rows) if is_empty else []
     words = web.words(request)
-    posts = explained(web, raws, words) if home.is_ranked else node.get(PostHtml).posts(raws, words)
+    html = node.get(PostHtml)
+    posts = explained(web, raws, words) if home.is_ranked else html.posts(raws, words)
     return web.page(
-        request, "feed.html", rows=rows, pieces={"posts": posts},
-        first=decode_post(raws[0]) if raws else None, cursor=home.cursor, empty=is_empty,
+        request, "feed.html", rows=rows,
+        pieces={"posts": posts, "preload": [html.preload(raw) for raw in raws[:1]]},
+        cursor=home.cursor, empty=is_empty,
         ranked=home.is_ranked, has_order=home.is_first and (home.is_ranked or home.page.count > 1),
         found_people=people_to_follow(node, rows, request.viewer, newest) if is_empty else [],
         stories=find_author_views(node, rows, request.viewer) if home.is_first else (),
@@ -129,23 +131,23 @@ def graph_of_post(base: str, post: PostView, title: str) -> OpenGraph:
 def profile(node: ReadNode, web: Web, request: Request, rows: Reader, viewer: int, username: str) -> Response:
     user = user_named(node, rows, viewer, username)
     cursors, after = list_of(node, request, f"photos/{user.id}", GridCursor)
-    tiles: list[PostView] = []
+    raws: list[bytes] = []
     cursor, is_limited = None, False
     try:
-        grid = post_pages.grid_page(rows, int(user.id), viewer, after, PAGE_LIMIT)
-        tiles = posts_of(node, web, rows, viewer, [seen.id for seen in grid.posts])
-        cursor = cursors.next(grid.after)
+        raws, following = render_grid(node, rows, int(user.id), viewer, after, PAGE_LIMIT)
+        cursor = cursors.next(following)
     except Refused as refusal:
         if refusal.code != "forbidden":
             raise
         is_limited = True
-    base = web.base(request)
+    base, words, html = web.base(request), web.words(request), node.get(PostHtml)
     graph = OpenGraph(
         "profile", user.display_name or user.username, shortened(user.bio), f"{base}/@{user.username}",
         absolute(base, user.avatar_url),
     )  # fmt: skip
     return web.page(
-        request, "profile.html", rows=rows, user=user, tiles=tiles, cursor=cursor, limited=is_limited,
+        request, "profile.html", rows=rows, user=user, cursor=cursor, limited=is_limited,
+        pieces={"tiles": [html.tiles(raws, words)]}, has_tiles=bool(raws),
         og=None if user.private else graph, download_posts_max=POSTS_MAX,
         story=find_author(rows, int(user.id), viewer, now_ms()) if viewer else None,
         highlights=view_highlights(node, rows, int(user.id), viewer, now_ms()) if viewer else (),

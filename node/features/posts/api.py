@@ -9,17 +9,18 @@ from node.features.media.actions import wait_for_variants
 from node.features.media.views import promise_url
 from node.features.posts import actions, reads
 from node.features.posts import commands as posts
+from node.features.posts.compact import CompactPosts, PostsQuery
 from node.features.posts.field_types import Alt, Caption, Location
 from node.features.posts.fields import PostOptions, choices_of
 from node.features.posts.photo_form import PHOTO_FORM, options_of, receive_photo
 from node.features.posts.reads import GridCursor
-from node.features.posts.viewing import view_post, view_posts
+from node.features.posts.viewing import render_grid, view_post, view_posts
 from node.features.posts.views import MediaUrls, PostList, PostView
 from node.http.callers import caller_of
 from node.http.idempotency import IdempotencyKeys
 from node.http.pagination import Page, PageQuery
 from node.http.problems import checked_id
-from node.http.request import Request, Response, empty, render
+from node.http.request import JSON, Request, Response, empty, render
 from node.http.routes import Routes
 from node.runtime.caller import Caller
 from node.runtime.node import Node, ReadNode
@@ -164,13 +165,19 @@ def drafts(node: ReadNode, rows: Reader, viewer: int, page: Page) -> Response:
 
 @routes.add(
     "GET", "/v1/users/<id:user_id>/photos", "A user's posts, the latest first by their dates",
-    query=PageQuery, answers={200: Photos}, sign_in="optional",
+    query=PostsQuery, answers={200: Photos}, sign_in="optional",
     problems=("not_found", "forbidden", "invalid_cursor"),
 )  # fmt: skip
-def grid(node: ReadNode, rows: Reader, viewer: int, page: Page, user_id: int) -> Response:
+def grid(node: ReadNode, rows: Reader, viewer: int, query: PostsQuery, page: Page, user_id: int) -> Response:
     after = page.open(f"photos/{user_id}", GridCursor)
-    listed = reads.grid_page(rows, user_id, viewer, after, page.limit)
-    return render(Photos(tuple(view_posts(node, rows, viewer, listed.posts)), page.seal(listed.after)))
+    posts, following = render_grid(node, rows, user_id, viewer, after, page.limit)
+    array = b"[%b]" % b",".join(posts)
+    if query.form == "compact":
+        array = node.get(CompactPosts).array(array, viewer)
+    end = msgspec.json.encode(page.seal(following))
+    return Response(
+        200, b"".join((b'{"photos":', array, b',"next_cursor":', end, b"}")), [("Content-Type", JSON)]
+    )
 
 
 # --- rendering -----------------------------------------------------------------------------------------

@@ -5,6 +5,7 @@ from typing import Final
 
 from node.features.installation import App, ReadApp
 from node.features.posts import api, derived_api, pages, preferences_api, reactions_api
+from node.features.posts.compact import CompactPosts
 from node.features.posts.draft_commands import PublishScheduled, next_scheduled_ms
 from node.features.posts.html import PostHtml
 from node.features.posts.views import Renderer
@@ -16,6 +17,7 @@ CHECK_INTERVAL_S: Final = 2.0
 def install_reads(app: ReadApp) -> None:
     node = app.node
     app.add(Renderer(partial(sign_view, node.signer), node.settings.http.public_url), PostHtml(app.web.pages))
+    app.add(CompactPosts(node))
     app.serve(api.routes, reactions_api.routes)
 
 

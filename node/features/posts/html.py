@@ -35,19 +35,37 @@ class PostHtml:
         )
 
     @cached_property
-    def _post(self) -> Any:
-        return self._environment.get_template("macros.html").module.post  # type: ignore[attr-defined]
+    def _macros(self) -> Any:
+        return self._environment.get_template("macros.html").module
 
     def post(self, raw: bytes, words: Words, *, first: bool = False, whole: bool = False) -> Piece:
         """Return a post (its JSON) as HTML. The photo of the `first` post is loaded with priority; a `whole`
         post is on its own page."""
-        place = b"%d%d" % (first, whole) + words.language.encode() + b"\0" + raw
-        kept = self._kept.find(place)
-        if kept is None:
-            sizes = STAGE_SIZES if whole else COLUMN_SIZES
-            kept = Piece(self._post(decode_post(raw), first, sizes, whole, words).encode())
-            self._kept.keep(place, kept, ENTRY_BYTES + len(place) + 2 * len(kept.plain))
-        return kept
+        place = b"%d%d%b\0%b" % (first, whole, words.language.encode(), raw)
+        sizes = STAGE_SIZES if whole else COLUMN_SIZES
+        return self._kept.find(place) or self._keep(
+            place, self._macros.post(decode_post(raw), first, sizes, whole, words)
+        )
+
+    def tiles(self, raws: Iterable[bytes], words: Words) -> bytes:
+        """Return posts (their JSON) as the tiles of a grid. Compressed together, they have half the size."""
+        return b"".join([self._tile(raw, words).plain for raw in raws])
+
+    def _tile(self, raw: bytes, words: Words) -> Piece:
+        place = b"tile%b\0%b" % (words.language.encode(), raw)
+        return self._kept.find(place) or self._keep(place, self._macros.tile(decode_post(raw), words))
+
+    def preload(self, raw: bytes) -> Piece:
+        """Return the link that makes browsers load the first photo of a feed early."""
+        place = b"preload\0" + raw
+        return self._kept.find(place) or self._keep(
+            place, self._macros.early(decode_post(raw).media[0], COLUMN_SIZES)
+        )
+
+    def _keep(self, place: bytes, html: str) -> Piece:
+        piece = Piece(html.encode())
+        self._kept.keep(place, piece, ENTRY_BYTES + len(place) + 2 * len(piece.plain))
+        return piece
 
     def posts(self, raws: Iterable[bytes], words: Words) -> list[Piece]:
         return [self.post(raw, words, first=number == 0) for number, raw in enumerate(raws)]

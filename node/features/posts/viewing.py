@@ -4,12 +4,13 @@ from collections.abc import Iterator, Sequence
 from typing import Any
 
 from cluster.clock import now_ms
-from node.features.posts.reads import SeenPost
-from node.features.posts.views import PostView, Renderer
+from node.features.posts.reads import GridCursor, SeenPost, grid_page, post_page
+from node.features.posts.views import PostView, Renderer, joined
 from node.features.video import support as video_support
 from node.runtime.node import Node, ReadNode
 from node.social import visibility
-from node.social.keys import UserKey
+from node.social.keys import PostKey, UserKey
+from node.social.media import signed_until
 from node.social.records import USERS, VARIANTS, Post, PostMedia
 from node.social.visibility import find_post, find_story
 from storage.rows import Reader
@@ -24,6 +25,42 @@ def view_posts(node: ReadNode, rows: Reader, viewer: int, seen: Sequence[SeenPos
     for entry in seen:
         author = authors[UserKey(entry.post.author)]
         yield node.get(Renderer).view(entry.id, entry.post, author, viewer, entry.liked, now_ms())
+
+
+def render_grid(
+    node: ReadNode, rows: Reader, author_id: int, viewer: int, after: GridCursor | None, limit: int
+) -> tuple[list[bytes], GridCursor | None]:
+    """Return the posts of `grid_page` as JSON, and where the next page begins. Raises Refused like it."""
+    now = now_ms()
+
+    def render(rows: Reader) -> tuple[list[bytes], GridCursor | None]:
+        listed = grid_page(rows, author_id, viewer, after, limit)
+        return _render(node.get(Renderer), rows, viewer, author_id, listed.posts, now), listed.after
+
+    name = ("grid", author_id, viewer, after, limit)
+    return node.hot.values_for(rows).get(
+        rows, name, render, signed_until(now), lambda page: sum(map(len, page[0]))
+    )
+
+
+def render_post(node: ReadNode, rows: Reader, post_id: int, viewer: int) -> bytes:
+    """Return the post as JSON. Raises Refused like `post_page`."""
+    seen = post_page(rows, post_id, viewer)
+    return _render(node.get(Renderer), rows, viewer, seen.post.author, [seen], now_ms())[0]
+
+
+def _render(
+    renderer: Renderer, rows: Reader, viewer: int, author_id: int, posts: Sequence[SeenPost], now: int
+) -> list[bytes]:
+    author = renderer.authors[author_id.to_bytes(8, "big")]
+    keys = [PostKey(seen.id).encode() for seen in posts]
+    values = rows.get_many([author.user_key, *keys])
+    if values.get(author.user_key) != author.value:
+        author.update(values.get(author.user_key), renderer)
+    return [
+        joined(renderer.pieces(key[-8:], key, values[key], viewer, author, now), author.user_json, seen.liked)
+        for key, seen in zip(keys, posts, strict=True)
+    ]
 
 
 def find_photo(node: Node, post_id: int, media_id: int, viewer: int) -> tuple[Post, PostMedia, bool] | None:

@@ -388,6 +388,11 @@ class Renderer:
         poster = entry.variants[1].webp if len(entry.variants) > 1 else entry.original
         return view_video(video, poster, file_url, self._media_url + name, query)
 
+    def template(self, post: str, medium: str, viewer: int, signed: bool, now_ms: int) -> str:
+        """Return the URL of a photo with `{size}` and `{format}` in place of these."""
+        query = f"?{self._sign(viewer, f'{post}/{medium}', signed_until(now_ms))}" if signed else ""
+        return f"{self._media_url}{post}/{medium}/{{size}}.{{format}}{query}"
+
     def file_url(self, blob: bytes, extension: str, viewer: int, signed: bool, now_ms: int) -> str:
         """Return the URL of a file; `signed` if not everybody may see it."""
         return self._url(blob, extension, viewer, signed, signed_until(now_ms))

@@ -27,18 +27,24 @@ class StoryAuthor(NamedTuple):
     newest: int  # `Post.published` of it
 
 
-def find_authors(rows: Reader, viewer: int, now_ms: int) -> list[StoryAuthor]:
-    """Return the reader first, then those with something new, each group by their newest stories."""
+def find_candidates(viewer: int, rows: Reader) -> list[int]:
+    """Return the viewer and those followed authors who have a running story, the newest first."""
     counts = COUNTS.get(rows, CountsKey(viewer))
     if counts is None:
         return []
     followed = authors_in(rows.get_many(pack_keys(viewer, counts.following)))
     keys = head_keys(followed + viewer.to_bytes(8, "big"))
     heads = rows.get_many([key[:2] + _KIND + key[3:] for key in keys])
-    if not heads:
-        return []
     newest = sorted(((STORY_HEADS.codec.decode(key, row).published, key) for key, row in heads.items()))
-    authors = [int.from_bytes(key[_AUTHOR], "big") for _, key in newest[: -CONSIDERED_MAX - 1 : -1]]
+    return [int.from_bytes(key[_AUTHOR], "big") for _, key in newest[: -CONSIDERED_MAX - 1 : -1]]
+
+
+def find_authors(
+    rows: Reader, viewer: int, now_ms: int, authors: list[int] | None = None
+) -> list[StoryAuthor]:
+    """Return the reader first, then those with something new, each group by their newest stories. `authors`
+    is the result of `find_candidates`, if it is known."""
+    authors = find_candidates(viewer, rows) if authors is None else authors
     hidden = muted(rows, viewer, authors)
     story_authors = [
         story_author

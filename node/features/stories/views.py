@@ -3,6 +3,7 @@
 The files of a story are never public. Their URLs work until it ends, and tell devices to keep no copy."""
 
 from collections.abc import Iterable
+from functools import partial
 from itertools import islice
 
 import msgspec
@@ -11,7 +12,7 @@ from cluster.clock import now_ms
 from node.features.posts import reads as post_pages
 from node.features.posts.views import MediaView, Renderer
 from node.features.stories.commands import is_running, view_count, view_of
-from node.features.stories.tray import StoryAuthor, find_authors
+from node.features.stories.tray import StoryAuthor, find_authors, find_candidates
 from node.http.media_files import sign_view
 from node.runtime.node import ReadNode
 from node.runtime.problems import Problem
@@ -128,7 +129,8 @@ def view_stories(
 
 def find_author_views(node: ReadNode, rows: Reader, viewer: int) -> tuple[StoryAuthorView, ...]:
     """Return the people whose stories the viewer can see: the viewer, then those with something new."""
-    return view_authors(node, rows, find_authors(rows, viewer, now_ms()))
+    authors = node.hot.values_for(rows).get(rows, ("story authors", viewer), partial(find_candidates, viewer))
+    return view_authors(node, rows, find_authors(rows, viewer, now_ms(), authors)) if authors else ()
 
 
 def view_authors(node: ReadNode, rows: Reader, authors: list[StoryAuthor]) -> tuple[StoryAuthorView, ...]:

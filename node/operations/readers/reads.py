@@ -21,6 +21,7 @@ from node.operations.readers.channel import Channel
 from node.operations.readers.messages import CatchUp, CaughtUp, Changed, ShowToken, TokenShown
 from node.operations.readers.shared_memory import SharedMemory
 from node.runtime.database import parse_token
+from node.runtime.derived_values import DerivedValues
 from node.runtime.hot_rows import HotReader, HotRows
 from node.runtime.settings import Feed
 from storage.rows import Reader
@@ -153,13 +154,15 @@ class ReaderDatabase:
             else all(memory.currency[partition] for partition in partitions)
         )
 
+    def shows_all(self, own: Sequence[int]) -> bool:
+        memory = self._memory
+        return memory.is_single and not any(memory.uncommitted[partition & self._mask] for partition in own)
+
     async def catch_up(self, token: str | None, own: Sequence[int] = ()) -> bool:
         """As `Database.catch_up`."""
         memory = self._memory
         timeout_s = TIMEOUT_S + 2 * memory.transit_s  # for the leader's confirmation, and for the token
-        if not own or (
-            memory.is_single and not any(memory.uncommitted[partition & self._mask] for partition in own)
-        ):
+        if not own or self.shows_all(own):
             if token is None or self._shows(token):
                 return True
         elif token is None:
@@ -191,6 +194,9 @@ class FollowedRows(HotRows):
 
     def over(self, rows: Reader) -> HotReader:
         return super().over(rows) if self._is_current(rows) else self._none.over(rows)
+
+    def values_for(self, rows: Reader) -> DerivedValues:
+        return super().values_for(rows) if self._is_current(rows) else self._none.values_for(rows)
 
 
 class ReaderFeeds(Feeds):

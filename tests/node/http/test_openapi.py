@@ -13,7 +13,7 @@ from node.http.request import Request, render
 from node.http.routes import Routes, bind
 from node.runtime.problems import Problem
 from node.server.application import make_application
-from node.server.quart_adapter import check_nothing, mount
+from node.server.endpoints import check_nothing
 from tests.node.server.servers import make_settings, running_server
 
 
@@ -46,8 +46,8 @@ def make_app(check=check_nothing):
     def list_notes(query):
         return render([Note("1", "x")] * query.limit)
 
-    mount(app, routes, {}, check)
-    mount(app, docs(lambda: [route for route, _ in routes.handlers], version="1.2"), {})
+    app.serve(routes, {}, check)
+    app.serve(docs(lambda: [route for route, _ in routes.handlers], version="1.2"), {})
     return app
 
 

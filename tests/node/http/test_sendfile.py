@@ -109,7 +109,7 @@ async def test_the_framework_handles_all_requests_except_plain_gets(files):
         assert (await client.head("/file/2")).headers["Content-Length"] == "2"
         assert (await client.post("/file/2")).status_code == 405
         assert (await client.request("GET", "/file/2", content=b"body")).content == DATA[:2]
-        assert files.routed == 3
+        assert files.routed == 2, "a GET with a body passes through ASGI, but is routed directly"
         assert (await client.get("/file/2", headers={"X-Long": "x" * 33_000})).status_code == 431
         old = await exchange(await running.connect(), b"GET /file/2 HTTP/1.0\r\nHost: x\r\n\r\n")
         assert old.endswith(b"\r\n\r\n" + DATA[:2])

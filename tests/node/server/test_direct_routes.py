@@ -51,12 +51,12 @@ def test_every_path_finds_the_route_that_the_framework_finds(reads, framework):
         for text in TEXTS:
             path = PARAMETER.sub(text, route.path)
             for asked in (path, path + "/", path + "/more"):
-                found = reads.find(head(asked.encode(), route.method.encode()))
+                found = reads.match(route.method.encode(), asked)
                 if found is None:
                     continue  # the framework routes it
                 number, parameters = framework.match(asked, route.method)
-                assert found.endpoint.route is routes[int(number)], asked
-                assert found.parameters == parameters, asked
+                assert found[0].route is routes[int(number)], asked
+                assert found[1] == parameters, asked
                 compared[route.method] += 1
     assert compared["GET"] > 300 and compared["POST"] > 100 and compared["DELETE"] > 50
 

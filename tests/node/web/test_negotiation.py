@@ -2,8 +2,8 @@
 
 import pytest
 
+from node.http.negotiation import accepts, accepts_page
 from node.web.i18n import Catalogue
-from node.web.negotiation import accepts, accepts_page
 
 CATALOGUE = Catalogue()
 

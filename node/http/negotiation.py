@@ -62,6 +62,11 @@ def best_language(header: str, languages: Iterable[str]) -> str | None:
     A range counts for its language: `de-AT` for German. Among equal weights the first in the header wins; if
     the header accepts any language, the first of `languages`.
     """
+    choose = _known_language if len(header) <= KEPT_CHARACTERS_MAX else _best_language
+    return choose(header, tuple(languages))
+
+
+def _best_language(header: str, languages: tuple[str, ...]) -> str | None:
     best: dict[str, float] = {}
     for name, weight in weights(header.replace("_", "-")).items():
         language = name.partition("-")[0]
@@ -73,3 +78,6 @@ def best_language(header: str, languages: Iterable[str]) -> str | None:
     ]
     weight, _, chosen = max(ranked, key=lambda entry: entry[:2])
     return chosen if weight > 0 else None
+
+
+_known_language = lru_cache(HEADERS_KEPT_MAX)(_best_language)

@@ -1,0 +1,58 @@
+"""The compact form of posts, in which one template replaces the URLs of a photo's sizes and formats.
+
+The template leads to the redirects of `derived_api.py`, so each picture costs one more request.
+"""
+
+from typing import Any, Final, Literal
+
+import msgspec
+
+from cluster.clock import now_ms
+from node.features.posts.views import Renderer
+from node.http.pagination import PageQuery
+from node.runtime.byte_cache import ByteCache
+from node.runtime.node import ReadNode
+from node.social.media import ORIGINAL
+
+KEPT_BYTES_MAX: Final = 8 << 20  # about 2,000 posts
+_ENTRY_BYTES: Final = 150
+
+Form = Literal["full", "compact"]
+
+
+class PostsQuery(PageQuery, frozen=True):
+    form: Form = "full"  # "compact": the `urls` of a medium are `template`, `sizes`, `formats` and `original`
+
+
+class CompactPosts:
+    """Posts are cached under their full form, so they are never stale."""
+
+    def __init__(self, node: ReadNode) -> None:
+        self._node = node
+        self._kept: ByteCache[bytes] = ByteCache(KEPT_BYTES_MAX)
+
+    def array(self, posts: bytes, viewer: int) -> bytes:
+        """Return a JSON array of posts that were rendered for the viewer, in the compact form."""
+        raws = msgspec.json.decode(posts, type=list[msgspec.Raw])
+        return b"[%b]" % b",".join([self._post(bytes(raw), viewer) for raw in raws])
+
+    def _post(self, raw: bytes, viewer: int) -> bytes:
+        compact = self._kept.find(raw)  # signatures in the full form name the viewer and their expiry
+        if compact is None:
+            post = msgspec.json.decode(raw)
+            for medium in post["media"]:
+                if medium["urls"]:
+                    medium["urls"] = self._urls(post["id"], medium["id"], medium["urls"], viewer)
+            compact = msgspec.json.encode(post)
+            self._kept.keep(raw, compact, _ENTRY_BYTES + len(raw) + len(compact))
+        return compact
+
+    def _urls(self, post: str, medium: str, urls: dict[str, Any], viewer: int) -> dict[str, Any]:
+        thumbnail = urls["thumbnail"]
+        is_signed = "?" in thumbnail["jpeg"]
+        return {
+            "template": self._node.get(Renderer).template(post, medium, viewer, is_signed, now_ms()),
+            "sizes": [size for size, files in urls.items() if files and size != ORIGINAL],
+            "formats": [form for form, url in thumbnail.items() if url],
+            ORIGINAL: urls[ORIGINAL],
+        }

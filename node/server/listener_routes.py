@@ -1,0 +1,56 @@
+"""The routes of a listener, as the ASGI application of a server.
+
+Connections call most of them directly (`direct_routes.py`). The web framework is loaded by the first request
+that needs it, because importing it and compiling its rules would take a quarter of a start.
+"""
+
+from collections.abc import Mapping
+from typing import Any
+
+import trio
+
+from node.http.routes import Check, OnProblem, Routes
+from node.runtime.settings import Http
+from node.server.direct_routes import DirectRoutes
+from node.server.endpoints import Endpoint, Fallback, Observe, answer_problem, check_nothing, endpoints_of
+
+
+class ListenerRoutes:
+    def __init__(self, http: Http, observe: Observe | None = None, fallback: Fallback | None = None) -> None:
+        """`observe` is called for every request (Metrics.observe); `fallback` for those without a route."""
+        self.observe: Observe = observe or (lambda _route, _method, _status, _seconds: None)
+        self.direct = DirectRoutes(http, self.observe)
+        self._http = http
+        self._fallback = fallback
+        self._endpoints: list[Endpoint] = []
+        self._application: Any = None
+        self._loading = trio.Lock()
+
+    def serve(
+        self,
+        routes: Routes,
+        given: Mapping[type, Any],
+        check: Check = check_nothing,
+        on_problem: OnProblem = answer_problem,
+    ) -> None:
+        """Serve `routes`. Call it before the first request, with the parameters of `endpoints_of`."""
+        for endpoint in endpoints_of(routes, given, check, on_problem):
+            self._endpoints.append(endpoint)
+            self.direct.add(endpoint)
+
+    async def __call__(self, scope: Any, receive: Any, send: Any) -> None:
+        if self._application is None:
+            async with self._loading:
+                self._application = self._application or await trio.to_thread.run_sync(self._load)
+        await self._application(scope, receive, send)
+
+    def _load(self) -> Any:
+        from node.server.application import make_application
+        from node.server.quart_adapter import mount_endpoints, mount_fallback
+
+        application = make_application(self._http, self.observe)
+        application.direct = self.direct
+        mount_endpoints(application, self._endpoints)
+        if self._fallback is not None:
+            mount_fallback(application, self._fallback)
+        return application
