@@ -23,6 +23,8 @@ from cluster.gossip.relay_messages import Ahead, Compacted, Compare, Fetch, Mess
 from cluster.gossip.relay_tree import receivers
 
 COMPARE_INTERVAL_MS: Final = 250  # for changes that must be known everywhere within 2 s
+IDLE_COMPARE_INTERVAL_MS: Final = 1000  # after IDLE_COMPARISONS without news
+IDLE_COMPARISONS: Final = 20
 IN_TRANSIT_MS: Final = 100  # missing entries that another node has may be on their way for this long
 FETCH_TIMEOUT_MS: Final = 250  # then the next comparison finds another node that has them
 FETCH_ROUND_TRIPS: Final = 2  # are added to it: its own, and as much for variation
@@ -118,6 +120,7 @@ class FanOut:
         self._relayed_up_to: dict[int, int] = {}  # by partition: the last entry that was passed on
         self._gaps: dict[int, _Gap] = {}
         self._compare_at = now + random(COMPARE_INTERVAL_MS)
+        self._idle_comparisons = 0  # since the last entries, gaps, or changes of the nodes
         self._relayed = self._repeated = self._fetched = 0
 
     # --- results --------------------------------------------------------------------------------------
@@ -135,6 +138,7 @@ class FanOut:
             self._zones = dict(zones)
             self._others = [node for node in zones if node != self._me]
             self._receivers.clear()
+            self._idle_comparisons = 0
 
     def set_round_trips(self, round_trips_ms: Mapping[bytes, int]) -> None:
         """Set the measured round trips to other nodes."""
@@ -205,6 +209,7 @@ class FanOut:
         by_receiver: dict[bytes, list[Run]] = {}
         sizes: dict[bytes, int] = {}
         for run in runs:
+            self._idle_comparisons = 0
             nodes = self._receivers_of(run.partition)
             relayed = self._relayed_up_to.get(run.partition, 0)
             if not nodes or run.last <= relayed:
@@ -238,6 +243,7 @@ class FanOut:
             or self._votes(partition)
         ):
             return
+        self._idle_comparisons = 0
         gap = self._gaps.get(partition)
         if gap is None:
             self._gaps[partition] = _Gap(index, source, request_at)
@@ -275,7 +281,9 @@ class FanOut:
             Send(source, Fetch(tuple(after))) for source, after in gaps_by_source.items()
         ]
         if self._compare_at <= now:
-            self._compare_at = now + COMPARE_INTERVAL_MS
+            self._idle_comparisons += 1
+            is_idle = self._idle_comparisons > IDLE_COMPARISONS
+            self._compare_at = now + (IDLE_COMPARE_INTERVAL_MS if is_idle else COMPARE_INTERVAL_MS)
             effects += self._compare()
         return effects
 

@@ -15,6 +15,8 @@ unreachable unless it refutes that in time.
 - **Confirmations**: the more nodes suspect a node, the shorter is the time in which it can refute that.
 - **Local health**: a node that misses many responses, or had to refute a suspicion, is probably slow itself.
   It then waits longer before it suspects others.
+- **Heartbeats replace pings**: while all observed nodes are near and send Raft's heartbeats, and there is no
+  news to pass on, pings are rare. A missing heartbeat then counts as a missing response.
 - **Notifying the suspect**: every message to a node that is not ALIVE here contains this state.
 
 The members are those of the meta group, and gossip neither adds nor removes any. An opinion about a node may
@@ -48,6 +50,8 @@ from cluster.gossip.rings import RINGS, Rings
 PROBE_INTERVAL_MS: Final = 250  # between two pings to the same node
 TIMEOUT_MS_MIN: Final = 100  # for a response: a busy process may need that long
 TIMEOUT_MS_MAX: Final = 500
+HEARTBEAT_TIMEOUT_MS: Final = 250 + TIMEOUT_MS_MIN  # their interval, and the time for a response
+RESTING_INTERVAL_MS: Final = 1000  # between two pings to any node, while heartbeats replace the others
 ROUND_TRIP_MS_UNKNOWN: Final = 100  # assumed until the first response
 ROUND_TRIPS: Final = 3  # the timeout in round trips, with which distant nodes are not suspected
 HELPERS: Final = 3  # nodes that ping a silent node too
@@ -158,6 +162,8 @@ class Membership:
         self._indirect_probes: dict[int, _IndirectProbe] = {}
         self._to_probe: list[bytes] = []  # the rest of the present round
         self._probe_at = now
+        self._heartbeats: dict[bytes, int] = {}  # by node: when its next one is overdue
+        self._resting_on: list[bytes] = []  # the observed nodes, while their heartbeats replace pings
         self._revisit_at = now + REVISIT_INTERVAL_MS
         self._spread_at = now
         self._effects: list[Effect] = []
@@ -202,6 +208,7 @@ class Membership:
         deadlines += [probe.deadline for probe in self._probes.values()]
         deadlines += [indirect.deadline for indirect in self._indirect_probes.values()]
         deadlines += [self.expires_at(node) for node in self._suspects]
+        deadlines += [self._heartbeats[node] for node in self._resting_on]
         if self._must_spread():
             deadlines.append(self._spread_at)
         return min(deadlines)
@@ -214,6 +221,7 @@ class Membership:
             return
         for node in [node for node in self._members if node not in new_members]:
             del self._members[node]
+            self._heartbeats.pop(node, None)
             self._states.remove(node)
             self._descriptions.remove(node)
             self._suspects.discard(node)
@@ -223,6 +231,7 @@ class Membership:
         self._rings = Rings(new_members)
         self._neighbours = None
         self._to_probe = []
+        self._resting_on = []
 
     def describe(self, description: Description, now: int) -> None:
         """Set the description of this node. It is sent to the others if it has changed, but not too often."""
@@ -233,6 +242,12 @@ class Membership:
         self._described_at = now
         self._revision += 1
         self._descriptions.put(self._me, DescriptionNews(self._me, self._revision, description))
+        self._check_rest(now)
+
+    def heartbeat_received(self, node: bytes, now: int) -> None:
+        """Note that the node is alive, and will show that again soon. `next_deadline` may become later."""
+        if node in self._members:
+            self._heartbeats[node] = now + HEARTBEAT_TIMEOUT_MS
 
     def link_lost(self, node: bytes, now: int) -> list[Effect]:
         """Note that the link to a node broke. It is probed at once, since its process may have ended."""
@@ -257,12 +272,15 @@ class Membership:
                 probe = self._probes.get(message.number)
                 if probe is not None and probe.helpers and sender in probe.helpers:
                     probe.nacks += 1
+        self._check_rest(now)
         self._spread(now)
         return self._take_effects()
 
     def tick(self, now: int) -> list[Effect]:
         """Do what is due."""
         self._correct_for_pause(now)
+        self._check_rest(now)
+        self._probe_silent(now)
         for number, probe in [item for item in self._probes.items() if item[1].deadline <= now]:
             self._probe_overdue(number, probe, now)
         for number, indirect in [item for item in self._indirect_probes.items() if item[1].deadline <= now]:
@@ -274,6 +292,7 @@ class Membership:
             assert suspicion is not None  # every state except the first one is news
             news = msgspec.structs.replace(suspicion, state=State.UNREACHABLE)
             self._set_state(node, self._members[node], news)
+        self._check_rest(now)
         if self._probe_at <= now:
             self._probe_next(now)
         if self._revisit_at <= now:
@@ -310,6 +329,36 @@ class Membership:
         self._probe_at = now + step * (self.health + 1)
         if self._to_probe and self._counts(node := self._to_probe.pop()):
             self._probe(node, now)
+        if self._is_calm():
+            observed = self._rings.observed_by(self._me, self._counts)
+            is_covered = all(
+                self._heartbeats.get(node, now) > now and self._is_near(node) for node in observed
+            )
+            self._resting_on = observed if is_covered else []
+            if self._resting_on:
+                self._probe_at = now + RESTING_INTERVAL_MS
+
+    def _is_calm(self) -> bool:
+        has_news = self._states.sent_least() is not None or self._descriptions.sent_least() is not None
+        return not (has_news or self.health or self._suspects)
+
+    def _is_near(self, node: bytes) -> bool:
+        return self._timeout_ms(node) <= TIMEOUT_MS_MIN
+
+    def _check_rest(self, now: int) -> None:
+        """Ping regularly again if heartbeats do not suffice any more."""
+        if self._resting_on and not self._is_calm():
+            self._resting_on, self._probe_at = [], now
+
+    def _probe_silent(self, now: int) -> None:
+        """Ask helpers at once about nodes whose heartbeats are overdue."""
+        silent = [node for node in self._resting_on if self._heartbeats[node] <= now]
+        if silent:
+            self._resting_on, self._probe_at = [], now
+        for node in silent:
+            if all(probe.target != node for probe in self._probes.values()):
+                self._number += 1
+                self._probes[self._number] = _Probe(node, now, now)
 
     def _probe(self, node: bytes, now: int) -> None:
         if all(probe.target != node for probe in self._probes.values()):

@@ -167,7 +167,8 @@ class Link:
                     # The dialling side replaces the link at once.
                     return self.end(WORN, "its keys have encrypted enough data")
                 self.send(frames.encode(frames.PING, b"", self._age_us()))
-            await trio.sleep(PING_INTERVAL_S)
+            # All links of a node use the same moments, so that they share their wake-ups.
+            await trio.sleep_until((round(trio.current_time() / PING_INTERVAL_S) + 1) * PING_INTERVAL_S)
             self._missed = 0 if self._received else self._missed + 1
             checked, self._checked = self._checked, trio.Event()
             checked.set()

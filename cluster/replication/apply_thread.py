@@ -13,7 +13,8 @@ from typing import Final
 
 from cluster.partition.apply import Partition, StateMachine
 from cluster.partition.keys import GROUPS, HEADS, HEADS_PARTITION, GroupRow
-from cluster.replication.applier import Applier, ApplyReport, ApplySettings, Installation
+from cluster.raft.messages import Configuration
+from cluster.replication.applier import Applier, ApplyReport, ApplySettings, Installation, find_members
 from cluster.replication.multiraft import Committed
 from storage.rows import Overlay, Reader
 from storage.shard import FrozenShard, Shard, ShardFull, WriteTransaction
@@ -127,6 +128,9 @@ class ApplyThread:
         self.partitions = self._applier.partitions
         self.committed = self._applier.committed
         self.tracked = self._applier.tracked  # command ids; changed by the event loop
+        self._members: dict[
+            int, tuple[int, Configuration | None]
+        ] = {}  # with the index at which they were read
 
     # --- from other threads ----------------------------------------------------------------------------
     @property
@@ -150,6 +154,14 @@ class ApplyThread:
     def backlog_bytes(self) -> int:
         """The size of submitted entries that are not applied yet."""
         return self._bytes_in - self._bytes_applied
+
+    def members(self, partition: int) -> Configuration | None:
+        """Return the members of a group as last committed; None if its rows name none."""
+        index, known = self.committed[partition], self._members.get(partition)
+        if known is None or known[0] != index or not index:  # 0 while a snapshot replaces the rows
+            with self._shard.reading() as rows:
+                known = self._members[partition] = index, find_members(rows, partition)
+        return known[1]
 
     def submit(self, batch: list[Committed]) -> None:
         """Apply these entries after all earlier ones. Only the Raft thread may call this."""

@@ -30,7 +30,7 @@ from cluster.partition.outbox_relay import MessageId
 from cluster.raft.messages import Configuration, Install
 from cluster.raft.ready import Change, LeaderStatus, LogSummary, Lost, NeedSnapshot, NotLeader, RaftStatistics
 from cluster.raft.roles import Role
-from cluster.replication.applier import ApplyReport, ApplySettings, find_members
+from cluster.replication.applier import ApplyReport, ApplySettings
 from cluster.replication.apply_thread import ApplyThread, load_groups, load_partitions
 from cluster.replication.leader_task_runner import DeliverElsewhere, LeaderTaskRunner
 from cluster.replication.leader_task_runner import Undelivered as Undelivered
@@ -206,8 +206,7 @@ class Engine:
 
     def configuration(self, partition: int) -> Configuration:
         """Return the members of the group as last applied here. It is empty if this node knows none yet."""
-        with self._shards[partition & self._mask].reading() as rows:
-            return find_members(rows, partition) or self._members
+        return self._apply_threads[partition & self._mask].members(partition) or self._members
 
     def is_ready(self) -> bool:
         """Return whether this node has the state of every partition. A joining node does not at first."""

@@ -47,9 +47,8 @@ TICK_MS: Final = 50  # how often `tick` is called
 ELECTION_TICKS: Final = 16  # a timeout of 0.8 to 1.6 s: longer than the pauses of a busy machine
 HEARTBEAT_TICKS: Final = 2  # between heartbeats of a group that is not quiet; an Append replaces one
 NODE_HEARTBEAT_TICKS: Final = 2  # between heartbeats of the node, which serve all its quiet groups
-RARE_HEARTBEAT_TICKS: Final = 4  # … once gossip says which nodes are reachable, so relays are in use
-PARTNERS_TICKS: Final = 4  # between two checks which nodes these are: less than SILENT_TICKS
-# If a node sends nothing for longer than this, the groups that it leads may elect a new leader.
+RARE_HEARTBEAT_TICKS: Final = 5  # … once gossip says which nodes are reachable, so relays are in use
+# If a node sends nothing for this long, the groups that it leads may elect a new leader.
 SILENT_TICKS: Final = ELECTION_TICKS
 # If at most this many groups have a new commit index, their followers are told at once. With more, the node
 # is busy. Then they are told at the next tick, so that they apply many entries together.
@@ -199,6 +198,7 @@ class MultiRaft:
         # Peers that lead groups of this node or follow those led here, with the tick of their last heartbeat.
         self._last_contact: dict[bytes, int] = {}
         self._uses_relays = False
+        self._are_partners_current = False  # no core has had an input since they were determined
         self._new_heartbeats: dict[bytes, NodeHeartbeat] = {}  # the newest of each peer, not yet processed
         self._ticks = 0
         self._is_heartbeat_due = False
@@ -211,6 +211,17 @@ class MultiRaft:
     def idle(self) -> bool:
         """Whether a tick would change nothing."""
         return not self._awake and not self._peers
+
+    @property
+    def empty_ticks(self) -> int:
+        """How many of the next ticks only count the time, unless there is another input."""
+        if self._awake or self._touched or self._unannounced:
+            return 0
+        return self._heartbeat_ticks - 1 - self._ticks % self._heartbeat_ticks
+
+    @property
+    def _heartbeat_ticks(self) -> int:
+        return RARE_HEARTBEAT_TICKS if self._uses_relays else NODE_HEARTBEAT_TICKS
 
     @property
     def partitions(self) -> Collection[int]:
@@ -345,13 +356,12 @@ class MultiRaft:
             raft.tick()
             if raft.quiet or raft.has_ready:
                 self._touched[number] = raft
-        if self._uses_relays and self._ticks % PARTNERS_TICKS == 0:
-            self._update_partners()
-        interval = RARE_HEARTBEAT_TICKS if self._uses_relays else NODE_HEARTBEAT_TICKS
-        if self._ticks % interval == 0 and self._peers:
+        if self._ticks % self._heartbeat_ticks == 0 and self._peers:
+            if self._uses_relays and not self._are_partners_current:
+                self._update_partners()
             self._is_heartbeat_due = bool(self._last_contact)
             for node, at in self._last_contact.items():
-                if self._ticks - at > SILENT_TICKS:
+                if self._ticks - at >= SILENT_TICKS:
                     self.silent(node)
             for node in self._quiet.leaders():
                 if node not in self._peers:  # a former member, which the loop above does not check
@@ -367,6 +377,7 @@ class MultiRaft:
         relays, these are all peers. So they are while the leader of a group is unknown: this node may only
         know former voters, and the heartbeat wakes the leader of an idle group."""
         partners = set(self._peers)
+        self._are_partners_current = True
         if self._uses_relays and all(raft.leader is not None for raft in self._rafts.values()):
             sharing: set[bytes] = set()
             for raft in self._rafts.values():
@@ -377,14 +388,14 @@ class MultiRaft:
             partners &= sharing
         self._last_contact = {node: self._last_contact.get(node, self._ticks) for node in sorted(partners)}
 
-    def silent(self, node: bytes) -> None:
-        """Note that a node has sent nothing for too long, or that its link broke. The groups that it led may
-        elect a new leader."""
+    def silent(self, node: bytes, *, is_lost: bool = False) -> None:
+        """Note that a node has sent nothing for too long, or that its link broke (`is_lost`). The groups
+        that it led may elect a new leader."""
         for number in self._quiet.silent(node):
-            self._touch(number).node_silent(node)
+            self._touch(number).node_silent(node, is_lost=is_lost)
         for number, raft in self._awake.items():
             if raft.leader == node:
-                raft.node_silent(node)
+                raft.node_silent(node, is_lost=is_lost)
                 self._touched[number] = raft
 
     def heartbeat(self, sender: bytes, heartbeat: NodeHeartbeat) -> None:
@@ -416,6 +427,7 @@ class MultiRaft:
     def use_relays(self) -> None:
         """From now on, learners get entries through relays instead of from leaders."""
         self._uses_relays = True
+        self._are_partners_current = False
         for number, raft in self._rafts.items():
             raft.uses_relays = True
             if raft.quiet and raft.is_leader:
@@ -466,6 +478,8 @@ class MultiRaft:
 
     def _collect_results(self, batch: Batch) -> None:
         touched, self._touched = self._touched, {}
+        if touched:
+            self._are_partners_current = False
         for number, raft in touched.items():
             ready = raft.ready()
             if raft.quiet or number in self._asleep:

@@ -19,12 +19,13 @@ from typing import Any, Final
 from cluster.gossip.fan_out import FanOutStatistics
 from cluster.raft.messages import Install
 from cluster.replication.apply_thread import ApplyThread
-from cluster.replication.multiraft import TICK_MS, MultiRaft, Proposal, Question
+from cluster.replication.multiraft import RARE_HEARTBEAT_TICKS, TICK_MS, MultiRaft, Proposal, Question
 from cluster.replication.replicator import Frame, RaftReport, Replicator, Request
 from storage.entries import JournalFull, Record
 from storage.journal import Journal
 
 TICK_S: Final = TICK_MS / 1000
+SHIFT_S_MAX: Final = 0.01  # of each heartbeat, so that timeouts hardly change
 BATCH_REQUESTS_MAX: Final = 1024  # processed together; commands take about 0.5 ms to encode
 BATCH_BYTES_MAX: Final = 4 << 20  # of commands and frames processed together
 # Frames of peers in the queue. More are dropped, and Raft sends their messages again.
@@ -71,7 +72,7 @@ class RaftThread:
         self._frames_in = self._frame_bytes_in = 0  # put into the queue by the event loop
         self._frames_out = self._frame_bytes_out = 0  # taken out by this thread
         self.frames_dropped = 0
-        self._next_tick = 0.0
+        self._next_tick = self._aligned_tick = 0.0
         self._stopping = Event()
 
     # --- from other threads ----------------------------------------------------------------------------
@@ -130,7 +131,7 @@ class RaftThread:
 
     def silent(self, node: bytes) -> None:
         """Note that the link to a node broke."""
-        self._queue.put(partial(self._groups.silent, node))
+        self._queue.put(partial(self._groups.silent, node, is_lost=True))
 
     def snapshot_sent(self, partition: int, node: bytes, index: int) -> None:
         self._queue.put(partial(self._groups.snapshot_sent, partition, node, index))
@@ -188,14 +189,32 @@ class RaftThread:
     def _process_requests(self) -> bool:
         """Wait for requests or the next tick, and process them. Returns False after `stop`."""
         self._wait_for_shards()
-        requests, is_running = self._next_requests()
+        empty_ticks = 0 if self._replicator.relays.has_gaps else self._groups.empty_ticks
+        if empty_ticks == RARE_HEARTBEAT_TICKS - 1:
+            self._align_heartbeats()
+        requests, is_running = self._next_requests(empty_ticks)
         now = time.monotonic()
+        while empty_ticks and now >= self._next_tick:  # the thread has slept through them
+            empty_ticks -= 1
+            self._next_tick += TICK_S
+            self._replicator.turn((), is_tick=True)
         is_tick = now >= self._next_tick
         if is_tick:
             self._next_tick = max(self._next_tick + TICK_S, now)
         self._replicator.turn(requests, is_tick=is_tick)
         self._process_batches(until_idle=not is_running)
         return is_running
+
+    def _align_heartbeats(self) -> None:
+        """Move the heartbeats of an idle node towards the same moments of the wall clock as those of all
+        others. It then wakes up once for all of them. Call this after a heartbeat."""
+        if self._next_tick != self._aligned_tick:
+            interval_s = RARE_HEARTBEAT_TICKS * TICK_S
+            sent_at = self._next_tick - TICK_S + time.time() - time.monotonic()
+            late_s = (sent_at + interval_s / 2) % interval_s - interval_s / 2
+            self._aligned_tick = self._next_tick = self._next_tick - max(
+                -SHIFT_S_MAX, min(late_s, SHIFT_S_MAX)
+            )
 
     def _wait_for_shards(self) -> None:
         """Wait while a shard applies entries too slowly or has no disk space. The other nodes may commit
@@ -204,14 +223,14 @@ class RaftThread:
             if self._stopping.wait(BACKLOG_POLL_S):
                 return
 
-    def _next_requests(self) -> tuple[list[Request], bool]:
+    def _next_requests(self, empty_ticks: int) -> tuple[list[Request], bool]:
         """Return the requests in the queue, up to the limits of a batch, and whether the thread goes on. If
-        the queue is empty, wait for a request until the next tick."""
+        the queue is empty, wait for a request until the first tick after `empty_ticks`."""
         requests: list[Request] = []
         size = 0
         queue = self._queue
         try:
-            item = queue.get(timeout=self._queue_timeout())
+            item = queue.get(timeout=self._queue_timeout(empty_ticks))
         except Empty:
             return requests, True
         while True:
@@ -228,13 +247,13 @@ class RaftThread:
                 return requests, True
             item = queue.get()
 
-    def _queue_timeout(self) -> float | None:
+    def _queue_timeout(self, empty_ticks: int) -> float | None:
         """Return the seconds until there is something to do without a request; None if there is nothing."""
         if self._replicator.holds_commands:
             return FULL_RETRY_S if self._groups.idle else TICK_S
         if self._groups.idle:
             return None
-        return max(0.0, self._next_tick - time.monotonic())
+        return max(0.0, self._next_tick + empty_ticks * TICK_S - time.monotonic())
 
     def _process_batches(self, *, until_idle: bool) -> None:
         """Process batches until none is left. Unless `until_idle`, stop after a batch if new requests are

@@ -89,6 +89,11 @@ class Relays:
     def statistics(self) -> FanOutStatistics:
         return self._fan_out.statistics()
 
+    @property
+    def has_gaps(self) -> bool:
+        """Whether entries must be fetched, which needs ticks on time."""
+        return self._fan_out.statistics().gaps > 0
+
     def tick(self) -> None:
         """Note that TICK_MS have passed."""
         self._now += TICK_MS

@@ -169,7 +169,7 @@ class World:
         if peer.life == life:
             node.service.membership.link_broke(peer.id)
         if peer.life == life and self.scheduler.chance(0.5):
-            node.put(lambda: node.groups.silent(peer.id))
+            node.put(lambda: node.groups.silent(peer.id, is_lost=True))
 
     def refused(self, node: Node, sender: Node, why: Declined) -> None:
         self.scheduler.note(f"{node} rejects {sender}: {why.code}")

@@ -22,6 +22,7 @@ from cluster.members import meta_rows
 from cluster.partition.commands import FEATURE_LEVEL
 from cluster.partition.keys import META_PARTITION
 from cluster.peers.links import Links
+from cluster.peers.messages import decode_frame
 from cluster.peers.tunnels import TUNNEL_LEVEL
 from cluster.replication.engine import Engine
 from node.runtime.logs import get_logger
@@ -47,7 +48,7 @@ class Reachability:
         self._core = Membership(me, boot, random.Random().randrange, _now())
         self._links: Links | None = None
         self._wake = trio.Event()
-        self._wakes_at = 0  # the time until which `run` sleeps
+        self._sleep = trio.CancelScope()  # of `run`, with the core's next deadline
         self._described_at = (0.0, 0.0)  # the last time, and the processor time until then
 
     # --- events ----------------------------------------------------------------------------------------
@@ -55,6 +56,7 @@ class Reachability:
         """Connect to the peers."""
         self._links = links
         links.on_gossip(self._message_received)
+        links.on_raft(self._frame_received)
         links.on_connected(self._link_changed)
         links.allow_tunnels(self._allows_tunnels)
 
@@ -78,6 +80,15 @@ class Reachability:
             log.debug("bad_gossip", node=sender.hex(), reason=str(error))
             return
         self._carry_out(self._core.receive(sender, message, _now()))
+
+    def _frame_received(self, sender: bytes, data: bytes) -> None:
+        try:
+            has_heartbeat = decode_frame(data).heartbeat is not None
+        except msgspec.DecodeError:
+            return  # the engine counts it
+        if has_heartbeat:
+            self._core.heartbeat_received(sender, _now())
+            self._update_deadline()
 
     def _link_changed(self, node: bytes, is_connected: bool) -> None:
         if not is_connected and self._is_active:
@@ -105,8 +116,7 @@ class Reachability:
                     {node: round(1000 * self._links.round_trip_s(node)) for node in self._engine.peers}
                 )
             self._carry_out(self._core.tick(_now()))
-            self._wakes_at = self._core.next_deadline()
-            with trio.move_on_at(self._wakes_at / 1000):
+            with trio.move_on_at(self._core.next_deadline() / 1000) as self._sleep:
                 await self._wake.wait()
 
     def _update_relays(self) -> None:
@@ -134,8 +144,10 @@ class Reachability:
                 has_changed = True
         if has_changed:
             self._update_relays()
-        if self._core.next_deadline() < self._wakes_at:
-            self._wake.set()
+        self._update_deadline()
+
+    def _update_deadline(self) -> None:
+        self._sleep.deadline = self._core.next_deadline() / 1000
 
     def _describe(self) -> Description:
         """Return what the other nodes should know about this one."""
@@ -147,7 +159,7 @@ class Reachability:
         return Description(
             address=member.address if member is not None else "",
             zone=member.zone if member is not None else "",
-            load=round(100 * (used_now - used) / (now - before) / LOAD_STEP) * LOAD_STEP,
+            load=int(100 * (used_now - used) / (now - before) / LOAD_STEP) * LOAD_STEP,
             disk_free=self._disk_free() // MIB // DISK_STEP * DISK_STEP,
             level=FEATURE_LEVEL,
             layout=layout,

@@ -47,6 +47,8 @@ log = get_logger("cluster")
 STEPS_AT_ONCE: Final = 32  # groups that change at the same time
 LEAVE_TIMEOUT_S: Final = 2.0  # to hand all leaderships over before a stop; the other nodes elect the rest
 ANNOUNCE_TIMEOUT_S: Final = 0.5  # … of which this for the announcement
+# Replaces WATCH_INTERVAL_MS while gossip finds failed nodes, unless this process was paused recently.
+CALM_INTERVAL_MS: Final = 250
 APPLY_POLL_S: Final = 0.02
 LEAVE: Final = "leave"  # sent as an `Order`, which an older node answers with an error and otherwise ignores
 
@@ -112,10 +114,12 @@ class Rebalancer:
     async def _watch(self) -> None:
         detector = self._planner.detector
         while True:
-            due = _monotonic_ms() + WATCH_INTERVAL_MS
-            await trio.sleep(WATCH_INTERVAL_MS / 1000)
+            is_calm = self._links.asks_membership and not self._pauses.percent(_monotonic_ms())
+            interval_ms = CALM_INTERVAL_MS if is_calm else WATCH_INTERVAL_MS
+            due = _monotonic_ms() + interval_ms
+            await trio.sleep(interval_ms / 1000)
             self._pauses.timer_fired(due, _monotonic_ms())
-            if self._links is not None and self._links.asks_membership:
+            if self._links.asks_membership:
                 # Only nodes that share a group exchange frames, so gossip says who else is alive.
                 for node in filter(self._links.reachable, self._engine.peers):
                     self._report(detector.frame_received(node, _monotonic_ms()))

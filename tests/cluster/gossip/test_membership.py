@@ -388,3 +388,37 @@ def test_any_messages_leave_a_consistent_view(received):
         assert found.alive - 1 == states.count(ALIVE) and found.suspect == states.count(SUSPECT)
         assert found.unreachable == states.count(UNREACHABLE)
         assert node.core.next_deadline() >= node.now
+
+
+# --- heartbeats --------------------------------------------------------------------------------------
+def beat(node, seconds, senders=(ADA, BOB, CAM, DAN)):
+    for _ in range(4 * seconds):
+        for sender in senders:
+            node.core.heartbeat_received(sender, node.now)
+        node.pass_time(250)
+
+
+def test_heartbeats_replace_most_pings_until_there_is_news(node):
+    beat(node, 5)
+    node.sent.clear()
+    beat(node, 10)
+    assert len(node.sent) == 10
+    node.tell(BOB, StateNews(ADA, 5, ALIVE))
+    node.sent.clear()
+    beat(node, 1)
+    assert len(node.sent) > 1 and node.core.health == 0
+
+
+def test_a_missing_heartbeat_is_noticed_as_soon_as_a_missing_response(node):
+    beat(node, 5)
+    node.silent = {ADA}  # since its last heartbeat, 250 ms ago
+    for sender in (BOB, CAM, DAN):
+        node.core.heartbeat_received(sender, node.now)
+    node.pass_time(200)
+    assert node.changes == [(ADA, ALIVE, SUSPECT)]
+
+
+def test_a_node_that_only_stops_its_heartbeats_is_not_suspected(node):
+    beat(node, 5)
+    beat(node, 5, (BOB, CAM, DAN))
+    assert not node.changes and node.core.health == 0

@@ -293,7 +293,7 @@ class World:
             return
         other = self.replicas[leader]
         if other.core is None or (leader, replica.me) in self.cuts:
-            replica.core.node_silent(leader)
+            replica.core.node_silent(leader, is_lost=other.core is None)
         else:
             replica.core.node_heartbeat(leader, other.core.term if other.core.is_leader else 0)
         replica.drive()
