@@ -121,7 +121,8 @@ class Http(Struct, frozen=True, forbid_unknown_fields=True):
     def within(self, path: str) -> str:
         """Return a request's path without that of `public_url`, which some proxies remove and others do
         not."""
-        return path[len(self.path) :] if self.path and path.startswith(self.path + "/") else path
+        own = self.public_url and self.path
+        return path[len(own) :] if own and path.startswith(own + "/") else path
 
 
 class Admin(Struct, frozen=True, forbid_unknown_fields=True):

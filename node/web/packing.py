@@ -27,11 +27,15 @@ SIZE_MASK: Final = 0xFFFFFFFF
 class Piece:
     """A part of pages; compressed when it is first needed so."""
 
-    def __init__(self, plain: bytes) -> None:
+    def __init__(self, plain: bytes, *, is_shared: bool = True) -> None:
+        """`is_shared`: many readers get it, so the best compression pays off."""
         self.plain = plain
+        self._is_shared = is_shared
 
     @cached_property
     def packed(self) -> bytes:
+        if not self._is_shared:
+            return _blocks(self.plain, _fast_packer())
         return _blocks(self.plain, zlib.compressobj(CACHED_LEVEL, wbits=-zlib.MAX_WBITS))
 
 
@@ -47,7 +51,7 @@ def plain(parts: Iterable[bytes | Piece]) -> bytes:
 def gzipped(parts: Iterable[bytes | Piece]) -> bytes:
     """Return the joined parts, as one gzip member."""
     packed, checksum, size = [HEAD], 0, 0
-    packer = isal_zlib.compressobj(LEVEL, wbits=-zlib.MAX_WBITS)
+    packer = _fast_packer()
     for part in parts:
         if isinstance(part, Piece):
             data = part.plain
@@ -59,6 +63,10 @@ def gzipped(parts: Iterable[bytes | Piece]) -> bytes:
         size += len(data)
     packed.append(LAST_BLOCK + pack("<LL", checksum, size & SIZE_MASK))
     return b"".join(packed)
+
+
+def _fast_packer() -> Any:
+    return isal_zlib.compressobj(LEVEL, wbits=-zlib.MAX_WBITS)
 
 
 def _blocks(data: bytes, packer: Any) -> bytes:

@@ -6,7 +6,7 @@ define them again for each page.
 """
 
 import re
-from collections.abc import Mapping, MutableMapping, Sequence
+from collections.abc import Iterable, Mapping, MutableMapping, Sequence
 from functools import cache, partial
 from pathlib import Path
 from typing import Any, Final
@@ -25,6 +25,7 @@ from node.web.text_links import linked
 _NODE: Final = Path(__file__).parents[1]
 FOLDERS: Final = (_NODE / "web" / "templates", *sorted(_NODE.glob("*/*/templates")))
 KEPT_BYTES_MAX: Final = 32 << 20  # of cached posts: about 5,000
+FRAMES_BYTES_MAX: Final = 8 << 20  # about 1,000
 ENTRY_BYTES: Final = 250  # of a cached post, besides its plain and its compressed text
 HUES: Final = 6  # colours of avatars without a picture
 REQUESTS_COUNTED_MAX: Final = 99  # follow requests; more are shown as "99+"
@@ -39,6 +40,8 @@ MODULES: Final = (
     "pager.js", "photo_feed.js", "photo_post.js", "problems.js", "signed.js", "times.js", "way_back.js",
     "words.js",
 )  # fmt: skip
+
+Frame = Sequence[str | bytes | Piece]  # the text of a page, and the names of the pieces within it
 
 
 class OpenGraph(msgspec.Struct, frozen=True):
@@ -73,6 +76,7 @@ class Pages:
         self.assets = assets
         self.catalogue = catalogue
         self.kept: ByteCache[Piece] = ByteCache(KEPT_BYTES_MAX)
+        self._frames: ByteCache[Frame] = ByteCache(FRAMES_BYTES_MAX)
         environment = _Environment(
             loader=FileSystemLoader(FOLDERS), autoescape=True, undefined=StrictUndefined, trim_blocks=True,
             lstrip_blocks=True, auto_reload=False,
@@ -100,20 +104,44 @@ class Pages:
         words: Words,
         values: dict[str, Any],
         pieces: Mapping[str, Sequence[bytes | Piece]],
+        *,
+        keeps_frame: bool = False,
     ) -> list[bytes | Piece]:
-        """Return the parts of a page. The template renders `values`; `pieces` are inserted unchanged."""
+        """Return the parts of a page. The template renders `values`; `pieces` are inserted unchanged. With
+        `keeps_frame`, the text between the pieces is cached under the values, which msgpack must encode."""
         named = {
             "links": (self._head_links(words, values["site"].logo),),
             "sprite": (self._sprite,),
             "places": (self._places(words, values),),
             **pieces,
         }
-        marks = {name: _placeholder(name) for name in named}
-        text = self.environment.get_template(template).render(values, **marks, t=words)
+        if keeps_frame:
+            values = {**values}
+            named["csrf"] = (values.pop("csrf").encode(),)  # it differs for each page
+            frame = self._kept_frame(template, words, values, named)
+        else:
+            frame = self._frame(template, words, values, named)
         parts: list[bytes | Piece] = []
-        for number, part in enumerate(_PLACEHOLDERS.split(text)):
-            parts += named[part] if number % 2 else (part.encode(),)
+        for part in frame:
+            parts += named[part] if isinstance(part, str) else (part,)
         return parts
+
+    def _frame(self, template: str, words: Words, values: dict[str, Any], names: Iterable[str]) -> Frame:
+        marks = {name: _placeholder(name) for name in names}
+        text = self.environment.get_template(template).render(values, **marks, t=words)
+        return [
+            part if number % 2 else part.encode() for number, part in enumerate(_PLACEHOLDERS.split(text))
+        ]
+
+    def _kept_frame(self, template: str, words: Words, values: dict[str, Any], names: Iterable[str]) -> Frame:
+        place = msgspec.msgpack.encode((template, words.language, values))
+        frame = self._frames.find(place)
+        if frame is None:
+            frame = self._frame(template, words, values, names)
+            size = len(place) + sum(ENTRY_BYTES + 2 * len(part) for part in frame if isinstance(part, bytes))
+            frame = [Piece(part, is_shared=False) if isinstance(part, bytes) else part for part in frame]
+            self._frames.keep(place, frame, size)
+        return frame
 
     def _head_links(self, words: Words, logo: str) -> Piece:
         """Icons, modules and texts."""

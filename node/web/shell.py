@@ -100,10 +100,11 @@ class Web:
         *,
         rows: Reader | None = None,
         pieces: Mapping[str, Sequence[bytes | Piece]] = MappingProxyType({}),
+        keeps_frame: bool = False,
         **values: Any,
     ) -> Response:
         """Render a page. Its header has the links of the signed-in user, unless `me` is None. `rows` is used
-        instead of opening another snapshot."""
+        instead of opening another snapshot. `keeps_frame` is for signed-in users (`Pages.page`)."""
         site = values.setdefault("site", self.node.site.view())
         if request.signed is not None and values.get("me", request) is not None:
             with self.node.database.read() if rows is None else nullcontext(rows) as snapshot:
@@ -119,7 +120,9 @@ class Web:
             **values,
         }
         words = self.words(request, site.name)
-        return self._html(request, self.pages.page(template, words, values, pieces), status)
+        return self._html(
+            request, self.pages.page(template, words, values, pieces, keeps_frame=keeps_frame), status
+        )
 
     def _reader(self, request: Request, rows: Reader) -> dict[str, Any]:
         """Return the values for the pages of signed-in users: their name, a CSRF token, and the counts."""

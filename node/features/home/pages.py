@@ -64,7 +64,7 @@ def home(node: ReadNode, web: Web, request: Request, rows: Reader, newest_author
     html = node.get(PostHtml)
     posts = explained(web, raws, words) if home.is_ranked else html.posts(raws, words)
     return web.page(
-        request, "feed.html", rows=rows,
+        request, "feed.html", rows=rows, keeps_frame=not is_empty,
         pieces={"posts": posts, "preload": [html.preload(raw) for raw in raws[:1]]},
         cursor=home.cursor, empty=is_empty,
         ranked=home.is_ranked, has_order=home.is_first and (home.is_ranked or home.page.count > 1),

@@ -170,7 +170,7 @@ class Readers:
     # --- connections -----------------------------------------------------------------------------------
     def has_room(self, own: int) -> bool:
         """Return whether a reader has fewer connections than `own`, and can get another one."""
-        return self._reader_with_room(own) is not None
+        return bool(self._readers) and self._reader_with_room(own) is not None
 
     def _reader_with_room(self, own: int) -> ReaderProcess | None:
         ready = [
