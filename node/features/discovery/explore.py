@@ -99,7 +99,7 @@ def choose_posts(
     for place, (post, _) in enumerate(trending.newest):
         points[post] += 1 - place / len(trending.newest)
     seen = circle.seen
-    for post in list(points):
+    for post in list(points) if seen else ():
         if times := seen.get(mark(post), 0):
             points[post] /= 1 + 2 * times
             if times >= SEEN_MAX:

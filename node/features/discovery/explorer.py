@@ -44,7 +44,7 @@ class Explorer:
 
     async def posts(self, viewer: int) -> list[int]:
         """Posts for the viewer, the best first."""
-        trending = await self.trends.current()
+        trending = await self.trends.recent()
         with self._database.read() as rows:
             hashtags = followed_tag_commands.read(rows, viewer)
         tagged = await self._tagged(hashtags)
@@ -54,7 +54,7 @@ class Explorer:
 
     async def people(self, viewer: int) -> list[Suggestion]:
         """People for the viewer, the best first."""
-        trending = await self.trends.current()
+        trending = await self.trends.recent()
         newest = list(dict.fromkeys(author for _, author in trending.newest))
         return await self._in_thread(
             viewer, lambda rows, circle: suggest_people(rows, circle, trending, newest, now_ms())

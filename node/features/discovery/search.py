@@ -11,7 +11,7 @@ as needed.
 """
 
 import sqlite3
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from itertools import groupby
 from typing import Any, Final, Literal, NamedTuple
 
@@ -131,7 +131,7 @@ class _Search:
         table = _TABLES[kind]
         alternatives = searches if table.is_name else searches[:1]
         words = "w.words" if table.is_name else "''"
-        what = f"o.id, {table.popularity}, {table.owner}, {table.more}, {words}"
+        what = f"json_array(o.id, {table.popularity}, {table.owner}, {table.more}, {words}) AS found"
         newest = f"""
             SELECT {what} FROM search_{kind}_words AS w CROSS JOIN search_{kind} AS o ON o.id = w.rowid
             {table.join} WHERE w.words MATCH :match AND {table.shown} ORDER BY w.rowid DESC LIMIT
@@ -143,7 +143,7 @@ class _Search:
             if table.is_name
             else [[*map(self._split, query_terms)] for query_terms in alternatives]
         )
-        candidates = self._run(newest, {**self._values, "match": " OR ".join(map(match, asked))}).fetchall()
+        candidates = self._all(newest, {**self._values, "match": " OR ".join(map(match, asked))})
         if len(candidates) == CANDIDATES_MAX and table.popularity != "0":
             candidates += self._popular(kind, table, what, alternatives)
         complete = [tuple(map(whole, alternative)) for alternative in alternatives]
@@ -154,6 +154,12 @@ class _Search:
             matches[number] = Match(rank, name, popularity if name else 0)
         ordered = sorted(matches.values())
         return self._with_examples(ordered[:PLACES_MAX]) if kind == "places" else ordered
+
+    def _all(self, query: str, values: Mapping[str, Any]) -> list[Any]:
+        """Return the rows of a query whose column `found` is a JSON array, in any order. They are fetched as
+        one text, because after each row this thread would have to wait for Python's lock."""
+        (joined,) = self._run(f"SELECT group_concat(found) FROM ({query})", values).fetchone()
+        return msgspec.json.decode(f"[{joined or ''}]", type=list[Any])
 
     def _split(self, term: Term) -> Term:
         """Return a term that finds the same, with common words apart from the beginning that they share."""
@@ -167,10 +173,10 @@ class _Search:
         if start == form or len(start) <= _INDEXED_LETTERS or " " in start or start.isdecimal():
             return [form]
         find = """
-            SELECT word, count FROM search_vocabulary WHERE word >= :start AND word < :start || char(1114111)
-            ORDER BY word LIMIT :limit
+            SELECT json_array(word, count) AS found FROM search_vocabulary
+            WHERE word >= :start AND word < :start || char(1114111) LIMIT :limit
         """
-        completions = self._run(find, {"start": start, "limit": COMPLETIONS_MAX}).fetchall()
+        completions = sorted(self._all(find, {"start": start, "limit": COMPLETIONS_MAX}))
         forms = list(split_beginning(start, completions))
         return forms if len(completions) < COMPLETIONS_MAX and len(forms) <= FORMS_MAX else [form]
 
@@ -202,7 +208,7 @@ class _Search:
                 SELECT {what} FROM {source} AS o CROSS JOIN search_{kind}_words AS w ON w.rowid = o.id
                 WHERE {table.shown} AND ({" OR ".join(conditions)})
             """
-            candidates += self._run(query, values).fetchall()
+            candidates += self._all(query, values)
         return candidates
 
     # --- typing errors ---------------------------------------------------------------------------------

@@ -27,6 +27,8 @@ PAUSE_S_MAX: Final = 20.0
 RETRY_DELAY_S: Final = 1.0  # while the index is not ready, or rows are damaged
 MAX_AGE_S: Final = 30.0  # of trends for which nobody waits
 PATIENCE_S: Final = 2.0
+QUICK_S: Final = 0.1  # suggestions do not wait for a longer refresh …
+RECENT_S: Final = 3600.0  # … unless the trends are older than this
 POPULAR_MAX: Final = 20_000  # this week's posts whose popularity is in memory: 2 MB
 NEWEST_MAX: Final = 500
 
@@ -42,6 +44,7 @@ class TrendWatch:
         self._wanted = trio.Event()
         self._updated = trio.Event()
         self._at_s = -MAX_AGE_S
+        self._refresh_s = 0.0
 
     @property
     def trending(self) -> Trending:
@@ -57,6 +60,12 @@ class TrendWatch:
                 await self._updated.wait()
         return self._trending
 
+    async def recent(self) -> Trending:
+        """Return the same, but without waiting if a refresh is slow and the last one is not long ago."""
+        if self._refresh_s > QUICK_S and trio.current_time() - self._at_s < RECENT_S:
+            return self.trending
+        return await self.current()
+
     async def run(self) -> None:
         """Compute the trends at the start, then again and again while they are used."""
         while True:
@@ -64,13 +73,14 @@ class TrendWatch:
             try:
                 await self.refresh()
                 self._at_s = trio.current_time()
+                self._refresh_s = self._at_s - began
                 self._updated.set()
                 self._updated = trio.Event()
             except (NotReady, *DAMAGE) as error:  # `shard_watch` has damaged rows repaired
                 log.debug("trends_postponed", reason=str(error))
                 await trio.sleep(RETRY_DELAY_S)
                 continue
-            await trio.sleep(min(PAUSE_S_MAX, max(PAUSE_S_MIN, PAUSE_TIMES * (self._at_s - began))))
+            await trio.sleep(min(PAUSE_S_MAX, max(PAUSE_S_MIN, PAUSE_TIMES * self._refresh_s)))
             await self._wanted.wait()
             self._wanted = trio.Event()
 
