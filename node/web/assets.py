@@ -18,7 +18,7 @@ from node.web.i18n import Catalogue, Text
 FOLDER: Final = Path(__file__).parent / "static"
 PREFIX: Final = "/assets/"
 HASH_CHARACTERS: Final = 16  # 64 bits are enough to tell versions apart
-GZIP_LEVEL: Final = 9  # once, at the start
+GZIP_LEVEL: Final = 9  # once, at the first request: a few milliseconds
 TYPES: Final = {
     ".css": "text/css; charset=utf-8",
     ".js": "text/javascript; charset=utf-8",
@@ -60,20 +60,23 @@ class Assets:
         for name in sorted(files):
             hasher.update(name.encode() + b"\0" + len(files[name]).to_bytes(8, "big") + files[name])
         self.version = hasher.hexdigest()[:HASH_CHARACTERS]
-        self._assets = {name: _asset(name, data) for name, data in files.items()}
+        self._files = files
+        self._assets: dict[str, Asset] = {}  # those that were requested
 
     def url(self, name: str) -> str:
         """Raises KeyError for an unknown asset."""
-        self._assets[name]
+        self._files[name]
         return f"{PREFIX}{self.version}/{name}"
 
     def find(self, name: str) -> Asset | None:
-        return self._assets.get(name)
+        return self[name] if name in self._files else None
 
     def names(self) -> list[str]:
-        return sorted(self._assets)
+        return sorted(self._files)
 
     def __getitem__(self, name: str) -> Asset:
+        if name not in self._assets:
+            self._assets[name] = _asset(name, self._files[name])
         return self._assets[name]
 
     def service_worker(self, href: Callable[[str], str]) -> Asset:
