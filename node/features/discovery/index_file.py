@@ -35,9 +35,11 @@ FORMAT: Final = 1  # of the tables below
 RECORDS_MAX: Final = 200  # in one transaction: about 10 ms of work
 # Built in one transaction. Each one writes a segment of words and most pages of the vocabulary, so many
 # objects must share it.
-OBJECTS_MAX: Final = 2000
+OBJECTS_MAX: Final = 4000
 CACHE_KIB: Final = 16 << 10  # for the connection that writes
 CHECKPOINT_PAGES: Final = 2000  # 8 MB of changes are copied into the file at once
+BUILD_CHECKPOINT_PAGES: Final = 16_000  # 64 MB while it is built, as each step changes the same pages again
+PAGE_BYTES: Final = 4096
 BUSY_TIMEOUT_S: Final = 5.0  # of a checkpoint that waits for readers
 MERGED_PAGES: Final = 200  # in one step of `scrub`: about 10 ms
 # Each merge of all segments adds levels to an FTS5 table, and SQLite 3.40 reports one with 2,000 as damaged.
@@ -244,6 +246,9 @@ class IndexFile:
             self.tables.executemany(change, [(*place, partition) for partition, place in reached.items()])
         self._unbuilt -= {partition for partition, place in reached.items() if place[0] == len(STAGES)}
         self._estimate(rows, stage, _number(last))
+        pages = CHECKPOINT_PAGES if self.is_built else BUILD_CHECKPOINT_PAGES
+        self.tables.execute(f"PRAGMA wal_autocheckpoint = {pages}")
+        self.tables.execute(f"PRAGMA journal_size_limit = {2 * pages * PAGE_BYTES}")
 
     def _estimate(self, rows: Reader, stage: int, reached: int) -> None:
         """Estimate the progress from the place of a key between the first step and the stage's last key."""
