@@ -511,6 +511,14 @@ class Journal:
             raise JournalDamaged(damage)
         self.skipped.append(damage)
 
+    def _was_closed_before(self, position: tuple[int, int]) -> bool:
+        """Return whether the node stopped in this segment, before this position. Then no records follow, and
+        the unused rest of the segment need not be searched for marks, which takes a tenth of a second."""
+        state = self._state
+        return bool(
+            state and state.is_closed and state.sequence == position[0] and state.position <= position
+        )
+
     def _check(self, segment: Segment, followed_by: Segment | None) -> int:
         """Read a whole segment, and set its end and its entry offsets. Raises JournalDamaged.
 
@@ -531,7 +539,8 @@ class Journal:
                     oldest = row.a
             segment.end = scan.position
             if not followed_by:
-                synced_end = find_mark(fd, segment.header, start=scan.position, end=segment.size) or 0
+                if not self._was_closed_before((segment.header.sequence, scan.position)):
+                    synced_end = find_mark(fd, segment.header, start=scan.position, end=segment.size) or 0
                 sequence, offset = self._state.position if self._state else (0, 0)
                 if sequence == segment.header.sequence and offset <= segment.size:
                     synced_end = max(synced_end, offset)
