@@ -337,12 +337,7 @@ class DiscoveryIndex:
         newest = self._files[-1]
         if newest.is_built:
             return
-        began = time.monotonic()
-
-        def pause() -> None:
-            nonlocal began
-            began = rest_after(began)
-
+        pause = pauses()
         with self._source.read() as rows, self._replaced_if_unusable(newest):
             newest.build(rows, pause)
         pause()
@@ -404,6 +399,17 @@ def rest_after(began: float) -> float:
         return began
     time.sleep((now - began) * REST_RATIO)
     return time.monotonic()
+
+
+def pauses() -> Callable[[], None]:
+    """Return a function that long work in a thread calls often. It rests after each STEP_S."""
+    began = time.monotonic()
+
+    def pause() -> None:
+        nonlocal began
+        began = rest_after(began)
+
+    return pause
 
 
 def is_lost(error: Exception) -> bool:

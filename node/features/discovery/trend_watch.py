@@ -11,7 +11,7 @@ from typing import Final
 import trio
 
 from cluster.clock import now_ms
-from node.features.discovery.index import DiscoveryIndex, NotReady
+from node.features.discovery.index import DiscoveryIndex, NotReady, pauses
 from node.features.discovery.popular_posts import Reputations
 from node.features.discovery.popularity import PERIODS, popularity_of
 from node.features.discovery.trending import CANDIDATES_MAX, NOTHING, Trending, find_hashtags, find_trends
@@ -92,7 +92,7 @@ class TrendWatch:
         def find() -> Trending:
             with self._database.read() as rows:
                 reputations = partial(self._reputations.read, at_ms=at_ms)
-                posts = find_trends(rows, candidates, at_ms, reputations)
+                posts = find_trends(rows, candidates, at_ms, reputations, pauses())
                 hashtags = {period: find_hashtags(rows, trends) for period, trends in posts.items()}
             return Trending(posts, hashtags, popularity, newest)
 

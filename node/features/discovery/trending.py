@@ -7,7 +7,7 @@ A post is in trends only if it has a share of the popularity of the year's best 
 not a trend on a quiet day, while the first posts of a new site are.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Final, NamedTuple
 
 import msgspec
@@ -50,12 +50,17 @@ NOTHING: Final = Trending(dict.fromkeys(PERIODS, ()), dict.fromkeys(PERIODS, ())
 
 
 def find_trends(
-    rows: Reader, candidates: Mapping[str, Sequence[int]], now_ms: int, reputations: Reputations
+    rows: Reader,
+    candidates: Mapping[str, Sequence[int]],
+    now_ms: int,
+    reputations: Reputations,
+    pause: Callable[[], None] = lambda: None,
 ) -> dict[str, list[Trend]]:
-    """Return the trends of each period among these posts."""
+    """Return the trends of each period among these posts. `pause` is called before each post."""
     unwanted = unsuggested_hashtags(rows)
     measured: dict[str, list[Trend]] = {period: [] for period in PERIODS}
     for post_id in {post for posts in candidates.values() for post in posts}:
+        pause()
         post = find_post(rows, post_id, NOBODY)
         if post is None or not post.published or not unwanted.isdisjoint(post.hashtags):
             continue
