@@ -23,7 +23,7 @@ WARM_S: Final = 4.0  # fills caches, and lets a node start further processes
 WARM_ROUNDS: Final = 2
 QUIET_SHARE: Final = 0.1  # of a core; a server that uses less has finished its deferred work
 QUIET_S: Final = 0.25
-QUIET_TIMEOUT_S: Final = 20.0
+QUIET_TIMEOUT_S: Final = 120.0  # a new node builds its search index first
 
 Requests = Callable[[int], list[bytes]]  # by the number of the round
 
