@@ -8,6 +8,7 @@
 Posts that exist are left out, so the same command continues an interrupted import, on any node.
 """
 
+import os
 import time
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator
@@ -39,6 +40,7 @@ from cli.user.import_plan import (
 from node.images.probe import SNIFF_BYTES, name_of, sniff, sniff_video
 
 WORKERS: Final = 4  # requests at once
+NICE: Final = 15  # of their threads
 WAITING_MAX: Final = 6  # batches opened ahead
 PHOTOS_AT_ONCE: Final = 16  # in one request; a node syncs them together
 # Of such a request. The larger it is, the more files a node syncs together, but the more an interruption
@@ -124,6 +126,12 @@ def import_files(
     _print(plan, items, _fill_profile(api, plan, plan.fetches), as_json)
 
 
+def _lower_priority() -> None:
+    """Let other programs go first, such as a node on the same machine."""
+    if hasattr(os, "nice"):
+        os.nice(NICE)
+
+
 def _hint(files: Iterable[Path]) -> str:
     packed = next((archive for file in files if file.is_dir() for archive in file.glob("*.zip")), None)
     return f"Name the ZIP files themselves: {packed}" if packed else KNOWN
@@ -194,7 +202,7 @@ class Import:
             places.release()
             self._failure = self._failure or task.exception()
 
-        with ThreadPoolExecutor(WORKERS) as workers:
+        with ThreadPoolExecutor(WORKERS, initializer=_lower_priority) as workers:
             for batch in self._batches(members):
                 places.acquire()
                 if self._failure is not None:

@@ -10,9 +10,10 @@ An upload of more than PART_BYTES is stored as parts (`storage/part_list.py`), e
 """
 
 import os
-from collections.abc import AsyncIterable, Sequence
+from collections.abc import AsyncIterable, Callable, Sequence
+from contextlib import suppress
 from pathlib import Path
-from typing import Final
+from typing import Any, Final, TypeVar
 
 import msgspec
 import trio
@@ -43,6 +44,7 @@ SIZED_BYTES: Final = 4 << 20  # the same for uploads of a known size, which need
 PARTS_PARALLEL_MAX: Final = 4  # of an upload placed at the same time; others get a turn
 
 Chunks = list[bytes]  # as they arrived
+Result = TypeVar("Result")
 
 
 class TooLarge(CodedError):
@@ -79,6 +81,8 @@ class UploadReceiver:
         self._database = database
         self._blobs = blobs
         self._placement = placement
+        # Imports send as fast as the node can write and hash. One core stays free for the event loop.
+        self._import_writers = trio.CapacityLimiter(max(1, len(os.sched_getaffinity(0)) - 1))
 
     async def receive(self, chunks: AsyncIterable[bytes], bytes_max: int) -> Received:
         """Stage and hash an upload. Raises TooLarge, StorageFull, and what `chunks` raises; then nothing is
@@ -106,6 +110,7 @@ class UploadReceiver:
             return await self.receive(chunks, size)
         self._database.require_space()
         staged: Staged | None = None
+        writers = self._import_writers
         head, piece, held = b"", list[bytes](), 0
         try:
             async for chunk in chunks:
@@ -114,9 +119,11 @@ class UploadReceiver:
                 piece.append(chunk)
                 held += len(chunk)
                 if held >= SIZED_BYTES:
-                    staged = await trio.to_thread.run_sync(self._append, staged, piece, size)
+                    staged = await _in_background(self._append, staged, piece, size, limiter=writers)
                     piece, held = [], 0
-            whole, digest, written = await trio.to_thread.run_sync(self._complete, staged, piece, size)
+            whole, digest, written = await _in_background(
+                self._complete, staged, piece, size, limiter=writers
+            )
         except BaseException as error:
             if staged is not None:
                 staged.abandon()
@@ -216,7 +223,7 @@ class UploadReceiver:
                 for digest in files:
                     nursery.start_soon(reserve, digest)
             uploads = [(staged, digest, indexes[digest]) for digest, staged in files.items()]
-            await trio.to_thread.run_sync(self._blobs.place_all, uploads)
+            await _in_background(self._blobs.place_all, uploads)
             async with trio.open_nursery() as nursery:
                 for digest, photo in first.items():
                     nursery.start_soon(refer, photo, stored[digest].media)
@@ -281,6 +288,28 @@ class UploadReceiver:
             raise StorageFull(str(error)) from None
         await self._placement.place(digest, size, index)
         await self._database.do(home, Reference(digest, index, media, owner, size, mime))
+
+
+async def _in_background(
+    function: Callable[..., Result], *arguments: Any, limiter: trio.CapacityLimiter | None = None
+) -> Result:
+    """Run work in a thread that has its usual share of the processors, but takes no core from the event loop
+    when it wakes up (SCHED_BATCH in sched(7)). Threads that it starts inherit that."""
+
+    def run() -> Result:
+        policy = os.sched_getscheduler(0)
+        _set_policy(os.SCHED_BATCH if policy == os.SCHED_OTHER else policy)
+        try:
+            return function(*arguments)
+        finally:
+            _set_policy(policy)  # trio uses the thread again
+
+    return await trio.to_thread.run_sync(run, limiter=limiter)
+
+
+def _set_policy(policy: int) -> None:
+    with suppress(OSError):  # some sandboxes forbid it; then only latencies suffer
+        os.sched_setscheduler(0, policy, os.sched_param(0))
 
 
 def _received(staged: Staged | StagedParts, digest: bytes, size: int, head: bytes) -> Received:

@@ -1,5 +1,6 @@
 """Receiving uploads: files are written completely and in order, or no file is left."""
 
+import os
 import threading
 
 import pytest
@@ -133,3 +134,17 @@ async def test_at_most_one_chunk_is_received_while_another_is_written(folders):
         assert taken == 2  # The disk has not written the first chunk yet, and the second one waits.
         blobs.allowed_writes.release(5)
     assert taken == 5
+
+
+async def test_imported_photos_are_written_in_the_background(folders):
+    policies = []
+
+    class Observed(Blobs):
+        def stage(self, bytes_max):
+            policies.append(os.sched_getscheduler(0))
+            return super().stage(bytes_max)
+
+    receiver = UploadReceiver(ServiceWithSpace(), Observed(*folders), None)
+    (await receiver.receive_sized(chunks(b"x" * 100, 30), 100)).staged.abandon()
+    assert policies == [os.SCHED_BATCH]
+    assert await trio.to_thread.run_sync(os.sched_getscheduler, 0) == os.SCHED_OTHER
