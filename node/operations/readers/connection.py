@@ -20,7 +20,7 @@ from node.server.connections import REJECTED_PAUSE_S, has_left
 from node.server.direct_routes import DirectRoutes
 from node.server.early_answers import http1_answer, is_lone_read, is_whole, origin_of, wants_close
 from node.server.guarded_stream import RECEIVE_BYTES, GuardedStream
-from node.server.http1_parser import RequestHead, RequestParser
+from node.server.http1_parser import END, RequestHead, RequestParser
 from node.server.http1_response import encode_text_head
 from node.server.overload import WAIT_MAX_S, is_probe, overloaded
 
@@ -60,6 +60,7 @@ class ReaderConnection:
         self._stream = GuardedStream(
             trio.SocketStream(trio.socket.from_stdlib_socket(sock)), settings.send_stall_s
         )
+        self._parser = RequestParser(settings.header_bytes_max)
         self._is_idle = False
         self._must_leave = False
         self._peer: str = sock.getpeername()[0]
@@ -118,30 +119,39 @@ class ReaderConnection:
     async def _next_request(self) -> tuple[bytes, RequestHead | None] | None:
         """Return the bytes of the next request, and its head if it may be a read; None if there is no
         request."""
+        await trio.lowlevel.checkpoint()  # a client that sends at once must not keep others waiting
         if self._must_leave:
             return None
-        self._is_idle = True
-        data = await self._stream.receive_with(self._peek, trio.current_time() + self._settings.idle_s)
-        self._is_idle = False
+        data = self._peek()  # under load the request has usually arrived, and then needs no deadline
+        if data is None:
+            self._is_idle = True
+            data = await self._stream.receive_with(
+                self._peek_later, trio.current_time() + self._settings.idle_s
+            )
+            self._is_idle = False
         if not data:
             return None
         if not is_lone_read(data):
             return data, None
-        parser = RequestParser(self._settings.header_bytes_max)
-        parser.feed(data)
-        head = parser.events[0]
-        return data, head if isinstance(head, RequestHead) else None
+        self._parser.feed(data)
+        head, *rest = self._parser.events
+        self._parser.events.clear()
+        return data, head if isinstance(head, RequestHead) and rest == [END] else None
 
-    async def _peek(self) -> bytes:
-        """Wait for bytes, and leave them in the socket's buffer."""
-        await trio.lowlevel.checkpoint()  # a client that sends at once must not keep others waiting
+    def _peek(self) -> bytes | None:
+        """Return the bytes in the socket's buffer, and leave them there. None: there are none yet."""
+        try:
+            return self._socket.recv(RECEIVE_BYTES, socket.MSG_PEEK)
+        except BlockingIOError:
+            return None
+        except OSError:
+            return b""
+
+    async def _peek_later(self) -> bytes:
         while True:
-            try:
-                return self._socket.recv(RECEIVE_BYTES, socket.MSG_PEEK)
-            except BlockingIOError:
-                await trio.lowlevel.wait_readable(self._socket)
-            except OSError as error:
-                raise trio.BrokenResourceError from error
+            await trio.lowlevel.wait_readable(self._socket)
+            if (data := self._peek()) is not None:
+                return data
 
     async def _reject(self, data: bytes) -> bool:
         """Tell a client that this node has more requests than it can answer. Returns whether that ends the
@@ -160,4 +170,4 @@ class ReaderConnection:
             await self._stream.send_file(head, response.body)
         else:
             assert isinstance(response.body, bytes), "no read sends a body of unknown length"
-            await self._stream.send(head + response.body)
+            await self._stream.send(head, response.body)
