@@ -5,21 +5,29 @@ counted here. Clients must also send a minimum number of bytes in a certain time
 chunk, a client that sends one byte per second could keep a request open for a week.
 """
 
+from __future__ import annotations
+
 import re
 from collections.abc import AsyncIterator, Collection
-from typing import Any, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar
 
 import msgspec
 import trio
-from werkzeug.exceptions import RequestEntityTooLarge
-from werkzeug.http import parse_options_header
-from werkzeug.sansio import multipart
 
+from cluster.late_imports import LateModule
 from node.http.problems import parse
 from node.http.request import ArrivedBody
 from node.runtime import text_input
 from node.runtime.problems import Problem
 from node.runtime.text_input import NotText
+
+if TYPE_CHECKING:
+    from werkzeug import exceptions, http
+    from werkzeug.sansio import multipart
+else:
+    exceptions = LateModule("werkzeug.exceptions")
+    http = LateModule("werkzeug.http")
+    multipart = LateModule("werkzeug.sansio.multipart")
 
 FORM_PARTS_MAX = 16  # the form of a photo has four
 FORM_TEXT_BYTES_MAX = 64 * 1024  # of a text field; the longest valid one has 5000 code points
@@ -132,7 +140,7 @@ def _json_text(request: Any, raw: bytes) -> bytes:
 
     RFC 8259 §8.1 requires UTF-8. Another encoding is accepted only if the Content-Type declares it.
     """
-    declared = parse_options_header(request.content_type or "")[1].get("charset", "")
+    declared = http.parse_options_header(request.content_type or "")[1].get("charset", "")
     wide = ("utf-16", "utf-32")
     if (text_input.marked_encoding(raw) or "").startswith(wide) and not declared.lower().startswith(wide):
         raise Problem("malformed_json", "the JSON is in UTF-16 or UTF-32; send it as UTF-8")
@@ -165,8 +173,8 @@ async def stream(request: Any, limit: int) -> AsyncIterator[bytes]:
     announced = request.content_length
     if announced is not None and announced > limit:
         raise _too_large(limit, announced)
-    http = request.http
-    pace = Pace(http.body_stall_s, http.body_stall_bytes)
+    settings = request.http
+    pace = Pace(settings.body_stall_s, settings.body_stall_bytes)
     seen = 0
     body = aiter(request.body)
     while True:
@@ -180,7 +188,7 @@ async def stream(request: Any, limit: int) -> AsyncIterator[bytes]:
         if wait.cancelled_caught:
             raise Problem(
                 "too_slow",
-                f"fewer than {http.body_stall_bytes} bytes came in {http.body_stall_s:g} s; {seen} in total",
+                f"fewer than {settings.body_stall_bytes} bytes came in {settings.body_stall_s:g} s; {seen} in total",
                 {"Connection": "close"},
             )
         pace.received(len(chunk), trio.current_time() - began)
@@ -246,7 +254,7 @@ async def form(
                                 yield Field(part.name, value)
             if decoder.state in (multipart.State.PREAMBLE, multipart.State.PART, multipart.State.EPILOGUE):
                 _check_buffered(decoder)
-    except RequestEntityTooLarge:
+    except exceptions.RequestEntityTooLarge:
         raise Problem("malformed_form", f"this form may have at most {parts_max} parts") from None
     except (ValueError, AttributeError) as error:
         # The decoder raises these errors for malformed forms, AttributeError where it expects a match.
@@ -310,7 +318,7 @@ def _check_buffered(decoder: multipart.MultipartDecoder) -> None:
 
 
 def _boundary(request: Any) -> bytes:
-    kind, options = parse_options_header(request.content_type or "")
+    kind, options = http.parse_options_header(request.content_type or "")
     if kind.lower() != "multipart/form-data":
         raise Problem("unsupported_media", "send multipart/form-data")
     unquoted = _UNQUOTED_BOUNDARY.search(request.content_type)
@@ -332,7 +340,7 @@ def _check_head(part: multipart.Field | multipart.File) -> None:
 def _text(part: multipart.Field | multipart.File, data: bytes, charset: str | None) -> str:
     """Return the value of a text field. `charset` is the form's character set, for parts that declare
     none."""
-    _, options = parse_options_header(part.headers.get("content-type", ""))
+    _, options = http.parse_options_header(part.headers.get("content-type", ""))
     try:
         from_file = isinstance(part, multipart.File)
         value = text_input.decode(data, options.get("charset", charset), whole_file=from_file)

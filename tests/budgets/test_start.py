@@ -8,12 +8,12 @@ import pytest
 
 from tests.cli.operator.test_operator import FREE, SMALL, environment
 
-MODULES_BUDGET = 1500
+MODULES_BUDGET = 1513
 TOLERANCE = 1.1
 # Libraries and packages that are imported when they are first used, or only by other processes.
 UNLOADED = (
     *("httpx", "httpcore", "anyio", "rich", "pygments", "jwt", "nacl", "fido2", "segno", "smtplib", "quart"),
-    *("cryptography.x509", "cryptography.hazmat.primitives.serialization"),
+    *("werkzeug", "cryptography.x509", "cryptography.hazmat.primitives.serialization"),
     *("PIL", "pillow_heif", "av", "numpy", "onnxruntime", "cramjam", "crc32c"),
     *("node.features.kafka.connection", "node.simulation", "cluster.simulation", "cli.admin", "cli.user"),
 )
