@@ -173,8 +173,8 @@ async def stream(request: Any, limit: int) -> AsyncIterator[bytes]:
     announced = request.content_length
     if announced is not None and announced > limit:
         raise _too_large(limit, announced)
-    settings = request.http
-    pace = Pace(settings.body_stall_s, settings.body_stall_bytes)
+    limits = request.http
+    pace = Pace(limits.body_stall_s, limits.body_stall_bytes)
     seen = 0
     body = aiter(request.body)
     while True:
@@ -188,7 +188,8 @@ async def stream(request: Any, limit: int) -> AsyncIterator[bytes]:
         if wait.cancelled_caught:
             raise Problem(
                 "too_slow",
-                f"fewer than {settings.body_stall_bytes} bytes came in {settings.body_stall_s:g} s; {seen} in total",
+                f"fewer than {limits.body_stall_bytes} bytes came in {limits.body_stall_s:g} s; "
+                f"{seen} in total",
                 {"Connection": "close"},
             )
         pace.received(len(chunk), trio.current_time() - began)
