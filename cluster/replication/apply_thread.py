@@ -8,7 +8,7 @@ import time
 from collections.abc import Callable, Iterable
 from contextlib import AbstractContextManager
 from queue import Empty, SimpleQueue
-from threading import Event
+from threading import Event, Lock
 from typing import Final
 
 from cluster.partition.apply import Partition, StateMachine
@@ -21,6 +21,12 @@ from storage.shard import FrozenShard, Shard, ShardFull, WriteTransaction
 
 ENTRIES_AT_ONCE_MAX: Final = 1024  # applied before results are returned: about 30 ms
 FULL_RETRY_S: Final = 0.5  # between two checks whether a full disk has space again
+
+TURN_TIMEOUT_S: Final = 0.05  # then a thread applies next to the other one, which may wait for its disk
+
+# Each read of LMDB releases Python's lock. Threads that apply at the same time would pass it back and forth
+# all the time, so they take turns. Commits still overlap.
+_turn: Final = Lock()
 
 Report = Callable[[dict[int, int]], None]  # partition: index applied
 
@@ -229,7 +235,12 @@ class ApplyThread:
         """Apply this batch together with those that follow it in the queue, up to a limit. If they are
         followed by another item, commit them and return this item."""
         batch, end = self._join(batch)
-        last_indexes = self._applier.apply(batch, _now())
+        has_turn = _turn.acquire(timeout=TURN_TIMEOUT_S)
+        try:
+            last_indexes = self._applier.apply(batch, _now())
+        finally:
+            if has_turn:
+                _turn.release()
         self._bytes_applied += _size(batch)
         self._report(last_indexes)
         self._applier.finish(_now(), commit=end is not None)
