@@ -5,7 +5,6 @@ nodes that lead them.
 """
 
 import math
-import os
 from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Final, Protocol
@@ -18,6 +17,7 @@ from cluster.partition.commands import Command, Deliver
 from cluster.partition.keys import Head
 from cluster.raft.ready import LeaderStatus, NotLeader
 from cluster.raft.roles import Role
+from cluster.random_bytes import RandomBytes
 from cluster.replication.leader_tasks import ContinueTask, DeliverTask, LeaderTask, LeaderTasks, next_expiry
 from cluster.replication.waiters import Overloaded, StorageFull
 from storage.shard import Snapshot
@@ -61,6 +61,7 @@ class LeaderTaskRunner:
         self._engine = engine
         self._delivered_elsewhere = delivered_elsewhere
         self._nursery: trio.Nursery | None = None
+        self._random = RandomBytes()
         self._timer = trio.Event()
         self._timer_at: int | None = None  # the deadline that the timer waits for
 
@@ -87,7 +88,7 @@ class LeaderTaskRunner:
             return
         engine = self._engine
         for task in self._tasks.due(_monotonic_ms()):
-            command = task.command(now_ms(), engine.level, os.urandom(16))
+            command = task.command(now_ms(), engine.level, self._random.take(16))
             failed = partial(self._failed, task)
             if not isinstance(task, DeliverTask) or not isinstance(command, Deliver):
                 done = partial(self._continued, task) if isinstance(task, ContinueTask) else None

@@ -13,8 +13,8 @@ import trio
 
 from cluster.replication.multiraft import Proposal
 
-GATHER_S_MAX: Final = 0.005  # how long a batch grows while the event loop is busy …
-GAP_S_MAX: Final = 0.001  # … and how long it waits there for its next command
+GATHER_S_MAX: Final = 0.01  # how long a batch grows while the event loop is busy …
+GAP_S_MAX: Final = 0.002  # … and how long it waits there for its next command
 
 
 class ProposalBatches(trio.abc.Instrument):
@@ -52,9 +52,9 @@ class ProposalBatches(trio.abc.Instrument):
         size = len(self._proposals)
         if not size:
             return
-        if monotonic() >= min(self._first_at + GATHER_S_MAX, self._last_at + GAP_S_MAX):
-            self.flush()
-        elif timeout > 0 and size in (1, self._size_when_idle):
+        if monotonic() >= min(self._first_at + GATHER_S_MAX, self._last_at + GAP_S_MAX) or (
+            timeout > 0 and size in (1, self._size_when_idle)
+        ):
             self.flush()
         elif timeout > 0:
             # Several clients write. One more round starts the requests that have arrived or were waiting.

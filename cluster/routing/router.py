@@ -5,7 +5,6 @@ replicas, and `catch_up` waits until they show every command that any node has a
 all of this happens in this process, at no extra cost.
 """
 
-import os
 from collections.abc import Callable, Collection, Sequence
 from itertools import cycle
 from typing import Final
@@ -19,6 +18,7 @@ from cluster.partition.outbox_relay import MessageId
 from cluster.peers.links import Links
 from cluster.peers.messages import CloseLane, Propose, ReadIndex
 from cluster.raft.ready import Lost, NotLeader
+from cluster.random_bytes import RandomBytes
 from cluster.replication.engine import Engine, Undelivered
 from cluster.replication.engine import StorageFull as StorageFull  # raised by `execute`
 from cluster.routing.forwarding import Forwarded, Forwarding
@@ -70,6 +70,7 @@ class Router:
         self._is_ready = False  # at the last check
         self._check_at = 0.0
         self._stale = 0
+        self._random = RandomBytes()
         self._in_step_until = 0.0
 
     def attach(self, links: Links) -> None:
@@ -129,7 +130,7 @@ class Router:
         """
         if scope and partition_of(scope) != partition:
             raise ValueError(f"scope {scope} does not belong to partition {partition}")
-        random = os.urandom(32)
+        random = self._random.take(32)
         command = Execute(
             now_ms(), self.engine.level, random[:16], scope, command_id or random[16:], fingerprint, body
         )

@@ -45,6 +45,7 @@ REST_S: Final = 0.05  # after new changes, so that each step has several of them
 BUSY_REST_RATIO: Final = 20
 REST_S_MAX: Final = 0.5
 LIKES_REST_S_MAX: Final = 10.0
+REST_S_PER_LIKE: Final = 0.01  # of the last step; so they wait longest from 100 likes a second on
 STEP_S: Final = 0.01  # of work between two rests
 REST_RATIO: Final = 1.0  # seconds of rest for each second of such work
 LOOK_INTERVAL_S: Final = 60.0  # without changes, all streams are compared in case a report was missed
@@ -128,6 +129,7 @@ class DiscoveryIndex:
         self._installed: set[int] = set()  # partitions whose rows a snapshot has replaced
         self._woken = threading.Event()
         self._hurried = threading.Event()  # there is more to do than likes
+        self._likes = 0  # that have arrived since the last step began
         self._stopping = False
         self._rebuild = False
         # The first file answers searches. The last one is built, and replaces the others when it is complete.
@@ -147,7 +149,9 @@ class DiscoveryIndex:
         now = time.monotonic()
         for record in records:
             self._changed.setdefault(record.partition, now)
-            if not self._hurried.is_set() and not isinstance(decode(record.body), Liked | Unliked):
+            if isinstance(decode(record.body), Liked | Unliked):
+                self._likes += 1
+            elif not self._hurried.is_set():
                 self._hurried.set()
         if not self._woken.is_set():
             self._woken.set()
@@ -237,6 +241,7 @@ class DiscoveryIndex:
         while not self._stopping:
             self._woken.clear()
             self._hurried.clear()
+            likes, self._likes = self._likes, 0
             began = time.thread_time()
             if time.monotonic() - looked >= LOOK_INTERVAL_S:
                 looked = time.monotonic()
@@ -251,18 +256,19 @@ class DiscoveryIndex:
                 self._woken.wait(RETRY_DELAY_S)
                 continue
             if not is_busy:
-                self._rest(BUSY_REST_RATIO * (time.thread_time() - began))
+                self._rest(BUSY_REST_RATIO * (time.thread_time() - began), likes)
         for index in self._files:
             index.close()
         while self._connections:
             self._connections.pop()[1].close()
 
-    def _rest(self, seconds: float) -> None:
+    def _rest(self, seconds: float, likes: int) -> None:
         """Wait for changes, and then until `seconds` have passed since the last step, within the limits."""
         ended = time.monotonic()
         self._woken.wait(self._idle_s)
         time.sleep(REST_S)
-        self._hurried.wait(ended + min(seconds, LIKES_REST_S_MAX) - time.monotonic())
+        likes_rest_s = min(max(seconds, likes * REST_S_PER_LIKE), LIKES_REST_S_MAX)
+        self._hurried.wait(ended + likes_rest_s - time.monotonic())
         if not self._stopping:
             time.sleep(max(0.0, ended + min(seconds, REST_S_MAX) - time.monotonic()))
 
