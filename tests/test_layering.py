@@ -27,17 +27,18 @@ MAY_IMPORT = {  # layer → the layers that it may import
 }
 CLUSTER_MAY_IMPORT = {  # package or module of cluster/ → the others of cluster/ that it may import
     "clock": set(),
+    "random_bytes": set(),
     "late_imports": set(),
     "partition": set(),
     "raft": set(),
     "status": {"gossip", "partition", "raft"},
     "gossip": set(),
     "peers": {"gossip", "late_imports", "raft"},
-    "replication": {"clock", "gossip", "partition", "peers", "raft"},
+    "replication": {"clock", "gossip", "partition", "peers", "raft", "random_bytes"},
     "snapshots": {"partition", "peers", "raft"},
     "blob_replication": {"peers", "raft"},
     "members": {"partition", "raft", "status", "replication", "snapshots"},  # the last two for recovery
-    "routing": {"clock", "partition", "peers", "raft", "replication"},
+    "routing": {"clock", "partition", "peers", "raft", "random_bytes", "replication"},
     "simulation": {
         *("blob_replication", "gossip", "members", "partition", "peers", "raft", "replication", "routing"),
         "snapshots",

@@ -62,18 +62,15 @@ from cluster.raft.ready import (
     Overfull,
     Promote,
     RaftSettings,
-    RaftStatistics,
     Ready,
     Start,
 )
 from cluster.raft.roles import NEXT, Event, Role
+from cluster.raft.turns import QUICK_PRE_VOTES, gives_way, turn_ticks, voters_in_turn
 
 FROM_LEADER: Final = (Append, Heartbeat, Install, Commit, Release)
 # A group falls quiet without a follower that was silent for this many quorum checks in a row.
 MISSED_CHECKS_MAX: Final = 2
-# After the loss of a leader, the other voters may notice it a little later, and reject the first pre-votes.
-QUICK_PRE_VOTES: Final = 3  # so many are repeated early …
-TURNS: Final = 4  # … after this part of the shortest election timeout, which also separates the voters' turns
 
 
 class _Installation(NamedTuple):
@@ -91,7 +88,7 @@ class Raft:
         *("log", "term", "vote", "_hard_state_changed", "_hard_state_write", "configurations"),
         *("commit", "applied_index", "role", "leader", "quiet", "_installing"),
         *("uses_relays", "is_relayed"),
-        *("_votes", "_elapsed", "_timeout", "_quick_pre_votes"),
+        *("_votes", "_elapsed", "_timeout", "_quick_pre_votes", "_turn_ticks"),
         *("progress", "term_start", "_may_send", "has_unannounced", "_reads", "_transfer_target"),
         *("_transfer_ticks", "_quorum_ticks", "_heartbeat_ticks", "_idle_ticks"),
         *("_output", "_reported_status"),
@@ -133,7 +130,7 @@ class Raft:
         self._installing: _Installation | None = None
         self._votes: dict[bytes, bool] = {}  # of a candidate or pre-candidate: responses by voter
         self._elapsed = 0  # ticks since a message of the leader, a vote for another node, or an own election
-        self._quick_pre_votes = 0  # that are left
+        self._quick_pre_votes, self._turn_ticks = 0, turn_ticks(settings.election_ticks)
         self._restart_election_timer()
         self._reset_leader_state()
 
@@ -192,23 +189,6 @@ class Raft:
         commit = self._installing.commit if self._installing else self.commit
         return HardState(self.term, self.vote, min(commit, self.log.synced))
 
-    def statistics(self) -> RaftStatistics:
-        log = self.log
-        return RaftStatistics(
-            role=self.role.value,
-            term=self.term,
-            leader=self.leader,
-            quiet=self.quiet,
-            last=log.last,
-            synced=log.synced,
-            commit=self.commit,
-            applied=self.applied_index,
-            base=log.base,
-            window_entries=log.last + 1 - log.window_first,
-            window_bytes=log.window_bytes,
-            followers={node: (one.flow.value, one.match, one.next) for node, one in self.progress.items()},
-        )
-
     # --- roles -------------------------------------------------------------------------------------------
     def _transition(self, event: Event) -> None:
         role = NEXT.get((self.role, event))
@@ -225,7 +205,9 @@ class Raft:
             self._restart_election_timer()
         self._transition(event)
         self.quiet = self.is_relayed = False
-        self._end_quick_pre_votes()
+        if self._quick_pre_votes or self._timeout < self._settings.election_ticks:
+            self._quick_pre_votes = 0  # the other replica gets a whole election timeout
+            self._restart_election_timer()
         if term > self.term:
             self._set_term(term, vote=b"")
         self.leader = leader
@@ -298,16 +280,6 @@ class Raft:
         """Timeouts are random, so that two replicas seldom become candidates at once (§5.2 of the paper)."""
         self._elapsed = 0
         self._timeout = self._settings.election_ticks + self._random(self._settings.election_ticks)
-
-    def _end_quick_pre_votes(self) -> None:
-        """Another replica is being elected, or leads. It gets a whole election timeout."""
-        if self._quick_pre_votes or self._timeout < self._settings.election_ticks:
-            self._quick_pre_votes = 0
-            self._restart_election_timer()
-
-    @property
-    def _turn_ticks(self) -> int:
-        return max(1, self._settings.election_ticks // TURNS)
 
     # --- messages and terms ------------------------------------------------------------------------------
     def step(self, sender: bytes, message: Message) -> None:
@@ -426,27 +398,12 @@ class Raft:
             and self.log.up_to_date(message.last, message.last_term)
         )
         self._send(sender, PreVoteResponse(self.group, message.term if granted else self.term, granted))
-        if granted and self.role is Role.PRE_CANDIDATE and self._yields_to(sender, message):
+        is_rival = granted and self.role is Role.PRE_CANDIDATE
+        if is_rival and gives_way(self.me, self.log, sender, message, self.configuration):
             self._transition(Event.LOST)
         if granted and self.role is Role.FOLLOWER:  # an own attempt would disturb that of the sender
             self._timeout = max(self._timeout, self._elapsed + self._turn_ticks)
         self._notice_learner(sender)
-
-    def _yields_to(self, other: bytes, message: PreVote) -> bool:
-        """Two pre-candidates that grant each other's requests would split the votes. So one gives up: that
-        with the shorter log, or else the one whose turn is later."""
-        voters = self._voters_in_turn()
-        if other not in voters or self.me not in voters:
-            return False
-        if (message.last_term, message.last) != (self.log.last_term, self.log.last):
-            return True
-        return voters.index(other) < voters.index(self.me)
-
-    def _voters_in_turn(self) -> list[bytes]:
-        """The order in which voters campaign after the loss of a leader. It differs between groups."""
-        voters = sorted(self.configuration.voters)
-        first = self.group % max(1, len(voters))
-        return voters[first:] + voters[:first]
 
     def _on_pre_vote_response(self, sender: bytes, message: PreVoteResponse) -> None:
         expected_term = self.term + 1 if message.granted else self.term
@@ -1038,7 +995,7 @@ class Raft:
             self.wake()
             self.leader = None
             self._elapsed = max(self._elapsed, self._settings.election_ticks)
-            others = [voter for voter in self._voters_in_turn() if voter != sender]
+            others = voters_in_turn(self.configuration, self.group, sender)
             if self.me in others:
                 self._quick_pre_votes = QUICK_PRE_VOTES
                 self._timeout = self._elapsed + 1 + (others.index(self.me) + (not is_lost)) * self._turn_ticks

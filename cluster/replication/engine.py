@@ -122,7 +122,10 @@ class Engine:
             for number, shard in enumerate(shards)
         ]
         self._raft_thread: RaftThread
-        self._batches = ProposalBatches(lambda proposal: self._raft_thread.propose(proposal))
+        self._batches = ProposalBatches(
+            lambda proposal: self._raft_thread.propose(proposal),
+            lambda: 0 if self._peers else self._in_progress,
+        )
         self._token: trio.lowlevel.TrioToken | None = None
         self._peers: frozenset[bytes] = frozenset()
         self._statuses = {number: LeaderStatus(Role.FOLLOWER, 0, None) for number in self.partitions}
@@ -504,11 +507,12 @@ class Engine:
                     async with trio.open_nursery() as background:
                         background.start_soon(self.task_runner.run)
                         background.start_soon(self._release_segments)
-                        with self._batches.running():
-                            await self._started.wait()
-                            task_status.started()
-                            await trio.sleep_forever()
+                        background.start_soon(self._batches.run)
+                        await self._started.wait()
+                        task_status.started()
+                        await trio.sleep_forever()
                 finally:
+                    self._batches.flush()
                     self._raft_thread.stop()
                     self._cuts.abandon()
         finally:

@@ -234,7 +234,7 @@ class MultiRaft:
         return self._rafts[partition].configuration
 
     def statistics(self, partition: int) -> RaftStatistics:
-        return self._rafts[partition].statistics()
+        return statistics_of(self._rafts[partition])
 
     def log_summary(self, partition: int) -> LogSummary:
         raft = self._rafts[partition]
@@ -604,6 +604,24 @@ class MultiRaft:
         waiting = self._proposed.get(number)
         while waiting and waiting[-1].index >= index:
             self._undecided.setdefault(number, []).append(waiting.pop())
+
+
+def statistics_of(raft: Raft) -> RaftStatistics:
+    log = raft.log
+    return RaftStatistics(
+        role=raft.role.value,
+        term=raft.term,
+        leader=raft.leader,
+        quiet=raft.quiet,
+        last=log.last,
+        synced=log.synced,
+        commit=raft.commit,
+        applied=raft.applied_index,
+        base=log.base,
+        window_entries=log.last + 1 - log.window_first,
+        window_bytes=log.window_bytes,
+        followers={node: (one.flow.value, one.match, one.next) for node, one in raft.progress.items()},
+    )
 
 
 _NOTHING: Final = Batch()

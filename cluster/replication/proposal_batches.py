@@ -1,11 +1,12 @@
 """Hands the commands of the event loop to the Raft thread in batches.
 
 Waking a thread, syncing the journal and committing a shard cost almost the same for one command as for many.
-So commands wait while the event loop has work that may produce more. An idle loop waits for no timer.
+So commands wait while the event loop has work that may produce more. A single node also keeps them while
+earlier commands are in progress, so that clients fall into step. Otherwise an idle loop waits for no timer.
 """
 
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+import math
+from collections.abc import Callable
 from time import monotonic
 from typing import Final
 
@@ -18,9 +19,12 @@ GAP_S_MAX: Final = 0.002  # … and how long it waits there for its next command
 
 
 class ProposalBatches(trio.abc.Instrument):
-    """`propose` gets the commands in the order in which they were added."""
+    """`propose` gets the commands in the order in which they were added. `in_progress` returns how many
+    commands a batch may wait for, including its own."""
 
-    def __init__(self, propose: Callable[[Proposal], None]) -> None:
+    def __init__(self, propose: Callable[[Proposal], None], in_progress: Callable[[], int]) -> None:
+        self._in_progress = in_progress
+        self._timer = trio.CancelScope()  # ends the wait for earlier commands
         self._propose = propose
         self._proposals: list[Proposal] = []
         self._first_at = self._last_at = 0.0  # when commands of this batch were added
@@ -30,27 +34,31 @@ class ProposalBatches(trio.abc.Instrument):
         self._last_at = monotonic()
         if not self._proposals:
             self._first_at = self._last_at
+            if self._in_progress() > 1:
+                self._timer.deadline = trio.current_time() + GATHER_S_MAX
         self._proposals.append(proposal)
 
     def flush(self) -> None:
         """Hand over all commands now."""
         proposals, self._proposals, self._size_when_idle = self._proposals, [], 0
+        self._timer.deadline = math.inf
         for proposal in proposals:
             self._propose(proposal)
 
-    @contextmanager
-    def running(self) -> Iterator[None]:
-        """Hand over batches from the event loop, and the last one at the end."""
+    async def run(self) -> None:
+        """Hand over batches until cancelled. Call `flush` afterwards."""
         trio.lowlevel.add_instrument(self)
         try:
-            yield
+            while True:
+                self.flush()
+                with trio.CancelScope() as self._timer:
+                    await trio.sleep_forever()
         finally:
             trio.lowlevel.remove_instrument(self)
-            self.flush()
 
     def before_io_wait(self, timeout: float) -> None:
         size = len(self._proposals)
-        if not size:
+        if not size or (self._timer.deadline < math.inf and self._in_progress() > size):
             return
         if monotonic() >= min(self._first_at + GATHER_S_MAX, self._last_at + GAP_S_MAX) or (
             timeout > 0 and size in (1, self._size_when_idle)

@@ -6,6 +6,7 @@ from hypothesis import strategies as st
 from cluster.members.layout import LayoutMember, layout_of
 from cluster.members.reconcile import Transfer, next_step
 from cluster.raft.messages import is_configuration
+from cluster.replication.multiraft import statistics_of
 from tests.cluster.raft.manual_network import ManualNetwork
 from tests.cluster.raft.replica_fixture import name, node
 from tests.storage.examples import examples
@@ -103,7 +104,7 @@ class Cluster:
             core.configuration,
             self.placement().voters,
             [node(number) for number in self.members],
-            core.statistics(),
+            statistics_of(core),
             core.me,
             [node(number) for number in NODES if number not in self.dead],
         )
