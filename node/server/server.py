@@ -19,6 +19,7 @@ import msgspec
 import trio
 from hypercorn.config import Config
 from hypercorn.trio.worker_context import WorkerContext
+from hypercorn.typing import AppWrapper
 from hypercorn.utils import wrap_app
 
 from node.runtime.listeners import open_listeners
@@ -89,10 +90,8 @@ class Server:
 
     def __init__(self, app: Any, settings: Http, others: OtherProcesses | None = None) -> None:
         self._app = app
-        self._wrapped = wrap_app(app, 0, "asgi")
         self._settings = settings
-        self._config = hypercorn_config(settings)
-        self._context = WorkerContext(None)
+        self._wrapped, self._config, self._context = hypercorn_parts(app, settings)
         self._open: set[Connection] = set()
         self._others = others
         self._moving: set[Connection] = set()  # their clients were asked to connect again
@@ -351,7 +350,12 @@ async def serve(
     await Server(app, settings).run(host=host, port=port, shutdown=shutdown, task_status=task_status)
 
 
-def hypercorn_config(settings: Http) -> Config:
+def hypercorn_parts(app: Any, settings: Http) -> tuple[AppWrapper, Config, WorkerContext]:
+    """Return what the connections of one process share for HTTP/2 and WebSockets."""
+    return wrap_app(app, 0, "asgi"), _hypercorn_config(settings), WorkerContext(None)
+
+
+def _hypercorn_config(settings: Http) -> Config:
     config = Config()
     config.h11_max_incomplete_size = settings.header_bytes_max
     config.h2_max_header_list_size = settings.header_bytes_max

@@ -10,8 +10,6 @@ import socket
 from typing import Any, Final
 
 import trio
-from hypercorn.trio.worker_context import WorkerContext
-from hypercorn.utils import wrap_app
 
 from node.http.request import Response
 from node.operations.readers.channel import Channel
@@ -28,7 +26,7 @@ from node.server.http1_parser import RequestHead
 from node.server.overload import Load, overloaded, starting_when_idle
 from node.server.relayed_requests import Frames, Receive, relay, send_problem
 from node.server.response_rules import encode_headers
-from node.server.server import hypercorn_config, stream_of, tls_context
+from node.server.server import hypercorn_parts, stream_of, tls_context
 from node.server.waiting_room import WaitingRoom
 
 NOT_IN_READS: Final = frozenset({b"content-length", b"transfer-encoding"})  # headers that announce a body
@@ -49,9 +47,7 @@ class TlsConnections:
             file.write(pem)
             path = f"/proc/self/fd/{file.fileno()}"
             self._tls = tls_context(path, path)
-        self._wrapped = wrap_app(self, 0, "asgi")
-        self._config = hypercorn_config(settings)
-        self._context = WorkerContext(None)
+        self._wrapped, self._config, self._context = hypercorn_parts(self, settings)
         self._room = WaitingRoom(Load(), settings.cors_origins, observe)
         self._open: set[Connection] = set()
         self._relayed = 0  # requests
