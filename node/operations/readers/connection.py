@@ -18,7 +18,7 @@ from node.runtime.node import ForMainProcess
 from node.runtime.settings import Http
 from node.server.connections import REJECTED_PAUSE_S, has_left
 from node.server.direct_routes import DirectRoutes
-from node.server.early_answers import http1_answer, is_lone_read, is_whole, origin_of, wants_close
+from node.server.early_answers import http1_answer, is_lone_read, is_whole, origin_of
 from node.server.guarded_stream import RECEIVE_BYTES, GuardedStream
 from node.server.http1_parser import END, RequestHead, RequestParser
 from node.server.http1_response import encode_text_head
@@ -89,7 +89,7 @@ class ReaderConnection:
                     if has_left(self._socket):
                         return False
                     if waited_s > WAIT_MAX_S and head is not None and not is_probe(head.target):
-                        if await self._reject(data):
+                        if await self._reject(data, head):
                             return False
                         await trio.sleep(REJECTED_PAUSE_S)
                         continue
@@ -153,13 +153,13 @@ class ReaderConnection:
             if (data := self._peek()) is not None:
                 return data
 
-    async def _reject(self, data: bytes) -> bool:
+    async def _reject(self, data: bytes, head: RequestHead) -> bool:
         """Tell a client that this node has more requests than it can answer. Returns whether that ends the
         connection."""
         self._set_answering(True)
         self._socket.recv(len(data))
         self._reads.count_rejection()
-        origins, closes = self._settings.cors_origins, not is_whole(data) or wants_close(data)
+        origins, closes = self._settings.cors_origins, not (is_whole(data) and head.keep_alive)
         await self._stream.send(http1_answer(overloaded(), origin_of(data), origins, closes=closes))
         self._set_answering(False)
         return closes

@@ -112,3 +112,17 @@ async def test_a_busy_reader_rejects_reads_but_not_the_probes_of_load_balancers(
         assert (await client.receive_some()).startswith(b"HTTP/1.1 503")
         await client.send_all(GET % b"/readyz")
     assert answering == [True, False]
+
+
+async def test_a_busy_reader_closes_a_connection_after_what_its_parser_takes_for_the_last_request():
+    settings = make_settings()
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        client = await trio.open_tcp_stream(*listener.getsockname())
+        sock, _ = listener.accept()
+    sock.setblocking(False)
+    connection = ReaderConnection(sock, DirectRoutes(settings, lambda *_: None), settings, Late(), bool)
+    async with client, trio.open_nursery() as nursery:
+        nursery.start_soon(connection.run)
+        await client.send_all(b"GET /v1/feed HTTP/1.1\r\nHost: x\r\nProxy-Connection: close\r\n\r\n")
+        answer = await client.receive_some()
+        assert answer.startswith(b"HTTP/1.1 503") and b"connection: close" in answer.lower()
