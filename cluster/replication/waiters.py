@@ -359,9 +359,12 @@ class ConsistentCut:
         self._threads = threads
         self._calls = calls
         self._pauses: list[Pause] = []
+        self._is_abandoned = False
 
     def abandon(self) -> None:
-        """Resume the paused threads, because a stopped one would never reach its pause."""
+        """Resume the paused threads and pause none again, because a stopped one would never reach its
+        pause."""
+        self._is_abandoned = True
         for pause in self._pauses:
             pause.abandoned = True
             pause.resume.set()
@@ -371,7 +374,8 @@ class ConsistentCut:
         token = trio.lowlevel.current_trio_token()
         reached = [trio.Event() for _ in self._threads]
         pauses = [Pause(partial(token.run_sync_soon, event.set)) for event in reached]
-        self._calls.check_running()
+        if self._is_abandoned:
+            raise Stopped("the apply threads are stopping")
         self._pauses.extend(pauses)
         try:
             for thread, pause in zip(self._threads, pauses, strict=True):

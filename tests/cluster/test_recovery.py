@@ -2,6 +2,7 @@
 
 import subprocess
 import sys
+import threading
 
 import pytest
 import trio
@@ -54,6 +55,30 @@ async def test_a_node_can_stop_right_after_its_start(tmp_path):
     for _ in range(30):  # all apply threads have started, or some, or none
         async with running(Node(tmp_path / "n")):
             pass
+
+
+async def test_a_freeze_while_the_threads_stop_is_refused(tmp_path, monkeypatch):
+    """A thread that paused would wait forever for one that has stopped."""
+    node, go_on = Node(tmp_path / "n"), threading.Event()
+    last = node.engine._apply_threads[-1]
+    has_stopped, stop = threading.Event(), last.stop
+
+    def stop_later():
+        has_stopped.set()
+        go_on.wait()
+        stop()
+
+    async def freeze():
+        await trio.to_thread.run_sync(has_stopped.wait)
+        try:
+            with trio.fail_after(5), pytest.raises(Stopped):
+                await node.engine.freeze()
+        finally:
+            go_on.set()
+
+    monkeypatch.setattr(last, "stop", stop_later)
+    async with trio.open_nursery() as nursery, running(node):
+        nursery.start_soon(freeze)
 
 
 async def test_pending_commands_are_answered_when_the_engine_stops(tmp_path):
