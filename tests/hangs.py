@@ -8,6 +8,7 @@ import faulthandler
 import gc
 import os
 import signal
+import threading
 import traceback
 from contextlib import contextmanager
 
@@ -15,6 +16,8 @@ import trio
 
 TEST_TIMEOUT_S = 150  # the slowest test takes a fifth of this on a busy machine
 PART_OF_PROOF_TIMEOUT_S = 600
+HANDLER_TIMEOUT_S = 10
+OUTPUT_TIMEOUT_S = 60  # until a program has printed what a test waits for
 
 
 @contextmanager
@@ -34,7 +37,21 @@ def limited(name, timeout_s, output):
 
     signal.signal(signal.SIGALRM, give_up)
     signal.alarm(timeout_s)
+    if timeout_s:  # the handler does not run while the main thread waits inside a C library
+        faulthandler.dump_traceback_later(timeout_s + HANDLER_TIMEOUT_S, exit=True, file=output)
     try:
         yield
     finally:
         signal.alarm(0)
+        faulthandler.cancel_dump_traceback_later()
+
+
+@contextmanager
+def killed_if_late(process):
+    """Kill the process if the block takes too long, which ends a wait for its output."""
+    timer = threading.Timer(OUTPUT_TIMEOUT_S, process.kill)
+    timer.start()
+    try:
+        yield
+    finally:
+        timer.cancel()

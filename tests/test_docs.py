@@ -12,6 +12,7 @@ import pytest
 
 from cli import reference
 from tests.cli.live import environment, running
+from tests.hangs import killed_if_late
 
 ROOT = Path(__file__).parent.parent
 DOCUMENTS = sorted([*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md"), *ROOT.glob("node/features/*/*.md")])
@@ -128,8 +129,10 @@ def test_the_examples_for_topics(node, tmp_path):
     with subprocess.Popen(
         [sys.executable, "-uc", placed(bot, node, tmp_path)], stdout=subprocess.PIPE, text=True
     ) as running_bot:
-        assert running_bot.stdout.readline() == output
+        with killed_if_late(running_bot):
+            printed = running_bot.stdout.readline()
         running_bot.kill()
+    assert printed == output
 
 
 def until_first_line(bot):

@@ -10,6 +10,7 @@ from contextlib import contextmanager
 from click.testing import CliRunner
 
 from cli.main import main
+from tests.hangs import killed_if_late
 from tests.node.node_fixture import CHEAP_PASSWORDS, NO_LIMITS_FOR_NEW_ACCOUNTS
 
 HELIOGRAPH = [sys.executable, "-m", "tests.cli.heliograph"]
@@ -27,7 +28,7 @@ def running(data, *settings):
         command += ["--set", setting]
     process = subprocess.Popen(command, stderr=subprocess.PIPE, text=True, env=environment())
     try:
-        yield url_of(process.stderr)
+        yield url_of(process)
         process.send_signal(signal.SIGTERM)
         _, rest = process.communicate(timeout=30)
         assert process.returncode == 0, rest
@@ -37,13 +38,14 @@ def running(data, *settings):
         process.stderr.close()
 
 
-def url_of(log):
+def url_of(process):
     """Return the node's URL, which is in its log."""
     seen = []
-    for line in log:
-        seen.append(line)
-        if '"serving"' in line:
-            return json.loads(line)["http"]
+    with killed_if_late(process):
+        for line in process.stderr:
+            seen.append(line)
+            if '"serving"' in line:
+                return json.loads(line)["http"]
     raise AssertionError(f"the node does not serve: {''.join(seen)}")
 
 

@@ -1,7 +1,6 @@
 """Machines and builds of Python that lack something, and operators who use `sudo`."""
 
 import os
-import resource
 import sqlite3
 import subprocess
 
@@ -41,12 +40,12 @@ async def test_offline_commands_need_little_address_space(tmp_path):
     async with running(tmp_path / "node") as node:
         await node.sign_up("ada")
 
-    def limit():
-        resource.setrlimit(resource.RLIMIT_AS, (16 << 30, 16 << 30))
-
+    # Not with `preexec_fn`, which can deadlock in a process that has threads.
+    limited = ["sh", "-c", f'ulimit -v {16 << 20} && exec "$@"', "sh"]  # KiB
     for command in ("check", "compact"):
-        words = [*HELIOGRAPH, "node", command, "--data", str(node.data)]
-        done = await trio.run_process(words, preexec_fn=limit, stdout=subprocess.DEVNULL, check=False)
+        words = [*limited, *HELIOGRAPH, "node", command, "--data", str(node.data)]
+        with trio.fail_after(60):
+            done = await trio.run_process(words, stdout=subprocess.DEVNULL, check=False)
         assert done.returncode == 0, command
 
 

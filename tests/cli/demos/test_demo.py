@@ -13,6 +13,7 @@ from cli.demos.single_node import PASSWORD, PEOPLE, drawn, found_in
 from cli.drawings import SIZES, landscape
 from node.images.probe import JPEG, sniff
 from tests.cli.live import HELIOGRAPH, environment
+from tests.hangs import killed_if_late
 
 
 @pytest.fixture
@@ -44,13 +45,14 @@ def start(temporary, *words):
     )
 
 
-def until(stream, last):
+def until(process, last):
     """Return the output up to the line `last`."""
     lines = []
-    for line in stream:
-        lines.append(line)
-        if line.rstrip() == last:
-            break
+    with killed_if_late(process):
+        for line in process.stdout:
+            lines.append(line)
+            if line.rstrip() == last:
+                break
     return "".join(lines)
 
 
@@ -58,7 +60,7 @@ def until(stream, last):
 def test_the_demo_has_twelve_users_until_it_is_interrupted(photos, temporary):
     process = start(temporary, "--photos", photos, "--http", "127.0.0.1:0", "--json")
     try:
-        made = json.loads(until(process.stdout, "}"))
+        made = json.loads(until(process, "}"))
         assert [one["username"] for one in made["people"]] == list(PEOPLE)
         assert made["posts"] == 2
         with httpx.Client(base_url=made["url"]) as client:
@@ -92,7 +94,7 @@ def published(client, people):
 def test_two_of_three_demo_nodes_continue_after_one_is_killed(photos, temporary):
     process = start(temporary, "--photos", photos, "--nodes", 3, "--http", "127.0.0.1:0", "--json")
     try:
-        made = json.loads(until(process.stdout, "}"))
+        made = json.loads(until(process, "}"))
         nodes = made["nodes"]
         assert len(nodes) == 3 and made["posts"] == 2
         os.kill(nodes[2]["pid"], signal.SIGKILL)

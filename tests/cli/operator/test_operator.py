@@ -20,6 +20,8 @@ from cli.main import main
 from node.runtime.settings import load
 from node.server.repair_notice import repair_notice
 from storage.directory import JOURNAL_STATE
+from tests.cli.live import url_of
+from tests.hangs import killed_if_late
 from tests.node.node_fixture import CHEAP_PASSWORDS
 
 ROOT = Path(__file__).resolve().parents[3]
@@ -65,14 +67,8 @@ def node(data, *words):
         text=True,
         env=environment(),
     )
-    log = []
     try:
-        for line in process.stderr:
-            log.append(line)
-            if '"serving"' in line:
-                break
-        else:
-            raise AssertionError(f"the node does not serve: {''.join(log)}")
+        url_of(process)
         yield process
         if process.poll() is None:
             process.send_signal(signal.SIGTERM)
@@ -220,10 +216,11 @@ def test_console_logs_come_with_a_greeting(tmp_path):
     )
     try:
         said = ""
-        for line in process.stderr:
-            said += line
-            if "Ctrl-C to stop the node" in line:
-                break
+        with killed_if_late(process):
+            for line in process.stderr:
+                said += line
+                if "Ctrl-C to stop the node" in line:
+                    break
         assert "Heliograph is running" in said and "/docs" in said and "--url http://127.0.0.1:" in said
     finally:
         process.terminate()

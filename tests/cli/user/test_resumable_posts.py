@@ -46,7 +46,7 @@ def node_process(data):
         [str(word) for word in command], stderr=subprocess.PIPE, text=True, env=environment()
     )
     try:
-        yield url_of(process.stderr)
+        yield url_of(process)
     finally:
         process.kill()
         process.wait()

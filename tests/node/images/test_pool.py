@@ -19,6 +19,7 @@ from node.images.jobs import MakeDerived
 from node.images.variant_specs import DERIVED, ImageRefused, variant_paths
 from node.images.worker_frames import Limits, Ready, frame
 from node.images.worker_pool import PoolFull, PoolSettings, WorkerDied, WorkerHindered, open_pool
+from tests.hangs import killed_if_late
 from tests.node.images.sample_images import (
     FORMATS,
     MIMES,
@@ -507,7 +508,8 @@ import pathlib, sys, trio
 from node.images.worker_pool import PoolSettings, open_pool
 
 async def main():
-    async with open_pool(PoolSettings(workers=1)) as pool, trio.open_nursery() as nursery:
+    # With the usual priority, the worker would get little processor time next to other tests.
+    async with open_pool(PoolSettings(workers=1, nice=0)) as pool, trio.open_nursery() as nursery:
         nursery.start_soon(pool.process, pathlib.Path(sys.argv[1]), pathlib.Path(sys.argv[2]))
         while not pool.statistics().worker_pids:
             await trio.sleep(0.001)
@@ -525,12 +527,15 @@ async def test_a_worker_ends_with_its_node(moment, slow, original, tmp_path):
     out = tmp_path / "out"
     command = [sys.executable, "-c", PARENT, str(source), str(out)]
     with subprocess.Popen(command, stdout=subprocess.PIPE, cwd=pool_module.PACKAGES) as parent:
-        pid = int(parent.stdout.readline())
-        if moment == "idle":
-            await until(lambda: all(path.exists() for path in variant_paths(out)))
-        else:
-            await until(lambda: cpu_ticks(pid) > 15)
-        parent.kill()
+        try:
+            with killed_if_late(parent):
+                pid = int(parent.stdout.readline())
+            if moment == "idle":
+                await until(lambda: all(path.exists() for path in variant_paths(out)))
+            else:
+                await until(lambda: cpu_ticks(pid) > 15)
+        finally:
+            parent.kill()  # it never ends by itself
     await until(lambda: has_ended(pid))
 
 

@@ -28,7 +28,7 @@ needs_kcat = pytest.mark.skipif(not KCAT, reason="kcat is not installed; `make p
 
 async def in_thread(function, *arguments, **named):
     with trio.fail_after(3 * WAIT_S):
-        return await trio.to_thread.run_sync(partial(function, *arguments, **named))
+        return await trio.to_thread.run_sync(partial(function, *arguments, **named), abandon_on_cancel=True)
 
 
 async def site_of(node, name="ada", **more):

@@ -71,7 +71,8 @@ async def test_tuspy_continues_after_interruptions_and_at_another_node(tmp_path)
 
             async with trio.open_nursery() as nursery:
                 nursery.start_soon(cut, gate, ended)
-                url = await trio.to_thread.run_sync(upload)
+                with trio.fail_after(90):  # tuspy has no timeouts
+                    url = await trio.to_thread.run_sync(upload, abandon_on_cancel=True)
                 ended.set()
         await check_upload(session_at(ada, b), b.node, url, photo)
 

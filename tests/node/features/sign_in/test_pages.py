@@ -4,6 +4,7 @@ forged requests."""
 import re
 
 import pytest
+import trio
 
 from cluster.clock import now_ms, now_s
 from tests.node.cases import case
@@ -147,10 +148,11 @@ async def test_a_session_is_renewed_when_its_access_token_expires(tmp_path):
         await ada.sign_up("ada")
         first = ada.http.cookies[SESSION]
         renewed = None
-        while renewed is None:  # until the token has expired; the client's timeout limits each request
-            ada.http.cookies.set(SESSION, first)
-            answer = await ada.get("/settings")
-            renewed = answer.headers.get("Set-Cookie")
+        with trio.fail_after(20):
+            while renewed is None:  # until the token has expired
+                ada.http.cookies.set(SESSION, first)
+                answer = await ada.get("/settings")
+                renewed = answer.headers.get("Set-Cookie")
         assert "HttpOnly" in renewed and first not in renewed
         # Concurrent requests with the old cookie, as from an open page, all get the same new one.
         for path in ("/settings", "/v1/users/me", "/requests"):

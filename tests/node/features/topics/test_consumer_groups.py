@@ -9,6 +9,7 @@ import pytest
 import trio
 
 from node.features.topics import group_views
+from tests.hangs import killed_if_late
 from tests.node.features.answers import problem
 
 EVENTS = Path(__file__).parents[4] / "docs/developers/topics.md"
@@ -200,7 +201,8 @@ async def test_the_documented_program_works(node):
 
     def run():
         with subprocess.Popen([sys.executable, "-uc", program], stdout=subprocess.PIPE, text=True) as process:
-            line = process.stdout.readline()
+            with killed_if_late(process):
+                line = process.stdout.readline()
             process.kill()
             return line
 

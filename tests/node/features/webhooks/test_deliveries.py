@@ -251,7 +251,9 @@ async def test_webhooks_go_on_after_their_task_has_failed(node, receiver, monkey
             raise KeyError("a row")
 
     monkeypatch.setattr(runner.WebhookRunner, "_look", fails_once)
-    await failed.wait()
+    await node.sign_up("bob")  # an idle runner sleeps until something changes
+    with trio.fail_after(10):
+        await failed.wait()
     await ada.post_photo()
     await wait_for(receiver)
     supervision.failures.clear()

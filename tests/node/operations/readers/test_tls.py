@@ -96,8 +96,9 @@ async def test_clients_leave_a_reader_that_ends_without_an_error(tmp_path, reade
             assert await anext(parts)
             reader.is_leaving = True
             reader.channel.send(Leave())
-            async for _ in parts:  # it ends in order, or this raises
-                pass
+            with trio.fail_after(20):
+                async for _ in parts:  # it ends in order, or this raises
+                    pass
         await listener.aclose()
         with trio.fail_after(20):
             while reader in site.readers._readers:
@@ -132,7 +133,7 @@ async def test_a_node_that_stops_finishes_an_upload_in_a_reader(tmp_path, reader
 
         async def body():
             yield b'{"bio": '
-            await has_arrived.wait()
+            await until(has_arrived.is_set)
             site.node.stop.set()
             await until(lambda: reader.is_leaving)
             yield b'"the last words"}'
