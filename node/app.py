@@ -238,7 +238,14 @@ async def _running_node(
         ):
             secret = load_secret(directory.keys / CLUSTER_SECRET)
             node = _make_node(
-                directory, settings, secret, Database(router), blobs, blob_cache, disk_space, stop
+                directory,
+                settings,
+                secret,
+                Database(router, len(shards)),
+                blobs,
+                blob_cache,
+                disk_space,
+                stop,
             )
             app = App(node, secret, shards, open_pool)
             _install_core(app)

@@ -15,7 +15,7 @@ import outcome
 import trio
 
 from cluster.partition.apply import Applied
-from cluster.partition.keys import INBOX_CURSORS, InboxCursorKey
+from cluster.partition.keys import HEADS, HEADS_PARTITION, INBOX_CURSORS, HeadKey, InboxCursorKey
 from cluster.partition.outbox_relay import MessageId
 from cluster.raft.ready import HandingOver, Lost, NotLeader, Overfull
 from cluster.replication.apply_thread import ApplyThread, Pause
@@ -224,7 +224,7 @@ class CommitWaiters:
         """Wait until new snapshots show the effects of the message in its destination."""
         destination = message[1]
         number = destination & self._mask
-        while not self._is_delivered(message):
+        while (index := self._delivered_by(message)) is None:
             event = trio.Event()
             self._message_waiters[number].append(event)
             if self.uncommitted[number]:
@@ -233,13 +233,17 @@ class CommitWaiters:
                 await self._calls.until(event)
             finally:
                 self._message_waiters[number].remove(event)
-        await self.reached(destination, self._threads[number].committed[destination])
+        await self.reached(destination, index)  # caches learn of a commit after snapshots show it
 
-    def _is_delivered(self, message: MessageId) -> bool:
+    def _delivered_by(self, message: MessageId) -> int | None:
+        """Return the destination's applied index if it has received the message."""
         source, destination, sequence = message
         with self._snapshot() as rows:
             cursor = INBOX_CURSORS.get(rows, InboxCursorKey(destination, source))
-        return cursor is not None and cursor.sequence >= sequence
+            head = HEADS.get(rows, HeadKey(HEADS_PARTITION, destination))
+        if cursor is None or cursor.sequence < sequence:
+            return None
+        return head.applied if head else 0
 
 
 class Tracking(NamedTuple):

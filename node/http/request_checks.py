@@ -3,7 +3,7 @@
 They run before each handler and follow from the route's description, so no handler can forget them.
 """
 
-from contextlib import suppress
+from collections.abc import Sequence
 from typing import Final
 
 from cluster.clock import now_s
@@ -78,29 +78,35 @@ class RequestChecks:
         claims = await auth.read_claims(
             node, self._cookies, request, required=required, checks_csrf=route.tag != WEB
         )
-        own = (partition_of(claims.user_id),) if claims else ()
-        if node.database.shows_all(own) and request.header("heliograph-token") is None:
-            if claims is not None:
-                request.signed = auth.find_session(node, claims, is_current=True)
-                check_scope(route, request.signed)
+        own: Sequence[int] = (partition_of(claims.user_id),) if claims else ()
+        if request.method in SAFE and node.database.is_single_node:
+            own = node.database.shards  # a single node shows all writes that it has acknowledged
+        must_wait = not node.database.shows_all(own) or request.header("heliograph-token") is not None
+        if not must_wait and (claims is None or self._has_session(route, request, claims)):
             return
         # Checked before anything waits, because a waiting request costs everybody a commit.
         if limit := _limit_of(route, request):
             keys = [f"user:{claims.user_id}"] if claims else [request.address]
             node.limits.check(limit, keys, now_s())
-        if claims is not None and await self._needs_no_leader(route, request, claims, own):
-            with suppress(Problem):  # the session may be about to arrive
-                request.signed = auth.find_session(node, claims, is_current=True)
-            if request.signed is not None:
-                check_scope(route, request.signed)
-                return
+        needs_no_leader = claims is not None and await self._needs_no_leader(route, request, claims, own)
+        if claims is not None and needs_no_leader and self._has_session(route, request, claims):
+            return
         is_current = await consistency.catch_up(node, request, own)
         if claims is not None:
             request.signed = auth.find_session(node, claims, is_current=is_current)
             check_scope(route, request.signed)
 
+    def _has_session(self, route: Route, request: Request, claims: Claims) -> bool:
+        """Fill in the session if this node has it. If not, it may be about to arrive."""
+        try:
+            request.signed = auth.find_session(self._node, claims, is_current=True)
+        except Problem:
+            return False
+        check_scope(route, request.signed)
+        return True
+
     async def _needs_no_leader(
-        self, route: Route, request: Request, claims: Claims, own: tuple[int, ...]
+        self, route: Route, request: Request, claims: Claims, own: Sequence[int]
     ) -> bool:
         """Return whether this node's copy is new enough, if it has the session."""
         if not route.needs_newest and request.header("heliograph-token") is None:

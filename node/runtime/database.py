@@ -97,6 +97,11 @@ class Reads(Protocol):
     @property
     def is_in_step(self) -> bool: ...
 
+    @property
+    def shards(self) -> Sequence[int]:
+        """One partition of each shard."""
+        ...
+
     def read(self) -> Snapshot: ...
 
     def version(self, partition: int) -> int:
@@ -114,8 +119,9 @@ class Database:
     """Executes commands and reads rows. Raises the router's errors: Refused, Overloaded, StorageFull,
     Unavailable."""
 
-    def __init__(self, router: Router) -> None:
+    def __init__(self, router: Router, shard_count: int) -> None:
         self.router = router
+        self.shards = range(shard_count)
         self.activity = Activity(router.engine)
         self._partitions = frozenset(router.engine.partitions) - {META_PARTITION}
 

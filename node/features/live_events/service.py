@@ -226,7 +226,7 @@ class LiveEvents:
     async def _send_counts(self) -> None:
         """Tell followers how many people like a post, every few seconds."""
         while True:
-            await sleep_until_next(INTERVAL_S)
+            await trio.sleep(INTERVAL_S)
             for post, author in self._changed_posts.take():
                 with _errors_logged():
                     await self._send_counts_of(post, author)

@@ -199,6 +199,7 @@ class PushSender:
                     await self._start_due(nursery)
                 except DAMAGE as damage:  # `shard_watch` reports it, and has it repaired
                     log.debug("push_postponed", reason=str(damage))
+                    continue
                 if not self._busy:
                     await self._database.activity.wait(count, self._idle_s() - TICK_S)
 

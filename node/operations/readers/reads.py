@@ -116,6 +116,7 @@ class ReaderDatabase:
     def __init__(self, shards: Sequence[ReadOnlyShard], memory: SharedMemory, main: MainProcess) -> None:
         self._shards = shards
         self._mask = len(shards) - 1
+        self.shards = range(len(shards))
         self._memory = memory
         self._main = main
 

@@ -23,6 +23,7 @@ class Damaged:
         self.reads = 0
         engine = SimpleNamespace(leads=lambda _: True)
         self.router, self.level = SimpleNamespace(engine=engine), 7
+        self.activity = SimpleNamespace(count=0)
 
     def read(self, *_):
         self.reads += 1
