@@ -33,7 +33,7 @@ class Files:
 
     def __init__(self, folder):
         self.folder = folder
-        self.routed = 0
+        self.routed = self.through_asgi = 0
         self.observed = []
         self.app = make_application(make_settings(), lambda *seen: self.observed.append(seen[:3]))
         for size in SIZES:
@@ -52,6 +52,13 @@ class Files:
             return await handle(request)
 
         self.app.handle_request = counted
+        match = self.app.direct.match
+
+        def matched(method, path):
+            self.through_asgi += 1
+            return match(method, path)
+
+        self.app.direct.match = matched
 
     def answer(self, request, name):
         if not (self.folder / name).is_file():
@@ -76,7 +83,7 @@ def get(name, *lines):
 
 
 def escaped(name):
-    """A path that only the web framework decodes."""
+    """A path that is only decoded on the way through ASGI."""
     return f"/file/%{ord(name[0]):02x}{name[1:]}"
 
 
@@ -96,7 +103,7 @@ async def test_every_size_and_range_is_the_same_directly_and_from_the_framework(
                 }
                 if mine.status_code == 200:
                     assert mine.content == DATA[:size]
-        assert files.routed == len(SIZES) * 6, "half of the requests"
+        assert files.through_asgi == len(SIZES) * 6, "half of the requests"
         assert files.observed.count(("/file/<name>", "GET", 200)) >= 2 * len(SIZES)
         assert running.server.statistics().accepted_total == 1  # all responses left the connection usable
 

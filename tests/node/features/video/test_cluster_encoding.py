@@ -13,6 +13,7 @@ from tests.node.features.video.sample_videos import video
 from tests.node.features.video.test_playback import complete, playlists, upload
 
 PIECES = 5
+USERS_MAX = 10  # each gets a random partition, and the third node leads a third of these
 SERVING = 'heliograph_video_tasks{for="others"}'
 # The other process pretends to be on another machine: nodes on the same one do not help each other. It
 # has as many partitions as the nodes of this one, and never reports the piece that it has.
@@ -46,7 +47,6 @@ async def test_only_the_piece_of_a_killed_node_is_repeated(tmp_path, monkeypatch
     clip = video(tmp_path / "clip.avi", (64, 36), 20 * PIECES, 2, codec="mpeg4", sound=None, key_every_s=5)
     (tmp_path / "planted.py").write_text(PLANTED)
     async with running_cluster(tmp_path, "ab") as (first, second):
-        users = [await first.node.sign_up(name) for name in ("ada", "bob", "eve", "joe")]
         words = ("--join", await invited(first), "--cluster", "127.0.0.1:0")
         env = {"CRASH_PLANTED": str(tmp_path / "planted.py")}
         start = partial(NodeProcess, tmp_path / "c", words=words, env=env)
@@ -55,12 +55,15 @@ async def test_only_the_piece_of_a_killed_node_is_repeated(tmp_path, monkeypatch
             with trio.fail_after(60):
                 while (await trio.to_thread.run_sync(status)).returncode:
                     await trio.sleep(0.1)
-            for user in users:
+            for number in range(USERS_MAX):
+                user = await first.node.sign_up(f"user{number}")
                 made = await user.call("POST", "/v1/posts", json={"media_ids": [await upload(user, clip)]})
                 if await is_serving(third):
                     break
                 # The third node leads the work itself.
                 await user.call("DELETE", f"/v1/posts/{made['id']}")
+            else:
+                pytest.fail("the third node encoded no piece for another one")
             third.kill()
         post = await complete(user, made["id"])
         (medium,) = post["media"]
