@@ -31,7 +31,7 @@ PROCESSING_TIMEOUT_S: Final = 30.0
 VISIBLE_TIMEOUT_S: Final = 5.0
 OK: Final = 200
 NOT_FOUND: Final = 404
-GOALS: Final = {"variant": at_most(4), "8 MB": at_most(2)}
+GOALS: Final = {"variant": at_most(3), "8 MB": at_most(2)}
 
 
 def measure(run: Run) -> list[Row]:

@@ -1,4 +1,5 @@
-"""The texts of the web app: one file per language, for pages and scripts.
+"""The texts of the web app: one file per language, for pages and scripts. A feature may add its own
+in its folder `words`.
 
 A text can contain values, `{name}`, and can have two plural forms, `one` and `other`, chosen by `count`. Both
 languages have exactly these forms (Unicode's plural rules); another language may need its own rule.
@@ -46,10 +47,15 @@ class Catalogue:
     """All languages. Raises OSError, NotText or msgspec.DecodeError for a malformed file."""
 
     def __init__(self, folder: Path = FOLDER) -> None:
-        self.languages = {
-            path.stem: Words(path.stem, msgspec.json.decode(decode(path.read_bytes()), type=dict[str, Text]))
-            for path in sorted(folder.glob("*.json"))
-        }
+        self.languages: dict[str, Words] = {}
+        for path in sorted(folder.glob("*.json")):
+            texts: dict[str, Text] = {}
+            for file in (path, *sorted(folder.parents[1].glob(f"*/*/words/{path.name}"))):
+                own = msgspec.json.decode(decode(file.read_bytes()), type=dict[str, Text])
+                if twice := own.keys() & texts.keys():
+                    raise ValueError(f"{file}: other files have the texts {sorted(twice)}")
+                texts |= own
+            self.languages[path.stem] = Words(path.stem, texts)
 
     def choose(self, chosen: str | None, accepted: str | None) -> Words:
         """Return the chosen language, otherwise the best one that the browser accepts (RFC 9110 §12.5.4)."""

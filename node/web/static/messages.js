@@ -329,5 +329,5 @@ if (!("kept" in document.documentElement.dataset)) {
   // Without a stream, the page looks for itself.
   setInterval(() => document.hidden || "live" in document.documentElement.dataset || changed(), POLL_MS);
 }
-const menu = document.querySelector(".talk-head .menu");
+const menu = document.querySelector(".talk-head .talk-menu");
 if (menu) listenToMenu(menu, thread.talk);
