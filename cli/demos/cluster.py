@@ -155,7 +155,7 @@ class DemoCluster:
 
     @property
     def _is_local(self) -> bool:
-        return all(ip_address(info[4][0]).is_loopback for info in socket.getaddrinfo(self._host, None))
+        return is_local(self._host)
 
     def _how_to_be_admin(self, operator: str) -> str:
         if self._is_local:
@@ -221,3 +221,8 @@ def _last_message(log: Path) -> str:
     lines = log.read_text(errors="replace").splitlines()
     words = [line.removeprefix("Error: ") for line in lines if line.startswith("Error: ")]
     return (words or lines or ["a node stopped without a message"])[-1]
+
+
+def is_local(host: str) -> bool:
+    """Return whether only this machine can reach the host."""
+    return all(ip_address(info[4][0]).is_loopback for info in socket.getaddrinfo(host, None))

@@ -4,11 +4,10 @@ All content is created through the HTTP API, like that of any client, with raise
 in a temporary folder, which is removed when the demo ends.
 """
 
-import random
 import signal
 import sys
 import tempfile
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
@@ -18,39 +17,20 @@ import click
 import httpx
 import trio
 from rich.console import Console
-from rich.progress import BarColumn, MofNCompleteColumn, Progress, TaskID, TextColumn, TimeElapsedColumn
+from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeElapsedColumn
 
-from cli.client.admin_client import failure
-from cli.client.api_client import ShortUser
 from cli.client.output import Failure, called, note, print_json, print_table
 from cli.demos import cluster as demo_cluster
 from cli.demos import live as live_demo
+from cli.demos.activity import PASSWORD, PEOPLE, DemoActivity, DemoPhoto, DemoUser
+from cli.demos.club import DemoClub
 from cli.drawings import landscape
 
 if TYPE_CHECKING:
     from node.runtime.settings import Settings
 
-PEOPLE: Final = (
-    "ada", "bruno", "chiara", "dmitri", "elif", "farid", "greta", "hana", "imre", "joana", "kofi", "lena",
-)  # fmt: skip
-PASSWORD: Final = "demo-password"
-DRAWN_PER_PERSON: Final = 2
+DRAWN_PER_PERSON: Final = 4
 PHOTOS_MAX: Final = 120  # used from the folder
-FOLLOWS_EACH: Final = 7
-LIKES: Final = (2, 8)  # per post: minimum and maximum
-COMMENTS_MAX: Final = 2  # per post
-CAPTIONS: Final = (
-    "Morning light #sunrise", "On the way home", "Nobody around #quiet", "After the rain",
-    "The long road #hills", "Found this by chance", "Blue hour #dusk", "Worth getting up for",
-    "Again and again #favourite",
-)  # fmt: skip
-WORDS: Final = (
-    "Lovely!",
-    "Where is this?",
-    "What a light.",
-    "I was there last year.",
-    "This one is my favourite.",
-)
 ENDINGS: Final = frozenset({".jpg", ".jpeg", ".png", ".webp", ".avif", ".gif", ".heic", ".heif"})
 FLAGS: Final = (
     "admin.port=0",
@@ -59,27 +39,8 @@ FLAGS: Final = (
     "limits.sign_up_count=1000", "limits.sign_in_count=1000", "limits.uploads_count=10000",
     "limits.writes_count=100000", "limits.reads_count=100000", "moderation.flood_accounts=0",
 )  # fmt: skip
-SEED: Final = 12
 LIVE_NODES: Final = 3  # at least, so that one can be killed
 REQUEST_TIMEOUT_S: Final = 60.0
-PUBLISH_TIMEOUT_S: Final = 300.0  # for the variants of one photo, including its three tries
-POLL_INTERVAL_S: Final = 0.1
-
-
-class DemoPhoto(NamedTuple):
-    """A picture to post. It is read or drawn only when needed, because a folder of photos is large."""
-
-    title: str
-    read: Callable[[], bytes]
-
-
-class DemoUser(NamedTuple):
-    user: ShortUser
-    access_token: str
-
-    @property
-    def headers(self) -> dict[str, str]:
-        return {"Authorization": f"Bearer {self.access_token}"}
 
 
 class Demo(NamedTuple):
@@ -156,11 +117,20 @@ async def _run(
             nursery.start_soon(end_on_signal)
             addresses = await nursery.start(run_node, folder, settings, trio.Event())
             demo = await fill(addresses.http.url, pictures)
+            if demo_cluster.is_local(settings.http.host):  # the password is public
+                await _make_admin(addresses.admin.url, folder, demo.people[0])
             _print_result(demo, as_json)
             if once:
                 nursery.cancel_scope.cancel()
             else:
                 note("Press Ctrl-C to stop the node and delete its data.")
+
+
+async def _make_admin(url: str, folder: Path, person: DemoUser) -> None:
+    headers = {"Authorization": f"Bearer {(folder / 'keys' / 'admin.token').read_text().strip()}"}
+    async with httpx.AsyncClient(base_url=url, headers=headers, trust_env=False) as client:
+        answer = await client.post(f"/v1/admin/accounts/{person.user.id}/role", json={"role": "admin"})
+    answer.raise_for_status()
 
 
 async def _run_cluster(
@@ -244,97 +214,9 @@ async def fill(url: str, pictures: list[DemoPhoto]) -> Demo:
             await activity.follow(people)
             posts, left_out = await activity.post(people, pictures)
             shown = await activity.complete(posts, left_out)
-            await activity.like_and_comment(people, shown)
+            await DemoClub(activity, people, shown).fill(pictures)
+            await activity.like_and_comment(people, [post["id"] for post in shown])
     return Demo(url, people, len(shown), tuple(left_out))
-
-
-class DemoActivity:
-    """The twelve users, who act through the API. SEED determines their actions."""
-
-    def __init__(self, client: httpx.AsyncClient, bar: Progress, task: TaskID) -> None:
-        self._client = client
-        self._bar = bar
-        self._task = task
-        self._rng = random.Random(SEED)
-
-    async def sign_up(self) -> tuple[DemoUser, ...]:
-        people = []
-        for name in PEOPLE:
-            account = {"username": name, "password": PASSWORD, "display_name": name.capitalize()}
-            answer = await self._call("POST", "/v1/users", json=account)
-            user = answer["user"]
-            person = DemoUser(
-                ShortUser(user["id"], user["username"], user["display_name"]), answer["access_token"]
-            )
-            people.append(person)
-            self._bar.advance(self._task)
-        return tuple(people)
-
-    async def follow(self, people: tuple[DemoUser, ...]) -> None:
-        self._bar.update(self._task, description="following")
-        for person in people:
-            others = [other for other in people if other is not person]
-            for other in self._rng.sample(others, FOLLOWS_EACH):
-                await self._call("POST", "/v1/follows", person, json={"followed_id": other.user.id})
-            self._bar.advance(self._task)
-
-    async def post(
-        self, people: tuple[DemoUser, ...], pictures: list[DemoPhoto]
-    ) -> tuple[list[tuple[DemoUser, str, str]], list[str]]:
-        """Post the pictures; return the posts as (author, id, title), and the reasons for refused ones."""
-        self._bar.update(self._task, description="posting")
-        posts: list[tuple[DemoUser, str, str]] = []
-        left_out: list[str] = []
-        for number, picture in enumerate(pictures):
-            author = people[number % len(people)]
-            form = {"caption": self._rng.choice(CAPTIONS), "alt": picture.title}
-            try:
-                # In a thread, because the node runs in this one.
-                files = {"photo": await trio.to_thread.run_sync(picture.read)}
-                answer = await self._call("POST", "/v1/photos", author, files=files, data=form)
-                posts.append((author, answer["photo_id"], picture.title))
-            except (OSError, Failure) as error:
-                left_out.append(f"{picture.title}: {error}")
-            self._bar.advance(self._task)
-        return posts, left_out
-
-    async def complete(self, posts: list[tuple[DemoUser, str, str]], left_out: list[str]) -> list[str]:
-        """Wait until all posts are processed; return the ids of the visible ones."""
-        shown = []
-        for author, post, title in posts:
-            status, seen = "processing", {}
-            with trio.move_on_after(PUBLISH_TIMEOUT_S):
-                while status not in ("complete", "failed"):
-                    seen = await self._call("GET", f"/v1/posts/{post}", author)
-                    status = seen["upload_status"]
-                    if status == "processing":
-                        await trio.sleep(POLL_INTERVAL_S)
-            if status == "complete":
-                shown.append(post)
-            else:
-                left_out.append(f"{title}: {seen.get('failure') or status}")
-        return shown
-
-    async def like_and_comment(self, people: tuple[DemoUser, ...], posts: list[str]) -> None:
-        self._bar.update(self._task, description="liking, commenting")
-        for post in posts:
-            for person in self._rng.sample(people, self._rng.randint(*LIKES)):
-                await self._call("POST", f"/v1/posts/{post}/like", person)
-            for person in self._rng.sample(people, self._rng.randint(0, COMMENTS_MAX)):
-                words = {"text": self._rng.choice(WORDS)}
-                await self._call("POST", f"/v1/posts/{post}/comments", person, json=words)
-            self._bar.advance(self._task)
-        self._bar.update(self._task, description="done", completed=self._bar.tasks[0].total)
-
-    async def _call(
-        self, method: str, path: str, person: DemoUser | None = None, **request: Any
-    ) -> dict[str, Any]:
-        headers = person.headers if person else None
-        answer = await self._client.request(method, path, headers=headers, **request)
-        if answer.is_error:
-            raise failure(answer.status_code, answer.content)
-        body: dict[str, Any] = answer.json()
-        return body
 
 
 def _print_result(demo: Demo, as_json: bool, nodes: Sequence[dict[str, Any]] = ()) -> None:

@@ -1,4 +1,4 @@
-"""Applies the setting `media.account_bytes_max` to uploads. `quotas/commands.py` has the rules."""
+"""Applies the quotas of accounts to uploads. `quotas/commands.py` has the rules."""
 
 from collections.abc import Mapping
 from itertools import islice
@@ -10,7 +10,8 @@ from cluster.clock import now_ms
 from node.runtime.database import Database
 from node.social.blob_references import blob_partition
 from node.social.feature_levels import Level
-from node.social.records import BLOB_REFERENCES
+from node.social.keys import UserKey
+from node.social.records import BLOB_REFERENCES, USERS
 from node.social.space_claims import ClaimSpace, WithinQuota, check_quota, claimed_bytes
 from storage.ids import partition_of
 from storage.rows import Reader
@@ -26,12 +27,18 @@ class AccountQuota:
 
     @property
     def _has_claims(self) -> bool:
-        return bool(self._bytes_max) and self._database.level >= Level.STRICT
+        return self._database.level >= Level.STRICT
+
+    def limit(self, owner: int) -> int:
+        """Return the account's own quota, or else that of the settings; 0 for no limit."""
+        with self._database.read() as rows:
+            account = USERS.get(rows, UserKey(owner))
+        return (account.more.quota_bytes if account and account.more else 0) or self._bytes_max
 
     async def claim(self, owner: int, sizes: Mapping[bytes, int]) -> None:
         """Claim space for blobs before they are stored. Raises Refused `quota_reached`, and the router's
         errors."""
-        if not self._bytes_max:
+        if not (bytes_max := self.limit(owner)):
             return
         with self._database.read() as rows:
             # A blob that the account has already needs no more disk space, and a retry would never use it.
@@ -39,27 +46,26 @@ class AccountQuota:
                 blob: size for blob, size in sizes.items() if self._has_claims and not _has(rows, owner, blob)
             }
             if unclaimed := sum(sizes.values()) - sum(new.values()):
-                check_quota(rows, owner, unclaimed, self._bytes_max, now_ms())
+                check_quota(rows, owner, unclaimed, bytes_max, now_ms())
         if new:
-            await self._database.do(
-                partition_of(owner), ClaimSpace(owner, tuple(new.items()), self._bytes_max)
-            )
+            await self._database.do(partition_of(owner), ClaimSpace(owner, tuple(new.items()), bytes_max))
 
     async def check_room(self, owner: int, size: int) -> None:
         """Refuse a long upload before it is received. Raises Refused `quota_reached`, and the router's
         errors."""
-        if not self._bytes_max:
+        if not (bytes_max := self.limit(owner)):
             return
         await self._database.require_current(partition_of(owner))
         with self._database.read() as rows:
             if (
                 claimed_bytes(rows, owner, now_ms()) < size
             ):  # otherwise it may be a retry, which has its space
-                check_quota(rows, owner, size, self._bytes_max, now_ms())
+                check_quota(rows, owner, size, bytes_max, now_ms())
 
     def limited(self, owner: int, command: msgspec.Struct) -> msgspec.Struct:
         """Return the command in a form that is refused if it exceeds the quota."""
-        return WithinQuota(owner, command, self._bytes_max) if self._has_claims else command
+        bytes_max = self.limit(owner)
+        return WithinQuota(owner, command, bytes_max) if bytes_max and self._has_claims else command
 
 
 def _has(rows: Reader, owner: int, blob: bytes) -> bool:

@@ -19,6 +19,8 @@ FEATURES: Final = (
     "messages",
     "blocks",
     "discovery",
+    "community",
+    "atom",
     "topics",
     "kafka",
     "scores",

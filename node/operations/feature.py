@@ -17,6 +17,7 @@ from node.operations.admin import (
     doctor_api,
     health_api,
     layout_api,
+    overview_pages,
     status_api,
 )
 from node.operations.admin.cluster_admin import REPAIR, SCRUB, ClusterAdmin
@@ -90,6 +91,7 @@ def install(app: App, listening: PeerListener | None, start_check: StartCheck) -
         doctor_api.admin_routes,
         health_api.routes,
         layout_api.routes,
+        overview_pages.routes,
         status_api.routes,
     )
     for collector in (NodeCollector, ClusterCollector, GroupCollector, TopicCollector):

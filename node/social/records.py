@@ -39,6 +39,7 @@ class UserMore(_More, frozen=True):
     invited_by: int = 0  # the user who made the invitation; 0: the operator, or no invitation
     invitation: int = 0  # with which the account was made
     accepted_terms: int = 0  # the number of the terms that the user accepted last
+    quota_bytes: int = 0  # in place of the setting `media.account_bytes_max`. Only from level 9 on
 
 
 class User(_Record, frozen=True):

@@ -157,18 +157,18 @@ class Pages:
         """Return the header with the navigation, cached because it rarely changes."""
         me, path, site = values["me"], values["path"], values["site"]
         asking, cases, bare = values.get("asking", 0), values.get("cases", 0), values.get("bare", False)
-        unread = values.get("unread", 0)
+        unread, admin, moderates = values.get("unread", 0), values["admin"], values["moderates"]
         is_closed, is_public = site.sign_up == "closed", site.readers == "everyone"
         name = me.username if me else ""
         shown = (words("name"), name, path, unread, asking, cases, bare, site.logo, is_closed, is_public)
-        place = msgspec.msgpack.encode(("places", words.language, shown))
+        place = msgspec.msgpack.encode(("places", words.language, shown, admin, moderates))
         kept = self.kept.find(place)
         if kept is None:
             template = self.environment.get_template("places.html")
             kept = Piece(
                 template.render(
                     me=me, path=path, unread=unread, asking=asking, cases=cases, bare=bare, logo=site.logo,
-                    is_closed=is_closed, is_public=is_public, t=words,
+                    is_closed=is_closed, is_public=is_public, admin=admin, moderates=moderates, t=words,
                 ).encode()
             )  # fmt: skip
             self.kept.keep(place, kept, ENTRY_BYTES + len(place) + 2 * len(kept.plain))

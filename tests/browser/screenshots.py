@@ -15,7 +15,7 @@ from av.video.frame import VideoFrame
 from PIL import Image
 from playwright.sync_api import expect, sync_playwright
 
-from cli.demos.single_node import PASSWORD, PEOPLE
+from cli.demos.activity import PASSWORD, PEOPLE
 from cli.drawings import landscape
 from tests.browser.conftest import BROWSER, DESK, FLAGS, PHONE
 from tests.browser.test_videos import plays

@@ -3,6 +3,7 @@
 from playwright.sync_api import expect
 
 from tests.browser.conftest import PHONE
+from tests.browser.menus import open_menu
 from tests.browser.test_journeys import jpeg
 from tests.browser.test_own_posts import take
 
@@ -42,8 +43,13 @@ def test_a_post_for_followers_with_a_mention_and_a_reply(visit, people, url):
         expect(rows.nth(1)).to_have_text(sent, use_inner_text=True)
         page.goto(f"{url}/@{bob.name}")
         take(page, "audience-profile")
+        open_menu(page)
         page.get_by_role("button", name="Add to close friends").click()
+        page.wait_for_selector(".menu:not([open]) [value=remove_friend]", state="attached")
+        open_menu(page)
         page.get_by_role("button", name="Mute", exact=True).click()
+        page.wait_for_selector(".menu:not([open]) [value=unmute]", state="attached")
+        open_menu(page)
         expect(page.get_by_role("button", name="Unmute")).to_be_visible()
         expect(page.get_by_role("button", name="Remove from close friends")).to_be_visible()
         page.goto(f"{url}/settings/close-friends")

@@ -10,6 +10,7 @@ from playwright.sync_api import expect
 
 from tests.browser.api_users import Newcomers
 from tests.browser.conftest import DESK, PHONE
+from tests.browser.menus import unfold
 from tests.browser.test_quality import serious_findings
 from tests.chaos.processes import CommandFailed, Node, free_port
 from tests.node.operations.admin.test_admin import run_with_services
@@ -254,6 +255,7 @@ def test_a_single_node_shows_its_dead_letters(visit, tmp_path, plain):
         with visit(PHONE, at=node.url) as browser:
             page = browser.sign_in(ADMIN)
             page.goto(f"{browser.url}/settings")
+            unfold(page, "Administration")
             page.get_by_role("link", name="Cluster").click()
             expect(page.locator(".sentence")).to_have_text("Single node. Writes are accepted.")
             expect(page.get_by_text("heliograph cluster init")).to_be_visible()

@@ -6,6 +6,7 @@ from playwright.sync_api import expect
 
 from tests.browser.api_users import photographs
 from tests.browser.conftest import PHONE
+from tests.browser.menus import open_menu
 from tests.browser.test_quality import serious_findings
 
 SECRET = "kites and cake"
@@ -22,6 +23,7 @@ def test_a_guest_adds_photos_to_an_album_and_its_author_downloads_all(visit, peo
         author, guest = phone.sign_in(ada), other.page()
         other.expected = ["status of 403"]
         author.goto(f"{url}/p/{post['id']}")
+        open_menu(author)
         author.get_by_role("link", name="Links for guests").click()
         author.fill("#password", SECRET)
         author.get_by_label("Guests can add photos").check()
@@ -56,6 +58,7 @@ def test_a_guest_adds_photos_to_an_album_and_its_author_downloads_all(visit, peo
         author.goto(f"{url}/p/{post['id']}")
         expect(author.get_by_text("Aunt Eve", exact=True)).to_have_count(2)
         assert not serious_findings(author)
+        open_menu(author)
         with author.expect_download() as started:
             author.get_by_role("link", name="Download all").click()
         started.value.save_as(tmp_path / "all.zip")

@@ -7,6 +7,7 @@ from playwright.sync_api import expect
 
 from tests.browser.api_users import photographs, speck
 from tests.browser.conftest import DESK, PHONE
+from tests.browser.menus import open_menu, unfold
 
 SCRIPT = "<script>document.title = 'taken over'</script>"
 COMMENTS = 32  # together with the follow, more than one page
@@ -254,6 +255,7 @@ def test_a_post_can_be_edited_and_deleted(visit, people, url):
     with visit() as browser:
         page = browser.sign_in(ada)
         page.goto(f"{url}/p/{post['id']}")
+        open_menu(page)
         page.get_by_role("link", name="Edit").click()
         page.get_by_label("Caption").fill("Before")
         page.get_by_label("Alt text").fill("Hills")
@@ -261,6 +263,7 @@ def test_a_post_can_be_edited_and_deleted(visit, people, url):
         page.wait_for_url(f"{url}/p/{post['id']}")
         expect(page.get_by_text("Before")).to_be_visible()
         expect(page.get_by_role("img", name="Hills")).to_be_visible()
+        open_menu(page)
         page.get_by_role("button", name="Delete").click()
         page.get_by_role("dialog").get_by_role("button", name="Delete").click()
         page.wait_for_url(f"{url}/@{ada.name}")
@@ -354,6 +357,7 @@ def test_users_can_block_and_unblock_others(visit, people, url):
         browser.expected = ["404"]
         page = browser.sign_in(ada)
         page.goto(f"{url}/@{bob.name}")
+        open_menu(page)
         page.get_by_role("button", name="Block").click()
         page.get_by_role("dialog").get_by_role("button", name="Block").click()
         page.wait_for_url(f"{url}/blocks")
@@ -389,6 +393,7 @@ def test_users_can_change_their_password_and_delete_their_account(visit, people,
         browser.expected = ["401"]
         page = browser.sign_in(ada)
         page.goto(f"{url}/settings")
+        unfold(page, "Change password")
         page.get_by_label("Current password").fill("not this one")
         page.get_by_label("New password").fill("another good one")
         page.get_by_role("button", name="Change password").click()

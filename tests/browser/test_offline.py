@@ -10,6 +10,7 @@ from playwright.sync_api import Error, expect
 from tests.browser.api_users import speck
 from tests.browser.conftest import PATIENCE_MS, PHONE
 from tests.browser.faulty_network import BUSY, CUT, HELD, OPEN, SILENT, gate_to
+from tests.browser.menus import open_menu
 from tests.node.node_fixture import picture
 
 PER_PAGE = 10
@@ -467,6 +468,7 @@ def test_deleted_posts_are_not_shown_from_the_storage(visit, people, url):
         browser.expected = ["ERR_INTERNET_DISCONNECTED"]
         page = kept_feed(browser, ada)
         page.goto(f"{url}/p/{post['id']}")
+        open_menu(page)
         page.get_by_role("button", name="Delete").click()
         page.get_by_role("dialog").get_by_role("button", name="Delete").click()
         page.wait_for_url(f"{url}/@{ada.name}")

@@ -9,6 +9,7 @@ from playwright.sync_api import expect
 
 from tests.browser.api_users import photographs
 from tests.browser.conftest import DESK, PHONE
+from tests.browser.menus import unfold
 from tests.browser.test_journeys import jpeg
 
 PICTURES = os.environ.get("HELIOGRAPH_SCREENSHOTS")  # a folder, to look at the pages
@@ -118,6 +119,7 @@ def test_preferences_apply_to_new_posts(visit, people, url):
     with visit() as browser:
         page = browser.sign_in(ada)
         page.goto(f"{url}/settings")
+        unfold(page, "New posts")
         form = page.locator("post-preferences")
         form.get_by_label("Camera").check()
         form.get_by_label("License").select_option("CC0-1.0")

@@ -7,6 +7,7 @@ from playwright.sync_api import expect
 
 from tests.browser.api_users import photographs, speck
 from tests.browser.conftest import PHONE
+from tests.browser.menus import unfold
 
 PAGES = 5
 PER_PAGE = 10
@@ -240,6 +241,7 @@ def test_the_web_app_can_be_used_with_the_keyboard_alone(visit, people, url):
         page.keyboard.press("l")
         expect(like).to_have_attribute("aria-pressed", "true")
         page.goto(f"{url}/settings")
+        unfold(page, "Appearance")
         page.get_by_role("button", name="Keyboard shortcuts").click()
         dialog.get_by_label("Enable shortcuts").check()
         page.keyboard.press("Escape")
@@ -400,7 +402,7 @@ def test_with_large_text_all_navigation_links_are_visible_and_large_enough(visit
             page.goto(url + path)
             assert page.evaluate(small) == []
         page.evaluate("document.styleSheets[0].insertRule('html { font-size: 32px }')")
-        assert page.locator("[data-place=settings]").bounding_box()["x"] < 390 - 44
+        assert page.locator("[data-place=profile]").bounding_box()["x"] < 390 - 44
 
 
 def test_the_chosen_theme_applies_from_the_first_frame(visit, people, url):
@@ -408,6 +410,7 @@ def test_the_chosen_theme_applies_from_the_first_frame(visit, people, url):
     with visit(color_scheme="light") as browser:
         page = browser.sign_in(ada)
         page.goto(f"{url}/settings")
+        unfold(page, "Appearance")
         page.get_by_label("Dark").check()
         page.locator("form.looks").get_by_role("button", name="Save").click()
         page.wait_for_load_state()

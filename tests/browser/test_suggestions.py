@@ -4,6 +4,7 @@ from playwright.sync_api import expect
 
 from tests.browser.api_users import speck
 from tests.browser.conftest import PHONE
+from tests.browser.menus import open_menu
 from tests.browser.test_quality import serious_findings
 
 FOLLOWED = 5
@@ -31,7 +32,10 @@ def test_a_new_user_follows_five_people_and_ranks_the_feed(visit, people, url):
         page.get_by_role("link", name="Show my feed").click()
         expect(page.locator("photo-post")).to_have_count(10)
         page.get_by_role("button", name="Like", exact=True).last.click()
+        open_menu(page, "Order of the feed")
         page.get_by_role("button", name="Most relevant first").click()
+        page.wait_for_selector("[value=ranked][aria-current]", state="attached")
+        open_menu(page, "Order of the feed")
         expect(page.get_by_role("button", name="Most relevant first")).to_have_attribute(
             "aria-current", "true"
         )

@@ -12,6 +12,7 @@ from playwright.sync_api import expect
 
 from tests.browser.api_users import speck
 from tests.browser.conftest import PHONE
+from tests.browser.menus import open_menu, unfold
 
 POSTS = "**/v1/posts"
 NO_PICTURE = {"name": "no.jpg", "mimeType": "image/jpeg", "buffer": b"no picture at all"}
@@ -495,6 +496,7 @@ def test_a_failed_edit_keeps_the_typed_text(visit, people, url):
         browser.expected = ["ERR_FAILED"]
         page = browser.sign_in(ada)
         page.goto(f"{url}/p/{post['id']}")
+        open_menu(page)
         page.get_by_role("link", name="Edit").click()
         expect(page.locator(".piece")).to_have_count(1)
         page.get_by_label("Caption").fill("After")
@@ -620,6 +622,7 @@ def test_an_older_browser_shows_all_lines_and_offers_a_link(visit, people, url):
         expect(page.get_by_role("textbox", name="Copy link")).to_have_value(f"{url}/p/{post['id']}")
         assert page.evaluate("getSelection().toString()") == f"{url}/p/{post['id']}"
         page.keyboard.press("Escape")
+        open_menu(page)
         page.get_by_role("link", name="Edit").click()
         expect(page.locator(".piece")).to_have_count(1)
         whole = "field => field.scrollHeight <= field.clientHeight && field.clientHeight"
@@ -635,6 +638,7 @@ def test_changing_the_theme_keeps_typed_text(visit, people, url):
         page = browser.sign_in(ada)
         page.goto(f"{url}/settings")
         page.get_by_label("Bio").fill("Long thought about")
+        unfold(page, "Appearance")
         page.get_by_label("Dark").check()
         page.get_by_label("Deutsch").check()
         page.locator("form.looks").get_by_role("button", name="Save").click()

@@ -7,14 +7,20 @@ from urllib.parse import quote
 
 from cluster.partition.commands import Refused
 from node.features.discovery import actions, followed_tag_commands, search_views, tag_posts, tag_views
-from node.features.discovery.explore_views import EXPLORE_LIMIT, FoundPerson, find_posts, view_people
+from node.features.discovery.explore_views import (
+    EXPLORE_LIMIT,
+    FoundPerson,
+    find_posts,
+    view_people,
+    view_posts,
+)
 from node.features.discovery.explorer import Explorer
 from node.features.discovery.search import Kind, Rank
 from node.features.discovery.search_views import MIXED, read_index
 from node.features.discovery.tag_posts import Order, Place
 from node.features.discovery.text import QUERY_MAX
 from node.features.feeds import tag_rule_commands
-from node.features.posts.views import decode_post
+from node.features.posts.views import PostView, decode_post
 from node.http.request import Request, Response
 from node.http.request_checks import WEB
 from node.http.routes import Routes
@@ -123,4 +129,9 @@ async def suggestions(node: Node, request: Request) -> dict[str, Any]:
         node.get(Explorer).note_shown(viewer, [suggestion.user for suggestion in suggested])
         with node.database.read() as rows:
             people = view_people(node, rows, viewer, suggested)
-    return {"found_photos": photos, "found_cursor": following, "found_people": people}
+    newest: list[PostView] = []
+    if cursor is None and not photos:  # in a club, many follow everybody
+        with node.database.read() as rows:
+            ids = [post for post, _ in node.get(Explorer).trends.trending.newest[:EXPLORE_LIMIT]]
+            newest = view_posts(node, rows, viewer, ids)
+    return {"newest": newest, "found_photos": photos, "found_cursor": following, "found_people": people}

@@ -37,11 +37,13 @@ CREATE TABLE search_posts(
     likes INTEGER NOT NULL,
     closed INTEGER NOT NULL,  -- not for everybody, whatever its author's account is
     public INTEGER NOT NULL,
-    place INTEGER
+    place INTEGER,
+    published INTEGER NOT NULL  -- `publication_order`
 );
+CREATE INDEX search_posts_published ON search_posts(published);
 CREATE INDEX search_posts_author ON search_posts(author);
 CREATE INDEX search_posts_likes ON search_posts(likes);
-CREATE INDEX search_posts_place ON search_posts(place, id) WHERE place IS NOT NULL;
+CREATE INDEX search_posts_place ON search_posts(place, published) WHERE place IS NOT NULL;
 CREATE TABLE search_comments(
     id INTEGER PRIMARY KEY, post INTEGER NOT NULL, author INTEGER NOT NULL
 );
@@ -90,7 +92,7 @@ class _Added(NamedTuple):
 
 class SearchTables:
     name: Final = "search"
-    format: Final = 5
+    format: Final = 6
     schema: Final = _SCHEMA + "".join(map(_WORDS.format, KINDS))
 
     def update(self, tables: sqlite3.Connection, rows: Reader, batch: Batch) -> None:
@@ -247,7 +249,7 @@ class _Update:
         closed = int(is_for_some(post))
         public = int(is_open and not closed)
         new = " ".join(words(text_of(post)))
-        place = " ".join(folded(post.location).split()) if post.location else ""
+        place = place_named(post.location) if post.location else ""
         if old is not None:
             is_same = (old.public, old.words, old.closed, old.place_name) == (public, new, closed, place)
             if is_same and self._has_tags(number, post):
@@ -268,10 +270,18 @@ class _Update:
         ]
         self._run_many("INSERT INTO search_tagged VALUES (?, ?, ?)", tagged)
         posts = [
-            (number, post.author, post.likes, int(is_for_some(post)), public, places.get(place))
+            (
+                number,
+                post.author,
+                post.likes,
+                int(is_for_some(post)),
+                public,
+                places.get(place),
+                publication_order(number, post),
+            )
             for number, post, _, public, place in added
         ]
-        self._run_many("INSERT OR REPLACE INTO search_posts VALUES (?, ?, ?, ?, ?, ?)", posts)
+        self._run_many("INSERT OR REPLACE INTO search_posts VALUES (?, ?, ?, ?, ?, ?, ?)", posts)
         texts = [(new.number, new.words) for new in added if new.words is not None]
         self._run_many("INSERT INTO search_posts_words(rowid, words) VALUES (?, ?)", texts)
         self._counts.update(chain.from_iterable(set(text.split(" ")) for _, text in texts))
@@ -356,6 +366,11 @@ def publication_order(number: int, post: Post) -> int:
         return post.published
     at_ms = max(0, post.created_ms - EPOCH_MS)
     return compose(at_ms, partition_of(number), number & SEQUENCE_MAX)
+
+
+def place_named(location: str) -> str:
+    """Return the name under which the index has a location."""
+    return " ".join(folded(location).split())
 
 
 def is_for_some(post: Post) -> bool:

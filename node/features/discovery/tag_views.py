@@ -1,6 +1,6 @@
 """Hashtags, their posts and their rules, as a viewer sees them."""
 
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 from functools import partial
 from typing import Final, Literal
 
@@ -63,6 +63,13 @@ async def posts_page(
     node: Node, viewer: int, tag: str, order: Order, after: Place | None, limit: int
 ) -> tuple[list[bytes], Place | None]:
     """Return up to `limit` posts that the viewer may see, as JSON, and the cursor for the next page."""
+    return await indexed_page(node, viewer, partial(tag_posts.tag_posts, tag=tag, order=order), after, limit)
+
+
+async def indexed_page(
+    node: Node, viewer: int, find: Callable[..., list[Place]], after: Place | None, limit: int
+) -> tuple[list[bytes], Place | None]:
+    """The same for any list in the index. `find` takes its tables, `after`, `follows` and `limit`."""
     with node.database.read() as rows:
         follows = {viewer, *following_index.read(rows, viewer)} if viewer != NOBODY else set()
     shown: list[bytes] = []
@@ -70,10 +77,7 @@ async def posts_page(
     places_read = 0
     while True:
         batch_size = limit + 1 - len(shown) + SPARE
-        query = partial(
-            tag_posts.tag_posts, tag=tag, order=order, after=after, follows=follows, limit=batch_size
-        )
-        places = await read_index(node, query)
+        places = await read_index(node, partial(find, after=after, follows=follows, limit=batch_size))
         with node.database.read() as rows:
             visible = visible_posts(node, rows, viewer, [place.post for place in places])
         for place in places:

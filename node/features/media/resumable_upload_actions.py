@@ -3,7 +3,7 @@ TooLarge."""
 
 from collections.abc import AsyncIterator
 
-from node.blobs.receiver import TooLarge, provisional_number
+from node.blobs.receiver import TooLarge, UploadReceiver, provisional_number
 from node.features.media import resumable_upload_commands
 from node.features.media.accepted_types import TypeNotAccepted
 from node.features.media.job_runner import JobRunner
@@ -32,7 +32,7 @@ async def begin_upload(caller: Caller, size: int, metadata: str, *, is_partial: 
     node.database.require_space()
     command = resumable_upload_commands.BeginUpload(
         caller.user, size, is_partial, metadata, provisional_number(), settings.unfinished_uploads_max,
-        settings.account_bytes_max,
+        node.get(UploadReceiver).quota.limit(caller.user),
     )  # fmt: skip
     return await caller.do(caller.home, command, Begun)
 

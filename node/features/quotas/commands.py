@@ -7,6 +7,9 @@ Both carry the limit, because apply functions read no settings.
 from collections.abc import Callable
 from typing import Any, Final
 
+import msgspec
+from msgspec.structs import replace
+
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
 from node.features.guests import commands as guest_uploads
@@ -14,8 +17,8 @@ from node.features.imports import commands as imports
 from node.features.media import upload_commands
 from node.features.posts import commands as posts
 from node.social.blob_references import SWEEP_AFTER_MS
-from node.social.keys import CountsKey
-from node.social.records import COUNTS
+from node.social.keys import CountsKey, UserKey
+from node.social.records import COUNTS, USERS, UserMore
 from node.social.space_claims import (
     SPACE_CLAIMS,
     ClaimSpace,
@@ -25,7 +28,7 @@ from node.social.space_claims import (
     claimed_bytes,
     unfinished_uploads,
 )
-from node.social.visibility import require_active_user
+from node.social.visibility import require_active_user, user_not_found
 
 CLAIMS_MAX: Final = 2000  # of an account: each upload reads them all
 EXPIRED_MAX: Final = 500  # claims that one command deletes
@@ -48,6 +51,21 @@ _ADDS_MEDIA: Final[dict[type, Callable[..., Any]]] = {
 
 class DecodedWithinQuota(WithinQuota, frozen=True, tag=1002):
     command: AddsMedia
+
+
+class SetQuota(msgspec.Struct, array_like=True, frozen=True, tag=1650):
+    """Gives an account a quota of its own; with 0, the setting applies again."""
+
+    user: int
+    bytes_max: int
+
+
+def set_quota(apply: Apply, command: SetQuota) -> None:
+    account = USERS.get(apply, UserKey(command.user))
+    if account is None or account.state == "deleted":
+        raise user_not_found(command.user)
+    more = replace(account.more or UserMore(), quota_bytes=command.bytes_max)
+    USERS.put(apply, UserKey(command.user), replace(account, more=None if more == UserMore() else more))
 
 
 def claim_space(apply: Apply, command: ClaimSpace) -> None:
@@ -87,4 +105,4 @@ def _check_growth(apply: Apply, owner: int, before: int, bytes_max: int) -> None
 
 
 _Functions = dict[type, Callable[..., Any]]
-COMMANDS: Final[_Functions] = {ClaimSpace: claim_space, DecodedWithinQuota: within_quota}
+COMMANDS: Final[_Functions] = {ClaimSpace: claim_space, DecodedWithinQuota: within_quota, SetQuota: set_quota}

@@ -5,6 +5,7 @@ one creates the accounts. Both recognise the people of earlier lists, so a list 
 Commands are sent a few at a time, so that others notice nothing of 2,000 new accounts.
 """
 
+import unicodedata
 from itertools import islice
 from typing import Final
 
@@ -71,7 +72,36 @@ async def plan_accounts(node: Node, listed: PeopleList) -> list[Planned]:
                 taken.add(folded(planned[-1].username))
                 matched_users.add(planned[-1].user)
         await trio.lowlevel.checkpoint()
-    return planned
+    return await _with_namesakes(node, planned, matched_users)
+
+
+async def _with_namesakes(node: Node, planned: list[Planned], matched_users: set[int]) -> list[Planned]:
+    """Note for each new person an account with the same name, whatever its username is."""
+    new_names = {_compared(plan.person.display_name) for plan in planned if plan.state == NEW} - {""}
+    usernames: dict[str, str] = {}
+    for partition in range(node.partitions):
+        with node.database.read() as rows:
+            users = {name.user for _, name in NAMES.scan(rows, partition) if name.user} - matched_users
+            for account in USERS.get_many(rows, map(UserKey, users)).values():
+                if (name := _compared(account.display_name)) in new_names:
+                    usernames.setdefault(name, account.username)
+        await trio.lowlevel.checkpoint()
+    return [
+        msgspec.structs.replace(
+            plan, namesake=plan.namesake or usernames.get(_compared(plan.person.display_name), "")
+        )
+        if plan.state == NEW
+        else plan
+        for plan in planned
+    ]
+
+
+def _compared(name: str) -> str:
+    """Return the name without differences of case, accents, spacing and order."""
+    letters = unicodedata.normalize("NFKD", name.casefold().replace(",", " "))
+    return " ".join(
+        sorted("".join(letter for letter in letters if not unicodedata.combining(letter)).split())
+    )
 
 
 def _plan_one(node: Node, rows: Reader, person: Person, taken: set[str], matched_users: set[int]) -> Planned:

@@ -10,6 +10,7 @@ from node.features.accounts.commands import SetRole, SignedUp, SignUp, Suspend, 
 from node.features.accounts.session_commands import ResetPassword
 from node.features.deletion.commands import DeleteAccount
 from node.features.mail.mailer import Mailer
+from node.features.quotas.commands import SetQuota
 from node.features.sign_in.new_passwords import check_password
 from node.features.sign_in.passwords import Passwords
 from node.features.sign_up.invitations import SiteInvitations
@@ -75,6 +76,13 @@ async def change_role(caller: Caller, user: int, role: str) -> None:
     caller.require_admin()
     await _set_role(caller, user, role)
     await caller.audit("give_role", _subject(caller, user), role)
+
+
+async def set_quota(caller: Caller, user: int, bytes_max: int) -> None:
+    """Give an account a quota of its own, or with 0 that of the settings."""
+    caller.require_admin()
+    await _change(caller, user, SetQuota(user, bytes_max))
+    await caller.audit("give_quota", _subject(caller, user), str(bytes_max))
 
 
 async def _set_role(caller: Caller, user: int, role: str) -> None:

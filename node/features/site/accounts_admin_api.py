@@ -1,10 +1,11 @@
 """Accounts for admins: create, show, suspend and delete them, and set passwords and roles."""
 
-from typing import Final, Literal
+from typing import Annotated, Final, Literal
 
 import msgspec
 
 from node.features.site import account_actions, roster
+from node.features.site.roster import Role
 from node.features.site.views import Account, read_account
 from node.http.admin_routes import AdminRoutes
 from node.http.pagination import Limit
@@ -14,13 +15,10 @@ from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.social import people, validation
-from node.social.records import User
 from storage.ids import partition_of
 from storage.rows import Reader
 
 ACCOUNTS_PAGE: Final = 50
-
-Role = Literal["user", "moderator", "admin"]
 
 routes = AdminRoutes("admin_accounts")
 
@@ -40,20 +38,16 @@ class GivenRole(Body, frozen=True):
     role: Role
 
 
+class GivenQuota(Body, frozen=True):
+    bytes: Annotated[int, msgspec.Meta(ge=0, le=1 << 60)]  # 0: the setting `media.account_bytes_max` applies
+
+
 class AccountsQuery(Body, frozen=True):
     name: str = ""  # occurs in the username or display name
     role: Literal["", "user", "moderator", "admin"] = ""
     state: Literal["", "active", "waiting", "suspended", "deleted"] = ""
     after: str = ""  # the `next` of the previous page
     limit: Limit = ACCOUNTS_PAGE
-
-    def matches(self, user: User) -> bool:
-        name = self.name.casefold()
-        return (
-            self.role in ("", user.role)
-            and self.state in ("", user.state)
-            and (name in user.username.casefold() or name in user.display_name.casefold())
-        )
 
 
 class AccountList(msgspec.Struct, frozen=True):
@@ -78,7 +72,9 @@ async def make_account(node: Node, caller: Caller, body: NewAccount) -> Response
 )  # fmt: skip
 def list_accounts(node: Node, rows: Reader, query: AccountsQuery) -> Response:
     after = validation.folded(query.after)
-    page = roster.accounts(rows, node.partitions, after, query.limit, query.matches)
+    page = roster.accounts(
+        rows, node.partitions, after, query.limit, roster.matching(query.name, query.role, query.state)
+    )
     return render(AccountList(tuple(read_account(rows, user) for user in page.users), page.after))
 
 
@@ -142,6 +138,15 @@ async def give_password(caller: Caller, body: GivenPassword, user_id: int) -> Re
 )  # fmt: skip
 async def give_role(node: Node, caller: Caller, body: GivenRole, user_id: int) -> Response:
     await account_actions.change_role(caller, user_id, body.role)
+    return await show(node, user_id)
+
+
+@routes.add(
+    "POST", "/v1/admin/accounts/<id:user_id>/quota", "Give an account a storage limit of its own",
+    body=GivenQuota, answers={200: Account}, problems=("not_found", "conflict"),
+)  # fmt: skip
+async def give_quota(node: Node, caller: Caller, body: GivenQuota, user_id: int) -> Response:
+    await account_actions.set_quota(caller, user_id, body.bytes)
     return await show(node, user_id)
 
 

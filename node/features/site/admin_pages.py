@@ -30,11 +30,6 @@ routes = Routes(WEB)
 
 
 # --- the site ------------------------------------------------------------------------------------------
-@routes.add("GET", "/admin", "The first page for admins", admins_only=True)
-def admin_home(web: Web) -> Response:
-    return web.redirect(SITE)
-
-
 @routes.add("GET", SITE, "The site's name and rules, and who may sign up", admins_only=True)
 def show_site(web: Web, request: Request) -> Response:
     return site_page(web, request, {})

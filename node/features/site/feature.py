@@ -7,6 +7,7 @@ from node.features.site import (
     admin_pages,
     logo_api,
     look_pages,
+    members_pages,
     texts_api,
     texts_pages,
 )
@@ -26,6 +27,7 @@ def install(app: App) -> None:
         logo_api.routes,
         logo_api.admin_routes,
         look_pages.routes,
+        members_pages.routes,
         texts_api.routes,
         texts_api.admin_routes,
         texts_pages.routes,

@@ -2,7 +2,7 @@
 
 import heapq
 from collections.abc import Callable, Iterator
-from typing import Final, NamedTuple
+from typing import Final, Literal, NamedTuple
 
 from node.social.keys import NameKey, UserKey
 from node.social.records import NAMES, USERS, User
@@ -10,6 +10,8 @@ from storage.rows import Reader
 
 # Names read for one page, some 30 ms; a filter that matches few continues on the next page.
 NAMES_READ_MAX: Final = 2000
+
+Role = Literal["user", "moderator", "admin"]
 
 
 class Listed(NamedTuple):
@@ -20,6 +22,17 @@ class Listed(NamedTuple):
 class RosterPage(NamedTuple):
     users: tuple[int, ...]
     after: str | None  # the last name passed; None at the end
+
+
+def matching(name: str, role: str, state: str) -> Callable[[User], bool]:
+    """Return the filter for `accounts`. `name` occurs in the username or display name; empty values match
+    everybody."""
+    name = name.casefold()
+    return lambda user: (
+        role in ("", user.role)
+        and state in ("", user.state)
+        and (name in user.username.casefold() or name in user.display_name.casefold())
+    )
 
 
 def accounts(

@@ -75,6 +75,7 @@ class Account(msgspec.Struct, frozen=True):
     invited_by: str  # a username; empty for the operator, and without an invitation
     invitation: str  # its id; empty without one
     limited: bool  # by moderators: only accepted followers see its posts, and no list contains it
+    quota_bytes: int = 0  # its own; 0: the setting `media.account_bytes_max` applies
 
 
 def read_text(rows: Reader, name: str) -> SiteTextView:
@@ -156,4 +157,5 @@ def read_account(rows: Reader, user: int) -> Account:
         invited_by=inviter_of(rows, user),
         invitation=str(account.more.invitation) if account.more and account.more.invitation else "",
         limited=is_limited(account),
+        quota_bytes=account.more.quota_bytes if account.more else 0,
     )

@@ -62,6 +62,11 @@ for (const box of document.querySelectorAll("[data-shows]")) {
   const field = document.getElementById(box.dataset.shows);
   box.addEventListener("change", () => (field.type = box.checked ? "text" : "password"));
 }
+// A menu closes after a click elsewhere, or Escape. It stays open behind a dialog, which returns the focus to it.
+addEventListener("click", ({ target }) => {
+  for (const menu of document.querySelectorAll(".menu[open]")) menu.open = menu.contains(target) || !!target.closest("dialog");
+});
+addEventListener("keydown", ({ key }) => key === "Escape" && !document.querySelector("dialog[open]") && document.querySelector(".menu[open] > summary")?.click());
 // The server has responded, so the page is not a saved copy any more.
 addEventListener("heliograph-heard", () => {
   delete page.kept;

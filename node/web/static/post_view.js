@@ -74,7 +74,7 @@ export function postView(post) {
       post.media.map((medium) => shot(medium, t(medium.video ? "film_of" : "photo_of", { name: nameOf(post.user), count: 1 }))),
     ),
     actions(post),
-    post.location ? h("p", { class: "location", dir: "auto" }, post.location) : null,
+    post.location ? h("p", { class: "location", dir: "auto" }, h("a", { href: href(`/places/${encodeURIComponent(post.location.replaceAll("/", " "))}`) }, post.location)) : null,
     post.caption ? h("p", { class: "caption", dir: "auto" }, linked(post.caption, post.hashtags)) : null,
     post.audience && post.audience !== "everyone" ? h("p", { class: "state" }, `${t("audience")}: ${t(`audience_${post.audience}`)}`) : null,
     state ? h("p", { class: `state ${state}`, role: "status" }, t(`state_${state}`), post.failure ? ` ${t("photo_unusable")}` : null) : null,

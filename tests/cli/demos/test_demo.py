@@ -9,7 +9,8 @@ import subprocess
 import httpx
 import pytest
 
-from cli.demos.single_node import PASSWORD, PEOPLE, drawn, found_in
+from cli.demos.activity import PASSWORD, PEOPLE
+from cli.demos.single_node import drawn, found_in
 from cli.drawings import SIZES, landscape
 from node.images.probe import JPEG, sniff
 from tests.cli.live import HELIOGRAPH, environment

@@ -67,7 +67,18 @@ def test_every_text_is_used():
     """Finds texts that can be deleted."""
     everything = "".join(path.read_text() for path in sources())
     put_together = (
-        *("did_", "state_", "theme_", "mode_", "log_", "invitation_", "admin_remove_", "cluster_note_"),
+        *(
+            "did_",
+            "state_",
+            "theme_",
+            "mode_",
+            "role_",
+            "member_is_",
+            "log_",
+            "invitation_",
+            "admin_remove_",
+            "cluster_note_",
+        ),
         *(
             "queue_",
             "account_",

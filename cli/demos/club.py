@@ -1,0 +1,120 @@
+"""Fills the other pages of the demo: profiles, stories, videos, messages and an event."""
+
+from datetime import UTC, datetime, timedelta
+from importlib.util import find_spec
+from io import BytesIO
+from typing import Any, Final
+
+import trio
+from PIL import Image, ImageOps
+
+from cli.demos.activity import DemoActivity, DemoPhoto, DemoUser
+
+BIOS: Final = (
+    "I run the club and get up early for light.", "Mountains, mostly.", "Film at weekends, digital at work.",
+    "Birds and other patient models.", "Streets after the rain.", "Still learning. Be kind.",
+)  # fmt: skip
+TALK: Final = (
+    "Are you coming on Saturday?", "Yes! I’ll bring the long lens.", "Then let’s meet at the bridge at six.",
+)  # fmt: skip
+STORIES: Final = 5
+PICTURES_FOR_MORE_POSTS: Final = 6  # fewer would be repeated too often
+FILM_SIZE: Final = (360, 640)
+FILM_RATE: Final = 15
+FILM_FRAMES: Final = 45
+EVENT_IN: Final = timedelta(days=9)
+
+
+class DemoClub:
+    """`posts` are the complete posts of the demo, as the API shows them."""
+
+    def __init__(
+        self, activity: DemoActivity, people: tuple[DemoUser, ...], posts: list[dict[str, Any]]
+    ) -> None:
+        self._call, self._complete = activity.call, activity.complete
+        self._people = people
+        self._by_id = {person.user.id: person for person in people}
+        self._posts = posts
+
+    async def fill(self, pictures: list[DemoPhoto]) -> None:
+        films = await self._post_films(pictures) if len(self._posts) >= PICTURES_FOR_MORE_POSTS else []
+        for number, person in enumerate(self._people):
+            await self._call("PATCH", "/v1/users/me", person, json={"bio": BIOS[number % len(BIOS)]})
+        for post in self._posts[: len(self._people)]:
+            await self._call(
+                "PATCH", "/v1/users/me", self._author(post), json={"avatar_media_id": post["media"][0]["id"]}
+            )
+        await self._tell_stories()
+        await self._talk()
+        await self._plan_event()
+        for post in self._posts[1:8:2]:
+            await self._call("PUT", f"/v1/posts/{post['id']}/save", self._people[0], json={})
+        await self._complete(films, [])
+
+    def _author(self, post: dict[str, Any]) -> DemoUser:
+        return self._by_id[post["user"]["id"]]
+
+    async def _post_films(self, pictures: list[DemoPhoto]) -> list[tuple[DemoUser, str, str]]:
+        films = []
+        for person, post in zip(self._people[1:3], self._posts[1:], strict=False) if find_spec("av") else ():
+            picture = next(picture for picture in pictures if picture.title == post["media"][0]["alt"])
+            data = await trio.to_thread.run_sync(film_of, picture)
+            described = {"content_type": "video/mp4", "size": len(data)}
+            promise = await self._call("POST", "/v1/media/upload", person, json=described)
+            await self._call("PUT", promise["upload_url"], content=data)
+            body = {"caption": "A slow look around #quiet", "media_ids": [promise["media_id"]]}
+            films.append(
+                (person, (await self._call("POST", "/v1/posts", person, json=body))["id"], "a video")
+            )
+        return films
+
+    async def _tell_stories(self) -> None:
+        for post in self._posts[:STORIES]:
+            author, body = self._author(post), {"media_id": post["media"][0]["id"], "caption": "Out today"}
+            story = await self._call("POST", "/v1/stories", author, json=body)
+            await self._call(
+                "POST", "/v1/highlights", author, json={"title": "Best of", "story_ids": [story["id"]]}
+            )
+
+    async def _talk(self) -> None:
+        first, *others = self._people[:4]
+        for name, members in ((None, others[:1]), ("Saturday walk", others)):
+            body = {"user_ids": [member.user.id for member in members], "name": name}
+            conversation = await self._call("POST", "/v1/conversations", first, json=body)
+            path = f"/v1/conversations/{conversation['id']}/messages"
+            for sender, text in zip((first, members[0], first), TALK, strict=True):
+                await self._call("POST", path, sender, json={"text": text})
+            for post in self._posts[:1]:
+                await self._call(
+                    "POST", path, members[-1], json={"text": "Like this?", "post_id": post["id"]}
+                )
+
+    async def _plan_event(self) -> None:
+        starts = (datetime.now(UTC) + EVENT_IN).replace(hour=17, minute=0, second=0, microsecond=0)
+        body = {
+            "title": "Blue hour walk", "starts_at": starts.isoformat(), "place": "The old bridge",
+            "text": "Two hours along the river. Bring a tripod and warm gloves.", "seats": 12, "hold_s": 0,
+        }  # fmt: skip
+        event = await self._call("POST", "/v1/booking/events", self._people[1], json=body)
+        path = f"/v1/booking/events/{event['id']}/reservations"
+        for person in self._people[2:7]:
+            await self._call("POST", path, person, json={"count": 1})
+
+
+def film_of(picture: DemoPhoto) -> bytes:
+    """Return an upright video that moves slowly over the picture."""
+    import av
+
+    width, height = FILM_SIZE
+    with Image.open(BytesIO(picture.read())) as opened:
+        wide = ImageOps.fit(opened.convert("RGB"), (width + 2 * FILM_FRAMES, height))
+    file = BytesIO()
+    with av.open(file, "w", format="mp4") as out:
+        stream = out.add_stream("libx264", rate=FILM_RATE, options={"preset": "veryfast"})
+        stream.width, stream.height, stream.pix_fmt = width, height, "yuv420p"
+        for left in range(0, 2 * FILM_FRAMES, 2):
+            shown = wide.crop((left, 0, left + width, height))
+            frame = av.VideoFrame.from_image(shown)  # type: ignore[no-untyped-call]
+            out.mux(stream.encode(frame))
+        out.mux(stream.encode(None))
+    return file.getvalue()

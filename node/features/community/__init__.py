@@ -1,0 +1,1 @@
+"""The posts of the whole site, and those of one place."""

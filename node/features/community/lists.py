@@ -1,0 +1,45 @@
+"""Pages of the newest posts, of the whole site or of one place."""
+
+import sqlite3
+from collections.abc import Collection
+from functools import partial
+
+import msgspec
+
+from node.features.discovery.search_tables import place_named
+from node.features.discovery.tag_posts import Place
+from node.features.discovery.tag_views import indexed_page
+from node.runtime.node import Node
+from node.runtime.problems import Problem
+
+
+def list_name(location: str | None) -> str:
+    """Return the name to which the cursors of a list are bound. Raises Problem not_found for a location
+    without words."""
+    if location is None:
+        return "site"
+    if not place_named(location):
+        raise Problem("not_found", "there is no such place")
+    return f"places/{place_named(location)}"
+
+
+async def newest_page(
+    node: Node, viewer: int, location: str | None, after: Place | None, limit: int
+) -> tuple[list[bytes], Place | None]:
+    """Return posts that the viewer may see as JSON, and where the next page begins."""
+    place = None if location is None else place_named(location)
+    return await indexed_page(node, viewer, partial(_newest, place=place), after, limit)
+
+
+def _newest(
+    tables: sqlite3.Connection, place: str | None, after: Place | None, follows: Collection[int], limit: int
+) -> list[Place]:
+    there = "" if place is None else "AND place = (SELECT id FROM search_places WHERE name = :place)"
+    beyond = "AND (published, id) < (:key, :post)" if after else ""
+    query = f"""
+        SELECT published, id FROM search_posts
+        WHERE (public OR author IN (SELECT value FROM json_each(:follows))) {there} {beyond}
+        ORDER BY published DESC, id DESC LIMIT :limit
+    """
+    values = {"place": place, "follows": msgspec.json.encode(sorted(follows)).decode(), "limit": limit}
+    return [Place(*row) for row in tables.execute(query, {**values, **(after or Place(0, 0))._asdict()})]

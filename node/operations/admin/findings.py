@@ -1,0 +1,71 @@
+"""Runs the checks of `heliograph doctor` on a running node."""
+
+import ctypes
+import resource
+from datetime import datetime
+from pathlib import Path
+from typing import Final
+from urllib.parse import urlsplit
+
+from cluster.clock import now_ms
+from node.features.discovery.index import DiscoveryIndex
+from node.features.mail.sender import Sender
+from node.features.sign_up.invitations import SiteInvitations, setup_url
+from node.features.video import support as video_support
+from node.membership.clock_check import clock_problem
+from node.operations.admin.actions import last_backup_ms
+from node.operations.maintenance import diagnosis
+from node.operations.maintenance.diagnosis import Finding
+from node.runtime.node import Node
+from storage.file_system_type import file_system_type
+from storage.rows import Reader
+
+LOCAL_HOSTS: Final = ("127.0.0.1", "::1", "localhost")
+UNSYNCHRONISED: Final = 5  # TIME_ERROR of adjtimex(2)
+TIMEX_BYTES: Final = 512  # more than struct timex has on any platform
+
+
+def find_problems(node: Node, rows: Reader) -> tuple[Finding, ...]:
+    """Return the results of all checks that apply, also of those that found nothing wrong."""
+    http, space, now = node.settings.http, node.disk_space, now_ms()
+    created_ms = int(datetime.fromisoformat(node.directory.identity.created).timestamp() * 1000)
+    setup = node.get(SiteInvitations).first_admin_invitation()
+    search = node.get(DiscoveryIndex).statistics()
+    is_public = http.host not in LOCAL_HOSTS or bool(http.trusted_proxies or node.proxies.unlisted)
+    results = [
+        diagnosis.check_admin(setup_url(node, setup) if setup else ""),
+        diagnosis.check_public_url(http.public_url, is_public=is_public),
+        diagnosis.check_proxy(node.proxies.unlisted, http.trusted_proxies),
+        diagnosis.check_clock(clock_problem(node), is_synchronised=is_clock_synchronised()),
+        diagnosis.check_disk(space.reason, space.warning, space.disk.free_bytes),
+        diagnosis.check_file_system(file_system_type(node.directory.path)),
+        diagnosis.check_backup(
+            last_backup_ms(rows),
+            created_ms,
+            now,
+            has_posts=node.blobs.statistics().blobs > 0,
+        ),
+        diagnosis.check_mail(node.settings.mail.host, node.get(Sender).trouble),
+        diagnosis.check_open_files(
+            resource.getrlimit(resource.RLIMIT_NOFILE)[0], http.connections_max + http.event_streams_max
+        ),
+        diagnosis.check_search(search.describe(), is_late=search.is_late),
+        diagnosis.check_videos(is_supported=not video_support.missing()),
+    ]
+    if http.tls_cert:
+        host = urlsplit(http.public_url).hostname or ""
+        try:
+            results.append(diagnosis.check_certificate(Path(http.tls_cert).read_bytes(), host, now))
+        except OSError as error:
+            results.append(diagnosis.unreadable_certificate(http.tls_cert, error.strerror or str(error)))
+    return tuple(finding for finding in results if finding is not None)
+
+
+def is_clock_synchronised() -> bool:
+    """Return whether a program such as chrony keeps the kernel's clock right; True if nobody can tell."""
+    try:
+        adjtimex = ctypes.CDLL(None).adjtimex
+    except (OSError, AttributeError):
+        return True
+    state: int = adjtimex(ctypes.create_string_buffer(TIMEX_BYTES))  # zeros: reads, and changes nothing
+    return state != UNSYNCHRONISED

@@ -1,0 +1,46 @@
+"""The state of the site at a glance, for admins."""
+
+import sqlite3
+
+import msgspec
+
+from node.features.accounts.waiting_account_commands import count_undecided
+from node.features.discovery.index import DiscoveryIndex, NotReady
+from node.features.moderation.case_commands import count_open
+from node.operations.admin.actions import last_backup_ms
+from node.operations.admin.findings import find_problems
+from node.operations.maintenance.diagnosis import Finding
+from node.runtime.node import Node
+from node.social.people import rfc3339
+
+
+class SiteOverview(msgspec.Struct, frozen=True):
+    people: int | None  # active accounts; None while the search index is being built
+    posts: int | None  # published ones; None likewise
+    used_bytes: int  # on this node
+    free_bytes: int
+    open_cases: int
+    applications: int  # that wait for a decision
+    last_backup_at: str | None
+    findings: tuple[Finding, ...]  # of `heliograph doctor`
+
+
+async def read_overview(node: Node, viewer: int) -> SiteOverview:
+    try:
+        people, posts = await node.get(DiscoveryIndex).read(_count)
+    except NotReady:
+        people = posts = None
+    space = node.disk_space
+    with node.database.read() as rows:
+        backup_ms = last_backup_ms(rows)
+        return SiteOverview(
+            people, posts, space.used_bytes, space.disk.free_bytes, count_open(rows, viewer),
+            count_undecided(rows, node.partitions), rfc3339(backup_ms) if backup_ms else None,
+            find_problems(node, rows),
+        )  # fmt: skip
+
+
+def _count(tables: sqlite3.Connection) -> list[int | None]:
+    return [
+        tables.execute(f"SELECT count(*) FROM search_{kind}").fetchone()[0] for kind in ("people", "posts")
+    ]
