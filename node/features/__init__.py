@@ -15,6 +15,7 @@ FEATURES: Final = (
     "feeds",
     "stories",
     "saved",
+    "people_tags",
     "live_events",
     "messages",
     "blocks",

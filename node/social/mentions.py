@@ -5,7 +5,8 @@ partition, and which characters are letters depends on the interpreter's Unicode
 ids.
 
 Only people who may see the post are notified, and nobody twice. Those who are mentioned in a draft, or in a
-post that they may not see yet, are notified when it is published or its audience changes.
+post that they may not see yet, are notified when it is published or its audience changes. So are
+people who are tagged in its photos (`node/features/people_tags/`).
 """
 
 from typing import Final
@@ -17,6 +18,7 @@ from node.social import stored_notifications
 from node.social.feature_levels import Level
 from node.social.keys import POST_ROWS, CommentKey
 from node.social.records import COMMENTS
+from node.social.state_machine import encode
 from node.social.visibility import find_post
 from storage.keys import U64, Id, Key
 from storage.records import Codec
@@ -50,6 +52,30 @@ class ReplyKey(Key, kind=0x12, family=POST_ROWS):
     comment: U64
 
 
+class PeopleTagsKey(Key, kind=0x90, family=POST_ROWS):
+    """The people who are tagged in the photos of a post."""
+
+    post: Id
+
+
+class PersonTag(msgspec.Struct, array_like=True, frozen=True):
+    user: int
+    media: int
+    x: int  # percent from the left
+    y: int  # percent from the top
+
+
+class PeopleTags(msgspec.Struct, array_like=True, frozen=True):
+    tags: tuple[PersonTag, ...]
+    told: tuple[int, ...]  # the people whose partitions know of the post, even if their tags are gone
+
+
+class TellTagged(msgspec.Struct, array_like=True, frozen=True, tag=1300):
+    """Work: tell tagged people that they can see the post now, or that it was deleted."""
+
+    post: int
+
+
 class PostMentions(msgspec.Struct, array_like=True, frozen=True):
     waiting: tuple[int, ...]
     notified: tuple[int, ...]
@@ -63,6 +89,7 @@ class CommentLinks(msgspec.Struct, array_like=True, frozen=True):
 
 
 POST_MENTIONS: Final = Table(PostMentionsKey, Codec(PostMentions))
+PEOPLE_TAGS: Final = Table(PeopleTagsKey, Codec(PeopleTags))
 COMMENT_LINKS: Final = Table(CommentLinksKey, Codec(CommentLinks))
 REPLIES: Final = Table(ReplyKey, Codec(Present))
 _NOBODY: Final = PostMentions((), ())
@@ -83,6 +110,7 @@ def set_mentions(apply: Apply, post_id: int, people: tuple[int, ...]) -> None:
 
 def notify_mentioned(apply: Apply, post_id: int, author: int) -> None:
     """Notify those who wait and may see the post now."""
+    tell_tagged_later(apply, post_id)
     mentioned = (
         POST_MENTIONS.get(apply, PostMentionsKey(post_id)) if apply.level >= Level.CONVERSATIONS else None
     )
@@ -108,6 +136,11 @@ def forget_post(apply: Apply, post_id: int) -> bool:
     for person in mentioned.notified:
         stored_notifications.withdraw(apply, person, post_id)
     return True
+
+
+def tell_tagged_later(apply: Apply, post_id: int) -> None:
+    if apply.level >= Level.STRICT and PEOPLE_TAGS.has(apply, PeopleTagsKey(post_id)):
+        apply.add_work(encode(TellTagged(post_id)))
 
 
 def _put(apply: Apply, post_id: int, before: PostMentions, after: PostMentions) -> None:

@@ -36,6 +36,8 @@ StoredKind = Literal[
     "mention",
     "reply",
     "share",
+    "tag",
+    "tag_request",
     "story_reaction",
     "story_reply",
     "seats_offered",

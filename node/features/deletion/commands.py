@@ -33,6 +33,7 @@ from node.features.media import resumable_upload_commands
 from node.features.messages import commands as conversations
 from node.features.moderation import case_commands, decision_commands, removal_commands, report_commands
 from node.features.notifications import setting_commands
+from node.features.people_tags.commands import delete_tags_piece
 from node.features.posts import commands as posts
 from node.features.posts import comment_commands, like_commands, preference_commands
 from node.features.saved import commands as saved_posts
@@ -235,6 +236,7 @@ def _media(apply: Apply, user: int, limit: int) -> bool:
         and space_claims.delete_claims_piece(apply, user, limit)
         and leave_events_piece(apply, user, limit)
         and conversations.leave_conversations_piece(apply, user, limit)
+        and delete_tags_piece(apply, user, limit)
         and saved_posts.delete_saved_piece(apply, user, limit)
         and linked_post_commands.delete_linked_piece(apply, user, limit)
         and resumable_upload_commands.delete_uploads_piece(apply, user)

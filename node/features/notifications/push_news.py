@@ -25,7 +25,7 @@ PATIENCE_MS: Final = 600_000  # between two messages that are only about these
 
 TOPIC_OF: Final = {
     "message": "messages",
-    **dict.fromkeys(("mention", "share"), "mentions"),
+    **dict.fromkeys(("mention", "share", "tag", "tag_request"), "mentions"),
     **dict.fromkeys(("comment", "reply"), "comments"),
     **dict.fromkeys(("follow", "request", "accepted"), "follows"),
     **dict.fromkeys(("story_reaction", "story_reply"), "stories"),

@@ -315,6 +315,7 @@ def begin_deletion(apply: Apply, post_id: int, post: Post) -> None:
     story_rows.release(apply, post_id, post)
     remove_post_from_media(apply, post.author, post_id, [entry.media for entry in post.media])
     guest_links.forget_post(apply, post.author, post_id)
+    mentions.tell_tagged_later(apply, post_id)
     apply.add_work(encode(EndPost(post_id)))
 
 

@@ -129,7 +129,7 @@ export function personView(user, kind) {
   return h("li", { class: "person", "data-user": user.id }, who(user, more), personButtons(user, kind));
 }
 
-const OF_OTHERS = ["follow", "like", "comment", "accepted", "mention", "reply", "share", "story_reaction", "story_reply"];
+const OF_OTHERS = ["follow", "like", "comment", "accepted", "mention", "reply", "share", "tag", "tag_request", "story_reaction", "story_reply"];
 
 const OWN_PAGES = { archive: "/settings/archives", decision: "/settings/decisions" };
 const SUBJECTS = { story_reaction: "/stories", seats_offered: "/events" }; // with the id of what a notification is about

@@ -34,6 +34,7 @@ class Requests:
         """Create new users. A post and a comment are created only for routes that need them, because this is
         slow."""
         self.users += 1
+        template = path
         self.ada, bob, cem = [
             await self.node.sign_up(f"{name}{self.users}") for name in ("ada", "bob", "cem")
         ]
@@ -53,6 +54,9 @@ class Requests:
             path = f"/v1/posts/{made['id']}/comments"
             comment = await self.ada.call("POST", path, json={"text": "Mine"})
             self.fields["comment_id"] = comment["id"]
+        if "/people/me" in template:
+            people = [{"user_id": self.ada.id, "media_id": self.fields["media_id"]}]
+            await self.ada.call("PUT", f"/v1/posts/{made['id']}/people", json={"people": people})
         if "{archive_id}" in path:
             self.fields["archive_id"] = (await self.ada.call("POST", "/v1/archives", json={}))["id"]
         if "{link_id}" in path:

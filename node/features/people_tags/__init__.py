@@ -1,0 +1,1 @@
+"""People who are tagged in photos."""

@@ -1,0 +1,75 @@
+"""The people in a post, and the posts with a person, as one viewer may see them."""
+
+from typing import cast
+
+import msgspec
+
+from node.features.people_tags.rows import (
+    APPROVES_TAGS,
+    SHOWN,
+    TAGGED,
+    WAITING,
+    ApprovesTagsKey,
+    State,
+    TaggedKey,
+)
+from node.features.posts.reads import ENTRIES_READ_MAX, visible_users
+from node.social.mentions import PEOPLE_TAGS, PeopleTagsKey, PersonTag
+from node.social.people import AvatarUrl, ShortUser, short_users
+from node.social.records import Post
+from node.social.visibility import find_post, hidden_between, require_access
+from storage.rows import Reader
+
+
+class PersonTagView(msgspec.Struct, frozen=True):
+    user: ShortUser
+    media_id: str
+    x: int  # percent from the left
+    y: int  # percent from the top
+    state: State  # only the author and the person see tags that are not "shown"
+
+
+def people_in(
+    rows: Reader, post_id: int, post: Post, viewer: int, avatar_url: AvatarUrl
+) -> list[PersonTagView]:
+    """Return the tags of a post that the viewer may see."""
+    tags = _tags_of(rows, post_id, post)
+    if not tags:
+        return []
+    users = short_users(rows, visible_users(rows, viewer, {tag.user for tag in tags}, viewer), avatar_url)
+    states = TAGGED.get_many(rows, [TaggedKey(user, post_id) for user in users])
+    views = []
+    for tag in tags:
+        state = cast(State, states.get(TaggedKey(tag.user, post_id), WAITING))
+        if tag.user in users and (state == SHOWN or viewer in (post.author, tag.user)):
+            views.append(PersonTagView(users[tag.user], str(tag.media), tag.x, tag.y, state))
+    return views
+
+
+def posts_with(
+    rows: Reader, user: int, viewer: int, after: int | None, limit: int, state: State = SHOWN
+) -> tuple[list[int], int | None]:
+    """Return the visible posts in which the user's tag has this state, newest first, and where the next page
+    begins. Raises Refused like `require_access`."""
+    require_access(rows, user, viewer)
+    scan = TAGGED.scan(rows, user, beyond=None if after is None else TaggedKey(user, after))
+    posts: list[int] = []
+    for count, (key, stored) in enumerate(scan):
+        if len(posts) == limit or count == ENTRIES_READ_MAX:
+            return posts, after
+        after = key.post
+        post = find_post(rows, key.post, viewer) if stored == state else None
+        if post and post.published and any(tag.user == user for tag in _tags_of(rows, key.post, post)):
+            posts.append(key.post)
+    return posts, None
+
+
+def approves_tags(rows: Reader, user: int) -> bool:
+    return APPROVES_TAGS.has(rows, ApprovesTagsKey(user))
+
+
+def _tags_of(rows: Reader, post_id: int, post: Post) -> list[PersonTag]:
+    """Return the tags without those in photos that the post has lost, and those that a block has ended."""
+    row, media = PEOPLE_TAGS.get(rows, PeopleTagsKey(post_id)), {entry.media for entry in post.media}
+    tags = row.tags if row else ()
+    return [tag for tag in tags if tag.media in media and not hidden_between(rows, post.author, tag.user)]
