@@ -18,6 +18,7 @@ from playwright.sync_api import expect, sync_playwright
 from cli.demos.activity import PASSWORD, PEOPLE
 from cli.drawings import landscape
 from tests.browser.conftest import BROWSER, DESK, FLAGS, PHONE
+from tests.browser.menus import open_menu
 from tests.browser.test_videos import plays
 from tests.cli.live import HELIOGRAPH, Person, environment
 
@@ -99,6 +100,7 @@ def take_posts(browser, url):
     player.evaluate("(one) => one.blur()")
     plays(player)
     kept(phone, "feed-phone")
+    open_menu(phone, "More")
     phone.get_by_role("link", name="Reels").click()
     player = phone.locator("video-player").first
     player.get_by_role("button", name="Play").first.tap()

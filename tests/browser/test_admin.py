@@ -7,6 +7,7 @@ from playwright.sync_api import expect
 
 from cli.drawings import landscape
 from tests.browser.conftest import DESK, PHONE
+from tests.browser.menus import open_menu
 from tests.browser.test_quality import serious_findings
 from tests.cli.live import Person, running
 
@@ -57,6 +58,7 @@ def test_an_admin_can_set_up_and_moderate_a_site(visit, tmp_path, device, script
             (tmp_path / "cat.jpg").write_bytes(landscape(2))
             post = ada.json("post", tmp_path / "cat.jpg", "--caption", "My cat")
             admin.goto(f"{url}/p/{post['id']}")
+            open_menu(admin)
             admin.locator("main").get_by_role("link", name="Remove", exact=True).click()
             admin.get_by_label("Reason").fill("No <b>cats</b>.")
             admin.get_by_role("button", name="Remove").click()

@@ -9,6 +9,7 @@ from playwright.sync_api import expect
 
 from tests.browser.api_users import COMPLETE_S, speck
 from tests.browser.conftest import PHONE
+from tests.browser.menus import open_menu
 from tests.browser.test_offline import KEPT
 from tests.browser.test_own_posts import PICTURES
 from tests.browser.test_reading import drawn
@@ -139,6 +140,7 @@ def test_reels_are_turned_with_keys_and_liked_over_the_picture(visit, people, cl
     post_video(ada, speck(1), clips["wide"], clips["tall"], caption="Album")
     with visit(PHONE, **MOVES) as browser:
         page = browser.sign_in(bob)
+        open_menu(page, "More")
         page.get_by_role("link", name="Reels").click()
         page.wait_for_url(f"{url}/reels")
         posts = page.locator("photo-post")
