@@ -16,6 +16,8 @@ FEATURES: Final = (
     "stories",
     "saved",
     "people_tags",
+    "comments",
+    "pins",
     "live_events",
     "messages",
     "blocks",

@@ -92,6 +92,11 @@ class CommentWithdrawn(msgspec.Struct, array_like=True, frozen=True, tag=10):
     user: int
 
 
+class CommentEdited(msgspec.Struct, array_like=True, frozen=True, tag=1310):
+    post: int
+    comment: int
+
+
 class Followed(msgspec.Struct, array_like=True, frozen=True, tag=11):
     """A new follower, a new request, or a request that was accepted."""
 
@@ -213,6 +218,7 @@ Change = (
     | Unliked
     | Commented
     | CommentWithdrawn
+    | CommentEdited
     | Followed
     | Unfollowed
     | MessageSent

@@ -21,8 +21,8 @@ SITE_PARTITION: Final = 0  # holds the rows of the whole site that are not setti
 
 # --- names and the directory ---------------------------------------------------------------------------
 class NameKey(Key, kind=0x20):
-    """Lives in the partition of the name's keyed hash, which is also the partition of the user with that
-    name."""
+    """Lives in the partition of the name's keyed hash, which is also the partition of a user who signed
+    up with that name. Former names keep their rows (`accounts/username_commands.py`)."""
 
     partition: U16
     name: Text  # lower case

@@ -80,10 +80,12 @@ def keep_post(apply: Apply, post_id: int, post: Post, why: str) -> None:
         _keep(apply, held, copy, media, is_newer=is_draft or newest_ms > held.since_ms)
 
 
-def keep_comment(apply: Apply, post: int, post_author: int, comment_id: int, comment: Comment) -> None:
-    """Copy a comment before it is deleted, if it, its post, or the author of one of the two is held."""
+def keep_comment(
+    apply: Apply, post: int, post_author: int, comment_id: int, comment: Comment, why: str = DELETED
+) -> None:
+    """Copy a comment before it is deleted or changed, if it, its post, or the author of either is held."""
     for held in _holds(apply, comment_id, comment.author, post, post_author):
-        copy = copy_of_comment(post, comment_id, comment, DELETED, apply.now)
+        copy = copy_of_comment(post, comment_id, comment, why, apply.now)
         _keep(apply, held, copy, {}, is_newer=time_of(comment_id) > held.since_ms)
 
 

@@ -190,6 +190,21 @@ def notify_about_comment(apply: Apply, post_id: int, post_author: int, comment_i
             stored_notifications.notify(apply, person, kind, by=author, post=post_id, subject=comment_id)
 
 
+def mention_more(
+    apply: Apply, post_id: int, post_author: int, comment_id: int, author: int, people: tuple[int, ...]
+) -> None:
+    """Notify those whom an edited comment mentions for the first time, up to MENTIONS_MAX over all edits."""
+    key = CommentLinksKey(post_id, comment_id)
+    before = COMMENT_LINKS.get(apply, key) or CommentLinks(0, 0, (), True)
+    mentions = tuple(dict.fromkeys((*before.mentions, *people)))[:MENTIONS_MAX]
+    after, known = msgspec.structs.replace(before, mentions=mentions), _people(before, post_author, author)
+    if after != before:
+        COMMENT_LINKS.put(apply, key, after)
+    for person in _people(after, post_author, author):
+        if person not in known and _sees(apply, post_id, person):
+            stored_notifications.notify(apply, person, "mention", by=author, post=post_id, subject=comment_id)
+
+
 def forget_comment(apply: Apply, post_id: int, post_author: int, comment_id: int, author: int) -> None:
     """Withdraw the notifications about a comment that is deleted. Replies to it stay."""
     key = CommentLinksKey(post_id, comment_id)

@@ -38,6 +38,8 @@ StoredKind = Literal[
     "share",
     "tag",
     "tag_request",
+    "comment_like",
+    "repost",
     "story_reaction",
     "story_reply",
     "seats_offered",

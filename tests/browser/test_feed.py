@@ -77,7 +77,9 @@ def test_an_older_page_that_arrives_late_is_not_inserted_below_new_posts(visit, 
     with visit(service_workers="block") as browser:
         page = browser.page()
         held = []
-        page.route("**/v1/feed?cursor=*", lambda route: held.append(route) if not held else route.continue_())
+        page.route(
+            "**/v1/feed?*cursor=*", lambda route: held.append(route) if not held else route.continue_()
+        )
         page.goto(f"{browser.url}/sign-in")
         page.fill("#username", author.name)
         page.fill("#password", author.password)
@@ -105,7 +107,7 @@ def test_the_old_posts_stay_if_new_ones_cannot_be_loaded(visit, people):
         page = browser.sign_in(ada)
         ada.post(speck(1), caption="New")
         look(page)
-        page.route("**/v1/feed", lambda route: route.abort())
+        page.route("**/v1/feed?comments=true", lambda route: route.abort())
         pill = page.get_by_role("button", name="New posts")
         pill.click()
         expect(page.get_by_text("Couldn’t load more.")).to_be_visible()

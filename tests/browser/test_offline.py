@@ -446,7 +446,7 @@ def test_an_incomplete_response_is_requested_again(visit, people, gate):
     with visit(at=gate.url, service_workers="block") as browser:
         browser.expected = [*AWAY, "ERR_", "Unexpected"]
         page = browser.page()
-        page.route("**/v1/feed?cursor=*", lambda route: (gate.turn(CUT), route.continue_()))
+        page.route("**/v1/feed?*cursor=*", lambda route: (gate.turn(CUT), route.continue_()))
         page.goto(f"{gate.url}/sign-in")
         sign_in_as(page, ada)
         page.locator(".rest").scroll_into_view_if_needed()

@@ -108,7 +108,7 @@ def test_posts_that_could_not_be_loaded_can_be_requested_again(visit, people, ur
     with visit() as browser:
         browser.expected = ["ERR_FAILED"]
         page = browser.page()
-        page.route("**/v1/feed?cursor=*", lambda route: route.abort())
+        page.route("**/v1/feed?*cursor=*", lambda route: route.abort())
         page.goto(f"{url}/sign-in")
         page.fill("#username", ada.name)
         page.fill("#password", ada.password)

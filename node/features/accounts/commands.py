@@ -2,7 +2,7 @@
 
 Sign-up is one command to the partition that follows from the name's keyed hash. It writes name, user,
 credential, counts and first session in one apply, so the name is unique, and the user is in the same
-partition as the name. The directory has a row for each account that is public and active.
+partition as its first name. The directory has a row for each account that is public and active.
 """
 
 from typing import Final
@@ -110,12 +110,7 @@ class SweptNames(msgspec.Struct, array_like=True, frozen=True):
 def sign_up(apply: Apply, command: SignUp, more: UserMore | None = None, state: str = "active") -> SignedUp:
     validation.check_new_username(command.username, apply.level)
     validation.check_display_name(command.display_name)
-    key = NameKey(apply.partition, validation.folded(command.username))
-    name = NAMES.get(apply, key)
-    if name is not None:
-        if not name.rests_until_ms or name.rests_until_ms > apply.now:
-            raise Refused("username_taken", f"the username {command.username} is taken")
-        RESTING_NAMES.delete(apply, RestingNameKey(apply.partition, name.rests_until_ms, key.name))
+    key = take_name(apply, command.username)
     user = apply.mint()
     account = User(command.username, command.display_name, "", None, False, "user", state, apply.now, more)
     NAMES.put(apply, key, Name(user, 0))
@@ -128,6 +123,17 @@ def sign_up(apply: Apply, command: SignUp, more: UserMore | None = None, state: 
     if not command.refresh_hash:
         return SignedUp(user, 0)
     return SignedUp(user, session_commands.begin(apply, user, command.refresh_hash, command.expires_ms))
+
+
+def take_name(apply: Apply, username: str) -> NameKey:
+    """Return the key of a free name, whose row the caller writes. Raises Refused `username_taken`."""
+    key = NameKey(apply.partition, validation.folded(username))
+    name = NAMES.get(apply, key)
+    if name is not None:
+        if not name.rests_until_ms or name.rests_until_ms > apply.now:
+            raise Refused("username_taken", f"the username {username} is taken")
+        RESTING_NAMES.delete(apply, RestingNameKey(apply.partition, name.rests_until_ms, key.name))
+    return key
 
 
 def update_profile(apply: Apply, command: UpdateProfile) -> None:

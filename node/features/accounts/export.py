@@ -5,6 +5,7 @@ from typing import Any
 
 from node.features.accounts import held_text_rows
 from node.features.accounts.push_subscription_commands import PUSH_KEYS
+from node.features.accounts.username_commands import USERNAMES, UsernamesKey
 from node.social import records
 from node.social.keys import CountsKey, CredentialKey, UserKey
 from node.social.people import rfc3339
@@ -41,6 +42,12 @@ def account(rows: Reader, user: int) -> Iterator[Any]:
         "password_changed_at": rfc3339(credential.changed_ms) if credential else None,
         "original_bytes": counts.uploads if counts else 0,
     }
+
+
+@section("usernames", USERNAMES, own=True)
+def usernames(rows: Reader, user: int) -> Iterator[Any]:
+    if own := USERNAMES.get(rows, UsernamesKey(user)):
+        yield {"usernames": [name for _, name in own.names], "changed_at": list(map(rfc3339, own.changes_ms))}
 
 
 exclude("an index of usernames", NAMES, RESTING_NAMES, DIRECTORY)

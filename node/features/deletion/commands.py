@@ -19,12 +19,15 @@ from node.features.accounts import (
     held_text_rows,
     second_factor_commands,
     session_commands,
+    username_commands,
     waiting_account_commands,
 )
 from node.features.archives import commands as archives
 from node.features.blocks.commands import BlockGone
 from node.features.booking.event_commands import leave_events_piece
+from node.features.comments.commands import delete_comment_likes_piece
 from node.features.discovery import followed_tag_commands, reader_commands
+from node.features.feeds import repost_commands
 from node.features.follows import following_index, mute_commands
 from node.features.follows.edges import Left, Revoked
 from node.features.imports import linked_post_commands
@@ -34,6 +37,7 @@ from node.features.messages import commands as conversations
 from node.features.moderation import case_commands, decision_commands, removal_commands, report_commands
 from node.features.notifications import setting_commands
 from node.features.people_tags.commands import delete_tags_piece
+from node.features.pins import commands as pins
 from node.features.posts import commands as posts
 from node.features.posts import comment_commands, like_commands, preference_commands
 from node.features.saved import commands as saved_posts
@@ -65,7 +69,6 @@ from node.social.keys import (
     FollowRequestListKey,
     KnownAddressesKey,
     NameKey,
-    RestingNameKey,
     UserKey,
 )
 from node.social.records import (
@@ -82,15 +85,12 @@ from node.social.records import (
     FOLLOWING_LIST,
     KNOWN_ADDRESSES,
     NAMES,
-    RESTING_NAMES,
     USERS,
     WAITING_UNTIL,
-    Name,
     User,
 )
 from node.social.state_machine import encode
 from storage.ids import partition_of
-from storage.rows import PRESENT
 
 # How long nobody can use the name again, so that nobody is mistaken for its previous owner.
 NAME_RESTS_MS: Final = 30 * 24 * 3600 * 1000
@@ -128,9 +128,7 @@ def delete_account(apply: Apply, command: DeleteAccount) -> None:
     ):  # nobody has seen the account, so its name is free
         NAMES.delete(apply, NameKey(apply.partition, name))
     else:
-        until_ms = apply.now + NAME_RESTS_MS
-        NAMES.put(apply, NameKey(apply.partition, name), Name(0, until_ms))
-        RESTING_NAMES.put(apply, RestingNameKey(apply.partition, until_ms, name), PRESENT)
+        username_commands.rest_names(apply, user, account, apply.now + NAME_RESTS_MS)
         changes.announce(apply, changes.AccountDeleted(user))
     accounts.put(apply, user, account, User("", "", "", None, True, "user", "deleted", account.created_ms))
     CREDENTIALS.delete(apply, CredentialKey(user))
@@ -146,6 +144,8 @@ def delete_account(apply: Apply, command: DeleteAccount) -> None:
     removal_commands.clear(apply, user)
     preference_commands.clear(apply, user)
     reader_commands.clear(apply, user)
+    pins.clear(apply, user)
+    repost_commands.clear(apply, user)
     decision_commands.clear(apply, user)
     report_commands.clear(apply, user)
     newcomers.clear(apply, user)
@@ -236,6 +236,7 @@ def _media(apply: Apply, user: int, limit: int) -> bool:
         and space_claims.delete_claims_piece(apply, user, limit)
         and leave_events_piece(apply, user, limit)
         and conversations.leave_conversations_piece(apply, user, limit)
+        and delete_comment_likes_piece(apply, user, limit)
         and delete_tags_piece(apply, user, limit)
         and saved_posts.delete_saved_piece(apply, user, limit)
         and linked_post_commands.delete_linked_piece(apply, user, limit)

@@ -330,7 +330,7 @@ def changed_objects(stream_changes: Sequence[Change | changes.Unknown]) -> Batch
                 users[change.author] = None
             case changes.ProfileChanged() | changes.AccountDeleted():
                 users[change.user] = None
-            case changes.Commented() | changes.CommentWithdrawn():
+            case changes.Commented() | changes.CommentWithdrawn() | changes.CommentEdited():
                 comments[change.comment] = None
             case changes.Published():
                 posts[change.post] = None

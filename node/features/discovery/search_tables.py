@@ -345,6 +345,8 @@ class _Update:
             new = " ".join(words(comment.text))
             self._run("INSERT INTO search_comments VALUES (?, ?, ?)", (number, of.post, comment.author))
             self._replace_words("comments", number, None, new)
+        elif (new := " ".join(words(comment.text))) != old:
+            self._replace_words("comments", number, old, new)
 
     def _remove_comment(self, number: int, old: str | None) -> None:
         self._replace_words("comments", number, old, None)

@@ -1,7 +1,7 @@
-"""Installs the feeds with their cache, and the route and page of reels."""
+"""Installs the feeds with their cache, and the routes and pages of reels and reposts."""
 
 from cluster.clock import now_ms
-from node.features.feeds import reels_api, reels_pages
+from node.features.feeds import reels_api, reels_pages, reposts_api, reposts_pages
 from node.features.feeds.reader import Feeds
 from node.features.installation import App
 from node.features.posts.views import Renderer
@@ -13,4 +13,4 @@ def install(app: App) -> None:
     app.add(feeds)
     node.engine.on_changes(lambda changes: feeds.changed(changes, now_ms()))
     node.engine.on_installed(lambda _: feeds.clear_cache())
-    app.serve(reels_api.routes, reels_pages.routes)
+    app.serve(reels_api.routes, reels_pages.routes, reposts_api.routes, reposts_pages.routes)

@@ -12,6 +12,7 @@ synchronous block as the call.
 
 from collections.abc import Iterable, Sequence
 from functools import partial
+from itertools import chain, islice
 from typing import NamedTuple, Protocol
 
 import msgspec
@@ -21,7 +22,8 @@ from node.features.feeds.cache import PLACES_KEPT, CachedPlaces, CacheStatistics
 from node.features.feeds.merge import Merge, Places, Timelines, authors_in, pack_keys, place_after
 from node.features.feeds.page_builder import LIMIT_MAX, Page, PageBuilder, Viewer, fill, likes
 from node.features.feeds.reels import Reels
-from node.features.feeds.tag_places import TaggedPage, TagPlaces, WithTags
+from node.features.feeds.repost_places import REPOSTED, followed_reposts, site_reposters
+from node.features.feeds.tag_places import TaggedPage, TagPlace, TagPlaces, WithTags
 from node.features.follows.following_index import PACK_AUTHORS_MAX
 from node.features.posts.views import Renderer, joined
 from node.runtime.derived_values import DerivedValues
@@ -33,10 +35,15 @@ from node.social.visibility import find_post, is_gone, muted
 from storage.rows import Reader
 
 _EMPTY = Page(b"[]", 0, None)
+_USER_BYTES = 100  # of an id in a set
 
 
 def _size_of(page: Page) -> int:
     return len(page.posts)
+
+
+def _size_of_users(users: frozenset[bytes] | None) -> int:
+    return _USER_BYTES * len(users or ())
 
 
 class FeedSettings(Protocol):
@@ -117,7 +124,7 @@ class Feeds:
                     stamp = entry.version, entry.viewer.hides, signed_until(now_ms)
                     return derived.get(rows, ("feed", viewer, limit), first_page, stamp, _size_of)
                 places = CachedPlaces(rows, self._timelines, entry, start)
-                return self._fill(rows, places, entry.viewer, start, limit, now_ms)
+                return self._fill(rows, places, entry.viewer, entry.authors, start, limit, now_ms)
             self._cache.stale(entry)
         return self._merged(rows, viewer, start, limit, now_ms)
 
@@ -125,8 +132,7 @@ class Feeds:
         self, derived: DerivedValues, entry: Entry, limit: int, now_ms: int, rows: Reader
     ) -> Page:
         places = CachedPlaces(rows, self._timelines, entry, b"")
-        page = PageBuilder(rows, entry.viewer, self.renderer, now_ms, derived)
-        return fill(rows, places, entry.viewer, limit, self.renderer, now_ms, page)
+        return self._fill(rows, places, entry.viewer, entry.authors, b"", limit, now_ms, derived)
 
     def reels(self, rows: Reader, viewer: int, published: int | None, limit: int, now_ms: int) -> Page:
         """Like `page`, with only those posts that show an upright video."""
@@ -149,20 +155,41 @@ class Feeds:
             entry = Entry(*followed, held, self._kept)
             self._cache.fill(rows, entry, now_ms)
             places = CachedPlaces(rows, self._timelines, entry, start)
-        return self._fill(rows, places, followed.viewer, start, limit, now_ms)
+        return self._fill(rows, places, followed.viewer, followed.authors, start, limit, now_ms)
 
     def _fill(
-        self, rows: Reader, places: Places, viewer: Viewer, start: bytes, limit: int, now_ms: int
+        self,
+        rows: Reader,
+        places: Places,
+        viewer: Viewer,
+        authors: bytes,
+        start: bytes,
+        limit: int,
+        now_ms: int,
+        derived: DerivedValues | None = None,
     ) -> Page:
+        """`derived` is that of `PageBuilder`."""
         places, tags = self._with_tags(rows, places, viewer, start)
-        return self.fill(rows, places, tags, viewer, limit, now_ms)
+        reposters = self.hot.values_for(rows).get(rows, "reposters", site_reposters, size=_size_of_users)
+        if reposters is None or reposters:
+            reposts = followed_reposts(rows, authors, reposters, start)
+            if newest := next(reposts, None):
+                rest = (TagPlace(place, REPOSTED) for place in chain([newest], reposts))
+                places = WithTags(
+                    rows, viewer, places, lambda _r, _v, _s, count: list(islice(rest, count)), start, tags
+                )
+                return self._fill_with_reasons(rows, places, tags, viewer, limit, now_ms)
+        if derived is None:
+            return self.fill(rows, places, tags, viewer, limit, now_ms)
+        page = PageBuilder(rows, viewer, self.renderer, now_ms, derived)
+        return fill(rows, places, viewer, limit, self.renderer, now_ms, page)
 
     def _with_tags(
         self, rows: Reader, places: Places, viewer: Viewer, start: bytes
     ) -> tuple[Places, dict[bytes, str]]:
         if not viewer.follows_tags or self._tag_places is None:
             return places, {}
-        merged = WithTags(rows, viewer, places, self._tag_places, start)
+        merged = WithTags(rows, viewer, places, self._tag_places, start, {})
         return merged, merged.tags
 
     def fill(
@@ -179,7 +206,11 @@ class Feeds:
         taken."""
         if not viewer.follows_tags:
             return fill(rows, places, viewer, limit, self.renderer, now_ms)
+        return self._fill_with_reasons(rows, places, tags, viewer, limit, now_ms)
 
+    def _fill_with_reasons(
+        self, rows: Reader, places: Places, tags: dict[bytes, str], viewer: Viewer, limit: int, now_ms: int
+    ) -> Page:
         def render(post: int) -> list[bytes]:
             return self.render(rows, viewer.id, [post], now_ms)
 

@@ -1,9 +1,9 @@
-"""Adds posts with followed hashtags to a feed, each with its reason; pure.
+"""Adds posts with followed hashtags, and reposts, to a feed, each with its reason; pure.
 
-Their places come from the search index, which only the main process asks. They are merged with those of
-followed people in the usual order. `node/social/visibility.py` decides about each post, because the rules of
-`page_builder.py` require that the viewer follows its author. A post by somebody whom the viewer follows is in
-the feed anyway, at the same place.
+The places of hashtags come from the search index, which only the main process asks. They are merged with
+those of followed people in the usual order. `node/social/visibility.py` decides about each post, because the
+rules of `page_builder.py` require that the viewer follows its author. A post by somebody whom the viewer
+follows is in the feed anyway, at the same place.
 """
 
 from collections.abc import Callable
@@ -14,7 +14,10 @@ import msgspec
 from node.features.feeds import tag_rule_commands
 from node.features.feeds.merge import Places
 from node.features.feeds.page_builder import PageBuilder, Viewer
+from node.features.feeds.repost_places import REPOSTED, shown_reposter
 from node.features.posts.views import FeedReason, Renderer, covered
+from node.social.publication import is_imported
+from node.social.records import Post
 from node.social.visibility import find_post, muted
 from storage.rows import Reader
 
@@ -32,10 +35,18 @@ TagPlaces = Callable[[Reader, int, bytes, int], list[TagPlace]]
 
 class WithTags:
     """The places of a feed with those of its hashtags. `tags` has the hashtag of each place that the feed
-    would not have without it."""
+    would not have without it, or REPOSTED."""
 
-    def __init__(self, rows: Reader, viewer: Viewer, places: Places, tagged: TagPlaces, start: bytes) -> None:
-        self.tags: dict[bytes, str] = {}
+    def __init__(
+        self,
+        rows: Reader,
+        viewer: Viewer,
+        places: Places,
+        tagged: TagPlaces,
+        start: bytes,
+        tags: dict[bytes, str],
+    ) -> None:
+        self.tags = tags
         self._rows = rows
         self._viewer = viewer
         self._places = places
@@ -91,6 +102,7 @@ class TaggedPage(PageBuilder):
         super().__init__(rows, viewer, renderer, now_ms)
         self._tags = tags
         self._render = render
+        self._reposted: set[bytes] = set()  # the posts that this page shows as reposts
 
     def append(self, batch: list[bytes]) -> int:
         count = begin = 0
@@ -101,22 +113,35 @@ class TaggedPage(PageBuilder):
         return count + self._append_followed(batch[begin:])
 
     def _append_followed(self, batch: list[bytes]) -> int:
+        batch = [place for place in batch if place[8:16] not in self._reposted]
         return super().append(batch) if batch else 0
 
     def _append_tagged(self, place: bytes) -> int:
         number = int.from_bytes(place[8:16], "big")
         post = find_post(self._rows, number, self._viewer.id)
-        is_imported = post is not None and post.more is not None and post.more.imported
-        if post is None or not post.published or is_imported:
+        if post is None or not post.published or place[8:16] in self._reposted:
             return 0
         if muted(self._rows, self._viewer.id, [post.author]):
             return 0
-        reason = msgspec.json.encode(FeedReason("hashtag", self._tags[place]))
+        reason = self._reason(place, number, post)
+        if reason is None:
+            return 0
         is_sensitive = any(
             tag_rule_commands.rule_of(self._rows, tag) == tag_rule_commands.SENSITIVE for tag in post.hashtags
         )
         for raw in self._render(number):
             shown = covered(raw) if is_sensitive else raw
-            self.parts += (b",", shown[:-1], b',"reason":', reason, b"}")
+            self.parts += (b",", shown[:-1], b',"reason":', msgspec.json.encode(reason), b"}")
             return 1
         return 0
+
+    def _reason(self, place: bytes, post_id: int, post: Post) -> FeedReason | None:
+        """Return why the feed has the post at this place; None if it does not belong there."""
+        if self._tags[place] != REPOSTED:
+            return None if is_imported(post) else FeedReason("hashtag", self._tags[place])
+        user = int.from_bytes(place[16:], "big")
+        account = shown_reposter(self._rows, post_id, post, user, self._viewer.id)
+        if account is None:
+            return None
+        self._reposted.add(place[8:16])
+        return FeedReason("repost", user=self._renderer.short_user(user, account))

@@ -1,6 +1,7 @@
 """The feed, and a post with the reason for its removal: reads that combine several features."""
 
 from cluster.partition.commands import Refused
+from node.features.comments.previews import with_first_comments
 from node.features.discovery.feed_orders import RANKED, Order, newest_page, ranked_page
 from node.features.home.home_feed import FEED_LIMIT
 from node.features.moderation import decision_commands, removal_commands
@@ -19,6 +20,7 @@ routes = Routes("posts")
 
 class FeedQuery(PostsQuery, frozen=True):
     order: Order = "newest"
+    comments: bool = False  # adds `first_comments` to the posts that have comments
 
 
 @routes.add(
@@ -57,6 +59,8 @@ def feed(node: ReadNode, rows: Reader, viewer: int, query: FeedQuery) -> Respons
         page, cursor = newest_page(node, rows, viewer, query.cursor, limit)
     end = b"null" if cursor is None else b'"' + cursor.encode() + b'"'
     # The posts are JSON already, most of it from a cache, so the page is joined and not encoded.
-    posts = node.get(CompactPosts).array(page.posts, viewer) if query.form == "compact" else page.posts
+    posts = with_first_comments(node, rows, viewer, page.posts) if query.comments else page.posts
+    if query.form == "compact":
+        posts = node.get(CompactPosts).array(posts, viewer)
     body = b"".join((b'{"posts":', posts, b',"next_cursor":', end, b"}"))
     return Response(200, body, [("Content-Type", JSON)])

@@ -12,17 +12,23 @@ from cluster.partition.commands import Refused
 from node.features.accounts import waiting_account_commands
 from node.features.accounts.directory import SEARCH_MAX, find_people, list_name
 from node.features.archives.downloads import POSTS_MAX
+from node.features.comments.previews import with_first_comments
 from node.features.feeds.reader import Feeds
+from node.features.feeds.repost_commands import has_reposted, may_repost
 from node.features.follows import reads as listings
 from node.features.guests.views import view_guest_photos
 from node.features.home.home_feed import FEED_LIMIT, explained, people_to_follow, read_home
 from node.features.moderation import decision_commands, removal_commands
 from node.features.notifications.views import LIST, find_entries
+from node.features.people_tags.reads import people_in
+from node.features.pins.commands import pinned
+from node.features.pins.views import pinned_first
 from node.features.posts import reads as post_pages
 from node.features.posts.choices import usual_choices
 from node.features.posts.html import PostHtml
 from node.features.posts.pictures import heights, widths
 from node.features.posts.reads import GridCursor
+from node.features.posts.switch_rows import switches_of
 from node.features.posts.threads import threads_page
 from node.features.posts.videos import OF_AUTHOR, album_text
 from node.features.posts.viewing import render_grid
@@ -58,7 +64,10 @@ def home(node: ReadNode, web: Web, request: Request, rows: Reader, newest_author
     if request.signed is None:
         return welcome(node, web, request, rows, newest_authors)
     home = read_home(node, rows, request, FEED_LIMIT)
-    raws, is_empty = split_posts(home.page.posts), home.is_first and not home.page.count
+    raws, is_empty = (
+        split_posts(with_first_comments(node, rows, request.viewer, home.page.posts)),
+        home.is_first and not home.page.count,
+    )
     newest = newest_authors.read(rows) if is_empty else []
     words = web.words(request)
     html = node.get(PostHtml)
@@ -86,7 +95,7 @@ def post_page(
     if removal is not None:
         reason = t("removed_on", date=rfc3339(removal.at_ms)[:10], reason=removal.reason)
         return web.message(request, t("removed_post"), reason, 410, rows=rows)
-    post_pages.post_page(rows, post_id, viewer)
+    row = post_pages.post_page(rows, post_id, viewer).post
     raw = node.get(Feeds).render(rows, viewer, [post_id], now_ms())
     if not raw:
         raise Problem("not_found")
@@ -101,6 +110,10 @@ def post_page(
         pieces={"post": [node.get(PostHtml).post(raw[0], t, first=True, whole=True)]},
         title=title, view=post, threads=comments.threads, comments_cursor=cursors.next(comments.after),
         og=graph_of_post(web.base(request), post, title) if is_public else None,
+        people=people_in(rows, post_id, row, viewer, node.avatar_url),
+        is_pinned=row.author == viewer and post_id in pinned(rows, viewer, viewer),
+        is_reposted=has_reposted(rows, viewer, post_id), may_repost=may_repost(rows, post_id, row, viewer),
+        switches=switches_of(rows, post_id),
         photos=view_guest_photos(node, rows, post_id, int(post.user.id), viewer),
         story=find_author(rows, int(post.user.id), viewer, now_ms()) if viewer else None,
     )  # fmt: skip
@@ -130,11 +143,14 @@ def graph_of_post(base: str, post: PostView, title: str) -> OpenGraph:
 @routes.add("GET", "/@<username>", "A user and their photos", sign_in="optional")
 def profile(node: ReadNode, web: Web, request: Request, rows: Reader, viewer: int, username: str) -> Response:
     user = user_named(node, rows, viewer, username)
+    if user.username.lower().rstrip(".") != username.lower().rstrip("."):  # a former name
+        return web.redirect(f"/@{user.username}")
     cursors, after = list_of(node, request, f"photos/{user.id}", GridCursor)
     raws: list[bytes] = []
     cursor, is_limited = None, False
     try:
         raws, following = render_grid(node, rows, int(user.id), viewer, after, PAGE_LIMIT)
+        raws = pinned_first(node, rows, int(user.id), viewer, raws, is_first=after is None)
         cursor = cursors.next(following)
     except Refused as refusal:
         if refusal.code != "forbidden":

@@ -29,10 +29,10 @@ TOPIC_OF: Final = {
     **dict.fromkeys(("comment", "reply"), "comments"),
     **dict.fromkeys(("follow", "request", "accepted"), "follows"),
     **dict.fromkeys(("story_reaction", "story_reply"), "stories"),
-    "like": "likes",
+    **dict.fromkeys(("like", "comment_like", "repost"), "likes"),
 }
 SITE: Final = "site"  # the topic of everything else: decisions, archives
-CAN_WAIT: Final = frozenset({"like", "follow", "request", "story_reaction"})
+CAN_WAIT: Final = frozenset({"like", "comment_like", "repost", "follow", "request", "story_reaction"})
 
 
 class News(NamedTuple):

@@ -12,10 +12,12 @@ from itertools import islice
 from typing import Any, Final, Literal, NamedTuple, TypeVar, cast, get_args
 
 from node.features.archives.commands import ARCHIVE_NEWS
+from node.features.feeds.repost_commands import has_reposted
 from node.features.moderation.decision_commands import NOTICES
 from node.features.moderation.notices import Notice
 from node.features.moderation.removal_commands import REMOVALS, Removal
 from node.features.moderation.report_commands import ANSWERS, Answer
+from node.features.posts.comment_mark_rows import COMMENT_LIKES, CommentLikeKey
 from node.features.posts.reads import visible_entries
 from node.social.findings import COMMENT, POST
 from node.social.hiding import DELETE, REMOVE
@@ -49,8 +51,9 @@ STORED_KINDS: Final = frozenset(get_args(StoredKind))
 T = TypeVar("T")
 # All other kinds concern the reader alone.
 OF_OTHERS: Final = frozenset(("follow", "like", "comment", *STORED_KINDS)) - {*ABOUT_EVENTS}
-ABOUT_COMMENTS: Final = ("mention", "reply")  # if they have a subject
+ABOUT_COMMENTS: Final = ("mention", "reply", "comment_like")  # if they have a subject
 REACTION: Final = "story_reaction"
+REVOCABLE: Final = (REACTION, "comment_like", "repost")
 
 
 class Notification(NamedTuple):
@@ -147,15 +150,16 @@ def notifications_page(rows: Reader, user: int, after: int | None, limit: int) -
 
 
 def without_repeated(entries: Iterable[T], notification: Callable[[T], Notification]) -> Iterator[T]:
-    """Yield only the newest reaction of each person to a story: it may have been taken back and given
-    again."""
+    """Yield only the newest reaction of each person to a story, comment or post: it may have been taken
+    back and given again."""
     reactions: set[tuple[int, int]] = set()
     for entry in entries:
         current = notification(entry)
-        if current.kind == REACTION:
-            if (current.user, current.subject) in reactions:
+        if current.kind in REVOCABLE:
+            reaction = (current.user, current.subject or current.post)
+            if reaction in reactions:
                 continue
-            reactions.add((current.user, current.subject))
+            reactions.add(reaction)
         yield entry
 
 
@@ -167,6 +171,12 @@ def is_shown(rows: Reader, user: int, notification: Notification) -> Notificatio
         if comment is None:
             return None
         notification = notification._replace(text=comment.text)
+    if notification.kind == "repost" and not has_reposted(rows, notification.user, notification.post):
+        return None
+    if notification.kind == "comment_like" and not COMMENT_LIKES.has(
+        rows, CommentLikeKey(notification.post, notification.subject, notification.user)
+    ):
+        return None
     if notification.kind == REACTION:  # it may have been taken back, or changed
         view = STORY_VIEWS.get(rows, StoryViewKey(notification.subject, notification.user))
         if view is None or not view.reaction:

@@ -167,7 +167,7 @@ async def add_comment(
     if is_blank(text):
         raise Problem("invalid_field", f"text: empty, want 1 to {COMMENT_MAX} characters")
     review = await before_publishing(caller, COMMENTS, text)
-    command = AddComment(caller.user, post, text, review, reply_to, _mentioned(caller.node, text))
+    command = AddComment(caller.user, post, text, review, reply_to, mentioned(caller.node, text))
     added = await caller.do(partition_of(post), command, Added, delivered_to=caller.home, early=early)
     return AddedComment(added.comment, added.created_ms, added.first, is_held=review is not None)
 
@@ -179,7 +179,7 @@ async def delete_comment(caller: Caller, comment: int) -> None:
 
 
 # --- mentions ------------------------------------------------------------------------------------------
-def _mentioned(node: Node, text: str) -> tuple[int, ...]:
+def mentioned(node: Node, text: str) -> tuple[int, ...]:
     """Return up to MENTIONS_MAX accounts that the text mentions."""
     if not any(sign in text for sign in MENTION_SIGNS):
         return ()
@@ -196,7 +196,7 @@ def _mentioned(node: Node, text: str) -> tuple[int, ...]:
 def _with_mentions(node: Node, choices: Choices, caption: str | None) -> Choices | None:
     """Return the choices for a command, with the accounts that a new caption mentions; None if it is
     empty."""
-    users = None if caption is None else _mentioned(node, caption)
+    users = None if caption is None else mentioned(node, caption)
     if choices == NONE and not users:
         return None
     return msgspec.structs.replace(choices, mentions=users)

@@ -12,6 +12,8 @@ import msgspec
 
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
+from node.features.posts.comment_mark_rows import COMMENT_MARKS, CommentMarksKey, EndCommentLikes
+from node.features.posts.switch_rows import ALL_ON, put_switches, switches_of
 from node.social import changes, legal_copies, mentions
 from node.social.feature_levels import Level
 from node.social.findings import COMMENT, Review, report
@@ -45,10 +47,12 @@ COMMENT_MAX: Final = 2200  # characters
 HELD_PER_PIECE: Final = 60  # comments that a piece deletes if legal holds may need copies
 # Changes that the deletion of one may make: its rows, a copy for each legal hold, and messages.
 ROWS_PER_COMMENT: Final = 30 + mentions.ROWS_PER_COMMENT
+MARK_ROWS: Final = 2  # further changes for a comment that was liked
 
 
 class AddComment(msgspec.Struct, array_like=True, frozen=True, tag=170):
-    """Sent to the post's partition. Returns `Added`. Refused `not_found`, `conflict`, `invalid_field`."""
+    """Sent to the post's partition. Returns `Added`. Refused `not_found`, `forbidden`, `conflict`,
+    `invalid_field`."""
 
     author: int
     post: int
@@ -94,6 +98,7 @@ def add_comment(apply: Apply, command: AddComment) -> Added | tuple[int, int]:
     """Below `Level.CONVERSATIONS`, the result has no third field, as in the rows of older nodes."""
     author, post_id = command.author, command.post
     post = require_published_post(apply, post_id, author)
+    require_open_comments(apply, post_id)
     if not command.text:
         raise Refused("invalid_field", f"text: empty, want 1 to {COMMENT_MAX} characters")
     check_text("text", command.text, COMMENT_MAX)
@@ -114,6 +119,11 @@ def add_comment(apply: Apply, command: AddComment) -> Added | tuple[int, int]:
     apply.send(partition_of(author), encode(CommentMade(author, comment_id, post_id)))
     added = Added(comment_id, apply.now, first)
     return added if apply.level >= Level.CONVERSATIONS else (added.comment, added.created_ms)
+
+
+def require_open_comments(apply: Apply, post_id: int) -> None:
+    if switches_of(apply, post_id).comments_off:
+        raise Refused("forbidden", "the author has turned off comments on this post")
 
 
 def delete_comment(apply: Apply, command: DeleteComment) -> None:
@@ -158,14 +168,21 @@ def drop_held(apply: Apply, post_id: int, post_author: int, comment_id: int, com
 
 def _remove(apply: Apply, post_id: int, post_author: int, comment_id: int, author: int) -> None:
     COMMENTS.delete(apply, CommentKey(post_id, comment_id))
-    COMMENT_POSTS.delete(apply, CommentPostKey(comment_id))
-    mentions.forget_comment(apply, post_id, post_author, comment_id, author)
+    _forget(apply, post_id, post_author, comment_id, author)
 
 
 def _remove_held(apply: Apply, post_id: int, post_author: int, comment_id: int, author: int) -> None:
     HELD_COMMENTS.delete(apply, HeldCommentKey(post_id, comment_id))
+    _forget(apply, post_id, post_author, comment_id, author)
+
+
+def _forget(apply: Apply, post_id: int, post_author: int, comment_id: int, author: int) -> None:
     COMMENT_POSTS.delete(apply, CommentPostKey(comment_id))
     mentions.forget_comment(apply, post_id, post_author, comment_id, author)
+    if marks := COMMENT_MARKS.get(apply, CommentMarksKey(post_id, comment_id)):
+        COMMENT_MARKS.delete(apply, CommentMarksKey(post_id, comment_id))
+        if marks.likes:
+            apply.add_work(encode(EndCommentLikes(post_id, comment_id)))
 
 
 # --- the author's end ----------------------------------------------------------------------------------
@@ -203,7 +220,9 @@ def take_back_comment(apply: Apply, _: int, message: TakeBackComment) -> None:
 
 # --- the end of a post, and of an account --------------------------------------------------------------
 def end_comments(apply: Apply, post_id: int, limit: int) -> bool:
-    """Delete up to `limit` comments of a post that is being deleted; True when none is left."""
+    """Delete up to `limit` comments of a post that is being deleted, and its switches; True when none is
+    left."""
+    put_switches(apply, post_id, ALL_ON)
     post = POSTS.get(apply, PostKey(post_id))
     author = post.author if post else 0
     if legal_copies.has_held(apply):
@@ -228,7 +247,8 @@ def end_comments(apply: Apply, post_id: int, limit: int) -> bool:
 
 def _has_room(apply: Apply) -> bool:
     """Return whether one more comment can be deleted. Older versions do not check it."""
-    return apply.level < Level.CONVERSATIONS or apply.has_room(ROWS_PER_COMMENT)
+    rows = ROWS_PER_COMMENT + (MARK_ROWS if apply.level >= Level.STRICT else 0)
+    return apply.level < Level.CONVERSATIONS or apply.has_room(rows)
 
 
 def delete_comments_piece(apply: Apply, author: int, limit: int) -> bool:

@@ -6,7 +6,7 @@ from typing import Annotated
 import msgspec
 
 from node.features.posts import actions, comment_commands, reads
-from node.features.posts.reads import CommentView
+from node.features.posts.reads import CommentView, LikeState
 from node.features.posts.threads import REPLIES_SHOWN, Thread, replies_page, threads_page
 from node.http.callers import caller_of
 from node.http.idempotency import IdempotencyKeys
@@ -25,11 +25,6 @@ routes = Routes("posts")
 class NewComment(Body, frozen=True):
     text: Annotated[str, msgspec.Meta(min_length=1, max_length=comment_commands.COMMENT_MAX)]
     reply_to: str | None = None  # the id of the comment that it answers
-
-
-class LikeState(msgspec.Struct, frozen=True):
-    like_count: int
-    liked_by_me: bool
 
 
 class Comments(msgspec.Struct, frozen=True):
@@ -74,7 +69,7 @@ def likers(node: ReadNode, rows: Reader, viewer: int, query: PageQuery, post_id:
 @routes.add(
     "POST", "/v1/posts/<id:post_id>/comments", "Comment on a post", body=NewComment,
     answers={201: CommentView},
-    problems=("not_found", "conflict", "invalid_field", "text_not_allowed", "new_account_limit"),
+    problems=("not_found", "forbidden", "conflict", "invalid_field", "text_not_allowed", "new_account_limit"),
     idempotent_by_key=True, publishes=True, reads_only_session=True,
 )  # fmt: skip
 async def add_comment(

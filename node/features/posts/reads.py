@@ -11,6 +11,12 @@ from typing import Final, NamedTuple, TypeVar
 import msgspec
 
 from node.features.posts import draft_commands
+from node.features.posts.comment_mark_rows import (
+    COMMENT_LIKES,
+    COMMENT_MARKS,
+    CommentLikeKey,
+    CommentMarksKey,
+)
 from node.social import grids
 from node.social.audiences import audience_of
 from node.social.keys import (
@@ -85,6 +91,14 @@ class CommentView(msgspec.Struct, frozen=True, omit_defaults=True):
     created_at: str
     in_review: bool = False  # only its author knows it, until a moderator has read it
     reply_to: str | None = None  # the comment below which it is shown
+    like_count: int = 0
+    liked_by_me: bool = False
+    edited_at: str | None = None
+
+
+class LikeState(msgspec.Struct, frozen=True):
+    like_count: int
+    liked_by_me: bool
 
 
 class CommentPage(NamedTuple):
@@ -180,7 +194,7 @@ def comments_page(
         comment_view(place, post_id, comment, users[user], firsts.get(place, 0))
         for place, user, comment in page
     ]
-    return CommentPage(tuple(comments), last)
+    return CommentPage(tuple(with_marks(rows, comments, viewer)), last)
 
 
 def comment_view(
@@ -189,6 +203,21 @@ def comment_view(
     """`first`: the comment below which it is shown."""
     at, reply_to = rfc3339(comment.created_ms), str(first) if first else None
     return CommentView(str(comment_id), str(post_id), user, comment.text, at, reply_to=reply_to)
+
+
+def with_marks(rows: Reader, comments: list[CommentView], viewer: int) -> list[CommentView]:
+    """Return the comments with their likes, and the times of their edits."""
+    keys = [CommentMarksKey(int(comment.post_id), int(comment.id)) for comment in comments]
+    stored, marked = COMMENT_MARKS.get_many(rows, keys), []
+    for key, comment in zip(keys, comments, strict=True):
+        if marks := stored.get(key):
+            comment = msgspec.structs.replace(
+                comment, like_count=marks.likes,
+                liked_by_me=COMMENT_LIKES.has(rows, CommentLikeKey(key.post, key.comment, viewer)),
+                edited_at=rfc3339(marks.edited_ms) if marks.edited_ms else None,
+            )  # fmt: skip
+        marked.append(comment)
+    return marked
 
 
 def visible_entries(

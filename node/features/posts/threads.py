@@ -16,6 +16,7 @@ from node.features.posts.reads import (
     comment_view,
     visible_entries,
     visible_users,
+    with_marks,
 )
 from node.social.keys import CommentKey
 from node.social.mentions import REPLIES, ReplyKey, first_comments
@@ -60,7 +61,7 @@ def threads_page(
             for reply, by, answer in below[:REPLIES_SHOWN]
             if by in users
         ]
-        view = comment_view(place, post_id, comment, users[user])
+        view, *shown = with_marks(rows, [comment_view(place, post_id, comment, users[user]), *shown], viewer)
         threads.append(Thread(view, tuple(shown), len(below) > REPLIES_SHOWN))
     return ThreadPage(tuple(threads), last)
 
@@ -75,7 +76,7 @@ def replies_page(
     )
     users = short_users(rows, [user for _, user, _ in page], avatar_url)
     views = [comment_view(place, post_id, comment, users[user], first) for place, user, comment in page]
-    return CommentPage(tuple(views), last)
+    return CommentPage(tuple(with_marks(rows, views, viewer)), last)
 
 
 def first_comment(
@@ -86,9 +87,8 @@ def first_comment(
     author = require_visible_post(rows, post_id, viewer).author
     if comment is None or not visible_users(rows, viewer, {comment.author}, author):
         return None
-    return comment_view(
-        comment_id, post_id, comment, short_users(rows, [comment.author], avatar_url)[comment.author]
-    )
+    user = short_users(rows, [comment.author], avatar_url)[comment.author]
+    return with_marks(rows, [comment_view(comment_id, post_id, comment, user)], viewer)[0]
 
 
 def _first_entries(

@@ -18,6 +18,7 @@ import msgspec
 
 from node.features.media.detail_views import FactsView, Focus, facts_view, focus_view
 from node.features.posts.detail_views import LicenseView, details_of
+from node.features.posts.reads import CommentView
 from node.features.posts.video_views import VideoView, view_video
 from node.features.video.playlists import PLAYLISTS
 from node.runtime.byte_cache import ByteCache
@@ -101,8 +102,9 @@ class MediaView(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 class FeedReason(msgspec.Struct, frozen=True, omit_defaults=True):
     """The reason for which a feed shows a post whose author the reader does not follow."""
 
-    type: str  # "hashtag": the reader follows it
+    type: str  # "hashtag": the reader follows it; "repost": the reader follows `user`, who reposted it
     hashtag: str = ""
+    user: ShortUser | None = None
 
 
 class PostView(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -133,6 +135,8 @@ class PostView(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     hidden: str | None = None  # only its author sees it: "moderation", or "review" until a check is done
     audience: AudienceName | None = None  # who may see it; only its author knows
     reason: FeedReason | msgspec.UnsetType = msgspec.UNSET  # absent if there is none
+    pinned: bool | msgspec.UnsetType = msgspec.UNSET  # only in the list of pinned posts
+    first_comments: tuple[CommentView, ...] | msgspec.UnsetType = msgspec.UNSET  # only in feeds, on request
 
 
 class Author:

@@ -1,5 +1,6 @@
 """New passwords with a link or a recovery code, and the confirmation of mail addresses."""
 
+from node.features.accounts.username_actions import user_signing_in
 from node.features.mail import address_commands
 from node.features.mail.address_commands import CONFIRM, RECOVER, ConfirmAddress
 from node.features.mail.mailer import Mailer, link_path
@@ -73,10 +74,7 @@ class AccountRecovery:
         """Raises Problem invalid_password, wrong_code, second_factor_needed."""
         check_length(password)
         await self._count(caller, f"name:{folded(username)}:recovery")
-        home = self._node.partition_of_name(username)
-        await self._node.database.require_current(home)
-        with self._node.database.read() as rows:
-            user = self._node.find_user(rows, username) or 0
+        user = await user_signing_in(self._node, username)
         await self._check_password(user, password)
         # All of this takes as long for a username that does not exist.
         password_hash = await self._node.get(Passwords).hash(password)

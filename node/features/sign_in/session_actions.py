@@ -9,6 +9,7 @@ from blake3 import blake3
 from cluster.clock import now_ms, now_s
 from cluster.partition.commands import Refused
 from node.features.accounts import session_commands
+from node.features.accounts.username_actions import user_signing_in
 from node.features.mail.mailer import Mailer
 from node.features.sign_in.decision_access import suspended
 from node.features.sign_in.device_names import device_name
@@ -71,11 +72,9 @@ class Sessions:
         node = self._node
         await self._count_sign_in(caller, device, folded(username)[:NAME_CHARACTERS_MAX])
         # The account or its password may have been changed on another node a moment ago.
-        await node.database.require_current(node.partition_of_name(username))
-        with node.database.read() as rows:
-            user = node.find_user(rows, username)
+        user = await user_signing_in(node, username)
         try:
-            return await self._check_and_open(caller, device, user or 0, username, password)
+            return await self._check_and_open(caller, device, user, username, password)
         except (SecondFactorNeeded, PasswordNeeded):
             raise  # the password was right
         except Problem as problem:

@@ -46,7 +46,7 @@ def accounts(
             return RosterPage(tuple(users), last)
         names_read, last = names_read + 1, name
         account = USERS.get(rows, UserKey(user))
-        if account is not None and matches(account):
+        if account is not None and account.username.lower() == name and matches(account):  # not a former name
             users.append(user)
     return RosterPage(tuple(users), None)
 

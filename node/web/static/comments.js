@@ -31,6 +31,8 @@ class PostComments extends HTMLElement {
       const row = event.target.closest(".comment");
       if (event.target.closest('[data-act="delete"]')) this.remove_(row);
       if (event.target.closest('[data-act="reply"]')) this.answer(row);
+      if (event.target.closest('[data-act="like"]')) import("./comment_actions.js").then(({ toggleLike }) => toggleLike(row));
+      if (event.target.closest('[data-act="edit"]')) this.edit(row);
     });
     const form = this.querySelector(".say");
     if (form) this.listen(form);
@@ -179,9 +181,26 @@ class PostComments extends HTMLElement {
     this.querySelector(".empty-line").hidden ||= this.list.children.length > 0;
   }
 
+  async edit(row) {
+    const edited = await (await import("./comment_actions.js")).edit(row);
+    if (!edited) return;
+    if (edited.in_review) {
+      this.drop(row);
+      announce(t("text_in_review"));
+      return;
+    }
+    const view = commentView(edited, this.dataset.author);
+    row.querySelector(".said").replaceWith(view.querySelector(".said"));
+    row.querySelector('[data-act="edit"]').focus();
+    tellTimes(this);
+  }
+
   async remove_(row) {
     const act = () => call("DELETE", `/v1/comments/${row.dataset.comment}`);
-    if (!(await ask({ title: t("delete_comment"), confirm: t("delete"), danger: true, act }))) return;
+    if (await ask({ title: t("delete_comment"), confirm: t("delete"), danger: true, act })) this.drop(row);
+  }
+
+  drop(row) {
     const next = row.nextElementSibling ?? row.previousElementSibling ?? this.querySelector("h2");
     next.tabIndex = -1;
     conceal(row, true, next);

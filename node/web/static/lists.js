@@ -16,11 +16,12 @@ class PhotoGrid extends HTMLElement {
   connectedCallback() {
     const rest = this.parentElement.querySelector(".rest");
     if (!rest) return;
+    const pinned = [...this.querySelectorAll(".tile:has(.mark[title])")].map((tile) => tile.dataset.post);
     const pager = new Pager({
       path: this.dataset.list ?? `/v1/users/${this.dataset.user}/photos`,
       cursor: this.dataset.cursor,
       rest,
-      take: ({ photos, posts }) => this.append(...(photos ?? posts).map(tileView)),
+      take: ({ photos, posts }) => this.append(...(photos ?? posts).filter(({ id }) => !pinned.includes(id)).map(tileView)),
     });
     wayBack(this, () => pager);
   }

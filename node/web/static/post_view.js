@@ -44,6 +44,16 @@ function actions(post) {
   );
 }
 
+function reasonView({ user, hashtag }) {
+  if (user) return h("p", { class: "location reposted" }, icon("repost"), h("a", { href: href(`/@${user.username}`), dir: "auto" }, t("reposted_by", { name: nameOf(user) })));
+  return h("p", { class: "location" }, h("a", { class: "mention", href: href(`/tags/${encodeURIComponent(hashtag)}`), dir: "auto" }, `#${hashtag}`), ` · ${t("reason_tag")}`);
+}
+
+function firstComment({ post_id, user, text }) {
+  const said = [h("strong", { dir: "auto" }, nameOf(user)), " ", h("span", { dir: "auto" }, [...text].slice(0, 200).join(""))];
+  return h("p", { class: "location first-comment" }, h("a", { href: href(`/p/${post_id}#comments`) }, said));
+}
+
 export function postView(post) {
   const when = post.published_at ?? post.created_at;
   const album = post.media.length > 1;
@@ -61,9 +71,7 @@ export function postView(post) {
       who(post.user, "", `who-${post.id}`),
       h("a", { class: "when", href: href(`/p/${post.id}`) }, h("time", { datetime: when }, dayOf(when))),
     ),
-    post.reason
-      ? h("p", { class: "location" }, h("a", { class: "mention", href: href(`/tags/${encodeURIComponent(post.reason.hashtag)}`), dir: "auto" }, `#${post.reason.hashtag}`), ` · ${t("reason_tag")}`)
-      : null,
+    post.reason ? reasonView(post.reason) : null,
     post.sensitive ? h("label", { class: "cover" }, h("input", { type: "checkbox" }), ` ${t("sensitive")}`) : null,
     h(
       "div",
@@ -76,6 +84,7 @@ export function postView(post) {
     actions(post),
     post.location ? h("p", { class: "location", dir: "auto" }, h("a", { href: href(`/places/${encodeURIComponent(post.location.replaceAll("/", " "))}`) }, post.location)) : null,
     post.caption ? h("p", { class: "caption", dir: "auto" }, linked(post.caption, post.hashtags)) : null,
+    post.first_comments?.map(firstComment),
     post.audience && post.audience !== "everyone" ? h("p", { class: "state" }, `${t("audience")}: ${t(`audience_${post.audience}`)}`) : null,
     state ? h("p", { class: `state ${state}`, role: "status" }, t(`state_${state}`), post.failure ? ` ${t("photo_unusable")}` : null) : null,
   );
@@ -129,7 +138,7 @@ export function personView(user, kind) {
   return h("li", { class: "person", "data-user": user.id }, who(user, more), personButtons(user, kind));
 }
 
-const OF_OTHERS = ["follow", "like", "comment", "accepted", "mention", "reply", "share", "tag", "tag_request", "story_reaction", "story_reply"];
+const OF_OTHERS = ["follow", "like", "comment", "accepted", "mention", "reply", "share", "tag", "tag_request", "comment_like", "repost", "story_reaction", "story_reply"];
 
 const OWN_PAGES = { archive: "/settings/archives", decision: "/settings/decisions" };
 const SUBJECTS = { story_reaction: "/stories", seats_offered: "/events" }; // with the id of what a notification is about
@@ -167,6 +176,7 @@ export function threadView({ comment, replies, has_more_replies: more }, author)
 
 export function commentView(comment, author) {
   const mine = me.id && (me.id === comment.user.id || me.id === author);
+  const acts = me.id && comment.id !== "0";
   return h(
     "li",
     {
@@ -188,7 +198,11 @@ export function commentView(comment, author) {
         "p",
         { class: "meta" },
         h("time", { datetime: comment.created_at }, dayOf(comment.created_at)),
-        me.id && comment.id !== "0" ? h("button", { type: "button", class: "link", "data-act": "reply" }, t("reply")) : null,
+        comment.edited_at ? h("span", {}, t("comment_edited")) : null,
+        h("span", { class: "liked" }, comment.like_count ? t("likes", { count: comment.like_count }) : null),
+        acts ? h("button", { type: "button", class: "link", "data-act": "like", "aria-pressed": String(Boolean(comment.liked_by_me)), "aria-label": t("comment_like") }, icon("heart")) : null,
+        acts ? h("button", { type: "button", class: "link", "data-act": "reply" }, t("reply")) : null,
+        acts && me.id === comment.user.id ? h("button", { type: "button", class: "link", "data-act": "edit" }, t("edit")) : null,
         mine ? h("button", { type: "button", class: "link", "data-act": "delete" }, t("delete")) : null,
         me.moderates && comment.id !== "0" ? h("a", { class: "link", href: href(`/admin/remove/comment/${comment.id}`) }, t("admin_remove_this")) : null,
         me.id && !me.moderates && comment.id !== "0" && me.id !== comment.user.id

@@ -1,0 +1,1 @@
+"""Likes and edits of comments, and what authors let others do with a post."""

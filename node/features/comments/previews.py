@@ -1,0 +1,66 @@
+"""Adds the first comments to the posts of a page of the feed."""
+
+from itertools import islice
+from typing import Final
+
+import msgspec
+
+from node.features.posts.reads import CommentView, comment_view, visible_users, with_marks
+from node.runtime.derived_values import DerivedValues
+from node.runtime.node import ReadNode
+from node.social.mentions import first_comments
+from node.social.people import short_users
+from node.social.records import COMMENTS
+from node.web.rendering import split_posts
+from storage.rows import Reader
+
+SHOWN: Final = 2  # comments below a post
+READ_MAX: Final = 10  # the oldest ones, among which replies and those of hidden people are skipped
+_NO_COMMENTS: Final = b'"comment_count":0,'  # no text contains this, because JSON escapes quotation marks
+
+
+class _Author(msgspec.Struct):
+    id: str
+
+
+class _Post(msgspec.Struct):
+    id: str
+    user: _Author
+
+
+_decode: Final = msgspec.json.Decoder(_Post).decode
+
+
+def with_first_comments(node: ReadNode, rows: Reader, viewer: int, posts: bytes) -> bytes:
+    """Return a JSON array of posts that the viewer may see, with `first_comments` in those that have some."""
+    derived = node.hot.values_for(rows)
+
+    def extended(rows: Reader) -> bytes:
+        raws = split_posts(posts)
+        return b"[%b]" % b",".join(
+            [raw if _NO_COMMENTS in raw else _extend(node, derived, rows, viewer, raw) for raw in raws]
+        )
+
+    return derived.get(rows, ("first comments", viewer), extended, posts, lambda page: 2 * len(page))
+
+
+def _extend(node: ReadNode, derived: DerivedValues, rows: Reader, viewer: int, raw: bytes) -> bytes:
+    post = _decode(raw)
+    # One post that changes leaves the comments of the others cached.
+    comments = derived.get(
+        rows,
+        ("first comments", viewer, post.id),
+        lambda rows: msgspec.json.encode(_first(node, rows, viewer, int(post.id), int(post.user.id))),
+        size=len,
+    )
+    return b'%b,"first_comments":%b}' % (raw[:-1], comments)
+
+
+def _first(node: ReadNode, rows: Reader, viewer: int, post_id: int, author: int) -> list[CommentView]:
+    oldest = {key.comment: row for key, row in islice(COMMENTS.scan(rows, post_id, reverse=True), READ_MAX)}
+    replies = first_comments(rows, post_id, list(oldest))
+    known = visible_users(rows, viewer, {row.author for row in oldest.values()}, author)
+    shown = [place for place, row in oldest.items() if row.author in known and place not in replies][:SHOWN]
+    users = short_users(rows, {oldest[place].author for place in shown}, node.avatar_url)
+    views = [comment_view(place, post_id, oldest[place], users[oldest[place].author]) for place in shown]
+    return with_marks(rows, views, viewer)

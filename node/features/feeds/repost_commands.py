@@ -1,0 +1,121 @@
+"""Reposts: one row in the partition of each user who reposts, and a list of these users for the whole site.
+
+The post's partition knows nothing of them. Readers check the post each time (`repost_places.py`).
+"""
+
+from collections.abc import Callable
+from typing import Any, Final
+
+import msgspec
+
+from cluster.partition.apply import Apply
+from node.features.posts.switch_rows import switches_of
+from node.social import stored_notifications
+from node.social.keys import SITE_PARTITION, USER_ROWS, UserKey
+from node.social.records import USERS, Post
+from node.social.state_machine import encode
+from node.social.visibility import hidden_between, is_public, require_active_user
+from storage.keys import U64, Id, Key
+from storage.records import Codec
+from storage.rows import PRESENT, Present, Reader, Table
+
+REPOSTS_MAX: Final = 100  # per user; older ones end, when they have long been far down in every feed
+SITE: Final = 0  # an id in SITE_PARTITION
+
+
+class RepostsKey(Key, kind=0x94, family=USER_ROWS):
+    user: Id
+
+
+class ReposterKey(Key, kind=0xB1):
+    """The users who have reposts. The key begins with an id, so that a scan can be cached."""
+
+    site: Id
+    user: U64
+
+
+class Reposts(msgspec.Struct, array_like=True, frozen=True):
+    posts: tuple[tuple[int, int], ...]  # (an id minted at the repost, the post), newest first
+
+
+REPOSTS: Final = Table(RepostsKey, Codec(Reposts))
+REPOSTERS: Final = Table(ReposterKey, Codec(Present))
+
+
+class Repost(msgspec.Struct, array_like=True, frozen=True, tag=1330):
+    """Sent to the user's partition. Refused `unauthenticated`."""
+
+    user: int
+    post: int
+    author: int
+
+
+class UndoRepost(msgspec.Struct, array_like=True, frozen=True, tag=1331):
+    user: int
+    post: int
+
+
+class ListReposter(msgspec.Struct, array_like=True, frozen=True, tag=1330):
+    """Sent to the site's partition with a user's first repost, and when the last one ends."""
+
+    user: int
+    has_reposts: bool
+
+
+def reposts_of(rows: Reader, user: int) -> tuple[tuple[int, int], ...]:
+    row = REPOSTS.get(rows, RepostsKey(user))
+    return row.posts if row else ()
+
+
+def has_reposted(rows: Reader, user: int, post_id: int) -> bool:
+    return any(post == post_id for _, post in reposts_of(rows, user))
+
+
+def may_repost(rows: Reader, post_id: int, post: Post, user: int) -> bool:
+    """Return whether this is somebody else's public post, which the user's reposts may show."""
+    if post.author == user or switches_of(rows, post_id).reposts_off:
+        return False
+    author = USERS.get(rows, UserKey(post.author))
+    return author is not None and is_public(post, author) and not hidden_between(rows, post.author, user)
+
+
+def repost(apply: Apply, command: Repost) -> None:
+    user, post = command.user, command.post
+    require_active_user(apply, user)
+    if not has_reposted(apply, user, post):
+        _put(apply, user, ((apply.mint(), post), *reposts_of(apply, user))[:REPOSTS_MAX])
+        stored_notifications.notify(apply, command.author, "repost", by=user, post=post)
+
+
+def undo_repost(apply: Apply, command: UndoRepost) -> None:
+    _put(
+        apply,
+        command.user,
+        tuple(pair for pair in reposts_of(apply, command.user) if pair[1] != command.post),
+    )
+
+
+def clear(apply: Apply, user: int) -> None:
+    _put(apply, user, ())
+
+
+def _put(apply: Apply, user: int, posts: tuple[tuple[int, int], ...]) -> None:
+    had_reposts = REPOSTS.has(apply, RepostsKey(user))
+    if posts:
+        REPOSTS.put(apply, RepostsKey(user), Reposts(posts))
+    elif had_reposts:
+        REPOSTS.delete(apply, RepostsKey(user))
+    if had_reposts != bool(posts):
+        apply.send(SITE_PARTITION, encode(ListReposter(user, bool(posts))))
+
+
+def list_reposter(apply: Apply, _: int, message: ListReposter) -> None:
+    if message.has_reposts:
+        REPOSTERS.put(apply, ReposterKey(SITE, message.user), PRESENT)
+    else:
+        REPOSTERS.delete(apply, ReposterKey(SITE, message.user))
+
+
+_Functions = dict[type, Callable[..., Any]]
+COMMANDS: Final[_Functions] = {Repost: repost, UndoRepost: undo_repost}
+MESSAGES: Final[_Functions] = {ListReposter: list_reposter}

@@ -1,0 +1,1 @@
+"""Posts that are pinned to the top of a profile."""

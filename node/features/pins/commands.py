@@ -1,0 +1,65 @@
+"""The posts that an author has pinned to their profile."""
+
+from collections.abc import Callable
+from typing import Any, Final
+
+import msgspec
+
+from cluster.partition.apply import Apply
+from cluster.partition.commands import Refused
+from node.social.keys import USER_ROWS
+from node.social.visibility import find_post, require_own_post, require_published_post
+from storage.keys import Id, Key
+from storage.records import Codec
+from storage.rows import Reader, Table
+
+PINS_MAX: Final = 3  # one row of the grid
+
+
+class PinsKey(Key, kind=0x93, family=USER_ROWS):
+    user: Id
+
+
+class Pins(msgspec.Struct, array_like=True, frozen=True):
+    posts: tuple[int, ...]  # the one that was pinned last first
+
+
+PINS: Final = Table(PinsKey, Codec(Pins))
+
+
+class PinPost(msgspec.Struct, array_like=True, frozen=True, tag=1320):
+    """Sent to the post's partition. Refused `not_found`, `forbidden`, and `conflict` for a post that is not
+    published or one too many."""
+
+    actor: int
+    post: int
+    is_pinned: bool
+
+
+def pinned(rows: Reader, author: int, viewer: int) -> list[int]:
+    """Return the author's pinned posts that the viewer may see."""
+    pins = PINS.get(rows, PinsKey(author))
+    return [post for post in pins.posts if find_post(rows, post, viewer)] if pins else []
+
+
+def pin_post(apply: Apply, command: PinPost) -> None:
+    author = command.actor
+    require_own_post(apply, command.post, author)
+    posts = [post for post in pinned(apply, author, author) if post != command.post]
+    if command.is_pinned:
+        require_published_post(apply, command.post, author)
+        if len(posts) >= PINS_MAX:
+            raise Refused("conflict", f"you can pin at most {PINS_MAX} posts; unpin one first")
+        posts.insert(0, command.post)
+    if posts:
+        PINS.put(apply, PinsKey(author), Pins(tuple(posts)))
+    else:
+        clear(apply, author)
+
+
+def clear(apply: Apply, user: int) -> None:
+    if PINS.has(apply, PinsKey(user)):
+        PINS.delete(apply, PinsKey(user))
+
+
+COMMANDS: Final[dict[type, Callable[..., Any]]] = {PinPost: pin_post}

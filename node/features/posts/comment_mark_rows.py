@@ -1,0 +1,47 @@
+"""The likes of comments, and when comments were edited. Most comments have none of these rows."""
+
+from typing import Final
+
+import msgspec
+
+from node.social.keys import POST_ROWS, USER_ROWS
+from node.social.records import PostOf
+from storage.keys import U64, Id, Key
+from storage.records import Codec
+from storage.rows import Present, Table
+
+
+class CommentMarksKey(Key, kind=0x91, family=POST_ROWS):
+    post: Id
+    comment: U64
+
+
+class CommentLikeKey(Key, kind=0x92, family=POST_ROWS):
+    post: Id
+    comment: U64
+    user: U64
+
+
+class CommentLikeGivenKey(Key, kind=0x92, family=USER_ROWS):
+    """The other end of a like, for archives and for the deletion of the account."""
+
+    user: Id
+    comment: U64
+
+
+class CommentMarks(msgspec.Struct, frozen=True, omit_defaults=True):
+    likes: int = 0
+    edited_ms: int = 0
+
+
+class EndCommentLikes(msgspec.Struct, array_like=True, frozen=True, tag=1310):
+    """Work: delete the likes of a deleted comment."""
+
+    post: int
+    comment: int
+
+
+NO_MARKS: Final = CommentMarks()
+COMMENT_MARKS: Final = Table(CommentMarksKey, Codec(CommentMarks))
+COMMENT_LIKES: Final = Table(CommentLikeKey, Codec(Present))
+COMMENT_LIKES_GIVEN: Final = Table(CommentLikeGivenKey, Codec(PostOf))

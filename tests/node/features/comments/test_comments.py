@@ -1,0 +1,134 @@
+"""Likes and edits of comments, turning them off, and the first ones in the feed."""
+
+import pytest
+
+from node.features.comments import commands
+from node.features.comments.commands import EditComment, LikeComment, SetPostSwitches
+from node.features.deletion.commands import DeleteAccount
+from node.features.notifications.reads import notifications_page
+from node.features.posts.comment_commands import AddComment, Added, DeleteComment
+from node.features.posts.comment_mark_rows import COMMENT_LIKES, COMMENT_LIKES_GIVEN, COMMENT_MARKS
+from node.features.posts.reads import comments_page
+from node.features.posts.switch_rows import SWITCHES
+from node.social.findings import OTHER, WORDS, Review
+from tests.node.social.media_fixture import all_rows
+from tests.node.social.social_fixture import avatar_url, refused
+from tests.node.web.visitors import Visitor
+
+
+@pytest.fixture
+def post(network, ann):
+    return network.post(ann)
+
+
+@pytest.fixture
+def comment(network, bob, post):
+    return network.run(post, AddComment(bob, post, "Nice"), Added).comment
+
+
+def listed(network, post, viewer):
+    return comments_page(network.rows, post, viewer, None, 9, avatar_url).comments
+
+
+def told(network, user):
+    network.settle()
+    return [
+        notification.kind for notification in notifications_page(network.rows, user, None, 9).notifications
+    ]
+
+
+def test_a_like_counts_and_notifies_once(network, ann, bob, post, comment):
+    counts = [network.run(post, LikeComment(ann, comment, wish)) for wish in (True, True, False, True)]
+    assert (counts, told(network, bob)) == ([1, 1, 0, 1], ["comment_like"])
+    assert [listed(network, post, viewer)[0].liked_by_me for viewer in (ann, bob, 0)] == [True, False, False]
+    network.run(post, LikeComment(ann, comment, False))
+    assert told(network, bob) == []
+
+
+@pytest.mark.parametrize("deleted", ["comment", "post", "writer", "likers"])
+def test_deletions_leave_no_like(network, ann, bob, post, comment, deleted, monkeypatch):
+    monkeypatch.setattr(commands, "LIKES_PER_PIECE", 1)
+    likers = [network.sign_up(name) for name in ("cem", "dan")]
+    for user in likers:
+        network.run(post, LikeComment(user, comment, True))
+    if deleted == "comment":
+        network.run(post, DeleteComment(bob, comment))
+    elif deleted == "post":
+        network.delete(ann, post)
+    else:
+        network.settle()
+        for user in [bob] if deleted == "writer" else likers:
+            network.run(user, DeleteAccount(user))
+    network.settle()
+    assert not [*all_rows(network.rows, COMMENT_LIKES), *all_rows(network.rows, COMMENT_LIKES_GIVEN)]
+    left = [marks.likes for _, marks in all_rows(network.rows, COMMENT_MARKS)]
+    assert left == ([0] if deleted == "likers" else [])
+
+
+def test_an_edit_is_marked_and_notifies_new_mentions_once(network, ann, bob, post, comment):
+    cem = network.sign_up("cem")
+    refused("forbidden", network.run, post, EditComment(ann, comment, "Bad", None, ()))
+    for text in ("@cem", "@cem, look"):
+        network.run(post, EditComment(bob, comment, text, None, (cem,)))
+    [edited] = listed(network, post, 0)
+    assert edited.text == "@cem, look" and edited.edited_at and told(network, cem) == ["mention"]
+
+    network.run(post, EditComment(bob, comment, "Doubtful", Review(WORDS, OTHER, "a word"), ()))
+    network.settle()
+    assert (listed(network, post, 0), network.row(post).comments) == ((), 0)
+    refused("not_found", network.run, post, EditComment(bob, comment, "Harmless", None, ()))
+    network.check()
+
+
+def test_only_the_author_turns_comments_off(network, ann, bob, post, comment):
+    refused("forbidden", network.run, post, SetPostSwitches(bob, post, True, None))
+    network.run(post, SetPostSwitches(ann, post, True, None))
+    refused("forbidden", network.run, post, AddComment(bob, post, "More"))
+    refused("forbidden", network.run, post, EditComment(bob, comment, "More", None, ()))
+    assert len(listed(network, post, 0)) == 1
+    network.run(post, SetPostSwitches(ann, post, False, None))
+    network.run(post, AddComment(bob, post, "More"))
+    network.run(post, SetPostSwitches(ann, post, None, True))
+    network.delete(ann, post)
+    network.settle()
+    assert not list(all_rows(network.rows, SWITCHES))
+
+
+@pytest.mark.slow
+async def test_the_feed_shows_the_first_comments_that_its_reader_may_see(node):
+    ada, ben, cem = [await node.sign_up(name) for name in ("ada", "ben", "cem")]
+    post = (await ada.post_photo())["id"]
+    await cem.follow(ada)
+    path = f"/v1/posts/{post}/comments"
+    first = (await ben.call("POST", path, json={"text": "One"}))["id"]
+    await ada.call("POST", path, json={"text": "Reply", "reply_to": first})
+    second = (await ada.call("POST", path, json={"text": "Two"}))["id"]
+    await ada.call("POST", path, json={"text": "Three"})
+
+    async def shown():
+        await node.settled()
+        pages = [await cem.call("GET", "/v1/feed?comments=true") for _ in range(3)]  # the last one is cached
+        assert pages[0] == pages[2]
+        return [comment["text"] for comment in pages[0]["posts"][0]["first_comments"]]
+
+    assert await shown() == ["One", "Two"]
+    assert "first_comments" not in (await cem.call("GET", "/v1/feed"))["posts"][0]
+    assert (await ben.call("PATCH", f"/v1/comments/{first}", json={"text": "Sunrise"}))["edited_at"]
+    assert (await ben.ask("PATCH", f"/v1/comments/{first}", json={"text": " "})).status_code == 422
+    assert await shown() == ["Sunrise", "Two"]
+    await ben.call("POST", f"/v1/users/{cem.id}/block")
+    assert await shown() == ["Two", "Three"]
+    assert (await cem.ask("POST", f"/v1/comments/{first}/like")).status_code == 404
+    assert (await cem.call("POST", f"/v1/comments/{second}/like"))["like_count"] == 1
+    await ada.call("DELETE", f"/v1/comments/{second}")
+    assert await shown() == ["Three"]
+
+    async with Visitor(node) as author:
+        await author.sign_in("ada")
+        assert "Sunrise" in (await author.get("/")).text
+        await author.send(f"/p/{post}", f"/p/{post}/switches", comments="off")
+        assert "Comments are turned off" in (await author.get(f"/p/{post}")).text
+    assert (await cem.ask("POST", path, json={"text": "More"})).status_code == 403
+    await ada.call("PATCH", f"/v1/posts/{post}", json={"audience": "me"})
+    assert (await ben.ask("POST", f"/v1/comments/{first}/like")).status_code == 404
+    assert (await ben.ask("PATCH", f"/v1/comments/{first}", json={"text": "Hm"})).status_code == 404
