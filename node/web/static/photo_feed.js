@@ -29,7 +29,7 @@ class PhotoFeed extends HTMLElement {
     this.prepend(this.said);
     this.first = this.ids();
     this.pages = []; // the JSON of later pages, for the way back
-    this.path = this.dataset.path ? `${this.dataset.path}&comments=true` : "/v1/feed?comments=true"; // `path` is set if the feed is ranked
+    this.path = this.dataset.path ?? "/v1/feed?comments=true"; // another one if the feed is ranked, or that of the whole site
     this.start(this.dataset.cursor);
     this.pill.addEventListener("click", () => this.refresh());
     this.timer = setInterval(this.look, LOOK_EVERY_MS);

@@ -132,3 +132,23 @@ async def test_the_feed_shows_the_first_comments_that_its_reader_may_see(node):
     await ada.call("PATCH", f"/v1/posts/{post}", json={"audience": "me"})
     assert (await ben.ask("POST", f"/v1/comments/{first}/like")).status_code == 404
     assert (await ben.ask("PATCH", f"/v1/comments/{first}", json={"text": "Hm"})).status_code == 404
+
+
+@pytest.mark.slow
+async def test_edits_and_new_usernames_are_checked_for_forbidden_words_and_edits_are_searched(node):
+    words = [{"entry": "bad"}, {"entry": "worse", "action": "reject"}]
+    assert (await node.admin.post("/v1/admin/forbidden-words", json={"words": words})).status_code == 204
+    ada = await node.sign_up("ada")
+    comments = f"/v1/posts/{(await ada.post_photo())['id']}/comments"
+    path = f"/v1/comments/{(await ada.call('POST', comments, json={'text': 'heron'}))['id']}"
+    await node.settled()
+    await ada.call("PATCH", path, json={"text": "egret"})
+    await node.settled()
+    assert "egret" in (await ada.ask("GET", "/v1/search?type=comments&q=egret")).text
+    assert "egret" not in (await ada.ask("GET", "/v1/search?type=comments&q=heron")).text
+
+    assert (await ada.ask("PATCH", path, json={"text": "worse"})).json()["code"] == "text_not_allowed"
+    assert (await ada.call("PATCH", path, json={"text": "bad"}))["in_review"]
+    assert (await ada.call("GET", comments))["comments"] == []
+    renamed = await ada.ask("PUT", "/v1/users/me/username", json={"username": "bad"})
+    assert renamed.json()["code"] == "text_not_allowed"
