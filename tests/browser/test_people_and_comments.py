@@ -80,7 +80,8 @@ def test_comments_are_liked_and_edited_and_a_post_is_reposted_and_pinned(visit, 
         expect(page.locator(".first-comment").last).to_have_text("Ben Okri Lovely")
         check(page)
         drawn = """async () => {
-          const { postView } = await import(new URL("post_view.js", document.querySelector("[href$='/dom.js']").href));
+          const near = document.querySelector("[href$='/dom.js']").href;
+          const { postView } = await import(new URL("post_view.js", near));
           const { posts } = await (await fetch("/v1/feed?comments=true")).json();
           const lines = (post) => [...post.querySelectorAll(".location")].map((line) => line.outerHTML);
           return [lines(postView(posts[0])), lines(document.querySelector("photo-post"))];

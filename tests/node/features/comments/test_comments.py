@@ -144,8 +144,8 @@ async def test_edits_and_new_usernames_are_checked_for_forbidden_words_and_edits
     await node.settled()
     await ada.call("PATCH", path, json={"text": "egret"})
     await node.settled()
-    assert "egret" in (await ada.ask("GET", "/v1/search?type=comments&q=egret")).text
-    assert "egret" not in (await ada.ask("GET", "/v1/search?type=comments&q=heron")).text
+    assert "egret" in (await ada.ask("GET", "/v1/search?kind=comments&q=egret")).text
+    assert "egret" not in (await ada.ask("GET", "/v1/search?kind=comments&q=heron")).text
 
     assert (await ada.ask("PATCH", path, json={"text": "worse"})).json()["code"] == "text_not_allowed"
     assert (await ada.call("PATCH", path, json={"text": "bad"}))["in_review"]

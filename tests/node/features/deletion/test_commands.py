@@ -6,13 +6,16 @@ from cluster.partition.apply import ROWS_PER_APPLY_MAX
 from node.features.accounts.commands import SignedUp, SignUp, UpdateProfile
 from node.features.accounts.push_subscription_commands import Subscribe
 from node.features.accounts.session_commands import RememberAddress
+from node.features.accounts.username_commands import TakeUsername
 from node.features.archives import commands as archives
 from node.features.blocks.commands import BlockUser
 from node.features.booking.draw_commands import HoldDraw
 from node.features.booking.rows import PlanRow
+from node.features.comments.commands import LikeComment, SetPostSwitches
 from node.features.deletion.commands import STAGES, DeleteAccount
 from node.features.discovery.followed_tag_commands import FollowTag
 from node.features.discovery.reader_commands import ChooseFeedOrder
+from node.features.feeds.repost_commands import Repost
 from node.features.follows.close_friend_commands import AddCloseFriend
 from node.features.follows.commands import Accept, Follow, Unfollow
 from node.features.follows.mute_commands import MuteUser
@@ -25,6 +28,8 @@ from node.features.moderation.message_report_commands import ReportMessage
 from node.features.moderation.removal_commands import RemovePost
 from node.features.moderation.report_commands import MakeReport
 from node.features.notifications.setting_commands import NotificationSettings, SetNotificationSettings
+from node.features.people_tags.commands import SetTagApproval, TagPeople
+from node.features.pins.commands import PinPost
 from node.features.posts import comment_commands as comments
 from node.features.posts import like_commands as likes
 from node.features.posts.choices import Choices
@@ -52,6 +57,7 @@ from node.social.blob_references import PROVISIONAL
 from node.social.findings import PictureChecks, Review
 from node.social.guest_links import MakeGuestLink
 from node.social.keys import POST_ROWS
+from node.social.mentions import PersonTag
 from node.social.newcomers import Use, UseAllowance
 from node.social.people import user_view
 from node.social.records import COUNTS, FOLLOWERS, FOLLOWING, NAMES, SESSIONS, USERS, VideoStep
@@ -120,6 +126,9 @@ def create_every_kind_of_row(network, user, other):
     network.run(user, UpdateProfile(user, bio="held", review=why))
     network.run(post, comments.AddComment(user, post, "held", why))
     network.run(user, UseAllowance(user, 10**9, (Use("posts", 1, 9),)))
+    tag_and_repost(network, user, other, network.post(user))
+    tag_and_repost(network, other, user, post)
+    network.run_in(2, TakeUsername(user, f"renamed{other % 1000}"))
     tell_stories(network, user, other)
     photo = network.photo(user).media[0]
     network.claim(photo)
@@ -127,6 +136,17 @@ def create_every_kind_of_row(network, user, other):
     moderate_everything(network, user, other)
     network.run(user, MuteUser(user, other))  # at the end, because muted people notify nobody
     network.run(other, MuteUser(other, user))
+
+
+def tag_and_repost(network, author, other, post):
+    """Pin a post in which the other is tagged, likes a comment, and which the other reposts."""
+    network.run(post, PinPost(author, post, True))
+    network.run(other, SetTagApproval(other, True))
+    network.run(post, TagPeople(author, post, (PersonTag(other, network.row(post).media[0].media, 5, 5),)))
+    made = network.run(post, comments.AddComment(author, post, "thanks"), comments.Added).comment
+    network.run(post, LikeComment(other, made, True))
+    network.run(other, Repost(other, post, author))
+    network.run(post, SetPostSwitches(author, post, None, True))
 
 
 def tell_stories(network, user, other):
@@ -318,6 +338,9 @@ def test_a_deleted_post_leaves_no_row_that_names_it():
     network.run(post, comments.AddComment(ben, post, "so did I", None, made, (ada,)), comments.Added)
     network.run(post, EditPost(ada, post, "@ben", (), None, (), None, Choices(mentions=(ben,))))
     network.settle()
+    network.run(post, TagPeople(ada, post, (PersonTag(ben, network.row(post).media[0].media, 5, 5),)))
+    network.run(post, LikeComment(ada, made, True))
+    network.run(post, SetPostSwitches(ada, post, True, None))
     decide(network, ben, "hide", ("comment", made))
     network.settle()
     of_posts = {table.key for table in EVERY_TABLE if table.key.prefix(0)[2] == POST_ROWS}

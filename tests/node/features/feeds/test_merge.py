@@ -157,14 +157,14 @@ def test_a_page_reads_few_rows_and_scans_only_timelines_near_the_top():
     rows, one = CountingRows(network.rows), feeds()
     viewer = network.people[0]
     one.page(rows, viewer, None, 10, network.now)
-    # The expected reads: counts and pack, timeline heads, older posts of the newest authors, users and edges,
-    # likes, posts.
+    # The expected reads: counts and pack, timeline heads, the site's reposters (which a node keeps between
+    # pages), older posts of the newest authors, users and edges, likes, posts.
     assert rows.reads[0] == 2
     assert rows.reads[1] == 100
-    assert rows.reads[2:].count("scan") <= 10 + 1 + 1
+    assert rows.reads[2:].count("scan") <= 1 + 10 + 1 + 1
     again = CountingRows(network.rows)
     one.page(again, viewer, None, 10, network.now)
-    assert again.reads == [2, 100, 20, "scan", 10]
+    assert again.reads == [2, 100, "scan", 20, "scan", 10]
 
 
 def test_a_page_can_contain_many_posts_of_a_single_author():
