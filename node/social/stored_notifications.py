@@ -98,6 +98,15 @@ class Withdraw(msgspec.Struct, array_like=True, frozen=True, tag=831):
     subject: int
 
 
+class Retract(msgspec.Struct, array_like=True, frozen=True, tag=1303):
+    """Sent to the recipient's partition: `by` has taken back what the notification is about."""
+
+    user: int
+    kind: str
+    by: int
+    subject: int  # or the post
+
+
 def notify(
     apply: Apply, to: int, kind: StoredKind, *, by: int, post: int = 0, subject: int = 0, text: str = ""
 ) -> None:
@@ -112,6 +121,11 @@ def withdraw(apply: Apply, to: int, subject: int) -> None:
     """Delete the user's notifications about a post, comment, story or message that is being deleted."""
     if apply.level >= Level.CONVERSATIONS:
         apply.send(partition_of(to), encode(Withdraw(to, subject)))
+
+
+def retract(apply: Apply, to: int, kind: StoredKind, *, by: int, subject: int) -> None:
+    """Delete the notification about one like or repost. Only from Level.STRICT on."""
+    apply.send(partition_of(to), encode(Retract(to, kind, by, subject)))
 
 
 def notified(apply: Apply, _: int, message: Notify) -> None:
@@ -137,6 +151,13 @@ def notified(apply: Apply, _: int, message: Notify) -> None:
 
 def withdrawn(apply: Apply, _: int, message: Withdraw) -> None:
     _delete_where(apply, message.user, lambda stored: message.subject in (stored.subject, stored.post))
+
+
+def retracted(apply: Apply, _: int, message: Retract) -> None:
+    meant = (message.kind, message.by, message.subject)
+    _delete_where(
+        apply, message.user, lambda stored: (stored.kind, stored.by, stored.subject or stored.post) == meant
+    )
 
 
 def forget_accepted(apply: Apply, viewer: int, author: int) -> None:
@@ -179,4 +200,4 @@ def _delete_oldest(apply: Apply, user: int, stored: int) -> int:
 
 
 _Functions = dict[type, Callable[..., Any]]
-MESSAGES: Final[_Functions] = {Notify: notified, Withdraw: withdrawn}
+MESSAGES: Final[_Functions] = {Notify: notified, Withdraw: withdrawn, Retract: retracted}

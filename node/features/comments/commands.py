@@ -170,6 +170,11 @@ def _set_like(apply: Apply, like: CommentLikeKey, is_liked: bool) -> bool:
         COMMENT_LIKES.put(apply, like, PRESENT)
     else:
         COMMENT_LIKES.delete(apply, like)
+        held = HELD_COMMENTS.get(apply, HeldCommentKey(like.post, like.comment))
+        if comment := held.comment if held else COMMENTS.get(apply, CommentKey(like.post, like.comment)):
+            stored_notifications.retract(
+                apply, comment.author, "comment_like", by=like.user, subject=like.comment
+            )
     key = CommentMarksKey(like.post, like.comment)
     marks = COMMENT_MARKS.get(apply, key)
     if marks is not None or is_liked:  # otherwise the comment was deleted, and its likes are about to be

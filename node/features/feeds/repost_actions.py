@@ -24,7 +24,7 @@ async def repost(caller: Caller, post_id: int) -> None:
         is_new = not has_reposted(rows, caller.user, post_id)
     if is_new:
         await use_allowance(caller, POSTS)
-    await caller.do(caller.home, Repost(caller.user, post_id, post.author), delivered_to=SITE_PARTITION)
+    await caller.do(caller.home, Repost(caller.user, post_id), delivered_to=SITE_PARTITION)
     await database.visible(caller.home)
 
 

@@ -1,6 +1,6 @@
 """Reposts: one row in the partition of each user who reposts, and a list of these users for the whole site.
 
-The post's partition knows nothing of them. Readers check the post each time (`repost_places.py`).
+The post's partition does not store them. Readers check the post each time (`repost_places.py`).
 """
 
 from collections.abc import Callable
@@ -11,10 +11,11 @@ import msgspec
 from cluster.partition.apply import Apply
 from node.features.posts.switch_rows import switches_of
 from node.social import stored_notifications
-from node.social.keys import SITE_PARTITION, USER_ROWS, UserKey
-from node.social.records import USERS, Post
+from node.social.keys import SITE_PARTITION, USER_ROWS, PostKey, UserKey
+from node.social.records import POSTS, USERS, Post
 from node.social.state_machine import encode
 from node.social.visibility import hidden_between, is_public, require_active_user
+from storage.ids import partition_of
 from storage.keys import U64, Id, Key
 from storage.records import Codec
 from storage.rows import PRESENT, Present, Reader, Table
@@ -47,7 +48,6 @@ class Repost(msgspec.Struct, array_like=True, frozen=True, tag=1330):
 
     user: int
     post: int
-    author: int
 
 
 class UndoRepost(msgspec.Struct, array_like=True, frozen=True, tag=1331):
@@ -60,6 +60,14 @@ class ListReposter(msgspec.Struct, array_like=True, frozen=True, tag=1330):
 
     user: int
     has_reposts: bool
+
+
+class Reposted(msgspec.Struct, array_like=True, frozen=True, tag=1331):
+    """Sent to the post's partition, which knows whom to notify."""
+
+    user: int
+    post: int
+    is_undone: bool
 
 
 def reposts_of(rows: Reader, user: int) -> tuple[tuple[int, int], ...]:
@@ -84,7 +92,6 @@ def repost(apply: Apply, command: Repost) -> None:
     require_active_user(apply, user)
     if not has_reposted(apply, user, post):
         _put(apply, user, ((apply.mint(), post), *reposts_of(apply, user))[:REPOSTS_MAX])
-        stored_notifications.notify(apply, command.author, "repost", by=user, post=post)
 
 
 def undo_repost(apply: Apply, command: UndoRepost) -> None:
@@ -95,18 +102,33 @@ def undo_repost(apply: Apply, command: UndoRepost) -> None:
     )
 
 
-def clear(apply: Apply, user: int) -> None:
-    _put(apply, user, ())
+def delete_reposts_piece(apply: Apply, user: int) -> bool:
+    """End the reposts of a deleted account. Returns whether there were none."""
+    if not reposts_of(apply, user):
+        return True
+    if apply.has_room(2 * REPOSTS_MAX + 3):
+        _put(apply, user, ())
+    return False
 
 
 def _put(apply: Apply, user: int, posts: tuple[tuple[int, int], ...]) -> None:
-    had_reposts = REPOSTS.has(apply, RepostsKey(user))
+    before, after = ({post for _, post in pairs} for pairs in (reposts_of(apply, user), posts))
+    for post in sorted(before ^ after):
+        apply.send(partition_of(post), encode(Reposted(user, post, post in before)))
     if posts:
         REPOSTS.put(apply, RepostsKey(user), Reposts(posts))
-    elif had_reposts:
+    elif before:
         REPOSTS.delete(apply, RepostsKey(user))
-    if had_reposts != bool(posts):
+    if bool(before) != bool(posts):
         apply.send(SITE_PARTITION, encode(ListReposter(user, bool(posts))))
+
+
+def reposted(apply: Apply, _: int, message: Reposted) -> None:
+    post = POSTS.get(apply, PostKey(message.post))
+    if post is not None and message.is_undone:
+        stored_notifications.retract(apply, post.author, "repost", by=message.user, subject=message.post)
+    elif post is not None:
+        stored_notifications.notify(apply, post.author, "repost", by=message.user, post=message.post)
 
 
 def list_reposter(apply: Apply, _: int, message: ListReposter) -> None:
@@ -118,4 +140,4 @@ def list_reposter(apply: Apply, _: int, message: ListReposter) -> None:
 
 _Functions = dict[type, Callable[..., Any]]
 COMMANDS: Final[_Functions] = {Repost: repost, UndoRepost: undo_repost}
-MESSAGES: Final[_Functions] = {ListReposter: list_reposter}
+MESSAGES: Final[_Functions] = {ListReposter: list_reposter, Reposted: reposted}

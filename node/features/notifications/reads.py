@@ -12,12 +12,10 @@ from itertools import islice
 from typing import Any, Final, Literal, NamedTuple, TypeVar, cast, get_args
 
 from node.features.archives.commands import ARCHIVE_NEWS
-from node.features.feeds.repost_commands import has_reposted
 from node.features.moderation.decision_commands import NOTICES
 from node.features.moderation.notices import Notice
 from node.features.moderation.removal_commands import REMOVALS, Removal
 from node.features.moderation.report_commands import ANSWERS, Answer
-from node.features.posts.comment_mark_rows import COMMENT_LIKES, CommentLikeKey
 from node.features.posts.reads import visible_entries
 from node.social.findings import COMMENT, POST
 from node.social.hiding import DELETE, REMOVE
@@ -53,7 +51,6 @@ T = TypeVar("T")
 OF_OTHERS: Final = frozenset(("follow", "like", "comment", *STORED_KINDS)) - {*ABOUT_EVENTS}
 ABOUT_COMMENTS: Final = ("mention", "reply", "comment_like")  # if they have a subject
 REACTION: Final = "story_reaction"
-REVOCABLE: Final = (REACTION, "comment_like", "repost")
 
 
 class Notification(NamedTuple):
@@ -150,16 +147,15 @@ def notifications_page(rows: Reader, user: int, after: int | None, limit: int) -
 
 
 def without_repeated(entries: Iterable[T], notification: Callable[[T], Notification]) -> Iterator[T]:
-    """Yield only the newest reaction of each person to a story, comment or post: it may have been taken
-    back and given again."""
+    """Yield only the newest reaction of each person to a story: it may have been taken back and given
+    again."""
     reactions: set[tuple[int, int]] = set()
     for entry in entries:
         current = notification(entry)
-        if current.kind in REVOCABLE:
-            reaction = (current.user, current.subject or current.post)
-            if reaction in reactions:
+        if current.kind == REACTION:
+            if (current.user, current.subject) in reactions:
                 continue
-            reactions.add(reaction)
+            reactions.add((current.user, current.subject))
         yield entry
 
 
@@ -171,12 +167,6 @@ def is_shown(rows: Reader, user: int, notification: Notification) -> Notificatio
         if comment is None:
             return None
         notification = notification._replace(text=comment.text)
-    if notification.kind == "repost" and not has_reposted(rows, notification.user, notification.post):
-        return None
-    if notification.kind == "comment_like" and not COMMENT_LIKES.has(
-        rows, CommentLikeKey(notification.post, notification.subject, notification.user)
-    ):
-        return None
     if notification.kind == REACTION:  # it may have been taken back, or changed
         view = STORY_VIEWS.get(rows, StoryViewKey(notification.subject, notification.user))
         if view is None or not view.reaction:

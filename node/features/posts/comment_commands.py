@@ -14,7 +14,7 @@ from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
 from node.features.posts.comment_mark_rows import COMMENT_MARKS, CommentMarksKey, EndCommentLikes
 from node.features.posts.switch_rows import ALL_ON, put_switches, switches_of
-from node.social import changes, legal_copies, mentions
+from node.social import changes, legal_copies, mentions, stored_notifications
 from node.social.feature_levels import Level
 from node.social.findings import COMMENT, Review, report
 from node.social.hiding import REVIEW
@@ -47,7 +47,7 @@ COMMENT_MAX: Final = 2200  # characters
 HELD_PER_PIECE: Final = 60  # comments that a piece deletes if legal holds may need copies
 # Changes that the deletion of one may make: its rows, a copy for each legal hold, and messages.
 ROWS_PER_COMMENT: Final = 30 + mentions.ROWS_PER_COMMENT
-MARK_ROWS: Final = 2  # further changes for a comment that was liked
+MARK_ROWS: Final = 4  # further changes for a comment that was liked
 
 
 class AddComment(msgspec.Struct, array_like=True, frozen=True, tag=170):
@@ -182,6 +182,7 @@ def _forget(apply: Apply, post_id: int, post_author: int, comment_id: int, autho
     if marks := COMMENT_MARKS.get(apply, CommentMarksKey(post_id, comment_id)):
         COMMENT_MARKS.delete(apply, CommentMarksKey(post_id, comment_id))
         if marks.likes:
+            stored_notifications.withdraw(apply, author, comment_id)
             apply.add_work(encode(EndCommentLikes(post_id, comment_id)))
 
 

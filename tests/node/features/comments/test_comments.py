@@ -11,6 +11,7 @@ from node.features.posts.comment_mark_rows import COMMENT_LIKES, COMMENT_LIKES_G
 from node.features.posts.reads import comments_page
 from node.features.posts.switch_rows import SWITCHES
 from node.social.findings import OTHER, WORDS, Review
+from tests.node.features.checks.test_site_checks import eventually
 from tests.node.social.media_fixture import all_rows
 from tests.node.social.social_fixture import avatar_url, refused
 from tests.node.web.visitors import Visitor
@@ -141,11 +142,14 @@ async def test_edits_and_new_usernames_are_checked_for_forbidden_words_and_edits
     ada = await node.sign_up("ada")
     comments = f"/v1/posts/{(await ada.post_photo())['id']}/comments"
     path = f"/v1/comments/{(await ada.call('POST', comments, json={'text': 'heron'}))['id']}"
-    await node.settled()
+
+    async def search(word):
+        return (await ada.call("GET", f"/v1/search?kind=comments&q={word}"))["comments"]
+
+    await eventually(lambda: search("heron"))
     await ada.call("PATCH", path, json={"text": "egret"})
-    await node.settled()
-    assert "egret" in (await ada.ask("GET", "/v1/search?kind=comments&q=egret")).text
-    assert "egret" not in (await ada.ask("GET", "/v1/search?kind=comments&q=heron")).text
+    await eventually(lambda: search("egret"))
+    assert not await search("heron")
 
     assert (await ada.ask("PATCH", path, json={"text": "worse"})).json()["code"] == "text_not_allowed"
     assert (await ada.call("PATCH", path, json={"text": "bad"}))["in_review"]

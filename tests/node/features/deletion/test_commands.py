@@ -145,7 +145,7 @@ def tag_and_repost(network, author, other, post):
     network.run(post, TagPeople(author, post, (PersonTag(other, network.row(post).media[0].media, 5, 5),)))
     made = network.run(post, comments.AddComment(author, post, "thanks"), comments.Added).comment
     network.run(post, LikeComment(other, made, True))
-    network.run(other, Repost(other, post, author))
+    network.run(other, Repost(other, post))
     network.run(post, SetPostSwitches(author, post, None, True))
 
 

@@ -47,7 +47,7 @@ def test_reposts_are_merged_by_their_own_times(network, ann, bob, cem, monkeypat
     expected = []
     for post in [network.post(ann) for _ in range(14)][::-1]:
         network.now += 10
-        network.run(bob, Repost(bob, post, ann))
+        network.run(bob, Repost(bob, post))
         network.now += 10
         expected += [(post, bob), (network.post(bob), False)]
     assert feed(network, cem, 1) == feed(network, cem, 100) == expected[::-1]
@@ -59,7 +59,7 @@ def test_a_page_has_a_post_once(network, ann, bob, cem):
     post = network.post(ann)
     for user in (cem, bob):
         network.now += 10
-        network.run(user, Repost(user, post, ann))
+        network.run(user, Repost(user, post))
     assert feed(network, cem) == [(post, bob)]
 
 
@@ -85,7 +85,7 @@ ENDS = {
 @pytest.mark.parametrize("end", ENDS)
 def test_what_ends_a_repost(network, ann, bob, cem, end):
     post = network.post(ann)
-    network.run(bob, Repost(bob, post, ann))
+    network.run(bob, Repost(bob, post))
     assert feed(network, cem) == [(post, bob)]
     network.run(*ENDS[end](ann, bob, cem, post))
     assert feed(network, cem) == []
@@ -125,4 +125,5 @@ async def test_cached_feeds_follow_reposts(node):
     assert await ben.call("GET", path) == {"reposted_by_me": True, "allowed": False}
     assert (await cem.ask("PUT", path)).status_code == 403
     await ben.call("DELETE", path)
+    await node.settled()
     assert (await ada.call("GET", "/v1/notifications"))["notifications"] == []
