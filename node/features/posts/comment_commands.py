@@ -112,7 +112,8 @@ def add_comment(apply: Apply, command: AddComment) -> Added | tuple[int, int]:
         COMMENTS.put(apply, CommentKey(post_id, comment_id), comment)
         POSTS.put(apply, PostKey(post_id), msgspec.structs.replace(post, comments=post.comments + 1))
         changes.announce(apply, changes.Commented(post.author, post_id, comment_id, author))
-        mentions.notify_about_comment(apply, post_id, post.author, comment_id, author)
+        if command.answers or command.mentions:  # other comments spare the read
+            mentions.notify_about_comment(apply, post_id, post.author, comment_id, author)
     else:
         HELD_COMMENTS.put(apply, HeldCommentKey(post_id, comment_id), HeldComment(comment, REVIEW))
         report(apply, COMMENT, comment_id, author, command.review)
