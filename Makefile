@@ -8,6 +8,7 @@ PIP    := $(BIN)/pip install --quiet --disable-pip-version-check --constraint re
 # uv installs in a fifth of the time. pip takes over where only pip knows the way to the packages.
 INSTALL = { test -x $(BIN)/uv || $(PIP) uv; } 2> /dev/null && $(BIN)/uv pip install --quiet --python $(BIN)/python \
 	--compile-bytecode --constraint requirements.lock --editable '.[$(1)]' 2> /dev/null || $(PIP) --editable '.[$(1)]'
+EXTRAS := video,jxl
 LOWEST := .venv-lowest
 QUICK  := tests/storage tests/node/http tests/node/images tests/node/web tests/cli/operator/test_operator.py
 PYTEST := $(BIN)/python -m pytest --dist worksteal -rs
@@ -23,7 +24,7 @@ help:
 # The stamps make a second `make run` start at once: the install is redone only when its inputs change.
 $(TO_RUN): setup.cfg pyproject.toml requirements.lock | $(BIN)/pip
 	@echo 'Installing what Heliograph needs into $(VENV); once, and again when that changes. It may take a minute.'
-	@$(call INSTALL,video)
+	@$(call INSTALL,$(EXTRAS))
 	@touch $@
 
 $(STAMP): setup.cfg pyproject.toml requirements.lock | $(BIN)/pip

@@ -36,7 +36,7 @@ from node.features.video.jobs import (
     VideoJob,
     VideoResult,
 )
-from node.images.jobs import Job, MakeDerived, MakeLogo, MakeVariants, Result
+from node.images.jobs import Job, MakeDerived, MakeLogo, MakeLoop, MakeVariants, Result
 from node.images.variant_specs import ImageRefused
 from node.images.worker_frames import (
     EXIT_HINDERED,
@@ -97,18 +97,22 @@ def function_of(job: AnyJob) -> Callable[[], Result | VideoResult | CheckResult]
     """The function that carries out a job. It is imported here because a worker without a job should stay
     small, and the node imports this module too."""
     match job:
-        case MakeVariants(source, into, focus, lists):
+        case MakeVariants(source, into, focus, lists, edit):
             from node.images.variants import make_variants
 
-            return partial(make_variants, source, into, focus, lists)
-        case MakeDerived(source, into, names, focus):
+            return partial(make_variants, source, into, focus, lists, edit)
+        case MakeDerived(source, into, names, focus, edit):
             from node.images.derived import make_derived
 
-            return partial(make_derived, source, into, names, focus)
+            return partial(make_derived, source, into, names, focus, edit)
         case MakeLogo(source, into):
             from node.images.logos import make_logo
 
             return partial(make_logo, source, into)
+        case MakeLoop():
+            from node.features.video.loops import make_loop
+
+            return partial(make_loop, job)
         case InspectVideo():
             from node.features.video.inspection import inspect
 

@@ -67,6 +67,7 @@ WHY: Final = {
 NOTES: Final = {
     "likes": "without its likes",
     "quoted": "comments of others are quoted in your name",
+    "not_cropped": "saved as a draft: crop its photos again",
     "older_comments": "without its oldest comments",
     "shortened": "its text was too long and is cut",
     "split": "the album became several posts",

@@ -27,7 +27,7 @@ from cli.user.captions import CaptionOption, Captions, captions_option, read_cap
 from cli.user.post_options import Options, as_form, post_options
 from node.images.probe import SNIFF_BYTES, SUPPORTED_TYPES, VIDEO, name_of, sniff, sniff_video
 
-ALBUM_MAX: Final = 10  # media per post in the API
+ALBUM_MAX: Final = 20  # media per post in the API
 BLOCK_BYTES: Final = 64 << 10  # read and counted by the progress bar at once
 POLL_INTERVAL_S: Final = 0.2
 # Three tries with backoff end within this time; afterwards the command stops waiting.

@@ -15,12 +15,13 @@ import struct
 import warnings
 import zlib
 from collections.abc import Callable
+from importlib.util import find_spec
 from io import BytesIO
 
 import msgspec
 from PIL import Image, ImageChops, ImageFile, UnidentifiedImageError
 
-from node.images import exif, heif, jpeg, png, webp
+from node.images import exif, heif, jpeg, jxl, png, raw, webp
 from node.images.colour import ADOBE_RGB_COLOURS, Colours, packing
 from node.images.probe import (
     AVIF,
@@ -29,9 +30,12 @@ from node.images.probe import (
     HEIC,
     HEIC_BRANDS,
     JPEG,
+    JXL,
     PNG,
+    RAW_TYPES,
     SNIFF_BYTES,
     SUPPORTED_TYPES,
+    TIFF,
     WEBP,
     MediaType,
     name_of,
@@ -107,6 +111,7 @@ class Original(msgspec.Struct, frozen=True):
     profile: bytes
     colours: Colours | None
     passed_over: tuple[str, ...]
+    xmp: bytes = b""  # for the files that are made of it
 
 
 class Source(msgspec.Struct):
@@ -132,6 +137,10 @@ def decode(data: bytes, edge: int = SCALED[-1].edge) -> Original:
     kind = sniff(data[:SNIFF_BYTES])
     if kind is None:
         raise ImageRefused(_not_a_picture(data))
+    if kind is JXL:
+        return _decode_jxl(data, edge)
+    if kind in RAW_TYPES:
+        return _decode_preview(data, kind, edge) if raw.has_preview(data, kind) else _decode_tiff(data)
     for module in CODECS[kind]:
         importlib.import_module(module)
     if kind is JPEG:
@@ -172,6 +181,14 @@ def _pixels(kind: MediaType, picture: Image.Image, source: Source) -> tuple[Imag
         return _deep(source.data, colours)
     picture.load()
     return _plain(picture), colours
+
+
+def is_animated(data: bytes, kind: MediaType) -> bool:
+    """Return whether a GIF, PNG or WebP file has a second frame."""
+    try:
+        return kind in (GIF, PNG, WEBP) and getattr(OPENERS[kind](BytesIO(data)), "is_animated", False)
+    except DECODER_ERRORS:
+        return False
 
 
 def brightest_channel(picture: Image.Image) -> Image.Image:
@@ -223,6 +240,64 @@ def _decode_jpeg(data: bytes, edge: int) -> Original:
     is_adobe_rgb = not parsed.profile and plain.mode == "RGB" and exif.declares_adobe_rgb(parsed.exif)
     colours = ADOBE_RGB_COLOURS if is_adobe_rgb else None
     return Original(JPEG, plain, width, height, orientation, parsed.profile, colours, passed_over)
+
+
+def _decode_preview(data: bytes, kind: MediaType, edge: int) -> Original:
+    """Decode the preview of a raw file. Most have no tags of their own, so those of the file count."""
+    preview = raw.preview(data)
+    if not preview:
+        raise ImageRefused("This raw file has no large preview; export it as JPEG or TIFF.")
+    original = msgspec.structs.replace(_decode_jpeg(preview, edge), type=kind)
+    block = raw.tags_of(data, kind)
+    tags = exif.read(block)
+    orientation = next(iter(tags.numbers(tags.image.get(ORIENTATION_TAG))), UPRIGHT)
+    if original.orientation == UPRIGHT and 1 <= orientation <= 8:
+        original = msgspec.structs.replace(original, orientation=orientation)
+    if not original.profile and exif.declares_adobe_rgb(block):
+        original = msgspec.structs.replace(original, colours=ADOBE_RGB_COLOURS)
+    return original
+
+
+def _decode_tiff(data: bytes) -> Original:
+    """Decode the first page. Pillow turns it upright."""
+    picture = _open(TIFF, data)
+    _check_header(TIFF, picture)
+    profile = _profile(picture, Source(b""))
+    try:
+        picture.load()
+        return _upright(TIFF, picture, profile)
+    except DECODER_ERRORS as error:
+        raise _refusal(TIFF, error) from error
+
+
+def _decode_jxl(data: bytes, edge: int) -> Original:
+    """The codec returns upright pixels, or the JPEG file from which the file was made."""
+    if find_spec("pillow_jxl") is None:
+        raise ImageRefused(
+            "This server cannot read JPEG XL. Its operator can add that with: pip install 'heliograph[jxl]'"
+        )
+    from pillow_jxl import Decoder
+
+    size = jxl.size(data)
+    if size is None:
+        raise ImageRefused(_damaged(JXL, "its header is invalid"))
+    if size[0] * size[1] > PIXELS_MAX:
+        raise ImageRefused(_too_many_pixels(JXL))
+    try:
+        is_jpeg, info, pixels, profile, _ = Decoder(num_threads=DECODING_THREADS)(data)
+        if is_jpeg:
+            return msgspec.structs.replace(_decode_jpeg(bytes(pixels), edge), type=JXL)
+        picture = Image.frombytes(info.mode, (info.width, info.height), pixels)
+        return _upright(JXL, picture, bytes(profile or b""))
+    except DECODER_ERRORS as error:
+        raise _refusal(JXL, error) from error
+
+
+def _upright(kind: MediaType, picture: Image.Image, profile: bytes) -> Original:
+    if picture.mode in ("F", "I"):  # nothing says which number is white
+        raise ImageRefused(f"This {kind.name} image has 32 bits per colour; export it with 8 or 16.")
+    profile = b"" if picture.mode == "LAB" else profile  # it becomes sRGB
+    return Original(kind, _plain(picture), *picture.size, UPRIGHT, profile, None, ())
 
 
 def _open_jpeg(parsed: jpeg.Jpeg, data: bytes) -> Image.Image:
@@ -460,6 +535,7 @@ OPENERS: dict[MediaType, Callable[[BytesIO], Image.Image]] = {
     JPEG: lambda file: Image.open(file, formats=["JPEG"]),
     PNG: lambda file: Image.open(file, formats=["PNG"]),
     GIF: lambda file: Image.open(file, formats=["GIF"]),
+    TIFF: lambda file: Image.open(file, formats=["TIFF"]),
     WEBP: _open_webp,
     AVIF: _open_avif,
     HEIC: _open_heic,

@@ -1,18 +1,20 @@
 """Encodes finished pictures as WebP, JPEG and AVIF. Runs in worker processes only.
 
-The only metadata is the colour profile of pictures that are not in sRGB. Photos store colour at half the
+The only metadata is the colour profile of pictures that are not in sRGB, and credits if their author keeps
+them. Photos store colour at half the
 resolution of brightness (4:2:0), which nobody sees. Where it is visible, as around red letters, JPEG and AVIF
 store it at full resolution (4:4:4). WebP cannot do that.
 """
 
 from collections.abc import Callable
 from io import BytesIO
-from typing import Final
+from typing import Any, Final
 
 from PIL import Image, ImageChops, ImageFile
 
 from node.images.web_colours import PROFILE
 
+XMP: Final = "xmp"  # in the `info` of a picture
 WEBP_QUALITY: Final = 80
 WEBP_METHOD: Final = 2  # half the CPU of method 4, and files some 4 % larger
 JPEG_QUALITY: Final = 82
@@ -48,11 +50,11 @@ def needs_full_colour(picture: Image.Image) -> bool:
 
 def webp(picture: Image.Image, full_colour: bool) -> bytes:
     buffer = BytesIO()
-    picture.save(buffer, "WEBP", quality=WEBP_QUALITY, method=WEBP_METHOD, icc_profile=_profile(picture))
+    picture.save(buffer, "WEBP", quality=WEBP_QUALITY, method=WEBP_METHOD, **_metadata(picture))
     return buffer.getvalue()
 
 
-def jpeg(picture: Image.Image, full_colour: bool) -> bytes:
+def jpeg(picture: Image.Image, full_colour: bool, quality: int = JPEG_QUALITY) -> bytes:
     buffer = BytesIO()
     subsampling = "4:4:4" if full_colour else "4:2:0"
     if full_colour:  # Pillow's buffer must hold the whole file, and is too small for noise otherwise
@@ -60,10 +62,10 @@ def jpeg(picture: Image.Image, full_colour: bool) -> bytes:
     on_white(picture).save(
         buffer,
         "JPEG",
-        quality=JPEG_QUALITY,
+        quality=quality,
         optimize=True,
         subsampling=subsampling,
-        icc_profile=_profile(picture),
+        **_metadata(picture),
     )
     return buffer.getvalue()
 
@@ -77,14 +79,13 @@ def avif(picture: Image.Image, full_colour: bool) -> bytes:
         speed=AVIF_SPEED,
         max_threads=AVIF_THREADS,
         subsampling="4:4:4" if full_colour else "4:2:0",
-        icc_profile=_profile(picture),
+        **_metadata(picture),
     )
     return buffer.getvalue()
 
 
-def _profile(picture: Image.Image) -> bytes:
-    profile: bytes = picture.info.get(PROFILE, b"")
-    return profile
+def _metadata(picture: Image.Image) -> dict[str, Any]:
+    return {"icc_profile": picture.info.get(PROFILE, b""), XMP: picture.info.get(XMP, b"")}
 
 
 ENCODERS: Final[dict[str, Callable[[Image.Image, bool], bytes]]] = {"webp": webp, "jpeg": jpeg, "avif": avif}

@@ -14,8 +14,10 @@ from typing import Any, ClassVar, Generic, Protocol, TypeVar
 
 import msgspec
 
+from node.images.matches import ListResult
 from node.images.variant_specs import CENTRE, Point, Processed, variant_paths
 from node.social.photo_sizes import LOGO_NAMES
+from node.social.records import PhotoEdit
 
 
 class WrittenFile(Protocol):
@@ -58,6 +60,7 @@ class MakeVariants(WorkerJob[Processed], frozen=True, tag="variants"):
 
     focus: Point = CENTRE  # what the thumbnail shows
     lists: tuple[Path, ...] = ()  # of forbidden pictures, with which the photo is compared
+    edit: PhotoEdit | None = None
 
     def paths(self) -> tuple[Path, ...]:
         return variant_paths(self.into)
@@ -85,6 +88,7 @@ class MakeDerived(WorkerJob[Derived], frozen=True, tag="derived"):
 
     names: tuple[str, ...]  # of `variant_specs.DERIVED`
     focus: Point = CENTRE
+    edit: PhotoEdit | None = None
 
     def paths(self) -> tuple[Path, ...]:
         return tuple(self.into / name for name in self.names)
@@ -99,5 +103,29 @@ class MakeLogo(WorkerJob[Derived], frozen=True, tag="logo"):
         return tuple(self.into / name for name in LOGO_NAMES)
 
 
-Job = MakeVariants | MakeDerived | MakeLogo
-Result = Processed | Derived
+class Loop(msgspec.Struct, frozen=True, tag_field="of", tag="loop"):
+    """An MP4 file without sound."""
+
+    path: Path
+    size: int
+    digest: bytes
+    duration_ms: int
+    listed: ListResult
+
+    def files(self) -> Sequence[WrittenFile]:
+        return (self,)
+
+
+class MakeLoop(WorkerJob[Loop], frozen=True, tag="loop"):
+    """Makes a video of an animation."""
+
+    RESULT = Loop
+
+    lists: tuple[Path, ...] = ()  # of forbidden pictures
+
+    def paths(self) -> tuple[Path, ...]:
+        return (self.into / "loop.mp4",)
+
+
+Job = MakeVariants | MakeDerived | MakeLogo | MakeLoop
+Result = Processed | Derived | Loop

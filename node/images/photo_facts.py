@@ -12,10 +12,11 @@ from collections.abc import Iterator
 from datetime import datetime
 from typing import Final
 
-from node.images import exif, heif
+from node.images import exif, heif, jxl, raw
+from node.images.descriptions import read_description
 from node.images.exif import PREFIX, Directory, Exif
-from node.images.probe import AVIF, HEIC, JPEG, PNG, WEBP, MediaType
-from node.social.records import PhotoFacts
+from node.images.probe import AVIF, HEIC, JPEG, JXL, PNG, RAW_TYPES, WEBP, MediaType
+from node.social.records import PhotoDescription, PhotoFacts
 
 TEXT_MAX: Final = 100  # characters of a camera or lens; the longest in use have about 60
 SEGMENTS_MAX: Final = 2_000  # before the picture; 64 MiB of metadata are 1,000
@@ -54,6 +55,15 @@ def read_facts(data: bytes, kind: MediaType) -> PhotoFacts:
         return PhotoFacts()
 
 
+def description_of(data: bytes, kind: MediaType) -> PhotoDescription:
+    """Return the texts in a file of this type. Never fails."""
+    try:
+        tags = exif_of(data, kind)
+    except (struct.error, ValueError, IndexError, OverflowError):
+        tags = b""
+    return read_description(data, tags)
+
+
 def exif_of(data: bytes, kind: MediaType) -> bytes:
     """Return the file's EXIF data; empty if it has none."""
     if kind == JPEG:
@@ -64,6 +74,10 @@ def exif_of(data: bytes, kind: MediaType) -> bytes:
         return next((block for name, body in png_chunks(data) if (block := _of_png(name, body))), b"")
     if kind == WEBP:
         return next((body for name, body in webp_chunks(data) if name == b"EXIF"), b"")
+    if kind in RAW_TYPES:
+        return raw.tags_of(data, kind) or _of_jpeg(raw.preview(data))
+    if kind == JXL:
+        return jxl.exif_of(data)
     return b""
 
 
@@ -141,11 +155,11 @@ def _text(tags: Directory, tag: int) -> str:
     entry = tags.get(tag)
     if entry is None or entry.type not in (2, 7):
         return ""
-    raw = entry.data.partition(b"\0")[0]
+    stored = entry.data.partition(b"\0")[0]
     try:
-        text = raw.decode()
+        text = stored.decode()
     except UnicodeDecodeError:
-        text = raw.decode("latin-1")
+        text = stored.decode("latin-1")
     text = " ".join("".join(letter if letter.isprintable() else " " for letter in text).split())[:TEXT_MAX]
     is_empty = text.lower() in UNKNOWN or not any(letter.isalnum() and letter != "0" for letter in text)
     return "" if is_empty else text

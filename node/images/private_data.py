@@ -29,6 +29,7 @@ PNG_KEPT: Final = frozenset(
         *(b"mDCv", b"cLLI", b"cLLi", b"sBIT", b"bKGD", b"pHYs", b"acTL", b"fcTL", b"fdAT"),
     )
 )
+PNG_XMP: Final = b"XML:com.adobe.xmp" + bytes(5)  # neither compressed nor translated
 WEBP_KEPT: Final = frozenset((b"VP8X", b"ICCP", b"ANIM", b"ANMF", b"ALPH", b"VP8 ", b"VP8L"))
 WEBP_OF_FRAME: Final = frozenset((b"ALPH", b"VP8 ", b"VP8L"))
 WEBP_HAS_EXIF, WEBP_HAS_XMP = 0x08, 0x04  # flags of VP8X (RFC 9649, §2.7)
@@ -39,16 +40,16 @@ GIF_BLOCK_BYTES: Final = 256  # the longest, with its size
 GIF_KEPT: Final = frozenset((b"NETSCAPE2.0", b"ANIMEXTS1.0"))
 
 
-def without_private_data(data: bytes, kind: MediaType) -> bytes:
+def without_private_data(data: bytes, kind: MediaType, credits: str = "") -> bytes:
     """Return the same picture without private data. Raises UnknownStructure rather than let something
-    through."""
+    through. JPEG and PNG files get `credits`, which are properties of XMP."""
     try:
         if kind == JPEG:
-            return without_private_segments(data)
+            return without_private_segments(data, credits)
         if kind in (HEIC, AVIF):
             return without_private_items(data)
         if kind == PNG:
-            return _png(data)
+            return _png(data, credits)
         if kind == WEBP:
             return _webp(data)
         if kind == GIF:
@@ -58,7 +59,7 @@ def without_private_data(data: bytes, kind: MediaType) -> bytes:
     raise UnknownStructure(f"{kind.name} is not supported")
 
 
-def _png(data: bytes) -> bytes:
+def _png(data: bytes, credits: str) -> bytes:
     """Checksums are written anew, and so is the end, because strict viewers need both."""
     parts = [png.SIGNATURE]
     has_pixels = False
@@ -78,6 +79,8 @@ def _png(data: bytes) -> bytes:
             turned = next((orientation for text in texts if (orientation := xmp.orientation(text))), 0)
             if shown := exif.only_shown(exif_of(data, PNG), orientation=turned):
                 parts.append(_png_chunk(b"eXIf", shown))
+            if credits:
+                parts.append(_png_chunk(b"iTXt", PNG_XMP + xmp.write({}, credits=credits)))
     if not has_pixels:
         raise UnknownStructure("the file has no picture")
     return b"".join((*parts, _png_chunk(b"IEND", b"")))

@@ -51,13 +51,13 @@ class Picture(msgspec.Struct):
     offsets: tuple[int, ...] = ()
 
 
-def without_private_segments(data: bytes) -> bytes:
+def without_private_segments(data: bytes, credits: str = "") -> bytes:
     """Return the file with the segments that viewers need. Raises UnknownStructure."""
     first = _read(data, 0)
     maps = _gain_maps(data, first)
     if not maps:
         first.iso = b""
-        return _written(first, b"")
+        return _written(first, xmp.write({}, credits=credits) if credits else b"")
     parts = [
         _written(gain_map, xmp.write(properties) if properties else b"") for gain_map, properties in maps
     ]
@@ -66,7 +66,9 @@ def without_private_segments(data: bytes) -> bytes:
         for name, value in xmp.gain_map_properties(first.xmp).items()
         if name == (xmp.GAIN_MAP, "Version")
     }
-    text = xmp.write(properties, gain_map_bytes=len(parts[0])) if properties else b""
+    text = (
+        xmp.write(properties, len(parts[0]) if properties else 0, credits) if properties or credits else b""
+    )
     has_apple_map = any(prefix == xmp.APPLE_PICTURE for _, properties in maps for prefix, _ in properties)
     return _with_index(first, text, has_apple_map, parts)
 

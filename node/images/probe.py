@@ -33,6 +33,23 @@ WEBP = MediaType("WebP", "image/webp", "webp")
 AVIF = MediaType("AVIF", "image/avif", "avif")
 GIF = MediaType("GIF", "image/gif", "gif")
 HEIC = MediaType("HEIC", "image/heic", "heic")
+JXL = MediaType("JPEG XL", "image/jxl", "jxl")
+TIFF = MediaType("TIFF", "image/tiff", "tif")  # DNG, NEF, ARW and PEF begin with the same bytes
+CR2 = MediaType("CR2", "image/x-canon-cr2", "cr2")
+CR3 = MediaType("CR3", "image/x-canon-cr3", "cr3")
+RAF = MediaType("RAF", "image/x-fuji-raf", "raf")
+ORF = MediaType("ORF", "image/x-olympus-orf", "orf")
+RW2 = MediaType("RW2", "image/x-panasonic-rw2", "rw2")
+RAW_TYPES = (TIFF, CR2, CR3, RAF, ORF, RW2)  # those that may have sensor data
+SIGNATURES = {
+    b"\xff\x0a": JXL,
+    b"\x00\x00\x00\x0cJXL \r\n\x87\n": JXL,
+    b"II*\x00": TIFF,
+    b"MM\x00*": TIFF,
+    b"FUJIFILMCCD-RAW": RAF,
+    **dict.fromkeys((b"IIRO", b"IIRS", b"MMOR"), ORF),
+    b"IIU\x00": RW2,
+}
 
 MP4 = MediaType("MP4", "video/mp4", "mp4")
 MOV = MediaType("QuickTime", "video/quicktime", "mov")
@@ -45,7 +62,7 @@ MPEG = MediaType("MPEG", "video/mpeg", "mpg")
 WMV = MediaType("WMV", "video/x-ms-wmv", "wmv")
 FLV = MediaType("FLV", "video/x-flv", "flv")
 
-MEDIA_TYPES = (JPEG, PNG, WEBP, AVIF, GIF, HEIC)
+MEDIA_TYPES = (JPEG, PNG, WEBP, AVIF, GIF, HEIC, JXL, *RAW_TYPES)
 BY_MIME = {kind.mime: kind for kind in MEDIA_TYPES}
 VIDEO = "video/"  # how the types of videos begin
 VIDEO_TYPES = (MP4, MOV, MKV, WEBM, AVI, THREE_GP, MPEG_TS, MPEG, WMV, FLV)
@@ -66,13 +83,15 @@ ALIASES = {
     "image/heic-sequence": HEIC,
     "image/heif-sequence": HEIC,
     "image/avif-sequence": AVIF,
+    **{f"image/{name}": TIFF for name in ("tif", "dng", "adobe-dng", "nikon-nef", "sony-arw", "pentax-pef")},
+    **{kind.mime.replace("/x-", "/"): kind for kind in RAW_TYPES},
     # Clients that do not know the type. Most photos are JPEG, and the content decides once it is there.
     "": JPEG,  # what browsers say of file names that their system does not know
     "image/*": JPEG,
     "application/octet-stream": JPEG,
     "binary/octet-stream": JPEG,
 }
-SUPPORTED_TYPES = "JPEG, PNG, WebP, AVIF, GIF or HEIC"
+SUPPORTED_TYPES = "JPEG, PNG, WebP, AVIF, GIF, HEIC, JPEG XL, TIFF or raw"
 
 
 def declared(content_type: str) -> MediaType | None:
@@ -97,8 +116,10 @@ def sniff(head: bytes) -> MediaType | None:
     if head[:4] == b"RIFF" and head[8:12] == b"WEBP" and head[12:16] in WEBP_FIRST_CHUNKS:
         return WEBP
     if head[4:8] == b"ftyp":
-        return _by_brands(head)
-    return None
+        return CR3 if head[8:12] == b"crx " else _by_brands(head)
+    if head.startswith(b"II*\x00") and head[8:11] == b"CR\x02":
+        return CR2
+    return next((kind for start, kind in SIGNATURES.items() if head.startswith(start)), None)
 
 
 def sniff_video(head: bytes) -> MediaType | None:
@@ -146,13 +167,7 @@ OTHERS: tuple[tuple[bytes, str], ...] = (
     (b"%PDF-", "a PDF document"),
     (b"PK\x03\x04", "a ZIP archive or an office document"),
     (b"BM", "a BMP image"),
-    (b"II*\x00", "a TIFF image or a camera's raw file"),
-    (b"MM\x00*", "a TIFF image or a camera's raw file"),
-    (b"IIRO", "a camera's raw file"),
-    (b"IIU\x00", "a camera's raw file"),
-    (b"FUJIFILM", "a camera's raw file"),
-    (b"\xff\x0a", "a JPEG XL image"),
-    (b"\x00\x00\x00\x0cJXL ", "a JPEG XL image"),
+    *((start, "a BigTIFF image") for start in (b"II+\x00", b"MM\x00+")),
     (b"\x00\x00\x00\x0cjP  ", "a JPEG 2000 image"),
     (b"8BPS", "a Photoshop document"),
     (b"\x00\x00\x01\x00", "an icon"),
@@ -179,7 +194,7 @@ def name_of(head: bytes) -> str:
     if (kind := sniff(head)) is not None:
         return f"a {kind.name} image"
     if head[4:8] == b"ftyp":
-        return "a camera's raw file" if head[8:11] == b"crx" else "a film (MP4 or QuickTime)"
+        return "a film (MP4 or QuickTime)"
     for start, name in OTHERS:
         if head.startswith(start):
             return name

@@ -12,7 +12,7 @@ import msgspec
 from node.images.matches import NOT_CHECKED, ListResult
 from node.social import photo_sizes
 from node.social.photo_sizes import EDGES
-from node.social.records import MediaMore, PhotoFacts
+from node.social.records import MediaMore, PhotoDescription, PhotoFacts
 
 Format = Literal["webp", "jpeg"]
 EXTENSIONS: dict[Format, str] = {"webp": "webp", "jpeg": "jpg"}
@@ -61,6 +61,7 @@ DERIVED = {
     for format in MIME
     if format == "avif" or recipe in LARGER
 }
+UNEDITED = "unedited.jpeg"  # the large size, on which its owner edits a photo; never stored
 
 
 class VariantFile(msgspec.Struct, frozen=True):
@@ -93,6 +94,8 @@ class Processed(msgspec.Struct, frozen=True, tag_field="of", tag="variants"):
     passed_over: tuple[str, ...] = ()
     facts: PhotoFacts = PhotoFacts()
     listed: ListResult = NOT_CHECKED  # on the lists of forbidden pictures
+    description: PhotoDescription = PhotoDescription()
+    animated: bool = False  # the variants show its first frame
 
     def files(self) -> tuple[VariantFile, ...]:
         return self.variants

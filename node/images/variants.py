@@ -10,10 +10,11 @@ from collections.abc import Sequence
 from pathlib import Path
 
 import blurhash
+import msgspec
 from blake3 import blake3
 from PIL import Image, ImageFilter
 
-from node.images import encoding
+from node.images import encoding, xmp
 from node.images.colour import (
     BT709,
     DISPLAY_P3,
@@ -26,9 +27,11 @@ from node.images.colour import (
     packing,
     sdr_table,
 )
-from node.images.decode import CODECS, FILE_BYTES_MAX, LYING, Original, brightest_channel, decode
+from node.images.decode import CODECS, FILE_BYTES_MAX, LYING, Original, brightest_channel, is_animated
+from node.images.descriptions import credit_properties
+from node.images.edits import UPRIGHT_BY, decode_edited
 from node.images.list_matching import ForbiddenPictures
-from node.images.photo_facts import read_facts
+from node.images.photo_facts import description_of, read_facts
 from node.images.probe import JPEG, WEBP
 from node.images.variant_specs import (
     CENTRE,
@@ -44,6 +47,7 @@ from node.images.variant_specs import (
     variant_path,
 )
 from node.images.web_colours import P3_PROFILE, PROFILE, in_srgb, in_web_colours
+from node.social.records import PhotoEdit
 
 # Codecs that cannot be loaded fail here, before any image could be blamed.
 for codec in (*CODECS[JPEG], *CODECS[WEBP]):
@@ -54,16 +58,6 @@ MEASURED = "medium"  # the size that shows whether colour needs its full resolut
 PLACEHOLDER_EDGE = 32  # pixels; BlurHash keeps four waves, more pixels only cost time
 PLACEHOLDER_WAVES = (4, 3)  # along the longer edge, along the shorter one
 
-# The operation that corrects each EXIF orientation (EXIF 2.32, §4.6.4); orientation 1 needs none.
-UPRIGHT_BY = {
-    2: Image.Transpose.FLIP_LEFT_RIGHT,
-    3: Image.Transpose.ROTATE_180,
-    4: Image.Transpose.FLIP_TOP_BOTTOM,
-    5: Image.Transpose.TRANSPOSE,
-    6: Image.Transpose.ROTATE_270,
-    7: Image.Transpose.TRANSVERSE,
-    8: Image.Transpose.ROTATE_90,
-}
 # The peak is the brightness that this share of the pixels reaches, so that a few sparks do not darken the
 # rest. Above USUAL_PEAK_NITS, which is also the most that gain maps of phones contain, it must be more: the
 # sun may become white, but not the whole sky.
@@ -73,7 +67,9 @@ USUAL_PEAK_NITS = 1000.0
 ROOM_MAX = 2.0  # the brightest parts then become 254 of 255
 
 
-def make_variants(source: Path, into: Path, focus: Point = CENTRE, lists: Sequence[Path] = ()) -> Processed:
+def make_variants(
+    source: Path, into: Path, focus: Point = CENTRE, lists: Sequence[Path] = (), edit: PhotoEdit | None = None
+) -> Processed:
     """Decode the original at `source` and write every variant into the existing directory `into`. The
     thumbnail shows the point `focus`. The photo is compared with `lists` of forbidden ones.
 
@@ -81,7 +77,8 @@ def make_variants(source: Path, into: Path, focus: Point = CENTRE, lists: Sequen
     fault, OSError when a file cannot be read or written, MemoryError when the process has reached its limit.
     """
     data = read_original(source)
-    original = decode(data)
+    original = decode_published(data, edit)
+    description, animated = description_of(data, original.type), is_animated(data, original.type)
     facts = read_facts(data, original.type)
     del data  # it needs as much memory as a small picture
     passed_over = list(original.passed_over)
@@ -109,8 +106,17 @@ def make_variants(source: Path, into: Path, focus: Point = CENTRE, lists: Sequen
         variants=variants,
         passed_over=tuple(passed_over),
         facts=facts,
+        description=description,
+        animated=animated,
         listed=ForbiddenPictures(lists).find(lambda: (source.read_bytes(),), (flat[id(pictures[MEASURED])],)),
     )
+
+
+def decode_published(data: bytes, edit: PhotoEdit | None, edge: int = SCALED[-1].edge) -> Original:
+    """Like `decode`, but return only what others may see, with the credits that its files get."""
+    original = decode_edited(data, edit, edge)
+    credits = credit_properties(description_of(data, original.type)) if edit and edit.credits else ""
+    return msgspec.structs.replace(original, xmp=xmp.write({}, credits=credits)) if credits else original
 
 
 def read_original(source: Path) -> bytes:
@@ -228,6 +234,8 @@ def finish(picture: Image.Image, original: Original, passed_over: list[str]) -> 
         colours = colours.transpose(UPRIGHT_BY[original.orientation])
     # Encoders write the rest into the file: comments, EXIF, resolution.
     colours.info = {name: value for name, value in colours.info.items() if name == PROFILE}
+    if original.xmp:
+        colours.info[encoding.XMP] = original.xmp
     return colours
 
 

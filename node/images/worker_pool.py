@@ -40,6 +40,7 @@ from node.images.worker_frames import (
     said_in,
 )
 from node.runtime.memory_file import memory_file
+from node.social.records import PhotoEdit
 from storage.blobs import BlobMismatch
 
 PACKAGES = Path(__file__).resolve().parents[2]  # so that the worker imports the same packages as this node
@@ -306,10 +307,11 @@ class Pool:
         alone: bool = False,
         lists: tuple[Path, ...] = (),
         focus: Point = CENTRE,
+        edit: PhotoEdit | None = None,
     ) -> Processed:
         """Make all variants of the original at `source` in the directory `into`; see `run`. `lists`: of
         forbidden pictures. `focus`: what the thumbnail shows."""
-        job = MakeVariants(source.absolute(), into.absolute(), focus, lists)
+        job = MakeVariants(source.absolute(), into.absolute(), focus, lists, edit)
         return await self.run(job, alone=alone)
 
     async def run(

@@ -1,4 +1,4 @@
-"""Reads what XMP says about HDR gain maps, and writes nothing but that.
+"""Reads what XMP says about HDR gain maps, and writes nothing but that and a photo's credits.
 
 XMP is RDF in XML, in which programs store anything: places, names, serial numbers, the history of edits. A
 gain map needs a few numbers of it (Ultra HDR 1.1; Apple's HDRGainMap).
@@ -34,19 +34,24 @@ def orientation(xmp: bytes) -> int:
     return int(match[1]) if match else 0
 
 
-def gain_map_properties(xmp: bytes) -> Properties:
-    """Return the numbers that describe a gain map. Never fails: unreadable XMP has none."""
+def descriptions(xmp: bytes) -> list[ElementTree.Element]:
+    """Return the elements with properties. Never fails: unreadable XMP has none."""
     if len(xmp) > XMP_BYTES_MAX:
-        return {}
+        return []
     try:
         text = xmp.strip(b"\0 \r\n\t").decode()
         if "<!DOCTYPE" in text or "<!ENTITY" in text:
-            return {}
+            return []
         tree = ElementTree.fromstring(text)
     except (UnicodeDecodeError, ElementTree.ParseError, ValueError):
-        return {}
+        return []
+    return list(tree.iter(f"{{{RDF}}}Description"))
+
+
+def gain_map_properties(xmp: bytes) -> Properties:
+    """Return the numbers that describe a gain map."""
     properties: Properties = {}
-    for described in tree.iter(f"{{{RDF}}}Description"):
+    for described in descriptions(xmp):
         for name, value in described.attrib.items():
             _add(properties, name, (value,))
         for child in described:
@@ -71,9 +76,9 @@ def is_gain_map(properties: Properties) -> bool:
     )
 
 
-def write(properties: Properties, gain_map_bytes: int = 0) -> bytes:
+def write(properties: Properties, gain_map_bytes: int = 0, credits: str = "") -> bytes:
     """XMP with these properties. `gain_map_bytes`: the size of the gain map that follows a JPEG picture,
-    which then lists both."""
+    which then lists both. `credits`: further properties, as XML."""
     prefixes = dict.fromkeys(prefix for prefix, _ in properties)
     spaces = "".join(f' xmlns:{prefix}="{PREFIXES[prefix]}"' for prefix in prefixes)
     attributes = "".join(
@@ -100,5 +105,5 @@ def write(properties: Properties, gain_map_bytes: int = 0) -> bytes:
         inner += f"<Container:Directory><rdf:Seq>{listed}</rdf:Seq></Container:Directory>"
     return (
         f'<x:xmpmeta xmlns:x="adobe:ns:meta/"><rdf:RDF xmlns:rdf="{RDF}">'
-        f"<rdf:Description{spaces}{attributes}>{inner}</rdf:Description></rdf:RDF></x:xmpmeta>"
+        f"<rdf:Description{spaces}{attributes}>{inner}{credits}</rdf:Description></rdf:RDF></x:xmpmeta>"
     ).encode()

@@ -45,6 +45,7 @@ from node.social.records import (
     Avatar,
     Media,
     MediaMore,
+    PhotoEdit,
     Post,
     PostMedia,
     ShownMore,
@@ -64,7 +65,7 @@ POSTS_PER_MEDIUM_MAX: Final = 100  # its row lists them all
 UNFINISHED_POSTS_PER_MEDIUM_MAX: Final = 4  # a medium that becomes ready publishes them in one apply
 MEDIA_PER_PIECE: Final = 50  # per piece of work, which ends earlier if they have many blobs
 # Changes for which a post or a medium needs room, besides messages. The most are those of four albums that
-# are published at once: 4 posts and 37 media. Media of older releases always leave this room, so all nodes
+# are published at once: 4 posts and 77 media. Media of older releases always leave this room, so all nodes
 # write the same rows during an upgrade.
 RESERVED_ROWS: Final = 300
 
@@ -136,7 +137,7 @@ def shown_more(media: Media) -> ShownMore:
     video = more.video
     if video is not None and video.remake is not None:  # nobody sees unfinished files
         video = replace(video, remake=None)
-    return ShownMore(derived=derived, video=video, focus=more.focus)
+    return ShownMore(derived=derived, video=video, focus=more.focus, edition=more.edition)
 
 
 def blob_visibility(media: Media) -> dict[bytes, bool]:
@@ -174,6 +175,20 @@ def message_of(media: Media) -> int:
 def is_apart(media: Media) -> bool:
     """Return whether the medium can be in no other post, and no avatar."""
     return bool(album_of(media) or message_of(media))
+
+
+def is_used(media: Media) -> bool:
+    return bool(media.posts or media.avatar or is_apart(media))
+
+
+def edit_of(media: Media) -> PhotoEdit | None:
+    return media.more.edit if media.more else None
+
+
+def source_of(media: Media) -> bytes:
+    """Return what identifies the picture from which files are made now: the original, and its edition."""
+    edition = media.more.edition if media.more else 0
+    return media.original + edition.to_bytes(8, "big") if edition else media.original
 
 
 def derived_blobs(media: Media) -> dict[str, bytes]:
@@ -270,9 +285,9 @@ def delete_medium(apply: Apply, owner: int, media_id: int, media: Media) -> None
     """Delete the medium with its job and its blobs' references, and subtract its size from the owner's
     bytes."""
     MEDIA.delete(apply, MediaKey(owner, media_id))
-    if media.state == AWAITING:
+    if media.state == AWAITING or (media.original and media.expires_ms):
         UPLOAD_EXPIRIES.delete(apply, UploadExpiryKey(apply.partition, media.expires_ms, media_id))
-    elif media.state == STORED:
+    if media.state == STORED:
         job = JOBS.get(apply, JobKey(media_id))
         if job is not None:
             JOBS_DUE.delete(apply, JobDueKey(apply.partition, job.due_ms, media_id))

@@ -41,6 +41,8 @@ class UserMore(_More, frozen=True):
     invited_by: int = 0  # the user who made the invitation; 0: the operator, or no invitation
     invitation: int = 0  # with which the account was made
     accepted_terms: int = 0  # the number of the terms that the user accepted last
+    downloads: str = "profile"  # what others may download (`media/rights_commands.py`)
+    keeps_credits: bool = False  # the files of new photos name their creator and copyright
     quota_bytes: int = 0  # in place of the setting `media.account_bytes_max`. Only from level 9 on
 
 
@@ -170,6 +172,30 @@ class PhotoFacts(_More, frozen=True):
     taken: str = ""  # the camera's local time: "2024-05-17T18:30:05", or only the date
 
 
+class PhotoDescription(_More, frozen=True):
+    """What a photographer wrote into the file."""
+
+    title: str = ""
+    caption: str = ""
+    keywords: tuple[str, ...] = ()
+    alt: str = ""
+    creator: str = ""
+    copyright: str = ""
+
+
+WHOLE: Final = 10_000  # the width or height of a photo, in the unit of crops
+UNCROPPED: Final = (0, 0, WHOLE, WHOLE)
+
+
+class PhotoEdit(_More, frozen=True):
+    """How the files for others are made from the upright original, in this order."""
+
+    turns: int = 0  # quarter turns, clockwise
+    angle: int = 0  # tenths of a degree, clockwise; the picture is enlarged until it covers its frame again
+    crop: tuple[int, int, int, int] = UNCROPPED  # left, top, width and height within that frame
+    credits: bool = False  # the files name creator and copyright
+
+
 class DerivedBlob(_Record, frozen=True):
     """A file that was made from an original after its variants: a larger size, or another format."""
 
@@ -228,6 +254,7 @@ class ShownMore(_More, frozen=True):
     video: Video | None = None
     facts: PhotoFacts | None = None  # only those that the author chose
     focus: tuple[int, int] | None = None  # as in `MediaMore`
+    edition: int = 0  # as in `MediaMore`
 
 
 class StoryMore(_More, frozen=True):
@@ -331,6 +358,10 @@ class MediaMore(_More, frozen=True):
     message: int = 0  # the message that contains it; such a medium is in no post. Only from level 7 on
     # The bytes of a video's captions, by language; they count against the quota. Only from level 9 on.
     caption_sizes: tuple[tuple[str, int], ...] = ()
+    description: PhotoDescription | None = None  # only for the owner. This and the next from level 9 on
+    edit: PhotoEdit | None = None
+    edition: int = 0  # how often it was edited
+    animated: bool = False  # a photo with several frames; `video` is its loop, if one could be made
 
 
 class Media(_Record, frozen=True):
@@ -339,7 +370,7 @@ class Media(_Record, frozen=True):
     size: int
     alt: str
     created_ms: int
-    expires_ms: int  # of the promise, while awaiting
+    expires_ms: int  # of the promise, while awaiting; later, of a temporary medium
     original: bytes
     width: int
     height: int

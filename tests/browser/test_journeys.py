@@ -71,7 +71,7 @@ def test_two_users_can_follow_each_other(visit, people, url):
 
 def test_photos_of_an_album_can_be_reordered_and_described(visit, people, url):
     ada = people("ada")
-    with visit() as browser:
+    with visit({"viewport": {"width": 1280, "height": 2800}}) as browser:
         page = browser.sign_in(ada)
         page.goto(f"{url}/new")
         page.set_input_files("#files", [jpeg(0, "one.jpg"), jpeg(1, "two.jpg")])
@@ -114,15 +114,14 @@ def test_a_failed_upload_keeps_the_texts_and_explains_the_failure(visit, people,
         expect(alert).to_contain_text("Couldn’t upload no.jpg. This file isn’t")
         expect(page.locator("#caption")).to_have_value("Kept")
         page.get_by_role("button", name="Remove: no.jpg").click()
-        page.set_input_files("#files", [jpeg(0), jpeg(1)])
         # The network fails after the first photo, which must not be sent again.
         sent = []
         page.route("**/v1/uploads/*", lambda route: cut_second(route, sent))
-        page.get_by_role("button", name="Post", exact=True).click()
-        expect(alert).to_contain_text("No internet connection.")
+        page.set_input_files("#files", [jpeg(0), jpeg(1)])
+        expect(page.locator(".piece").nth(1).get_by_role("alert")).to_contain_text("No internet connection.")
         expect(page.locator("#caption")).to_have_value("Kept")
         page.unroute("**/v1/uploads/*")
-        page.on("request", lambda request: sent.append(request.url) if request.method == "PUT" else None)
+        page.on("request", lambda request: sent.append(request.url) if "/uploads/" in request.url else None)
         page.get_by_role("button", name="Post", exact=True).click()
         page.wait_for_url(f"{url}/")
         assert len(sent) == 3, "one that arrived, one that was cut, and that one again"
@@ -142,9 +141,9 @@ def test_an_upload_can_be_stopped(visit, people, url):
     with visit() as browser:
         page = browser.sign_in(ada)
         page.goto(f"{url}/new")
-        page.set_input_files("#files", [jpeg(0)])
         held = []
         page.route("**/v1/uploads/*", lambda route: held.append(route))
+        page.set_input_files("#files", [jpeg(0)])
         page.get_by_role("button", name="Post", exact=True).click()
         page.get_by_role("button", name="Cancel").click()
         expect(page.get_by_text("Canceled.")).to_be_visible()

@@ -1,4 +1,5 @@
-"""Drafts, scheduled posts, and the page on which authors change a post."""
+"""Drafts, scheduled posts, crops and other tools of the composer, and the page on which authors change a
+post."""
 
 import os
 import re
@@ -7,10 +8,14 @@ from pathlib import Path
 import pytest
 from playwright.sync_api import expect
 
+from node.images import probe
 from tests.browser.api_users import photographs
 from tests.browser.conftest import DESK, PHONE
 from tests.browser.menus import unfold
 from tests.browser.test_journeys import jpeg
+from tests.browser.test_quality import serious_findings
+from tests.node.features.media.test_edits import has_red
+from tests.node.images.test_more_formats import XMP, animation, halves, raw_file, saved
 
 PICTURES = os.environ.get("HELIOGRAPH_SCREENSHOTS")  # a folder, to look at the pages
 
@@ -130,3 +135,85 @@ def test_preferences_apply_to_new_posts(visit, people, url):
         page.get_by_text("Date, photo details and license").click()
         expect(page.locator("#license")).to_have_value("CC0-1.0")
         expect(page.get_by_label("Camera")).to_be_checked()
+
+
+def file(name, data):
+    return {"name": name, "mimeType": "application/octet-stream", "buffer": data}
+
+
+def save(page):
+    page.get_by_role("dialog").get_by_role("button", name="Save").click()
+    expect(page.get_by_role("dialog")).to_have_count(0)
+
+
+def test_an_album_with_a_cropped_photo_and_a_tagged_friend(visit, people, url):
+    ada, bob = people("ada"), people("bobbin", "Bob B.")
+    with visit({**DESK, "viewport": {"width": 1440, "height": 900}}) as browser:
+        page = browser.sign_in(ada)
+        page.goto(f"{url}/new")
+        with page.expect_request("**/v1/uploads/*"):
+            page.set_input_files("#files", [jpeg(0), file("a.jpg", saved(halves(600, 400), "JPEG", xmp=XMP))])
+        for text in ("title", "keywords", "alt text"):
+            page.get_by_role("button", name=f"Use {text}").click()
+        page.get_by_role("button", name="Crop and rotate: a.jpg").click()
+        page.get_by_role("button", name="Rotate", exact=True).click()  # red is below
+        page.get_by_label("Straighten").fill("2")
+        corner = page.get_by_role("button", name="Lower right corner")
+        corner.drag_to(page.locator(".cropper canvas"), force=True)
+        corner.press("Shift+ArrowUp")
+        assert serious_findings(page) == []
+        save(page)
+        page.get_by_role("button", name="Tag people: a.jpg").click()
+        page.fill("#tag-name", bob.name)
+        page.get_by_role("button", name=f"@{bob.name}").click()
+        save(page)
+        page.locator("#caption").press("Control+End")
+        page.locator("#caption").press_sequentially(" @bobb")
+        expect(page.get_by_role("option", name=bob.name)).to_be_visible()
+        assert serious_findings(page) == []
+        take(page, "composer-desk")
+        page.keyboard.press("Enter")
+        page.get_by_role("button", name="Post", exact=True).click()
+        page.wait_for_url(f"{url}/")
+        (post,) = ada.feed()
+        cropped = post["media"][1]
+        assert (post["caption"], post["edited_at"]) == (f"Field\n#green #earlyspring @{bob.name}", None)
+        assert cropped["alt"] == "A green field"
+        assert not has_red(bob.http.get(cropped["urls"]["large"]["jpeg"]).content)
+        assert len(ada.call("GET", f"/v1/posts/{post['id']}/people")["people"]) == 1
+
+        page.goto(f"{url}/p/{post['id']}/edit")
+        page.get_by_role("button", name="Crop and rotate").nth(1).click()
+        expect(page.get_by_label("Straighten")).to_have_value("2")
+        page.get_by_role("button", name="Reset").click()
+        save(page)
+        assert ada.feed()[0]["media"][1]["width"] == 600
+
+
+def test_raw_files_and_animations_on_a_phone(visit, people, url):
+    ada = people("ada")
+    with visit(PHONE, color_scheme="dark") as browser:
+        page = browser.sign_in(ada)
+        page.goto(f"{url}/new")
+        files = [file("a.gif", animation("GIF")), jpeg(2, "b.jpg"), file("c.cr3", raw_file(probe.CR3))]
+        page.set_input_files("#files", [*files, file("d.orf", raw_file(probe.ORF, 160))])
+        expect(page.get_by_text("a.gif plays as a silent loop")).to_be_visible()
+        expect(page.get_by_text("d.orf: This raw file has no large preview")).to_be_visible()
+        expect(page.get_by_role("button", name="Crop and rotate: c.cr3")).to_be_visible()
+        take(page, "composer-phone")
+        page.get_by_role("button", name="Remove: d.orf").click()
+        page.get_by_role("button", name="Crop and rotate: b.jpg").click()
+        page.get_by_label("Shape").select_option("1:1")
+        box = page.locator(".crop-box").bounding_box()
+        x, y = box["x"] + box["width"] / 2, box["y"] + box["height"] / 2
+        finger = page.context.new_cdp_session(page)
+        for kind, points in (("Start", [{"x": x, "y": y}]), ("Move", [{"x": 0, "y": y}]), ("End", [])):
+            finger.send("Input.dispatchTouchEvent", {"type": f"touch{kind}", "touchPoints": points})
+        take(page, "crop-phone")
+        save(page)
+        page.get_by_role("button", name="Post", exact=True).click()
+        page.wait_for_url(f"{url}/")
+        page.get_by_role("button", name="Play").first.click()
+        expect(page.locator("video-player")).to_have_attribute("data-state", "playing")
+    square = ada.call("GET", f"/v1/media/{ada.feed()[0]['media'][1]['id']}")
+    assert abs(square["width"] - square["height"]) <= 1 and square["edit"]["crop"]["x"] == 0

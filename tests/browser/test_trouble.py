@@ -36,6 +36,15 @@ def composing(browser, person, *photos, caption="Kept"):
     return page
 
 
+def composing_slowly(browser, person, photo):
+    """Return the page, and the upload of the photo, which is held."""
+    page, held = composing(browser, person), []
+    page.route("**/v1/uploads/*", lambda route: held.append(route))
+    with page.expect_request("**/v1/uploads/*"):
+        page.set_input_files("#files", [photo])
+    return page, held
+
+
 def publish(page):
     page.get_by_role("button", name="Post", exact=True).click()
 
@@ -108,11 +117,8 @@ def test_a_post_whose_response_was_lost_can_become_a_draft(visit, people, url):
 def test_a_draft_stays_private_if_post_is_pressed_during_the_upload(visit, people, url):
     ada = people("ada")
     with visit() as browser:
-        page = composing(browser, ada, small(33))
-        held = []
-        page.route("**/v1/uploads/*", lambda route: held.append(route))
-        with page.expect_request("**/v1/uploads/*"):
-            save_draft(page)
+        page, held = composing_slowly(browser, ada, small(33))
+        save_draft(page)
         page.locator("#location").press("Enter")
         page.get_by_role("button", name="Post", exact=True).click(force=True)
         held[0].continue_()
@@ -165,13 +171,12 @@ def test_a_failed_change_of_a_description_creates_no_second_post(visit, people, 
     ada = people("ada")
     with visit() as browser:
         browser.expected = ["ERR_FAILED"]
-        page = composing(browser, ada, small(4))
-        held, posts = [], []
+        page, held = composing_slowly(browser, ada, small(4))
+        posts = []
         page.on("request", lambda request: posts.append(request) if request.method == "POST" else None)
-        page.route("**/v1/uploads/*", lambda route: held.append(route))
-        page.route(re.compile("/v1/posts/[0-9]+$"), lambda route: route.abort())
-        with page.expect_request("**/v1/uploads/*"):
-            publish(page)
+        changes = re.compile("/v1/(posts|media)/[0-9]+$")
+        page.route(changes, lambda route: route.abort())
+        publish(page)
         page.get_by_label("Alt text").fill("Written meanwhile")
         held[0].continue_()
         expect(page.get_by_text("No internet connection.")).to_be_visible()
@@ -392,10 +397,10 @@ def test_only_failed_photos_are_sent_again(visit, people, url):
     ada = people("ada")
     with visit() as browser:
         browser.expected = ["415", "ERR_FAILED"]
-        page = composing(browser, ada, NO_PICTURE, small(13), small(14))
+        page = composing(browser, ada)
         sent = []
         page.route("**/v1/uploads/*", lambda route: cut_third(route, sent))
-        publish(page)
+        page.set_input_files("#files", [NO_PICTURE, small(13), small(14)])
         rows = page.locator(".piece")
         expect(rows.nth(0).get_by_role("alert")).to_contain_text("This file isn’t a supported photo")
         expect(rows.nth(2).get_by_role("alert")).to_contain_text("No internet connection.")
@@ -425,10 +430,10 @@ def test_an_upload_without_progress_is_cancelled(visit, people, url):
         page = browser.sign_in(ada)
         page.clock.install()
         page.goto(f"{url}/new")
-        page.set_input_files("#files", [small(15)])
         page.route("**/v1/uploads/*", lambda route: None)
         with page.expect_request("**/v1/uploads/*"):
-            publish(page)
+            page.set_input_files("#files", [small(15)])
+        publish(page)
         page.clock.fast_forward(61_000)
         expect(page.locator("new-post form > [role=alert]")).to_contain_text("No internet connection.")
         page.unroute_all(behavior="ignoreErrors")
@@ -437,7 +442,7 @@ def test_an_upload_without_progress_is_cancelled(visit, people, url):
 def test_a_dragged_photo_moves_to_the_half_under_the_pointer(visit, people, url):
     """The half of the whole row counts, not that of the element under the pointer."""
     ada = people("ada")
-    with visit({"viewport": {"width": 1280, "height": 1600}}) as browser:  # all rows are visible
+    with visit({"viewport": {"width": 1280, "height": 2800}}) as browser:  # all rows are visible
         page = composing(browser, ada, small(16, "one.jpg"), small(17, "two.jpg"), small(18, "three.jpg"))
         rows = page.locator(".piece")
         expect(rows).to_have_count(3)

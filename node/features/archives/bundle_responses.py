@@ -20,6 +20,7 @@ from node.features.archives.downloads import (
     username_of,
 )
 from node.features.media.derived_files import DerivedFiles
+from node.features.media.rights_commands import require_download
 from node.http.files import decide
 from node.http.media_files import FILE_POLICY, PRIVATE
 from node.http.request import Request, Response
@@ -95,6 +96,7 @@ async def send_profile(
     """Return the photos of all published posts. Raises Problem conflict if they are too many, and Refused."""
     with node.database.read() as rows:
         require_access(rows, user, viewer)
+        require_download(rows, user, viewer)
         name = username_of(rows, user)
         places = grids.places(rows, user, grids.TOP, own=False)
         posts = [post for _, post in islice(places, POSTS_MAX + 1)]

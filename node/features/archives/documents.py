@@ -14,15 +14,16 @@ from node.features.messages.reads import kept_messages
 from node.features.posts.choices import ALL_RIGHTS_RESERVED
 from node.features.posts.draft_commands import drafts
 from node.features.posts.reads import visible_users
+from node.images.probe import HEIC, JXL, RAW_TYPES
 from node.social import grids, guest_photos
 from node.social.audiences import NAMES, AudienceName, audience_of
 from node.social.grids import Place
 from node.social.keys import CommentKey, MediaKey, PostKey
-from node.social.media import focus_of, message_of
+from node.social.media import edit_of, focus_of, message_of
 from node.social.media import get as get_medium
 from node.social.people import rfc3339, usernames
 from node.social.publication import is_imported
-from node.social.records import COMMENTS, MEDIA, POSTS, Media, Post, User
+from node.social.records import COMMENTS, MEDIA, POSTS, Media, PhotoEdit, Post, User
 from node.social.story_rows import every_story
 from node.social.validation import IMPORT_MARK_BYTES
 from node.social.visibility import is_gone
@@ -37,6 +38,7 @@ POSTS_PER_DOCUMENT: Final = 500
 # Of a post, the newest. A longer list is in a document of its own, so that memory use has a limit.
 COMMENTS_MAX: Final = 1000
 NAMES_AT_ONCE: Final = 200  # authors of comments that are read together
+PREVIEWED: Final = frozenset(kind.mime for kind in (HEIC, JXL, *RAW_TYPES))
 EXTENSIONS: Final = {
     "image/jpeg": "jpg",
     "image/png": "png",
@@ -44,6 +46,7 @@ EXTENSIONS: Final = {
     "image/avif": "avif",
     "image/gif": "gif",
     "image/heic": "heic",
+    **{kind.mime: kind.extension for kind in (JXL, *RAW_TYPES)},
     "video/mp4": "mp4",
     "video/quicktime": "mov",
     "video/x-matroska": "mkv",
@@ -71,8 +74,9 @@ class ArchivedMedium(msgspec.Struct, frozen=True):
     alt: str = ""
     focus: tuple[int, int] | None = None  # what crops must show: percent from the left and from the top
     captions: tuple[CaptionFile, ...] = ()
-    preview: str | None = None  # a JPEG file, of photos that browsers do not show
+    preview: str | None = None  # a JPEG file, of photos that browsers do not show, and of edited ones
     added_by: str = ""  # the name of the guest who added it
+    edit: PhotoEdit | None = None  # what others saw of `file`, which is the whole original
 
 
 class ArchivedComment(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -248,12 +252,20 @@ def archived_medium(media_id: int, medium: Media, alt: str, files: list[Original
         captions.append(CaptionFile(caption.language, caption.label, f"{path}.{caption.language}.vtt"))
         files.append(OriginalFile(captions[-1].file, caption.blob))
     preview = None
-    if medium.type == "image/heic" and medium.variants:
+    if (medium.type in PREVIEWED or edit_of(medium)) and medium.variants:
         preview = f"{path}-preview.jpg"
         files.append(OriginalFile(preview, medium.variants[-1].jpeg))
     focus = focus_of(medium) if medium.more and medium.more.focus else None
     return ArchivedMedium(
-        file, medium.type, medium.width, medium.height, alt, focus, tuple(captions), preview
+        file,
+        medium.type,
+        medium.width,
+        medium.height,
+        alt,
+        focus,
+        tuple(captions),
+        preview,
+        edit=edit_of(medium),
     )
 
 
@@ -301,6 +313,8 @@ def read_profile(rows: Reader, owner: int, user: User) -> tuple[Profile, list[Or
         medium = get_medium(rows, owner, user.avatar.media)
         if medium is not None:
             archived_medium(user.avatar.media, medium, "", files)
+            if edit_of(medium):  # an import publishes the picture, so it must be the cropped one
+                del files[0]
     profile = Profile(
         user.username, user.display_name, user.bio, user.private, rfc3339(user.created_ms),
         files[0].path if files else None,

@@ -24,7 +24,7 @@ from storage.rows import Reader
 
 LARGE: Final = -1  # the index of the largest variant
 ZIP: Final = "application/zip"
-POSTS_MAX: Final = 1000  # of a profile: up to 10,000 files, each with 300 bytes of memory
+POSTS_MAX: Final = 1000  # of a profile: up to 20,000 files, each with 300 bytes of memory
 
 
 class DownloadItem(NamedTuple):
@@ -77,7 +77,7 @@ def lacks_original(item: DownloadItem, viewer: int) -> bool:
 def bundled(rows: Reader, media: Iterable[DownloadItem], viewer: int) -> Iterator[BundledFile]:
     """Yield the files as they are sent. One whose rows are missing here is left out."""
     for item in media:
-        digest, extension = _chosen(item, viewer)
+        digest, extension = _chosen(rows, item, viewer)
         blob = blob_references.served(rows, digest)
         if blob is not None:
             listed = blob_references.part_list(rows, digest, blob)
@@ -86,7 +86,7 @@ def bundled(rows: Reader, media: Iterable[DownloadItem], viewer: int) -> Iterato
             yield BundledFile(f"{item.name}.{extension}", at, digest, blob.size, parts)
 
 
-def _chosen(item: DownloadItem, viewer: int) -> tuple[bytes, str]:
+def _chosen(rows: Reader, item: DownloadItem, viewer: int) -> tuple[bytes, str]:
     """Return the blob that the viewer gets, and the extension of its name."""
     medium = item.medium
     extension = EXTENSIONS.get(medium.type, "bin")
@@ -94,7 +94,8 @@ def _chosen(item: DownloadItem, viewer: int) -> tuple[bytes, str]:
         return medium.original, extension
     original = media_rows.derived_blobs(medium).get(ORIGINAL)
     if item.offers_original and original is not None:
-        return original, extension
+        blob = blob_references.served(rows, original)  # it may have been encoded again, in another format
+        return original, EXTENSIONS.get(blob.type, extension) if blob else extension
     video = medium.more.video if medium.more else None
     if video is not None and video.plain:
         return video.plain, "mp4"

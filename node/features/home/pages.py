@@ -18,6 +18,7 @@ from node.features.feeds.repost_commands import has_reposted, may_repost
 from node.features.follows import reads as listings
 from node.features.guests.views import view_guest_photos
 from node.features.home.home_feed import FEED_LIMIT, explained, people_to_follow, read_home
+from node.features.media.rights_commands import may_download
 from node.features.moderation import decision_commands, removal_commands
 from node.features.notifications.views import LIST, find_entries
 from node.features.people_tags.reads import people_in
@@ -108,6 +109,7 @@ def post_page(
     return web.page(
         request, "post.html", rows=rows,
         pieces={"post": [node.get(PostHtml).post(raw[0], t, first=True, whole=True)]},
+        may_download=may_download(rows, row.author, viewer, row),
         title=title, view=post, threads=comments.threads, comments_cursor=cursors.next(comments.after),
         og=graph_of_post(web.base(request), post, title) if is_public else None,
         people=people_in(rows, post_id, row, viewer, node.avatar_url),
@@ -164,7 +166,8 @@ def profile(node: ReadNode, web: Web, request: Request, rows: Reader, viewer: in
     return web.page(
         request, "profile.html", rows=rows, user=user, cursor=cursor, limited=is_limited,
         pieces={"tiles": [html.tiles(raws, words)]}, has_tiles=bool(raws),
-        og=None if user.private else graph, download_posts_max=POSTS_MAX,
+        og=None if user.private else graph,
+        download_posts_max=POSTS_MAX if may_download(rows, int(user.id), viewer) else -1,
         story=find_author(rows, int(user.id), viewer, now_ms()) if viewer else None,
         highlights=view_highlights(node, rows, int(user.id), viewer, now_ms()) if viewer else (),
     )  # fmt: skip

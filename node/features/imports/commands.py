@@ -27,7 +27,7 @@ from node.features.media.focal_point_commands import PERCENT_MAX
 from node.features.media.upload_commands import check_medium, media_types, new_medium
 from node.features.media.upload_commands import store as store_medium
 from node.features.posts.choices import Choices, new_more
-from node.features.posts.commands import ALBUM_MAX, CAPTION_MAX, LOCATION_MAX
+from node.features.posts.commands import CAPTION_MAX, LOCATION_MAX, OLD_ALBUM_MAX
 from node.features.posts.comment_commands import COMMENT_MAX, CommentMade
 from node.features.posts.draft_commands import planned
 from node.features.video.commands import CAPTIONS_MAX, LABEL_MAX, LANGUAGE_MAX
@@ -118,7 +118,7 @@ class ImportPost(msgspec.Struct, array_like=True, frozen=True, tag=400):
     caption: str
     location: str
     hashtags: tuple[str, ...]  # of the caption: `hashtags.hashtags`
-    files: tuple[ImportedFile, ...]  # 1 to ALBUM_MAX, in order
+    files: tuple[ImportedFile, ...]  # 1 to OLD_ALBUM_MAX, in order
     is_sensitive: bool
     choices: Choices | None = None
     review: Review | None = None  # why a moderator must see it first; only from `Level.MODERATION` on
@@ -225,8 +225,8 @@ def _album(
     apply: Apply, command: ImportPost
 ) -> tuple[Album, dict[int, int], dict[int, tuple[ImportedCaption, ...]]]:
     """Return the media of the post, the provisional numbers of their references, and their subtitles."""
-    if not 1 <= len(command.files) <= ALBUM_MAX:
-        raise Refused("invalid_field", f"files: {len(command.files)}, want 1 to {ALBUM_MAX}")
+    if not 1 <= len(command.files) <= OLD_ALBUM_MAX:
+        raise Refused("invalid_field", f"files: {len(command.files)}, want 1 to {OLD_ALBUM_MAX}")
     if command.details and len(command.details) != len(command.files):
         raise Refused("invalid_field", f"details: {len(command.details)}, want those of all files")
     album: Album = {}

@@ -7,19 +7,30 @@ from typing import NamedTuple
 import msgspec
 import trio
 
+from cluster.partition.commands import Refused
+from cluster.replication.waiters import Postponed
 from node.blobs.receiver import Received, UploadReceiver
+from node.features.checks.publishing import screen_text
+from node.features.media.edit_commands import DiscardMedium, MakeTemporary, SetAlt, check_edit, own_medium
+from node.features.media.editor import PhotoEditor
 from node.features.media.focal_point_commands import SetFocus
 from node.features.media.job_runner import JobRunner
 from node.features.media.part_receiver import PartReceiver
 from node.features.media.remaker import Remaker
+from node.features.media.rights_commands import Downloads, LimitDownloads, SetRights, rights_of
 from node.features.media.upload_commands import Promised, PromiseUpload, Stored, StoreUpload
 from node.images.probe import BY_MIME, MP4, VIDEO, VIDEO_TYPES, MediaType, declared
 from node.runtime.caller import Caller
+from node.runtime.database import ALL_DESTINATIONS
+from node.runtime.logs import get_logger
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.social import media as media_rows
 from node.social.feature_levels import Level
+from node.social.records import Media, PhotoEdit
 from storage.ids import partition_of
+
+log = get_logger("media")
 
 
 class Promise(NamedTuple):
@@ -136,3 +147,77 @@ async def set_focus(caller: Caller, media: int, focus: tuple[int, int] | None) -
     await caller.do(caller.home, SetFocus(caller.user, media, focus))
     await caller.node.database.require_visible(caller.home)
     caller.node.get(Remaker).request(caller.user, media)
+
+
+async def _processed(caller: Caller, media: int) -> Media:
+    """Return a medium of the caller, after a short wait for a new one."""
+    await caller.node.database.require_current(caller.home)
+    await wait_for_media(caller.node, caller.user, (media,))
+    await caller.node.database.require_visible(caller.home)
+    with caller.node.database.read() as rows:
+        return own_medium(rows, caller.user, media)
+
+
+async def edit_photo(caller: Caller, media: int, edit: PhotoEdit, keeps_credits: bool | None = None) -> None:
+    """Turn, straighten and crop a photo, starting from its original. Returns when no older file is served any
+    more. The focal point stays only if the picture does."""
+    caller.require_accepted_texts()
+    medium = await _processed(caller, media)
+    before = media_rows.edit_of(medium) or PhotoEdit()
+    is_same_picture = msgspec.structs.replace(edit, credits=before.credits) == before
+    edit = msgspec.structs.replace(edit, credits=before.credits if keeps_credits is None else keeps_credits)
+    check_edit(medium, edit)
+    if edit == before:
+        return
+    focus = medium.more.focus if medium.more and is_same_picture else None
+    command = await caller.node.get(PhotoEditor).edited(caller.user, media, medium, edit, focus)
+    await caller.do(caller.home, command, delivered_to=ALL_DESTINATIONS)
+    await caller.node.database.require_visible(caller.home)
+
+
+async def unedited_photo(caller: Caller, media: int) -> bytes:
+    """Return the whole photo in the large size, as a JPEG file."""
+    medium = await _processed(caller, media)
+    if not media_rows.is_photo(medium) or media_rows.is_apart(medium) or medium.state != media_rows.READY:
+        raise Problem("conflict", f"medium {media} is no photo of yours that is ready")
+    return await caller.node.get(PhotoEditor).unedited(medium)
+
+
+async def set_alt(caller: Caller, media: int, alt: str) -> None:
+    """Describe a medium for its next post. A text that a moderator must read is refused: send it for the
+    post."""
+    if screen_text(caller.node, alt) is not None:
+        raise Problem("text_not_allowed", "alt: a moderator must read this; send it with the post")
+    await caller.do(caller.home, SetAlt(caller.user, media, alt))
+    await caller.node.database.require_visible(caller.home)
+
+
+async def discard_medium(caller: Caller, media: int) -> None:
+    await caller.do(caller.home, DiscardMedium(caller.user, media), grows=False)
+    await caller.node.database.visible(caller.home)
+
+
+async def make_temporary(caller: Caller, media: int) -> None:
+    await caller.do(caller.home, MakeTemporary(caller.user, media))
+
+
+async def set_rights(caller: Caller, downloads: Downloads | None, keeps_credits: bool | None) -> None:
+    """None leaves a choice unchanged. Nothing is sent for the present choices, so forms work during an
+    upgrade."""
+    await caller.node.database.require_current(caller.home)
+    with caller.node.database.read() as rows:
+        before = rights_of(rows, caller.user)
+    if downloads not in (None, before.downloads) or keeps_credits not in (None, before.keeps_credits):
+        await caller.do(caller.home, SetRights(caller.user, downloads, keeps_credits))
+        await caller.node.database.require_visible(caller.home)
+
+
+async def limit_downloads(node: Node, user: int) -> None:
+    """Give a new account its choice about downloads. It exists already, so an error does not fail the
+    sign-up."""
+    if node.engine.level < Level.STRICT:
+        return
+    try:
+        await node.database.do(partition_of(user), LimitDownloads(user), grows=False)
+    except (Refused, Postponed) as error:
+        log.warning("downloads_not_limited", user=user, reason=str(error))

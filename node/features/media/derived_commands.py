@@ -26,11 +26,11 @@ DERIVED_MAX: Final = 16  # of a medium; there are eleven names
 
 class AddDerived(msgspec.Struct, array_like=True, frozen=True, tag=190):
     """Adds files to a ready medium. They are stored and referenced in the partitions of their hashes. Refused
-    `not_found`, `conflict` if the medium has another original now."""
+    `not_found`, `conflict` if the medium was edited meanwhile."""
 
     owner: int
     media: int
-    original: bytes  # from which the files were made
+    original: bytes  # from which the files were made: `media.source_of`
     files: tuple[DerivedBlob, ...]
 
 
@@ -66,10 +66,15 @@ def replace_variants(apply: Apply, command: ReplaceVariants) -> None:
     derived = tuple(file for file in (medium.more or NO_MORE).derived if file.name == ORIGINAL)
     after = replace(medium, variants=command.variants, placeholder=command.placeholder)
     after = media_rows.with_more(after, **{**found_out(command.more), "derived": derived})
+    write_variants(apply, owner, media_id, medium, after)
+
+
+def write_variants(apply: Apply, owner: int, media_id: int, medium: Media, after: Media) -> None:
+    """Write a medium with other variants, and the posts and the avatar that show it."""
     update_ready(apply, owner, media_id, medium, after)
     user = USERS.get(apply, UserKey(owner))
     if medium.avatar and user is not None:
-        thumbnail = command.variants[0]
+        thumbnail = after.variants[0]
         avatar = Avatar(media_id, thumbnail.webp, thumbnail.jpeg)
         accounts.put(apply, owner, user, replace(user, avatar=avatar))
 
@@ -78,7 +83,7 @@ def _ready(apply: Apply, owner: int, media_id: int, original: bytes) -> Media:
     medium = media_rows.get(apply, owner, media_id)
     if medium is None:
         raise Refused("not_found", f"there is no medium {media_id}")
-    if medium.state != READY or medium.original != original:
+    if medium.state != READY or media_rows.source_of(medium) != original:
         raise Refused("conflict", f"medium {media_id} is {medium.state}, or has another original")
     return medium
 

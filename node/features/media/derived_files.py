@@ -196,10 +196,16 @@ class DerivedFiles:
         await self._photos.bring(medium.original, folder)
         await trio.to_thread.run_sync(join_parts, folder)
         result = await self._pool.run(
-            MakeDerived(folder / ORIGINAL, folder / "made", names, media_rows.focus_of(medium))
+            MakeDerived(
+                folder / ORIGINAL,
+                folder / "made",
+                names,
+                media_rows.focus_of(medium),
+                media_rows.edit_of(medium),
+            )
         )
         files = [DerivedBlob(file.name, await self._store(file, task.photo)) for file in result.made]
-        command = AddDerived(owner, media, medium.original, tuple(files))
+        command = AddDerived(owner, media, media_rows.source_of(medium), tuple(files))
         await self._database.do(partition_of(media), command, delivered_to=ALL_DESTINATIONS)
         return len(files)
 

@@ -50,6 +50,7 @@ def media(rows: Reader, user: int) -> Iterator[Any]:
             "uploaded_at": rfc3339(medium.created_ms),
             "posts": [link(post) for post in medium.posts],
             "facts": msgspec.to_builtins(facts) if facts else {},
+            "description": msgspec.to_builtins(medium.more and medium.more.description) or {},
         }
 
 

@@ -18,6 +18,7 @@ from node.features.media import (
 )
 from node.features.media.accepted_types import AcceptedTypes
 from node.features.media.derived_files import DERIVED_POOL, DerivedFiles
+from node.features.media.editor import PhotoEditor
 from node.features.media.job_runner import JobRunner, Tries
 from node.features.media.part_receiver import PartReceiver
 from node.features.media.remaker import Remaker
@@ -50,7 +51,8 @@ def install(app: App) -> None:
         VideoRemaker(database, receiver, video_tasks, node.engine.leads),
     )  # fmt: skip
     parts = PartReceiver(database, node.blobs, receiver, fetching, AcceptedTypes(settings))
-    app.add(jobs, derived, remaker, parts)
+    editor = PhotoEditor(receiver, files, node.get(Pool), node.get(SiteChecks).lists, work)
+    app.add(jobs, derived, remaker, parts, editor)
     app.peers.append(jobs)
     node.engine.on_changes(derived.changed)
     app.starts.append(parts.run)

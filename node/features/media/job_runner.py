@@ -41,12 +41,14 @@ from node.blobs.worker_files import (
     store_variants,
 )
 from node.features.checks.picture_lists import PictureLists
+from node.features.media.rights_commands import rights_of
 from node.features.video import support as video_support
 from node.features.video.commands import CompleteVideo
 from node.features.video.recipes import VIDEO_SETTINGS, steps
 from node.features.video.tasks import INSPECTIONS_PARALLEL_MAX, Medium, VideoTasks
 from node.images.canary_image import good_picture
-from node.images.probe import VIDEO
+from node.images.jobs import Loop, MakeLoop
+from node.images.probe import MP4, VIDEO
 from node.images.variant_specs import CENTRE, ImageRefused, Point, Processed, more_about
 from node.images.worker_pool import FAILED_TRIES, Pool, WorkerDied, WorkerHindered
 from node.runtime import supervision
@@ -54,9 +56,10 @@ from node.runtime.database import ALL_DESTINATIONS, Database
 from node.runtime.logs import get_logger
 from node.social import media as media_rows
 from node.social import media_jobs
+from node.social.feature_levels import Level
 from node.social.keys import JobDueKey, JobKey
 from node.social.media_jobs import STALE, DueJob
-from node.social.records import JOBS, Job, Video
+from node.social.records import JOBS, Job, PhotoDescription, PhotoEdit, Video
 from storage.blobs import Blobs
 from storage.ids import partition_of
 from storage.rows import Reader
@@ -471,8 +474,11 @@ class JobRunner:
             lists = await self._lists.current()
             with self._database.read() as rows:
                 medium = media_rows.get(rows, owner, media)  # an imported photo may have a focal point
+                keeps_credits = rights_of(rows, owner).keeps_credits
             focus = media_rows.focus_of(medium) if medium else CENTRE
-            processed = await self._process(folder, self._lists.files(lists), focus, alone=bool(job.reason))
+            edit = PhotoEdit(credits=True) if keeps_credits else None
+            files = self._lists.files(lists)
+            processed = await self._process(folder, files, focus, edit, alone=bool(job.reason))
             variants = await store_variants(self._intake, media, owner, processed)
         except ImageRefused as refusal:
             return media_jobs.FailJob(media, job.attempt, refusal.reason, permanent=True)
@@ -481,12 +487,35 @@ class JobRunner:
             log.warning("job_failed", media=str(media), attempt=job.attempt, reason=str(error))
             tries = self._tries
             return media_jobs.FailJob(media, job.attempt, str(error), False, tries.most, tries.backoff_ms)
-        more = more_about(processed)
+        more, listed = more_about(processed), processed.listed
+        if self._engine.level >= Level.STRICT:
+            description = None if processed.description == PhotoDescription() else processed.description
+            more = msgspec.structs.replace(
+                more, description=description, edit=edit, animated=processed.animated
+            )
+            if processed.animated and (loop := await self._make_loop(media, owner, folder, files)):
+                video = Video(duration_ms=loop.duration_ms, plain=loop.digest, settings=VIDEO_SETTINGS)
+                more, listed = (
+                    msgspec.structs.replace(more, video=video),
+                    listed if listed.match else loop.listed,
+                )
         return media_jobs.CompleteJob(
             media, job.attempt, processed.width, processed.height, processed.placeholder, variants,
             more,
-            self._lists.result(lists, processed.listed),
+            self._lists.result(lists, listed),
         )  # fmt: skip
+
+    async def _make_loop(self, media: int, owner: int, folder: Path, lists: tuple[Path, ...]) -> Loop | None:
+        """Store the video of an animation. Returns None if it stays a still photo, which its owner sees."""
+        if video_support.missing():
+            return None
+        try:
+            loop = await self._pool.run(MakeLoop(folder / "original", folder / "loop", lists))
+        except (ImageRefused, *FAILED_TRIES) as error:
+            log.info("loop_not_made", media=str(media), reason=str(error))
+            return None
+        await self._intake.place(loop.path, loop.digest, loop.size, MP4.mime, owner, media)
+        return loop
 
     async def _inspect_video(
         self, media: int, job: Job, claimed: media_jobs.Claimed, folder: Path
@@ -507,16 +536,16 @@ class JobRunner:
         return CompleteVideo(media, job.attempt, *size, poster.placeholder, variants, video, todo, checks)
 
     async def _process(
-        self, folder: Path, lists: tuple[Path, ...], focus: Point, *, alone: bool
+        self, folder: Path, lists: tuple[Path, ...], focus: Point, edit: PhotoEdit | None, *, alone: bool
     ) -> Processed:
         original, into = folder / "original", folder / "variants"
         try:
-            return await self._pool.process(original, into, alone=alone, lists=lists, focus=focus)
+            return await self._pool.process(original, into, alone=alone, lists=lists, focus=focus, edit=edit)
         except ImageRefused:
             if alone:
                 raise
         # A refusal is permanent, so it must come from a worker that no earlier image can have corrupted.
-        return await self._pool.process(original, into, alone=True, lists=lists, focus=focus)
+        return await self._pool.process(original, into, alone=True, lists=lists, focus=focus, edit=edit)
 
     async def _check_workers(self, folder: Path, error: Exception) -> None:
         """Test the workers with a valid image. Raises WorkerHindered if it fails too: then this node is at

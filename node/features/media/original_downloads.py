@@ -1,6 +1,6 @@
 """Downloads of originals, which authors can offer.
 
-The file has the pixels of the original, but neither place, device nor owner (`node/images/private_data.py`).
+The file has the pixels of the original that were not cropped away, but neither place nor device.
 It is made by the first download. It never has a public URL of its own: each download checks the post, so
 nobody gets the file once its author offers it no longer.
 """
@@ -15,7 +15,7 @@ from node.http.files import answer_file
 from node.http.media_files import FILE_POLICY, PRIVATE
 from node.http.part_files import answer_parts
 from node.http.request import Request, Response
-from node.images.probe import BY_MIME
+from node.images.probe import BY_MIME, JPEG
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.social import blob_references
@@ -44,10 +44,11 @@ async def original_file(node: Node, request: Request, post_id: int, post: Post, 
         author = USERS.get(rows, UserKey(post.author))
         served = blob_references.served(rows, digest)
         parts = blob_references.part_list(rows, digest, served) if served else None
+    kind = BY_MIME.get(served.type if served else entry.type, JPEG)  # it may have been encoded again
     number = f"-{post.media.index(entry) + 1}" if len(post.media) > 1 else ""
-    name = f"{author.username if author else 'photo'}-{post_id}{number}.{BY_MIME[entry.type].extension}"
+    name = f"{author.username if author else 'photo'}-{post_id}{number}.{kind.extension}"
     headers = {
-        "Content-Type": entry.type,
+        "Content-Type": kind.mime,
         "Content-Disposition": f'attachment; filename="{name}"',  # usernames need no quoting
         "Cache-Control": PRIVATE,
         "Content-Security-Policy": FILE_POLICY,

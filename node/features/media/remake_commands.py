@@ -142,7 +142,7 @@ def _is_old(medium: Media, remake: Remake, video_settings: int) -> bool:
     if medium.state != READY or medium.created_ms < remake.since_ms:
         return False
     more = medium.more or NO_MORE
-    if more.video is not None:
+    if more.video is not None and not is_photo(medium):
         return more.video.settings < video_settings
     return is_photo(medium) and more.settings < remake.settings
 

@@ -36,7 +36,7 @@ from node.runtime.database import ALL_DESTINATIONS, Database
 from node.runtime.leader_tasks import LeaderTask
 from node.runtime.logs import get_logger
 from node.social import media as media_rows
-from node.social.media import focus_of
+from node.social.media import edit_of, focus_of, source_of
 from node.social.records import Media
 from storage.ids import ID_MAX, partition_of
 
@@ -171,7 +171,7 @@ class Remaker(LeaderTask):
                     return await self._videos.remake(owner, media, medium, folder)
                 await self._make(owner, media, medium, folder)
                 return True
-            except Refused:  # the medium was deleted
+            except Refused:  # the medium was deleted or edited
                 return True
             except (ImageRefused, *FAILED_TRIES) as error:
                 log.warning("medium_not_remade", media=str(media), reason=str(error))
@@ -187,10 +187,11 @@ class Remaker(LeaderTask):
     async def _make(self, owner: int, media: int, medium: Media, folder: Path) -> None:
         await self._photos.bring(medium.original, folder)
         await trio.to_thread.run_sync(join_parts, folder)
-        processed = await self._pool.run(MakeVariants(folder / ORIGINAL, folder / "made", focus_of(medium)))
+        job = MakeVariants(folder / ORIGINAL, folder / "made", focus_of(medium), edit=edit_of(medium))
+        processed = await self._pool.run(job)
         variants = await store_variants(self._receiver, media, owner, processed)
         more = more_about(processed)
-        command = ReplaceVariants(owner, media, medium.original, processed.placeholder, variants, more)
+        command = ReplaceVariants(owner, media, source_of(medium), processed.placeholder, variants, more)
         await self._database.do(partition_of(media), command, delivered_to=ALL_DESTINATIONS)
         with self._database.read() as rows:
             now = media_rows.get(rows, owner, media)

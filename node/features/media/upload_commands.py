@@ -24,6 +24,18 @@ from storage.rows import Reader
 
 UPLOAD_PROMISE_MS: Final = 15 * 60 * 1000  # unless the command sets another time
 TYPES: Final = frozenset({"image/jpeg", "image/png", "image/webp", "image/avif", "image/gif", "image/heic"})
+MORE_TYPES: Final = frozenset(
+    f"image/{name}"
+    for name in (
+        "jxl",
+        "tiff",
+        "x-canon-cr2",
+        "x-canon-cr3",
+        "x-fuji-raf",
+        "x-olympus-orf",
+        "x-panasonic-rw2",
+    )
+)
 VIDEO_TYPES: Final = frozenset(
     {"video/mp4", "video/quicktime", "video/x-matroska", "video/webm", "video/x-msvideo", "video/3gpp"}
 )
@@ -90,16 +102,20 @@ def promise(apply: Apply, owner: int, mime: str, size: int, alt: str, lives_ms: 
 
 def store(apply: Apply, owner: int, blob: bytes, mime: str, size: int, alt: str) -> tuple[int, Media]:
     """Mint a medium whose bytes are already stored, with its job; the caller writes its row."""
-    check_medium(mime, size, alt)
+    check_medium(mime, size, alt, photo_types(apply.level))
     media_id = apply.mint()
     make_job(apply, owner, media_id)
     add_bytes(apply, owner, size)
     return media_id, new_medium(apply, STORED, mime, size, alt, 0, blob)
 
 
+def photo_types(level: int) -> frozenset[str]:
+    return TYPES | MORE_TYPES if level >= Level.STRICT else TYPES
+
+
 def media_types(level: int) -> frozenset[str]:
     """Return the types of photos and videos that all nodes know at this feature level."""
-    return TYPES | VIDEO_TYPES | (MORE_VIDEO_TYPES if level >= Level.STRICT else frozenset())
+    return photo_types(level) | VIDEO_TYPES | (MORE_VIDEO_TYPES if level >= Level.STRICT else frozenset())
 
 
 def _promised_types(level: int) -> frozenset[str]:
@@ -109,9 +125,8 @@ def _promised_types(level: int) -> frozenset[str]:
 def check_medium(mime: str, size: int, alt: str, types: frozenset[str] = TYPES) -> None:
     """Raises Refused."""
     if mime not in types:
-        raise Refused(
-            "unsupported_media", f"content_type: {mime[:40]!r}, want one of {', '.join(sorted(types))}"
-        )
+        usual = ", ".join(sorted(types - MORE_TYPES))  # old logs must give the same text
+        raise Refused("unsupported_media", f"content_type: {mime[:40]!r}, want one of {usual}")
     if size <= 0:
         raise Refused("invalid_field", f"size: {size} bytes, want at least 1")
     check_text("alt", alt, ALT_MAX)
@@ -182,10 +197,13 @@ def expire_uploads(apply: Apply, _: ExpireUploads) -> Expired:
         medium = media_rows.get(apply, expiry.owner, key.media)
         if medium is None:
             raise AssertionError(f"medium {key.media} of an upload has no row")
-        if not medium.posts:
+        if not (media_rows.is_used(medium) if medium.original else medium.posts):
             delete_medium(apply, expiry.owner, key.media, medium)
             continue
         UPLOAD_EXPIRIES.delete(apply, key)
+        if medium.original:  # it was temporary
+            media_rows.put(apply, expiry.owner, key.media, medium, replace(medium, expires_ms=0))
+            continue
         failed = replace(medium, state=FAILED, failure="its bytes did not come in time")
         advance(apply, expiry.owner, key.media, medium, failed)
     return Expired(len(over))

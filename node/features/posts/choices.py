@@ -7,6 +7,7 @@ import msgspec
 
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
+from node.features.media.rights_commands import rights_of
 from node.features.posts import preference_commands
 from node.social.audiences import NAMES, checked_audience
 from node.social.feature_levels import Level
@@ -102,4 +103,5 @@ def usual_choices(rows: Reader, viewer: int) -> dict[str, Any]:
         "original_download": usual.offers_original,
         "audience": NAMES[usual.audience],
         "date": None,
+        "rights": rights_of(rows, viewer),
     }

@@ -26,6 +26,7 @@ from node.social import changes, grids, guest_links, guest_photos, legal_copies,
 from node.social import findings as checks
 from node.social import media as media_rows
 from node.social.audiences import audience_of
+from node.social.feature_levels import Level
 from node.social.findings import Review
 from node.social.hashtags import HASHTAG_MAX, HASHTAGS_MAX
 from node.social.keys import PostKey
@@ -59,7 +60,8 @@ from node.social.visibility import require_active_user, require_own_post, story_
 
 CAPTION_MAX: Final = 2200  # characters
 LOCATION_MAX: Final = 100
-ALBUM_MAX: Final = 10  # media of a post
+ALBUM_MAX: Final = 20  # media of a post
+OLD_ALBUM_MAX: Final = 10  # below `Level.STRICT`
 OBJECTS_PER_PIECE: Final = 200  # likes or comments that one piece of work deletes
 
 
@@ -221,11 +223,15 @@ def make_post(
     return post_id, post
 
 
+def album_max(level: int) -> int:
+    return ALBUM_MAX if level >= Level.STRICT else OLD_ALBUM_MAX
+
+
 def _album(apply: Apply, author: int, media_ids: tuple[int, ...], post: Post | None) -> Album:
     """Return the media of a new post, or the new media of a post. Raises Refused `invalid_field`,
     `conflict`."""
-    if not 1 <= len(media_ids) <= ALBUM_MAX:
-        raise Refused("invalid_field", f"media_ids: {len(media_ids)}, want 1 to {ALBUM_MAX}")
+    if not 1 <= len(media_ids) <= album_max(apply.level):
+        raise Refused("invalid_field", f"media_ids: {len(media_ids)}, want 1 to {album_max(apply.level)}")
     present = [entry.media for entry in post.media] if post else []
     album: Album = {}
     for media_id in media_ids:

@@ -35,6 +35,7 @@ routes = Routes("media")
 
 class FileQuery(ViewQuery, frozen=True):
     again: int = 0  # any number: browsers request a URL again only if it differs
+    edition: int = 0  # of an edited photo; every number leads to the present one
 
 
 @routes.add(

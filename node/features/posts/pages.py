@@ -5,6 +5,7 @@ from typing import Any
 
 from node.features.posts import reads
 from node.features.posts.choices import ALL_RIGHTS_RESERVED, usual_choices
+from node.features.posts.commands import ALBUM_MAX
 from node.features.posts.threads import first_comment, replies_page
 from node.features.posts.viewing import bytes_max, view_post, view_posts
 from node.features.posts.views import PostView
@@ -31,12 +32,16 @@ def _choices_of(post: PostView) -> dict[str, Any]:
     }
 
 
+def _limits(node: ReadNode) -> dict[str, Any]:
+    return {**bytes_max(node), "media_max": ALBUM_MAX}
+
+
 @routes.add("GET", "/new", "The form for a new post")
 def new_page(node: ReadNode, web: Web, request: Request, rows: Reader, viewer: int) -> Response:
     if accept := web.accept_page(request):  # before people choose photos that they could not post
         return web.redirect(accept)
     chosen = usual_choices(rows, viewer)
-    return web.page(request, "new.html", rows=rows, chosen=chosen, **bytes_max(node))
+    return web.page(request, "new.html", rows=rows, chosen=chosen, **_limits(node))
 
 
 @routes.add("GET", "/p/<id:post_id>/edit", "The form to change a post or a draft")
@@ -48,7 +53,7 @@ def edit_page(
         raise Problem("not_found")
     view = view_post(node, rows, viewer, seen)
     chosen = _choices_of(view)
-    return web.page(request, "edit.html", rows=rows, view=view, chosen=chosen, **bytes_max(node))
+    return web.page(request, "edit.html", rows=rows, view=view, chosen=chosen, **_limits(node))
 
 
 @routes.add("GET", "/drafts", "The user's drafts and scheduled posts")

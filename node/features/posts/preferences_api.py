@@ -1,5 +1,9 @@
 """The preferences for new posts."""
 
+from typing import cast
+
+from node.features.media.actions import set_rights
+from node.features.media.rights_commands import Downloads, rights_of
 from node.features.posts import actions, preference_commands
 from node.features.posts.choices import (
     ALL_RIGHTS_RESERVED,
@@ -24,6 +28,8 @@ class PreferencesView(Body, frozen=True):
     show_facts: Facts = []
     original_download: bool = False
     audience: AudienceName = "everyone"
+    downloads: Downloads = "profile"  # what others may download, also of older posts
+    keep_credits: bool = False  # the files of new photos name their creator and copyright
 
 
 class PreferencesChange(Body, frozen=True):
@@ -31,6 +37,8 @@ class PreferencesChange(Body, frozen=True):
     show_facts: Facts | None = None
     original_download: bool | None = None
     audience: AudienceName | None = None
+    downloads: Downloads | None = None
+    keep_credits: bool | None = None
 
 
 @routes.add(
@@ -38,11 +46,14 @@ class PreferencesChange(Body, frozen=True):
 )
 def show_preferences(rows: Reader, viewer: int) -> Response:
     usual = preference_commands.read(rows, viewer)
+    rights = rights_of(rows, viewer)
     view = PreferencesView(
         license=usual.license or ALL_RIGHTS_RESERVED,
         show_facts=list(usual.shows),
         original_download=usual.offers_original,
         audience=audiences.NAMES[usual.audience],
+        downloads=cast(Downloads, rights.downloads),
+        keep_credits=rights.keeps_credits,
     )
     return render(view)
 
@@ -59,5 +70,6 @@ async def change_preferences(caller: Caller, body: PreferencesChange) -> Respons
         audience=audience_given(body.audience),
     )
     await actions.change_preferences(caller, choices)
+    await set_rights(caller, body.downloads, body.keep_credits)
     with caller.node.database.read() as rows:
         return show_preferences(rows, caller.user)

@@ -21,6 +21,7 @@ from node.features.posts.detail_views import LicenseView, details_of
 from node.features.posts.reads import CommentView
 from node.features.posts.video_views import VideoView, view_video
 from node.features.video.playlists import PLAYLISTS
+from node.images.probe import JXL, RAW_TYPES
 from node.runtime.byte_cache import ByteCache
 from node.social.audiences import NAMES, AudienceName, audience_of
 from node.social.keys import FollowerKey, PostKey, UserKey
@@ -51,6 +52,7 @@ EXTENSIONS: Final = {
     "image/avif": "avif",
     "image/gif": "gif",
     "image/heic": "heic",
+    **{kind.mime: kind.extension for kind in (JXL, *RAW_TYPES)},
     "video/mp4": "mp4",
     "video/quicktime": "mov",
     "video/x-matroska": "mkv",
@@ -343,6 +345,8 @@ class Renderer:
             base, query = f"{self._media_url}{post_id}/{entry.media}/", ""
             if private:
                 query = f"?{self._sign(viewer, f'{post_id}/{entry.media}', until_s)}"
+            if more.edition:  # browsers keep redirects to the files of the last one
+                query += f"{'&' if query else '?'}edition={more.edition}"
 
             def url(size: str, form: str) -> str:
                 blob = files.get(f"{size}.{form}")

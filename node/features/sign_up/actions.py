@@ -21,6 +21,7 @@ from node.features.accounts.commands import SignedUp, SignUp
 from node.features.accounts.waiting_account_commands import ANSWER_MAX, EMAIL_MAX
 from node.features.checks.publishing import screen_text
 from node.features.mail.mailer import Mailer
+from node.features.media.actions import limit_downloads
 from node.features.sign_in.known_devices import Device
 from node.features.sign_in.new_passwords import check_length, check_password
 from node.features.sign_in.passwords import Passwords
@@ -176,6 +177,7 @@ class SignUps:
         )  # fmt: skip
         application = self._application(new_user, language) if checked.is_application else None
         signed_up = await self._create(caller, command, checked, application)
+        await limit_downloads(self._node, signed_up.user)
         if application is not None:
             return None
         token = RefreshToken(signed_up.user, signed_up.session, secret)

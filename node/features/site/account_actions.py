@@ -10,6 +10,7 @@ from node.features.accounts.commands import SetRole, SignedUp, SignUp, Suspend, 
 from node.features.accounts.session_commands import ResetPassword
 from node.features.deletion.commands import DeleteAccount
 from node.features.mail.mailer import Mailer
+from node.features.media.actions import limit_downloads
 from node.features.quotas.commands import SetQuota
 from node.features.sign_in.new_passwords import check_password
 from node.features.sign_in.passwords import Passwords
@@ -35,6 +36,7 @@ async def create_account(caller: Caller, username: str, display_name: str, passw
     await check_password(password, username, display_name, node.site.view().name)
     command = SignUp(username, display_name, await node.get(Passwords).hash(password), b"", 0)
     user = (await caller.do(node.partition_of_name(username), command, SignedUp)).user
+    await limit_downloads(node, user)
     if role != "user":
         await _set_role(caller, user, role)
     await caller.audit("make_account", username)

@@ -1,4 +1,4 @@
-// <new-post>: select, sort and describe photos, and post them.
+// <new-post>: select, edit, sort and describe photos, and post them.
 //
 // Each photo has its own upload URL, so photos that have arrived are not sent again after a failure or a stop. Only
 // success clears the form, and the texts survive a reload (draft.js). Retries never create a second post.
@@ -6,13 +6,14 @@
 import { href } from "./addresses.js";
 import { announce } from "./announce.js";
 import { ENDED, Unreachable, attempt, call, pause } from "./api.js";
+import { complete } from "./completion.js";
 import { component, hold } from "./dom.js";
 import * as draft from "./draft.js";
-import { chooseFocus } from "./focus.js";
-import { isVideo, look, notTaken, tooLarge, typeOf } from "./photo_types.js";
-import { Piece } from "./piece.js";
+import { saveTags } from "./people_tags.js";
+import { isVideo } from "./photo_types.js";
+import { PieceList, SUBMITS } from "./piece_list.js";
 import { changedOptions, chosenOptions, showSchedule } from "./post_options.js";
-import { Told, failureText, problemText, tellProblem } from "./problems.js";
+import { Told, failureText, problemText } from "./problems.js";
 import { forgetUploads } from "./resumable.js";
 import { t } from "./words.js";
 
@@ -20,18 +21,16 @@ const LOOK_MS = 400;
 const CHECKED_BYTES = 8 * 1024 * 1024; // a post of so many bytes is created only after its files were processed
 const PROCESSING_MS = 120000;
 const REFUSED = ["not_found", "conflict", "invalid_field", "invalid_media", "idempotency_key_reused"]; // there is no post
-const SUBMITS = 'button:not([type]), [data-act="draft"], [data-act="release"]';
-
-const SHOWN = ["image/jpeg", "image/png", "image/gif"]; // formats that every browser can show
 
 const AWAY_LOOK_MS = 2000; // between retries while the server does not respond
 const isAway = (error) => error instanceof Unreachable || error.status === 503;
 
 const DRAGS = ["dragenter", "dragover", "dragleave", "drop"];
 
-export class NewPost extends HTMLElement {
+export class NewPost extends PieceList {
   connectedCallback() {
     this.pieces = [];
+    this.uploads = Promise.resolve(); // one after the other, from the moment of their selection
     this.form = this.querySelector("form");
     this.list = this.querySelector(".chosen");
     this.area = this.querySelector(".drop");
@@ -42,6 +41,7 @@ export class NewPost extends HTMLElement {
     this.choosers = [...this.querySelectorAll('input[type="file"]')];
     this.querySelector('[data-act="draft"]')?.addEventListener("click", () => this.publish({ draft: true }));
     showSchedule(this.form);
+    complete(this.form.elements.caption);
     for (const chooser of this.choosers) {
       chooser.addEventListener("change", () => this.take(chooser));
     }
@@ -87,6 +87,10 @@ export class NewPost extends HTMLElement {
     if (this.unsent) event.preventDefault();
   };
 
+  get tagsPeople() {
+    return true;
+  }
+
   get unsent() {
     const { caption, location: place } = this.form.elements;
     return this.pieces.length > 0 || caption.value.trim() !== "" || place.value.trim() !== "";
@@ -111,121 +115,12 @@ export class NewPost extends HTMLElement {
   }
 
   clear() {
-    this.pieces.forEach((piece) => URL.revokeObjectURL(piece.preview));
+    this.pieces.forEach((piece) => piece.release(false));
     this.pieces = [];
     this.last = null;
     this.form.reset();
     draft.drop();
     this.draw();
-  }
-
-  // --- selecting photos
-  take(chooser) {
-    if (chooser.files.length) this.add([...chooser.files]);
-    chooser.value = "";
-  }
-
-  async add(files) {
-    if (!this.under) await Promise.all(files.map(look));
-    if (this.under) {
-      announce(t("add_later"), { wrong: true });
-      return;
-    }
-    const { alts = {} } = draft.kept();
-    const most = Number(this.dataset.most);
-    const bytes = Number(this.dataset.bytes);
-    const refused = [];
-    for (const file of files) {
-      if (this.pieces.length >= most) {
-        refused.push(t("too_many", { count: most }));
-        break;
-      }
-      const videoBytes = isVideo(file) ? Number(this.dataset.videoBytes) : 0; // 0: not accepted
-      if (!(typeOf(file) || videoBytes) || !file.size) refused.push(notTaken(file, Number(this.dataset.videoBytes) > 0));
-      else if (videoBytes && file.size > videoBytes) refused.push(tooLarge(file.name, videoBytes).message);
-      else {
-        const piece = new Piece(this, file, videoBytes || bytes);
-        piece.alt.value = alts[piece.mark] ?? "";
-        this.pieces.push(piece);
-      }
-    }
-    this.tell(refused.length ? new Told(refused.join(" ")) : null);
-    this.draw();
-  }
-
-  /** This browser cannot show the photo, so it cannot resize it either. */
-  unseen(piece) {
-    if (piece.focal) piece.focal.hidden = true;
-    if (!piece.file) return;
-    if (!this.under && SHOWN.includes(typeOf(piece.file))) piece.doubt();
-    if (this.under || piece.file.size <= piece.bytes) return;
-    const told = this.wrong.textContent; // about other files of the same selection
-    this.remove_(piece);
-    this.tell(new Told(`${told} ${tooLarge(piece.name, piece.bytes).message}`.trim()));
-  }
-
-  remove_(piece) {
-    URL.revokeObjectURL(piece.preview);
-    this.pieces = this.pieces.filter((one) => one !== piece);
-    this.draw();
-  }
-
-  drop(piece) {
-    if (this.under) return;
-    this.remove_(piece);
-    this.tell(null);
-    (this.pieces[0]?.alt ?? this.querySelector("#files")).focus();
-  }
-
-  move(piece, by) {
-    const from = this.pieces.indexOf(piece);
-    const to = from + by;
-    if (this.under || to < 0 || to >= this.pieces.length) return;
-    const { name } = piece; // it may contain its number
-    this.pieces.splice(to, 0, ...this.pieces.splice(from, 1));
-    this.draw();
-    const button = by < 0 ? piece.up : piece.down;
-    (button.disabled ? (by < 0 ? piece.down : piece.up) : button).focus();
-    announce(t("moved", { name, number: to + 1 }));
-  }
-
-  /** Let the author choose the focal point of a new photo; it is saved after the upload. */
-  async focus_(piece) {
-    if (this.under) return;
-    const chosen = await chooseFocus({ src: piece.preview, alt: piece.alt.value }, piece.point);
-    if (chosen) [piece.point, piece.pointed] = [chosen, null];
-  }
-
-  drag(piece) {
-    this.dragged?.row.classList.remove("dragged");
-    this.dragged = this.under ? null : piece;
-    piece?.row.classList.add("dragged");
-  }
-
-  over(piece, event) {
-    if (!this.dragged || this.dragged === piece) return;
-    event.preventDefault();
-    const before = event.clientY < piece.middle;
-    const rest = this.pieces.filter((one) => one !== this.dragged);
-    rest.splice(rest.indexOf(piece) + (before ? 0 : 1), 0, this.dragged);
-    if (rest.every((one, at) => one === this.pieces[at])) return;
-    this.pieces = rest;
-    this.draw();
-  }
-
-  draw() {
-    const kept = document.activeElement;
-    this.list.replaceChildren(...this.pieces.map((piece) => piece.row));
-    if (this.list.contains(kept)) kept.focus();
-    this.pieces.forEach((piece, at) => {
-      piece.up.disabled = at === 0;
-      piece.down.disabled = at === this.pieces.length - 1;
-    });
-    for (const button of this.form.querySelectorAll(SUBMITS)) button.disabled = this.pieces.length === 0;
-  }
-
-  tell(error) {
-    tellProblem(this.wrong, error);
   }
 
   // --- posting
@@ -285,9 +180,7 @@ export class NewPost extends HTMLElement {
       } catch (error) {
         piece.bar.hidden = true;
         if (error.name === "AbortError" || ENDED.includes(error.code)) throw error;
-        const why = t("upload_failed", { name: piece.name, why: problemText(error) });
-        if (error.code === "unsupported_media") piece.refuse(why);
-        else piece.blame(why);
+        const why = this.notUploaded(piece, error);
         first ??= new Told(why);
         if (error instanceof Unreachable) break;
       }
@@ -404,6 +297,7 @@ export class NewPost extends HTMLElement {
 
   /** Delete the created post with its media. Waits for an unreachable server, which would publish the post otherwise. */
   async withdraw() {
+    this.pieces.forEach((piece) => piece.stop());
     const until = Date.now() + PROCESSING_MS;
     while (!(await this.delete_())) {
       if (Date.now() > until) throw new Told(t("delete_failed"));
@@ -451,7 +345,19 @@ export class NewPost extends HTMLElement {
       signal.throwIfAborted();
       throw told;
     }
+    await this.sendTags();
     await this.processed();
+  }
+
+  /** The post exists, so a failure only says that its tags are missing. The next attempt sends them again. */
+  async sendTags() {
+    if (!this.last.hasTags && !this.pieces.some(({ tags }) => tags.length)) return;
+    this.last.hasTags = true;
+    try {
+      await saveTags(this.last.post.id, this.pieces.map(({ media, tags }) => [media, tags]));
+    } catch (error) {
+      throw new Told(t("compose_not_tagged", { why: problemText(error) }), { cause: error });
+    }
   }
 
   /** Show the progress, unless the user has stopped it. */

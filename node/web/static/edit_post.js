@@ -1,7 +1,7 @@
 // <edit-post>: change the photos, texts and options of a post or a draft.
 //
-// It works like the form of a new post. Photos that the post has are rows without a file; new ones are uploaded when the
-// author saves.
+// It works like the form of a new post. Photos that the post has are rows without a file; their crops and focal points are
+// saved at once.
 
 import { href } from "./addresses.js";
 import { announce, ask } from "./announce.js";
@@ -32,6 +32,10 @@ class EditPost extends NewPost {
   // The texts are in the page already, and nothing is kept in the browser.
   restore() {}
   keep() {}
+
+  get tagsPeople() {
+    return false; // a post has a page for that
+  }
 
   get unsent() {
     if (this.saved || this.loaded === undefined) return false;
@@ -71,8 +75,7 @@ class EditPost extends NewPost {
       await super.focus_(piece);
       return;
     }
-    const { alt, width, height, urls } = medium;
-    const chosen = await chooseFocus({ src: urls.medium.jpeg, alt, width, height }, medium.focus, (point) => saveFocus(medium.id, point));
+    const chosen = await chooseFocus({ src: piece.preview, alt: medium.alt }, medium.focus, (point) => saveFocus(medium.id, point));
     if (!chosen) return;
     medium.focus = chosen;
     announce(t("saved"));

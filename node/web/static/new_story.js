@@ -48,8 +48,12 @@ class NewStory extends HTMLElement {
   }
 
   // --- called by the piece
+  get under() {
+    return isHeld(this.button);
+  }
+
   drop() {
-    if (this.piece) URL.revokeObjectURL(this.piece.preview);
+    this.piece?.release(false);
     this.piece = this.key = null;
     this.list.replaceChildren();
     this.button.disabled = true;

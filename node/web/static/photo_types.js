@@ -15,13 +15,12 @@ for (const brand of ["heic", "heix", "heim", "heis", "hevc", "hevx", "hevm", "he
 const CODECS = { av01: "image/avif", hvc1: "image/heic" };
 const OLD_QUICKTIME = ["moov", "mdat", "wide", "free", "skip", "pnot"]; // files without a type begin with one of these boxes
 const CONTAINERS = ["mif1", "msf1", "mif2", "miaf"];
+// The server tells the kinds of raw files apart.
+const TIFF_OR_RAW = ["II*\0", "MM\0*", "FUJIFILMCCD-RAW", "IIRO", "IIRS", "MMOR", "IIU\0"];
 
 // Files that people select by mistake, with the keys of their names.
 const OTHERS = [
   ["%PDF-", "kind_pdf"],
-  ["II*\0", "kind_tiff"],
-  ["MM\0*", "kind_tiff"],
-  ["FUJIFILM", "kind_tiff"],
   ["\x1aE\xdf\xa3", "kind_film"],
   ["\0\0\x01\xba", "kind_film"], // MPEG
   ["0&\xb2u\x8ef\xcf\x11", "kind_film"], // WMV
@@ -36,6 +35,8 @@ function kindOf(head) {
   if (starts("\xff\xd8\xff")) return { type: "image/jpeg" };
   if (starts("\x89PNG\r\n\x1a\n")) return { type: "image/png" };
   if (starts("GIF87a") || starts("GIF89a")) return { type: "image/gif" };
+  if (starts("\xff\x0a") || starts("\0\0\0\x0cJXL ")) return { type: "image/jxl" };
+  if (TIFF_OR_RAW.some((start) => starts(start)) || starts("ftypcrx ", 4)) return { type: "image/tiff" };
   if (starts("RIFF") && starts("WEBP", 8)) return { type: "image/webp" };
   if ((starts("RIFF") && starts("AVI ", 8)) || OLD_QUICKTIME.some((box) => starts(box, 4))) return { type: "", word: "kind_film" };
   const isTransportStream = (starts("G") && starts("G", 188)) || (starts("G", 4) && starts("G", 196));
@@ -47,7 +48,7 @@ function kindOf(head) {
     const named = brands.find((brand) => BRANDS[brand]);
     if (named) return { type: BRANDS[named] };
     const codec = brands.some((brand) => CONTAINERS.includes(brand)) && Object.keys(CODECS).find((name) => head.includes(name));
-    return codec ? { type: CODECS[codec] } : { type: "", word: starts("crx", 8) ? "kind_tiff" : "kind_film" };
+    return codec ? { type: CODECS[codec] } : { type: "", word: "kind_film" };
   }
   return { type: "", word: OTHERS.find(([start]) => starts(start))?.[1] ?? "" };
 }

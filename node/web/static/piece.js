@@ -1,28 +1,40 @@
-// One photo of a new post: its row in the list, and its upload.
+// One photo of a new post: its row in the list, its edit, and its upload, which begins as soon as it is selected.
 
+import { href } from "./addresses.js";
+import { announce } from "./announce.js";
 import { attempt, call, put } from "./api.js";
+import { chooseEdit, edited, loaded } from "./crop.js";
 import { markOf } from "./draft.js";
 import { h, icon } from "./dom.js";
 import { saveFocus } from "./focus.js";
 import { fitting, isVideo, typeOf } from "./photo_types.js";
 import { CaptionFiles, previewOf } from "./new_video.js";
-import { isProcessed } from "./own_media.js";
+import { isProcessed, processed } from "./own_media.js";
+import { Told, failureText, problemText } from "./problems.js";
 import { NotYet, forgetUploads, uploadResumable } from "./resumable.js";
 import { t } from "./words.js";
 
 const MB = 1e6;
 const RESUMABLE_BYTES = 8 * 1024 * 1024; // from which an upload continues after an interruption
 
+const hashtagOf = (keyword) => `#${keyword.replace(/[^\p{L}\p{M}\p{N}_]/gu, "")}`;
+
 export class Piece {
   /** `bytes`: the maximum size of the file. A photo that a post already has is a `medium` with a name, without a file. */
   constructor(form, file, bytes, medium = null, name = "") {
+    this.form = form;
     this.file = file;
     this.bytes = bytes;
     this.medium = medium;
     this.name = name || file.name || t("photos", { count: 1 });
     this.media = medium?.id ?? null; // its id, once there is an upload URL
     this.stored = medium !== null;
-    this.preview = file ? URL.createObjectURL(file) : (medium.urls?.thumbnail.jpeg ?? "");
+    this.source = file ? URL.createObjectURL(file) : ""; // the whole photo
+    this.preview = this.source || (medium.urls?.large.jpeg ?? ""); // what others will see
+    this.edit = null; // as the API takes it
+    this.edited = null; // the medium for which it is saved
+    this.tags = []; // of people
+    this.early = new AbortController(); // of the upload before the author posts
     this.mark = file ? markOf(file) : ""; // identifies its alt text in the draft
     const number = `alt-${attempt().slice(0, 8)}`;
     const button = (name, text, act, kind) => h("button", { type: "button", class: kind, "aria-label": `${t(text)}: ${this.name}`, onclick: act }, icon(name));
@@ -33,6 +45,11 @@ export class Piece {
     this.pointed = null; // the medium for which it is saved
     const hasPoint = file ? !isVideo(file) : medium.urls;
     this.focal = hasPoint && h("button", { type: "button", class: "link", "aria-label": `${t("focus")}: ${this.name}`, onclick: () => form.focus_(this) }, t("focus"));
+    const tool = (name, text, act, ...shown) => h("button", { type: "button", class: name, "aria-label": `${text}: ${this.name}`, onclick: act }, ...shown, text);
+    this.cropper = hasPoint && !isFilm && !medium?.video && tool("button quiet", t("compose_crop"), () => this.crop(), icon("crop"));
+    this.tagger = hasPoint && form.tagsPeople && tool("link", t("tag_people"), () => form.tag(this));
+    this.offers = h("div", { class: "offers", role: "group", "aria-label": `${t("compose_offers")}: ${this.name}` });
+    this.note = h("p", { class: "hint", role: "status" });
     this.bar = h("progress", { max: 1, value: 0, hidden: true, "aria-label": this.name });
     this.pace = h("p", { class: "hint", hidden: true });
     this.wrong = h("p", { class: "wrong", role: "alert", hidden: true });
@@ -42,11 +59,14 @@ export class Piece {
     this.label = h("span", { class: "hint" }, this.name);
     const unseen = (event) => {
       event.target.replaceWith(h("span", { class: "thumb" }, icon("camera")));
+      this.showTools(false);
+      this.isUnseen = true;
       form.unseen(this);
+      if (this.isReady) this.showFromServer();
     };
     let thumb;
     if (isVideo(file)) thumb = previewOf(this.preview, this.name);
-    else if (this.preview) thumb = h("img", { class: "thumb", src: this.preview, alt: "", width: 88, height: 88, onerror: unseen });
+    else if (this.preview) thumb = h("img", { class: "thumb", src: this.preview, alt: "", onerror: unseen });
     else thumb = h("span", { class: "thumb" }, icon(isFilm ? "film" : "camera")); // still being processed
     this.row = h(
       "li",
@@ -55,11 +75,13 @@ export class Piece {
       h(
         "div",
         {},
+        h("div", { class: "photo-tools" }, this.cropper || null, this.tagger || null, this.focal || null),
+        this.note,
         h("label", { for: number }, t("alt")),
         this.alt,
+        this.offers,
         this.captions?.element,
         h("div", { class: "row" }, this.up, this.down, button("close", "remove", () => form.drop(this), "remove"), this.label),
-        this.focal,
         file && file.size > bytes && h("p", { class: "hint" }, t("made_smaller")),
         this.bar,
         this.pace,
@@ -90,9 +112,144 @@ export class Piece {
     this.name = this.label.textContent = name;
   }
 
+  // --- the picture
+  showTools(are) {
+    for (const tool of [this.cropper, this.tagger, this.focal]) if (tool) tool.hidden = !are;
+  }
+
+  show(preview) {
+    if (this.preview !== this.source) URL.revokeObjectURL(this.preview);
+    this.preview = preview;
+    this.row.querySelector(".thumb").replaceWith(h("img", { class: "thumb", src: preview, alt: "" }));
+  }
+
+  /** Get the whole photo from the server, which reads more formats than browsers do. */
+  async fetchSource() {
+    const answer = await fetch(href(`/v1/media/${this.media}/unedited`)).catch(() => null);
+    const blob = answer?.ok && (await answer.blob().catch(() => null));
+    if (!blob) throw new Told(t("load_failed"));
+    URL.revokeObjectURL(this.source);
+    this.source = URL.createObjectURL(blob);
+  }
+
+  async showFromServer() {
+    this.isUnseen = false;
+    try {
+      await this.fetchSource();
+      this.show(this.source);
+      this.showTools(true);
+    } catch (error) {
+      this.note.textContent = error.message; // it can be posted anyway
+    }
+  }
+
+  async crop() {
+    if (this.form.under || this.isCropping) return;
+    this.isCropping = true;
+    try {
+      await this.changeEdit();
+    } catch (error) {
+      announce(problemText(error), { wrong: true });
+    } finally {
+      this.isCropping = false;
+    }
+  }
+
+  /** Let the author edit the photo. That of a post is saved at once, a new one before its post is created. */
+  async changeEdit() {
+    const { medium } = this;
+    const save = (body) => call("PUT", `/v1/media/${this.media}/edit`, { body });
+    if (!this.source) {
+      this.edit = (await call("GET", `/v1/media/${this.media}`)).edit;
+      await this.fetchSource();
+    }
+    const image = await loaded(this.source);
+    const edit = await chooseEdit(image, this.edit, medium ? save : undefined);
+    if (!edit) return;
+    [this.edit, this.edited, this.point] = [edit, medium?.id, null];
+    if (medium) medium.focus = null;
+    this.show(URL.createObjectURL(await edited(image, edit)));
+  }
+
+  // --- what the server finds in the file
+  async inspect() {
+    const { media } = this;
+    const { state, failure, description, animation } = await processed(media, this.early.signal);
+    if (media !== this.media) return;
+    if (state === "failed" && !this.form.under) this.refuse(t("photo_failed", { name: this.name, why: failureText(`medium ${media}: ${failure}`, media) }));
+    if (state !== "ready") return;
+    this.isReady = true;
+    if (description) this.offer(description);
+    if (this.isUnseen) await this.showFromServer();
+    if (!animation) return;
+    this.note.textContent = t(animation === "loop" ? "compose_loop" : "compose_still", { name: this.name });
+    this.cropper.hidden = true;
+    if (this.form.under || !this.edit) return; // a post that is under way fails, and shows nothing uncropped
+    this.edit = null;
+    this.show(this.source);
+  }
+
+  /** Show a button for each text in the file, which puts it into its field. */
+  offer({ title, caption, keywords, alt }) {
+    const hashtags = keywords.map(hashtagOf).filter((tag) => tag.length > 1).join(" ");
+    const { caption: written } = this.form.form.elements;
+    const button = ([name, text, field]) => {
+      const use = ({ target }) => {
+        field.value = [field.value.trim(), text].filter(Boolean).join("\n").slice(0, field.maxLength);
+        field.dispatchEvent(new Event("input", { bubbles: true }));
+        (target.nextSibling ?? field).focus();
+        target.remove();
+      };
+      return h("button", { type: "button", title: text, onclick: use }, t(name, { text }));
+    };
+    const texts = [["compose_use_title", title, written], ["compose_use_caption", caption, written], ["compose_use_keywords", hashtags, written], ["compose_use_alt", alt, this.alt]];
+    this.offers.replaceChildren(...texts.filter(([, text]) => text).map(button));
+  }
+
+  // --- the upload
+  /** Upload the file before the author posts. */
+  async begin() {
+    if (this.stored || this.storing || this.early.signal.aborted) return;
+    this.storing = this.store(this.early.signal);
+    try {
+      await this.storing;
+    } finally {
+      this.storing = null;
+    }
+  }
+
+  /** Stop what was begun before the author posted: the upload, and the requests about it. */
+  stop() {
+    this.early.abort();
+    this.early = new AbortController();
+  }
+
+  /** Stop the upload, and delete the file from the server if `isUnused`. Otherwise it expires there. */
+  release(isUnused) {
+    this.early.abort();
+    for (const url of [this.source, this.preview]) URL.revokeObjectURL(url);
+    if (!isUnused || !this.file || !this.media) return;
+    call("DELETE", `/v1/media/${this.media}`).catch(() => null);
+    forgetUploads([this.media]);
+  }
+
   async upload(signal) {
+    if (this.storing) {
+      const stop = () => this.stop();
+      signal.addEventListener("abort", stop);
+      await this.storing.finally(() => signal.removeEventListener("abort", stop));
+    }
     this.blame("");
     if (!this.stored) await this.store(signal);
+    const alt = this.alt.value.trim();
+    if (this.file && alt !== this.sentAlt) {
+      // If this fails, the text is sent for the post.
+      await call("PATCH", `/v1/media/${this.media}`, { body: { alt }, signal }).then(() => (this.sentAlt = alt), () => signal?.throwIfAborted());
+    }
+    if (this.edit && this.edited !== this.media && (await isProcessed(this.media, signal))) {
+      await call("PUT", `/v1/media/${this.media}/edit`, { body: this.edit, signal });
+      [this.edited, this.pointed] = [this.media, null];
+    }
     await this.captions?.send(this.media, signal);
     if (!this.point || this.pointed === this.media || !(await isProcessed(this.media, signal))) return;
     await saveFocus(this.media, this.point);
@@ -102,15 +259,19 @@ export class Piece {
   async store(signal) {
     this.bar.value = 0;
     this.bar.hidden = false;
+    this.sentAlt = this.alt.value.trim();
     if (!isVideo(this.file)) this.file = await fitting(this.file, this.bytes);
     if (this.file.size > RESUMABLE_BYTES || isVideo(this.file)) this.media = await this.uploadLarge(signal);
     else this.media = await this.uploadSmall(signal);
     this.stored = true;
-    this.bar.value = 1;
+    this.bar.hidden = true;
+    // Posting works without both, and reports what is wrong with the file.
+    call("PUT", `/v1/media/${this.media}/temporary`).catch(() => null);
+    this.inspect().catch(() => null);
   }
 
   async uploadSmall(signal) {
-    const body = { content_type: typeOf(this.file), size: this.file.size, alt: this.alt.value.trim() };
+    const body = { content_type: typeOf(this.file), size: this.file.size, alt: this.sentAlt };
     const promise = await call("POST", "/v1/media/upload", { body, key: attempt(), signal });
     await put(promise.upload_url, this.file, { signal, onprogress: (share) => (this.bar.value = share) });
     return promise.media_id;
@@ -130,7 +291,7 @@ export class Piece {
     };
     this.pace.hidden = false;
     try {
-      return await uploadResumable(this.file, { alt: this.alt.value.trim(), signal, onprogress, onwait });
+      return await uploadResumable(this.file, { alt: this.sentAlt, signal, onprogress, onwait });
     } catch (error) {
       if (!(error instanceof NotYet) || isVideo(this.file)) throw error;
       return await this.uploadSmall(signal);

@@ -21,17 +21,23 @@ export function changedOptions(form) {
 }
 
 /** The options that are also preferences, as the API takes them. */
-export function chosenPreferences(form) {
+function usualOptions(form) {
   const { audience, license, original_download: original } = form.elements;
   const facts = [...form.querySelectorAll('[name="fact"]:checked')].map((box) => box.value);
   return { audience: audience.value, license: license.value, show_facts: facts, original_download: original.checked };
+}
+
+/** All preferences, as the API takes them. */
+export function chosenPreferences(form) {
+  const { downloads, keep_credits: credits } = form.elements;
+  return { ...usualOptions(form), downloads: downloads.value, keep_credits: credits.checked };
 }
 
 /** All options, as the API takes them. */
 export function chosenOptions(form) {
   const { date, publish_at: at } = form.elements;
   return {
-    ...chosenPreferences(form),
+    ...usualOptions(form),
     date: date.value.trim() || null,
     publish_at: at.value ? new Date(at.value).toISOString() : null,
   };

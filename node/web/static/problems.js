@@ -45,6 +45,9 @@ const RULES = { date: "problem_date", publish_at: "problem_time" };
 const FAILURES = [
   [/damaged or cut short|may be incomplete/, "photo_damaged"],
   [/megapixels/, "photo_pixels"],
+  [/no large preview/, "photo_no_preview"],
+  [/cannot read JPEG XL/, "photo_no_jxl"],
+  [/32 bits per colour/, "photo_too_deep"],
   [/at most 5K/, "film_pixels"],
   [/longer than (?<hours>\d+) hours/, "film_long"],
   [/no pictures, only sound/, "film_no_picture"],

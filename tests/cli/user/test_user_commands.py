@@ -307,7 +307,7 @@ def test_files_that_are_not_photos_are_rejected(someone, tmp_path):
     person = someone()
     assert "JPEG, PNG" in person.type("post", tmp_path / "page.jpg", code=1).stderr
     assert "No such file" in person.type("post", tmp_path / "absent.jpg", code=1).stderr
-    assert "at most 10" in person.type("post", *[tmp_path / "page.jpg"] * 11, code=2).stderr
+    assert "at most 20" in person.type("post", *[tmp_path / "page.jpg"] * 21, code=2).stderr
     assert "--alt" in person.type("post", tmp_path / "page.jpg", *["--alt", "x"] * 2, code=2).stderr
 
 

@@ -73,8 +73,9 @@ class Requests:
             self.fields |= {"conversation_id": made["id"], "message_id": sent["id"], "name": "Others"}
         if path.endswith("/close-friend"):
             await self.ada.call("POST", f"/v1/follow-requests/{cem.id}/accept")
-        if path == "/v1/stories":
+        if template in ("/v1/stories", "/v1/media/{media_id}"):
             self.fields["media_id"] = await uploaded(self.ada)
+            await self.node.settled()
         if path.startswith(("/v1/highlights", "/v1/stories/")):
             author = cem if path.endswith("/reaction") else self.ada
             if author is cem:

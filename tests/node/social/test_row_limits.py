@@ -29,7 +29,7 @@ from node.features.moderation.case_commands import ITEMS_MAX, counts
 from node.features.moderation.decision_commands import NOTICES_MAX, UndoDecision
 from node.features.moderation.removal_commands import REMOVALS, REMOVALS_MAX, Removal, RemovalKey
 from node.features.posts.choices import Choices
-from node.features.posts.commands import ALBUM_MAX, Created, CreatePost, EditPost
+from node.features.posts.commands import ALBUM_MAX, OLD_ALBUM_MAX, Created, CreatePost, EditPost
 from node.features.posts.comment_commands import AddComment, Added
 from node.features.posts.draft_commands import PublishScheduled
 from node.features.saved.commands import PutCollection, SavePost
@@ -86,7 +86,7 @@ def clip(network, owner):
 def test_the_last_video_of_four_albums_publishes_them(network, ann):
     last = network.promise(ann).media
     albums = [
-        network.album(ann, *[clip(network, ann) for _ in range(9)], last).post
+        network.album(ann, *[clip(network, ann) for _ in range(ALBUM_MAX - 1)], last).post
         for _ in range(UNFINISHED_POSTS_PER_MEDIUM_MAX)
     ]
     network.store(ann, last)
@@ -219,20 +219,20 @@ def test_the_largest_imported_post(network, ann):
         network.store_blob(blob, PROVISIONAL | number, ann, 1000, mime)
         return ImportedFile("", blob, mime, 1000, PROVISIONAL | number)
 
-    files = tuple(stored(number, "video/mp4") for number in range(1, ALBUM_MAX + 1))
+    files = tuple(stored(number, "video/mp4") for number in range(1, OLD_ALBUM_MAX + 1))
     texts = [stored(100 + number, "text/vtt") for number in range(CAPTIONS_MAX)]
     captions = tuple(
         ImportedCaption(f"x-{number}", "", one.hash, one.provisional) for number, one in enumerate(texts)
     )
     comments = (ImportedComment("Light", 1),) * COMMENTS_MAX
-    details = (FileDetails(captions=captions),) * ALBUM_MAX
+    details = (FileDetails(captions=captions),) * OLD_ALBUM_MAX
     command = ImportPost(
         ann, bytes(16), 1, "", "", (), files, False, details=details, comments=comments
     )  # fmt: skip
     post = network.run(ann, command, Imported).post
     network.settle()
     shown = network.row(post).more.media
-    assert [len(one.video.captions) for one in shown] == [CAPTIONS_MAX] * ALBUM_MAX
+    assert [len(one.video.captions) for one in shown] == [CAPTIONS_MAX] * OLD_ALBUM_MAX
 
 
 def test_an_account_with_everything_at_its_limits_is_deleted(network, ann):

@@ -10,6 +10,7 @@ from node.features.archives.documents import SOURCE, ArchivedMedium, ArchivedPos
 from node.features.imports.formats.planned import (
     LIKES,
     NO_MEDIA,
+    NOT_CROPPED,
     OLDER_COMMENTS,
     QUOTED,
     UNREADABLE,
@@ -25,6 +26,7 @@ from node.features.imports.formats.planned import (
     name_of,
 )
 from node.features.imports.formats.quotes import own_comments
+from node.social.records import PhotoEdit
 from node.social.validation import IMPORT_MARK_BYTES
 
 _KEY: Final = re.compile(f"[0-9a-f]{{{2 * IMPORT_MARK_BYTES}}}")
@@ -47,6 +49,7 @@ def posts(_document: str, items: list[Any]) -> Iterator[Planned]:
             yield SkippedItem(name, NO_MEDIA)
             continue
         comments = own_comments(archived.comments)
+        is_cropped = _is_cropped(archived)
         yield PlannedPost(
             key=archived.key,
             name=name,
@@ -58,11 +61,11 @@ def posts(_document: str, items: list[Any]) -> Iterator[Planned]:
             license=archived.license,
             show_facts=archived.show_facts,
             original_download=archived.original_download,
-            draft=archived.draft,
+            draft=archived.draft or is_cropped,
             sensitive=archived.sensitive,
             post_id=archived.id if archived.key == import_mark(SOURCE, archived.id).hex() else None,
             audience=archived.audience,
-            publish_at=archived.publish_at,
+            publish_at=None if is_cropped else archived.publish_at,
             unpublished=archived.draft and archived.published_at is None,
             comments=comments,
             guest_photos=tuple(
@@ -81,7 +84,15 @@ def _files(media: Iterable[ArchivedMedium]) -> Iterator[PlannedFile]:
             yield PlannedFile(medium.file, medium.alt, focus=medium.focus, captions=captions)
 
 
+def _is_cropped(archived: ArchivedPost) -> bool:
+    """Return whether the files show what readers did not see, or show it turned."""
+    edits = (medium.edit for medium in archived.media if medium.edit)
+    return any(edit != PhotoEdit(credits=edit.credits) for edit in edits)
+
+
 def _notes(archived: ArchivedPost, comments: int) -> Iterator[str]:
+    if _is_cropped(archived):
+        yield NOT_CROPPED
     if archived.like_count:
         yield LIKES
     if any(not comment.own for comment in archived.comments):

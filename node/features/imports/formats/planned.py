@@ -9,7 +9,7 @@ import msgspec
 
 from node.features.archives.documents import import_mark
 from node.features.imports.formats.quotes import PlannedComment
-from node.features.posts.commands import ALBUM_MAX, CAPTION_MAX, LOCATION_MAX
+from node.features.posts.commands import CAPTION_MAX, LOCATION_MAX, OLD_ALBUM_MAX
 from node.social.audiences import AudienceName
 from node.social.people import rfc3339
 
@@ -26,6 +26,7 @@ DIRECT: Final = "direct"  # a message to single people
 UNREADABLE: Final = "unreadable"
 
 # What an imported post lacks or has differently. Clients have texts for these words, too.
+NOT_CROPPED: Final = "not_cropped"  # so it is a draft
 LIKES: Final = "likes"  # they stay behind
 QUOTED: Final = "quoted"  # comments of others are quoted by the importer
 OLDER_COMMENTS: Final = "older_comments"  # are left out
@@ -150,9 +151,9 @@ def post(
     has_own_files: bool = False,
     other_identity: str = "",
 ) -> Iterator[Planned]:
-    """Yield one post, or several for an album with more than ALBUM_MAX files: as equal as possible, the first
-    one on top. `source` and `identity` are for `import_mark`; `other_identity` is that of the same post in
-    another format."""
+    """Yield one post, or several for an album with more than OLD_ALBUM_MAX files: as equal as possible, the
+    first one on top. `source` and `identity` are for `import_mark`; `other_identity` is that of the same post
+    in another format."""
     name = name_of(caption, files)
     if not files:
         yield SkippedItem(name, NO_MEDIA)
@@ -161,7 +162,7 @@ def post(
         yield SkippedItem(name, UNREADABLE)
         return
     first_line = caption.partition("\n")[0][:NAME_MAX]
-    count = -(-len(files) // ALBUM_MAX)
+    count = -(-len(files) // OLD_ALBUM_MAX)
     notes = [SHORTENED] if len(caption) > CAPTION_MAX or len(location) > LOCATION_MAX else []
     notes += [SPLIT] if count > 1 else []
     for number in range(count):

@@ -153,14 +153,14 @@ def test_lengths_of_texts_are_limited_in_characters(network, ann, caption, locat
         network.run(ann, changed)
 
 
-def test_an_album_has_one_to_ten_different_media_of_its_author(network, ann, bob):
-    own = [network.ready_medium(ann) for _ in range(11)]
+def test_an_album_has_one_to_twenty_different_media_of_its_author(network, ann, bob):
+    own = [network.ready_medium(ann) for _ in range(21)]
     refused("invalid_field", network.album, ann)
     refused("invalid_field", network.album, ann, *own)
     refused("invalid_field", network.album, ann, own[0], own[0])
     refused("invalid_field", network.album, ann, own[0], network.ready_medium(bob))
     refused("invalid_field", network.album, ann, 12345)
-    assert network.album(ann, *own[:10]).status == "complete"
+    assert network.album(ann, *own[:20]).status == "complete"
 
 
 def test_the_number_of_posts_per_medium_is_limited(network, ann):

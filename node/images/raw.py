@@ -1,0 +1,86 @@
+"""Finds the preview inside a camera's raw file: the JPEG picture that the camera or a program developed.
+
+Makers point to it in many ways, some inside undocumented notes. So the file is searched for JPEG headers, and
+the largest picture in colour counts. Sensor data may be JPEG too, but lossless, or in small tiles. Runs
+without a codec.
+"""
+
+import struct
+from typing import Final
+
+from node.images import exif
+from node.images.probe import CR3, RAF, TIFF, MediaType
+
+START: Final = b"\xff\xd8\xff"
+CANDIDATES_MAX: Final = 20_000  # each tile of sensor data may be one
+SEGMENTS_MAX: Final = 64  # before the size of a preview
+EDGE_MIN: Final = 640  # pixels; smaller pictures are thumbnails or tiles
+LOSSY_FRAMES: Final = (0xC0, 0xC1, 0xC2)
+DIRECTORIES_MAX: Final = 8
+SUBDIRECTORIES, COMPRESSION, PHOTOMETRIC, DNG_VERSION = 0x014A, 0x0103, 0x0106, 0xC612
+SENSOR_COLOURS: Final = frozenset((32803, 34892))  # a colour filter array; linear raw
+SENSOR_COMPRESSIONS: Final = frozenset((32767, 34713, 65535))  # of Sony, Nikon and Pentax
+CANON_HEAD_BYTES: Final = 1 << 20  # in which a CR3 file has its tags
+
+
+def is_raw_tiff(data: bytes) -> bool:
+    """Return whether a file that begins like TIFF has sensor data, as DNG, NEF, ARW and PEF have."""
+    tags = exif.read(data)
+    places = tags.numbers(tags.image.get(SUBDIRECTORIES))[:DIRECTORIES_MAX]
+    return DNG_VERSION in tags.image or any(
+        _has_sensor_data(tags, exif.directory(data, tags.order, at) if at else tags.image)
+        for at in (0, *places)
+    )
+
+
+def _has_sensor_data(tags: exif.Exif, directory: exif.Directory) -> bool:
+    colours, compression = (tags.numbers(directory.get(tag)) for tag in (PHOTOMETRIC, COMPRESSION))
+    return bool(SENSOR_COLOURS.intersection(colours) or SENSOR_COMPRESSIONS.intersection(compression))
+
+
+def has_preview(data: bytes, kind: MediaType) -> bool:
+    """Return whether a TIFF or raw file is shown by its preview."""
+    return kind != TIFF or is_raw_tiff(data)
+
+
+def preview(data: bytes) -> bytes:
+    """Return the file from the start of its largest preview on; empty if it has none."""
+    largest, start = 0, len(data)
+    at = data.find(START)
+    for _ in range(CANDIDATES_MAX):
+        if at < 0:
+            break
+        width, height = _size(data, at)
+        if max(width, height) >= EDGE_MIN and width * height > largest:
+            largest, start = width * height, at
+        at = data.find(START, at + len(START))
+    return data[start:]
+
+
+def _size(data: bytes, start: int) -> tuple[int, int]:
+    """Return the size of the ordinary JPEG picture that starts here; zeros if there is none."""
+    at = start + 2
+    for _ in range(SEGMENTS_MAX):
+        if at + 10 > len(data) or data[at] != 0xFF or data[at + 1] == 0xDA:
+            break
+        marker, length, bits, height, width, colours = struct.unpack_from(">xBHBHHB", data, at)
+        if marker in LOSSY_FRAMES:
+            return (width, height) if (bits, colours) == (8, 3) else (0, 0)
+        at += 2 + length
+    return 0, 0
+
+
+def tags_of(data: bytes, kind: MediaType) -> bytes:
+    """Return the EXIF data of a TIFF or raw file; empty if only its preview has any."""
+    if kind != CR3:
+        return b"" if kind == RAF else data
+    image, photo = (_canon_box(data, name) for name in (b"CMT1", b"CMT2"))
+    return exif.write(exif.Exif(image.order, image.image, photo.image)) if image.image else b""
+
+
+def _canon_box(data: bytes, name: bytes) -> exif.Exif:
+    at = data.find(name, 4, CANON_HEAD_BYTES)
+    if at < 0:
+        return exif.Exif()
+    size = min(int.from_bytes(data[at - 4 : at], "big"), CANON_HEAD_BYTES)
+    return exif.read(data[at + 4 : at - 4 + size])

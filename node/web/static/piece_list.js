@@ -1,0 +1,146 @@
+// The photos and videos in a form for posts: adding, sorting and removing them. compose.js finds the elements, and posts them.
+
+import { announce } from "./announce.js";
+import * as draft from "./draft.js";
+import { chooseFocus } from "./focus.js";
+import { choosePeople } from "./people_tags.js";
+import { isVideo, look, notTaken, tooLarge, typeOf } from "./photo_types.js";
+import { Piece } from "./piece.js";
+import { Told, problemText, tellProblem } from "./problems.js";
+import { t } from "./words.js";
+
+export const SUBMITS = 'button:not([type]), [data-act="draft"], [data-act="release"]';
+const SHOWN = ["image/jpeg", "image/png", "image/gif"]; // formats that every browser can show
+
+export class PieceList extends HTMLElement {
+  take(chooser) {
+    if (chooser.files.length) this.add([...chooser.files]);
+    chooser.value = "";
+  }
+
+  async add(files) {
+    if (!this.under) await Promise.all(files.map(look));
+    if (this.under) {
+      announce(t("add_later"), { wrong: true });
+      return;
+    }
+    const { alts = {} } = draft.kept();
+    const most = Number(this.dataset.most);
+    const bytes = Number(this.dataset.bytes);
+    const refused = [];
+    for (const file of files) {
+      if (this.pieces.length >= most) {
+        refused.push(t("too_many", { count: most }));
+        break;
+      }
+      const videoBytes = isVideo(file) ? Number(this.dataset.videoBytes) : 0; // 0: not accepted
+      if (!(typeOf(file) || videoBytes) || !file.size) refused.push(notTaken(file, Number(this.dataset.videoBytes) > 0));
+      else if (videoBytes && file.size > videoBytes) refused.push(tooLarge(file.name, videoBytes).message);
+      else {
+        const piece = new Piece(this, file, videoBytes || bytes);
+        piece.alt.value = alts[piece.mark] ?? "";
+        this.pieces.push(piece);
+        this.uploads = this.uploads.then(() => this.uploadEarly(piece));
+      }
+    }
+    this.tell(refused.length ? new Told(refused.join(" ")) : null);
+    this.draw();
+  }
+
+  async uploadEarly(piece) {
+    if (this.under) return; // posting uploads it
+    try {
+      await piece.begin();
+    } catch (error) {
+      if (error.name !== "AbortError") this.notUploaded(piece, error);
+    }
+  }
+
+  /** Show why a file was not uploaded, and return the text. */
+  notUploaded(piece, error) {
+    const why = t("upload_failed", { name: piece.name, why: problemText(error) });
+    if (error.code === "unsupported_media") piece.refuse(why);
+    else piece.blame(why);
+    return why;
+  }
+
+  async tag(piece) {
+    if (this.under) return;
+    piece.tags = (await choosePeople(piece.preview, piece.tags)) ?? piece.tags;
+    piece.note.textContent = piece.tags.map(({ user }) => `@${user.username}`).join(" ");
+  }
+
+  /** This browser cannot show the photo, so it cannot resize it either. */
+  unseen(piece) {
+    if (!piece.file) return;
+    if (!this.under && SHOWN.includes(typeOf(piece.file))) piece.doubt();
+    if (this.under || piece.file.size <= piece.bytes) return;
+    const told = this.wrong.textContent; // about other files of the same selection
+    this.remove_(piece);
+    this.tell(new Told(`${told} ${tooLarge(piece.name, piece.bytes).message}`.trim()));
+  }
+
+  remove_(piece) {
+    piece.release(!this.last);
+    this.pieces = this.pieces.filter((one) => one !== piece);
+    this.draw();
+  }
+
+  drop(piece) {
+    if (this.under) return;
+    this.remove_(piece);
+    this.tell(null);
+    (this.pieces[0]?.alt ?? this.querySelector("#files")).focus();
+  }
+
+  move(piece, by) {
+    const from = this.pieces.indexOf(piece);
+    const to = from + by;
+    if (this.under || to < 0 || to >= this.pieces.length) return;
+    const { name } = piece; // it may contain its number
+    this.pieces.splice(to, 0, ...this.pieces.splice(from, 1));
+    this.draw();
+    const button = by < 0 ? piece.up : piece.down;
+    (button.disabled ? (by < 0 ? piece.down : piece.up) : button).focus();
+    announce(t("moved", { name, number: to + 1 }));
+  }
+
+  /** Let the author choose the focal point of a new photo; it is saved after the upload. */
+  async focus_(piece) {
+    if (this.under) return;
+    const chosen = await chooseFocus({ src: piece.preview, alt: piece.alt.value }, piece.point);
+    if (chosen) [piece.point, piece.pointed] = [chosen, null];
+  }
+
+  drag(piece) {
+    this.dragged?.row.classList.remove("dragged");
+    this.dragged = this.under ? null : piece;
+    piece?.row.classList.add("dragged");
+  }
+
+  over(piece, event) {
+    if (!this.dragged || this.dragged === piece) return;
+    event.preventDefault();
+    const before = event.clientY < piece.middle;
+    const rest = this.pieces.filter((one) => one !== this.dragged);
+    rest.splice(rest.indexOf(piece) + (before ? 0 : 1), 0, this.dragged);
+    if (rest.every((one, at) => one === this.pieces[at])) return;
+    this.pieces = rest;
+    this.draw();
+  }
+
+  draw() {
+    const kept = document.activeElement;
+    this.list.replaceChildren(...this.pieces.map((piece) => piece.row));
+    if (this.list.contains(kept)) kept.focus();
+    this.pieces.forEach((piece, at) => {
+      piece.up.disabled = at === 0;
+      piece.down.disabled = at === this.pieces.length - 1;
+    });
+    for (const button of this.form.querySelectorAll(SUBMITS)) button.disabled = this.pieces.length === 0;
+  }
+
+  tell(error) {
+    tellProblem(this.wrong, error);
+  }
+}
