@@ -1,10 +1,10 @@
 # One node. Data lives in the volume /data; the admin listener stays inside the container.
-#   docker build -t heliograph .                               # --build-arg EXTRAS='[video]' adds videos
+#   docker build -t heliograph .                               # --build-arg EXTRAS='[video,jxl]' adds videos, JPEG XL
 #   docker run -p 8000:8000 -v heliograph-data:/data --stop-timeout 60 heliograph
 #   docker exec CONTAINER heliograph node status
 FROM python:3.11-slim AS build
 WORKDIR /src
-# With [video], the image contains parts under the GPL (README, "License").
+# With [video] or [jxl], the image contains parts under the GPL (README, "License").
 ARG EXTRAS=
 COPY setup.cfg pyproject.toml requirements.lock README.md ./
 COPY storage storage

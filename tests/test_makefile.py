@@ -30,7 +30,7 @@ def commands(target):
 
 
 def test_make_run_installs_no_tools_for_development():
-    assert "'.[video]'" in commands("run") and "[dev]" not in commands("run")
+    assert "'.[video,jxl]'" in commands("run") and "[dev]" not in commands("run")
 
 
 def test_make_test_needs_no_system_package_and_repeats_nothing():

@@ -3,10 +3,13 @@
 import zipfile
 from io import BytesIO
 
+import msgspec
 import pytest
 import trio
 from PIL import Image
 
+from node.features.archives.documents import read_posts
+from node.features.imports.formats import heliograph
 from node.features.media.derived_commands import AddDerived, ReplaceVariants
 from node.features.media.edit_commands import UNUSED_MS, DiscardMedium, EditPhoto, MakeTemporary
 from node.features.media.upload_commands import ExpireUploads
@@ -157,3 +160,13 @@ def test_files_that_were_begun_before_an_edit_are_refused(network, ann):
         ReplaceVariants(ann, medium, row.original, "", row.variants, MediaMore()),
     )
     network.run(ann, AddDerived(ann, medium, media_rows.source_of(network.medium(ann, medium)), ()))
+
+
+def test_an_import_does_not_publish_what_was_cropped_away(network, ann):
+    post = network.post(ann)
+    medium = network.row(post).media[0]
+    edit = PhotoEdit(crop=(0, 0, 5000, 5000))
+    network.run(ann, EditPhoto(ann, medium.media, edit, None, 3, 4, "", medium.variants, None))
+    ((archived, _),) = read_posts(network.rows, [post])
+    (planned,) = heliograph.posts("", [msgspec.to_builtins(archived)])
+    assert (planned.draft, planned.notes) == (True, ("not_cropped",))
