@@ -29,6 +29,7 @@ class Link(msgspec.Struct, frozen=True):
     may_download: bool
     review: bool
     works: bool
+    album_id: str | None = None
 
 
 class Links(msgspec.Struct, frozen=True):
@@ -105,7 +106,7 @@ def list_links(api: ApiClient, as_json: bool) -> None:
     table = [
         (
             link.id,
-            link.post_id or "profile",
+            link.post_id or (f"album {link.album_id}" if link.album_id else "profile"),
             link.created_at[:10],
             (link.expires_at or "-")[:10] if link.works else "ended",
             link.url,

@@ -15,6 +15,8 @@ FEATURES: Final = (
     "feeds",
     "stories",
     "saved",
+    "albums",
+    "announcements",
     "people_tags",
     "comments",
     "pins",

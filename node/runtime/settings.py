@@ -30,7 +30,18 @@ OWN_PATHS = (
 )
 # Paths that came later, when sites could have been below them. For such a site, a request for `/stories`
 # means the site, so a proxy must not remove that path.
-LATER_PATHS = ("community", "places", "events", "explore", "live", "messages", "saved", "stories", "tags")
+LATER_PATHS = (
+    "albums",
+    "community",
+    "places",
+    "events",
+    "explore",
+    "live",
+    "messages",
+    "saved",
+    "stories",
+    "tags",
+)
 
 # Variables with the prefix that are not settings: the command line finds the node and the session with them.
 # The password of the mail server must not be shown with the settings.

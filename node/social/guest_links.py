@@ -1,4 +1,4 @@
-"""Links for people without an account, to a post or to a whole profile.
+"""Links for people without an account, to a post, an album or a whole profile.
 
 Whoever has a link sees posts of private accounts, too: as GUESTS (`visibility.py`). A link works as long as
 its row exists and the post is published, until it expires. Its address is a signature made with the cluster's
@@ -14,6 +14,7 @@ import msgspec
 
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
+from node.social.album_uses import is_album
 from node.social.keys import USER_ROWS
 from node.social.visibility import (
     GUESTS,
@@ -39,7 +40,7 @@ class GuestLinkKey(Key, kind=0x58, family=USER_ROWS):
 
 
 class GuestLink(msgspec.Struct, array_like=True, frozen=True):
-    post: int  # 0: the profile
+    post: int  # or an album; 0: the profile
     made_ms: int
     expires_ms: int  # 0: never
     password_hash: str  # Argon2id; "" without a password
@@ -84,7 +85,16 @@ def make_guest_link(apply: Apply, command: MakeGuestLink, api_key: int = 0) -> i
         raise Refused("conflict", f"only you or your close friends may see post {command.post}")
     if command.may_add and not command.post:
         raise Refused("invalid_field", "may_add: photos can be added to a post only")
-    if command.expires_ms and command.expires_ms <= apply.now:
+    row = GuestLink(
+        command.post, apply.now, command.expires_ms, command.password_hash, command.may_add,
+        command.may_download, command.reviews, api_key,
+    )  # fmt: skip
+    return add_link(apply, user, row)
+
+
+def add_link(apply: Apply, user: int, new: GuestLink) -> int:
+    """Write a link and return its id. Raises Refused `invalid_field`, `conflict`."""
+    if new.expires_ms and new.expires_ms <= apply.now:
         raise Refused("invalid_field", "a link ends in the future")
     kept = 0
     for link, row in links_of(apply, user):
@@ -95,11 +105,7 @@ def make_guest_link(apply: Apply, command: MakeGuestLink, api_key: int = 0) -> i
     if kept >= LINKS_MAX:
         raise Refused("conflict", f"you have {LINKS_MAX} links: revoke some first")
     link = apply.mint()
-    row = GuestLink(
-        command.post, apply.now, command.expires_ms, command.password_hash, command.may_add,
-        command.may_download, command.reviews, api_key,
-    )  # fmt: skip
-    GUEST_LINKS.put(apply, GuestLinkKey(user, link), row)
+    GUEST_LINKS.put(apply, GuestLinkKey(user, link), new)
     return link
 
 
@@ -110,7 +116,7 @@ def revoke_guest_link(apply: Apply, command: RevokeGuestLink) -> None:
 
 
 def forget_post(apply: Apply, user: int, post: int) -> None:
-    """Delete the links to a deleted post."""
+    """Delete the links to a deleted post or album."""
     for link, row in links_of(apply, user):
         if row.post == post:
             GUEST_LINKS.delete(apply, GuestLinkKey(user, link))
@@ -140,7 +146,7 @@ def find_link(rows: Reader, user: int, link: int, now: int) -> GuestLink | None:
     row = GUEST_LINKS.get(rows, GuestLinkKey(user, link))
     if row is None or (row.expires_ms and row.expires_ms <= now):
         return None
-    if row.post:
+    if row.post and not is_album(rows, row.post):
         return row if find_post(rows, row.post, GUESTS) is not None else None
     return row if account_access(rows, user, GUESTS).posts else None
 

@@ -11,7 +11,7 @@ does not see the notification either. `withdraw` deletes those about a subject t
 """
 
 from collections.abc import Callable
-from typing import Any, Final, Literal
+from typing import Any, Final, Literal, get_args
 
 import msgspec
 
@@ -31,6 +31,12 @@ LIFE_MS: Final = 90 * 24 * 3600 * 1000  # nobody looks for older ones
 DELETED_AT_ONCE: Final = 4  # of those that are too old, per new one: more than one, so that none stay
 TEXT_MAX: Final = 200  # characters; longer texts are cut
 
+LaterKind = Literal[  # only from Level.STRICT on
+    "album_invited", "album_uninvited", "album_photos", "album_photo_removed", "album_deleted",
+    "album_taken_down", "guest_photos", "event_moved", "seats_taken_back", "seats_expired", "message_request",
+    "group_added", "group_removed", "role_user", "role_moderator", "role_admin", "unsuspended",
+    "decision_undone", "application_approved", "first_message", "quota_changed",
+]  # fmt: skip
 StoredKind = Literal[
     "accepted",
     "mention",
@@ -44,8 +50,20 @@ StoredKind = Literal[
     "story_reply",
     "seats_offered",
     "event_cancelled",
+    LaterKind,
 ]  # fmt: skip
-ABOUT_EVENTS: Final = ("seats_offered", "event_cancelled")  # nobody acted: `by` is 0
+# Nobody is named as having acted: `by` is 0.
+IMPERSONAL: Final = (
+    *("seats_offered", "event_cancelled", "event_moved", "seats_taken_back", "seats_expired", "guest_photos"),
+    *("album_deleted", "album_taken_down", "role_user", "role_moderator", "role_admin", "unsuspended"),
+    *("decision_undone", "application_approved", "quota_changed", "album_uninvited", "album_photo_removed"),
+    *("group_added", "group_removed"),
+)
+# A new one replaces that of the same kind, person and subject.
+REPLACING: Final = frozenset(
+    ("album_invited", "album_uninvited", "album_photos", "album_photo_removed", "guest_photos", "event_moved")
+)
+_LATER: Final = frozenset(get_args(LaterKind))
 ACCEPTED: Final = "accepted"  # a follow request
 
 
@@ -111,8 +129,8 @@ def notify(
     apply: Apply, to: int, kind: StoredKind, *, by: int, post: int = 0, subject: int = 0, text: str = ""
 ) -> None:
     """Notify a user, unless the recipient's partition knows a reason against it. Does nothing below
-    Level.CONVERSATIONS."""
-    if apply.level >= Level.CONVERSATIONS and to != by:
+    the level of its kind."""
+    if apply.level >= (Level.STRICT if kind in _LATER else Level.CONVERSATIONS) and to != by:
         message = Notify(to, kind, by, post, subject, text[:TEXT_MAX])
         apply.send(partition_of(to), encode(message))
 
@@ -139,6 +157,9 @@ def notified(apply: Apply, _: int, message: Notify) -> None:
         if edge is None or not edge.granted:
             return
         _delete_where(apply, user, lambda stored: stored.kind == ACCEPTED and stored.by == by)
+    if message.kind in REPLACING:
+        same = (message.kind, by, message.subject)
+        _delete_where(apply, user, lambda stored: (stored.kind, stored.by, stored.subject) == same)
     state = READ_STATES.get(apply, ReadStateKey(user)) or ReadState()
     deleted = _delete_oldest(apply, user, state.stored)
     place = apply.mint()
@@ -158,6 +179,11 @@ def retracted(apply: Apply, _: int, message: Retract) -> None:
     _delete_where(
         apply, message.user, lambda stored: (stored.kind, stored.by, stored.subject or stored.post) == meant
     )
+
+
+def forget(apply: Apply, user: int, kinds: tuple[StoredKind, ...], subject: int) -> None:
+    """Delete notifications about a subject, in the partition of their recipient."""
+    _delete_where(apply, user, lambda stored: stored.kind in kinds and stored.subject == subject)
 
 
 def forget_accepted(apply: Apply, viewer: int, author: int) -> None:

@@ -41,10 +41,16 @@ from node.social.records import (
     User,
     UserMore,
 )
+from node.social.stored_notifications import StoredKind, notify
 from node.social.visibility import is_closed, require_active_user
 from storage.rows import PRESENT, Reader
 
 ROLES: Final = ("user", "moderator", "admin")
+ROLE_NEWS: Final[dict[str, StoredKind]] = {
+    "user": "role_user",
+    "moderator": "role_moderator",
+    "admin": "role_admin",
+}
 NAMES_SWEPT_MAX: Final = 500  # per command; two rows each
 
 AVATAR_KEPT: Final = -1
@@ -82,6 +88,7 @@ class SetRole(_Command, frozen=True, tag=3):
 
     user: int
     role: str
+    notifies: bool = False  # older logs have commands that notified nobody
 
 
 class Suspend(_Command, frozen=True, tag=4):
@@ -92,6 +99,7 @@ class Suspend(_Command, frozen=True, tag=4):
 
 class Unsuspend(_Command, frozen=True, tag=5):
     user: int
+    notifies: bool = False  # older logs have commands that notified nobody
 
 
 class SweepNames(_Command, frozen=True, tag=6):
@@ -179,6 +187,8 @@ def set_role(apply: Apply, command: SetRole) -> None:
     check_role(command.role, apply.level)
     before = require_account(apply, command.user)
     put(apply, command.user, before, msgspec.structs.replace(before, role=command.role))
+    if command.notifies and command.role != before.role:
+        notify(apply, command.user, ROLE_NEWS[command.role], by=0)
 
 
 def check_role(role: str, level: int) -> None:
@@ -199,6 +209,8 @@ def unsuspend(apply: Apply, command: Unsuspend) -> None:
     before = require_account(apply, command.user)
     state = state_without_suspension(apply, command.user)
     put(apply, command.user, before, msgspec.structs.replace(before, state=state))
+    if command.notifies and before.state == "suspended":
+        notify(apply, command.user, "unsuspended", by=0)
 
 
 def state_without_suspension(apply: Apply, user: int) -> str:

@@ -20,6 +20,7 @@ from node.features.accounts import commands as accounts
 from node.social.keys import WaitingKey, WaitingUntilKey
 from node.social.media import check_text
 from node.social.records import WAITING, WAITING_UNTIL, Waiting
+from node.social.stored_notifications import notify
 from storage.rows import PRESENT, Reader
 
 APPLIED: Final = "applied"
@@ -38,6 +39,7 @@ class DecideApplication(msgspec.Struct, array_like=True, frozen=True, tag=371):
     user: int
     approve: bool
     reason: str = ""  # for a rejected applicant
+    notifies: bool = False  # older logs have commands that notified nobody
 
 
 def begin(apply: Apply, user: int, waiting: Waiting) -> None:
@@ -71,6 +73,8 @@ def decide_application(apply: Apply, command: DecideApplication) -> None:
         account = accounts.require_account(apply, command.user)
         if account.state == "waiting":
             accounts.put(apply, command.user, account, msgspec.structs.replace(account, state="active"))
+        if command.notifies:
+            notify(apply, command.user, "application_approved", by=0)
         return
     check_text("reason", command.reason, REASON_MAX)
     if waiting.rejected_ms:

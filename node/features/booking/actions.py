@@ -32,7 +32,8 @@ async def create_event(caller: Caller, terms: Terms, seats: Seats) -> int:
     _check_texts(caller.node, terms)
     nonce = urandom(NONCE_BYTES)
     secret_hash = sha256(draw_secret(caller.node.signer, nonce)).digest()
-    event_id = await caller.do(caller.home, CreateEvent(caller.user, terms, seats, nonce, secret_hash), int)
+    command = CreateEvent(caller.user, terms, seats, nonce, secret_hash, in_feeds=True)
+    event_id = await caller.do(caller.home, command, int)
     await caller.node.database.require_visible(caller.home)
     return event_id
 
@@ -59,7 +60,8 @@ async def _change(caller: Caller, event_id: int, changes: Mapping[str, Any], sea
         terms = msgspec.structs.replace(terms, closes_ms=terms.starts_ms)  # booking still ends at the start
     _check_post(caller, changes.get("post", 0))
     _check_texts(caller.node, terms)
-    await caller.do(partition_of(event_id), ChangeEvent(caller.user, event_id, terms, seats))
+    command = ChangeEvent(caller.user, event_id, terms, seats, in_feeds=True, notifies=True)
+    await caller.do(partition_of(event_id), command)
     await caller.node.database.require_visible(partition_of(event_id))
 
 

@@ -10,9 +10,11 @@ from node.features.booking import actions, reads
 from node.features.booking.event_commands import (
     MESSAGE_MAX,
 )
+from node.features.booking.icalendar import CALENDAR, calendar_file
 from node.features.booking.reads import find_own, names_of
 from node.features.booking.requests import (
     API_EVENTS,
+    EVENTS,
     PATH,
     EventChange,
     NewEvent,
@@ -31,11 +33,12 @@ from node.features.booking.views import (
     view_waiting,
 )
 from node.http.pagination import Page, PageQuery
-from node.http.problems import Body
-from node.http.request import Response, empty, render
+from node.http.problems import Body, checked_id
+from node.http.request import Request, Response, empty, render
 from node.http.routes import Routes
 from node.runtime.caller import Caller
 from node.runtime.node import Node, ReadNode
+from node.web.shell import Web
 from storage.rows import Reader
 
 routes = Routes("booking")
@@ -43,6 +46,7 @@ routes = Routes("booking")
 
 class EventQuery(PageQuery, frozen=True):
     list: Literal["upcoming", "organised", "booked"] = "upcoming"
+    organiser: str | None = None  # in place of `list`: this user's events that you may see, newest first
 
 
 class EventPage(msgspec.Struct, frozen=True):
@@ -68,12 +72,18 @@ class TicketCode(Body, frozen=True):
 @routes.add(
     "GET", API_EVENTS,
     "Events: those that you can book next, yours, or those at which you have seats or wait",
-    query=EventQuery, answers={200: EventPage}, sign_in="optional", problems=("invalid_cursor",),
+    query=EventQuery, answers={200: EventPage}, sign_in="optional",
+    problems=("invalid_cursor", "invalid_field"),
 )  # fmt: skip
 def booking_events(node: ReadNode, rows: Reader, viewer: int, query: EventQuery, page: Page) -> Response:
     name, now = f"booking/{query.list}", now_ms()
     last: object
-    if query.list == "upcoming":
+    if query.organiser is not None:
+        organiser = checked_id("organiser", query.organiser)
+        events, last = reads.offered(
+            rows, organiser, viewer, page.open(f"booking/of/{organiser}", int), page.limit
+        )
+    elif query.list == "upcoming":
         after = page.open(name, tuple[int, int])
         events, last = reads.upcoming(rows, range(node.partitions), viewer, after, page.limit, now)
     else:
@@ -88,6 +98,19 @@ def booking_events(node: ReadNode, rows: Reader, viewer: int, query: EventQuery,
 )  # fmt: skip
 def booking_event(node: ReadNode, rows: Reader, viewer: int, event_id: int) -> Response:
     return render(view_event(node, rows, viewer, event_id))
+
+
+@routes.add(
+    "GET", f"{PATH}/calendar", "An event as an iCalendar file", answers={200: CALENDAR}, sign_in="optional",
+    problems=("not_found",),
+)  # fmt: skip
+def event_calendar(web: Web, request: Request, rows: Reader, viewer: int, event_id: int) -> Response:
+    event, _ = reads.find_visible(rows, event_id, viewer)
+    file = calendar_file(event.terms, f"{web.base(request)}{EVENTS}/{event_id}", now_ms())
+    name = f'attachment; filename="event-{event_id}.ics"'
+    return Response(
+        200, file, [("Content-Type", f"{CALENDAR}; charset=utf-8"), ("Content-Disposition", name)]
+    )
 
 
 # --- the organiser -------------------------------------------------------------------------------------

@@ -46,6 +46,8 @@ from node.features.booking.rows import (
 from node.social.keys import CountsKey
 from node.social.records import COUNTS
 from node.social.state_machine import encode
+from node.social.stored_notifications import notify
+from node.social.visibility import hidden_between
 from storage.ids import partition_of
 from storage.rows import PRESENT, Reader
 
@@ -85,6 +87,7 @@ class ReleaseBooking(msgspec.Struct, array_like=True, frozen=True, tag=969):
     user: int
     event: int
     number: int
+    notifies: bool = False  # older logs have commands that notified nobody
 
 
 class LeaveWaitingList(msgspec.Struct, array_like=True, frozen=True, tag=970):
@@ -109,6 +112,8 @@ class CheckedIn(msgspec.Struct, array_like=True, frozen=True):
 
 class EndReservations(msgspec.Struct, array_like=True, frozen=True, tag=972):
     """Frees the seats of a partition's reservations that have expired. Returns how many."""
+
+    notifies: bool = False  # older logs have commands that notified nobody
 
 
 # --- requests ------------------------------------------------------------------------------------------
@@ -193,6 +198,19 @@ def release_booking(apply: Apply, command: ReleaseBooking) -> None:
     if office is None or booking is None or command.user not in (booking.user, office.event.organiser):
         raise Refused("not_found", f"there is no reservation {command.number}")
     office.release(command.number, booking)
+    if (
+        command.notifies
+        and command.user != booking.user
+        and not hidden_between(apply, command.user, booking.user)
+    ):
+        notify(
+            apply,
+            booking.user,
+            "seats_taken_back",
+            by=0,
+            subject=command.event,
+            text=office.event.terms.title,
+        )
     office.offer()
     office.close()
 
@@ -229,7 +247,7 @@ def next_expiry_ms(rows: Reader, partition: int) -> int | None:
     return None
 
 
-def end_reservations(apply: Apply, _: EndReservations) -> int:
+def end_reservations(apply: Apply, command: EndReservations) -> int:
     due: dict[int, list[int]] = {}
     for key, _present in islice(BOOKINGS_DUE.scan(apply, apply.partition), EXPIRED_MAX):
         if key.at_ms <= apply.now:
@@ -245,6 +263,10 @@ def end_reservations(apply: Apply, _: EndReservations) -> int:
             booking = BOOKINGS.get(apply, BookingKey(event, number))
             assert booking is not None
             office.release(number, booking)
+            if command.notifies and not hidden_between(apply, office.event.organiser, booking.user):
+                notify(
+                    apply, booking.user, "seats_expired", by=0, subject=event, text=office.event.terms.title
+                )
         office.offer()
         office.close()
         ended += len(numbers)

@@ -35,7 +35,7 @@ async def run_due(database: Database, signer: Signer, partitions: Iterable[int])
     while True:
         await sleep_until_check(database, CHECK_INTERVAL_S, min(reservations.idle_s, draws.idle_s))
         for partition in reservations.due():
-            await _do(database, partition, EndReservations())
+            await _do(database, partition, EndReservations(notifies=True))
         for partition in draws.due():
             with database.read() as rows:
                 due = due_draws(rows, partition, now_ms())

@@ -1,7 +1,8 @@
 """Creating, changing and ending events.
 
 An event belongs to the partition of its organiser. Whoever ends it deletes all its rows; those who have
-seats, or wait for some, are notified, unless the event has begun already.
+seats, or wait for some, are notified, unless the event has begun already. They are also notified of a new
+time or place.
 """
 
 from collections.abc import Callable, Iterator
@@ -19,6 +20,7 @@ from node.features.booking.rows import (
     BOOKING_EVENTS,
     BOOKINGS,
     BOOKINGS_DUE,
+    COMING_EVENTS,
     DRAW,
     DRAWN_ENTRIES,
     DRAWS_DUE,
@@ -28,11 +30,15 @@ from node.features.booking.rows import (
     REQUEST_BATCHES,
     ROUNDS,
     SALES,
+    SCHEDULED_EVENTS,
     SEAT_PLANS,
+    SITE,
     UPCOMING_EVENTS,
     WAITING_LIST,
+    AttendeeKey,
     BookedEventKey,
     BookingDueKey,
+    ComingEventKey,
     DrawDueKey,
     Event,
     EventKey,
@@ -40,6 +46,8 @@ from node.features.booking.rows import (
     PlanRow,
     Sale,
     SaleKey,
+    Scheduled,
+    ScheduledEventKey,
     SeatPlan,
     SeatPlanKey,
     Terms,
@@ -49,7 +57,8 @@ from node.features.booking.rows import (
 from node.features.booking.seating import PLACES_MAX, check_plan, place_count, unusable
 from node.social import stored_notifications
 from node.social.audiences import AUDIENCES, ME
-from node.social.keys import CountsKey
+from node.social.feature_levels import Level
+from node.social.keys import SITE_PARTITION, CountsKey
 from node.social.people import TIME_MS_MAX
 from node.social.records import COUNTS
 from node.social.state_machine import encode
@@ -69,6 +78,8 @@ HOLD_MS_MAX: Final = 7 * 24 * 60 * MINUTE_MS
 # Later than the opening: requests from before it may still be under way.
 DRAW_DELAY_MS: Final = 1000
 DELETED_AT_ONCE: Final = 400  # rows of a table that one piece of work reads
+TOLD_AT_ONCE: Final = 400  # attendees of one piece of work; two changes each
+ENDED_ROWS: Final = 1400  # left for the other events of a deleted account, and for its seats
 DELETED_ROWS: Final = 6  # changes for one of them, with a message and a notification
 
 replace = msgspec.structs.replace
@@ -89,6 +100,7 @@ class CreateEvent(msgspec.Struct, array_like=True, frozen=True, tag=963):
     seats: Seats
     nonce: bytes
     secret_hash: bytes
+    in_feeds: bool = False  # older logs have events that no feed shows
 
 
 class ChangeEvent(msgspec.Struct, array_like=True, frozen=True, tag=964):
@@ -98,6 +110,8 @@ class ChangeEvent(msgspec.Struct, array_like=True, frozen=True, tag=964):
     event: int
     terms: Terms
     seats: Seats | None
+    in_feeds: bool = False  # older logs have events that no feed shows
+    notifies: bool = False  # older logs have commands that notified nobody
 
 
 class EndEvent(msgspec.Struct, array_like=True, frozen=True, tag=965):
@@ -130,6 +144,21 @@ class DeleteEvent(msgspec.Struct, array_like=True, frozen=True, tag=963):
     organiser: int
 
 
+class EventScheduled(msgspec.Struct, array_like=True, frozen=True, tag=1600):
+    """Sent to the site's partition: when the event began before, and when it does now; None for no event."""
+
+    event: int
+    before_ms: int | None
+    after_ms: int | None
+
+
+class TellMoved(msgspec.Struct, array_like=True, frozen=True, tag=1600):
+    """Work: notify the attendees after the user `beyond` that the event has a new time or place."""
+
+    event: int
+    beyond: int
+
+
 # --- the organiser -------------------------------------------------------------------------------------
 def create_event(apply: Apply, command: CreateEvent) -> int:
     organiser, terms, seats = command.organiser, command.terms, command.seats
@@ -147,6 +176,8 @@ def create_event(apply: Apply, command: CreateEvent) -> int:
     office.note_limit(terms.per_account)
     office.close()
     _list(apply, event_id, None, event)
+    if command.in_feeds:
+        _schedule(apply, event_id, terms.starts_ms)
     return event_id
 
 
@@ -163,6 +194,12 @@ def change_event(apply: Apply, command: ChangeEvent) -> None:
     after = replace(event, terms=terms)
     BOOKING_EVENTS.put(apply, EventKey(command.event), after)
     _list(apply, command.event, event, after, is_drawn=office.sale.draw != ENTERING)
+    if command.in_feeds:
+        _schedule(apply, command.event, terms.starts_ms)
+    before = event.terms
+    is_moved = command.notifies and (terms.starts_ms, terms.place) != (before.starts_ms, before.place)
+    if is_moved and apply.now < max(terms.starts_ms, before.starts_ms) and apply.level >= Level.STRICT:
+        apply.add_work(encode(TellMoved(command.event, 0)))
     office.event = after
     office.offer()
     office.close()
@@ -206,6 +243,7 @@ def end(apply: Apply, event_id: int, event: Event, message: str = "") -> None:
     BOOKING_EVENTS.delete(apply, EventKey(event_id))
     OWN_EVENTS.delete(apply, OwnEventKey(event.organiser, event_id))
     _list(apply, event_id, event, None, is_drawn=is_drawn)
+    _schedule(apply, event_id, None)
     is_over = apply.now >= event.terms.starts_ms
     title = f"{event.terms.title}: {message}" if message else event.terms.title
     apply.add_work(encode(DeleteEvent(event_id, "" if is_over else title, event.organiser)))
@@ -235,6 +273,27 @@ def _list(
             DRAWS_DUE.delete(apply, old_draw)
         if new_draw is not None:
             DRAWS_DUE.put(apply, new_draw, PRESENT)
+
+
+def _schedule(apply: Apply, event_id: int, starts_ms: int | None) -> None:
+    """Change the place of the event in the site's list for feeds; None removes it."""
+    key = ScheduledEventKey(event_id)
+    known = SCHEDULED_EVENTS.get(apply, key)
+    before_ms = known.starts_ms if known else None
+    if before_ms == starts_ms or apply.level < Level.STRICT:
+        return
+    if starts_ms is None:
+        SCHEDULED_EVENTS.delete(apply, key)
+    else:
+        SCHEDULED_EVENTS.put(apply, key, Scheduled(starts_ms))
+    apply.send(SITE_PARTITION, encode(EventScheduled(event_id, before_ms, starts_ms)))
+
+
+def event_scheduled(apply: Apply, _: int, message: EventScheduled) -> None:
+    if message.before_ms is not None:
+        COMING_EVENTS.delete(apply, ComingEventKey(SITE, message.before_ms, message.event))
+    if message.after_ms is not None:
+        COMING_EVENTS.put(apply, ComingEventKey(SITE, message.after_ms, message.event), PRESENT)
 
 
 def _upcoming(apply: Apply, event_id: int, event: Event | None) -> UpcomingEventKey | None:
@@ -294,6 +353,21 @@ def attending_no_more(apply: Apply, _: int, message: AttendingNoMore) -> None:
         BOOKED_EVENTS.delete(apply, key)
 
 
+def tell_moved(apply: Apply, work: TellMoved) -> TellMoved | None:
+    event_id, event = work.event, BOOKING_EVENTS.get(apply, EventKey(work.event))
+    if event is None:
+        return None
+    scan = ATTENDEES.scan(apply, event_id, beyond=AttendeeKey(event_id, work.beyond))
+    attendees = list(islice(scan, TOLD_AT_ONCE))
+    for key, attendee in attendees:
+        is_there = bool(attendee.seats or attendee.line or attendee.entered) and key.user != event.organiser
+        if is_there and not hidden_between(apply, event.organiser, key.user):
+            stored_notifications.notify(
+                apply, key.user, "event_moved", by=0, subject=event_id, text=event.terms.title
+            )
+    return TellMoved(event_id, attendees[-1][0].user) if len(attendees) == TOLD_AT_ONCE else None
+
+
 def delete_event(apply: Apply, work: DeleteEvent) -> DeleteEvent | None:
     home, event_id = apply.partition, work.event
     for booked, booking in _left(apply, BOOKINGS, event_id):
@@ -340,6 +414,8 @@ def leave_events_piece(apply: Apply, user: int, limit: int) -> bool:
     for event_id in own:
         event = BOOKING_EVENTS.get(apply, EventKey(event_id))
         assert event is not None
+        if SCHEDULED_EVENTS.has(apply, ScheduledEventKey(event_id)) and not apply.has_room(ENDED_ROWS):
+            return False
         end(apply, event_id, event)
     booked = [key for key, _ in islice(BOOKED_EVENTS.scan(apply, user), limit - len(own))]
     for key in booked:
@@ -350,5 +426,5 @@ def leave_events_piece(apply: Apply, user: int, limit: int) -> bool:
 
 _Functions = dict[type, Callable[..., Any]]
 COMMANDS: Final[_Functions] = {CreateEvent: create_event, ChangeEvent: change_event, EndEvent: end_event}
-MESSAGES: Final[_Functions] = {AttendingNoMore: attending_no_more}
-WORK: Final[_Functions] = {DeleteEvent: delete_event}
+MESSAGES: Final[_Functions] = {AttendingNoMore: attending_no_more, EventScheduled: event_scheduled}
+WORK: Final[_Functions] = {DeleteEvent: delete_event, TellMoved: tell_moved}

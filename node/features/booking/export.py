@@ -7,11 +7,13 @@ from node.features.booking import rows as booking
 from node.features.booking.reads import has_ticket
 from node.features.booking.rows import (
     BOOKINGS_DUE,
+    COMING_EVENTS,
     DRAWN_ENTRIES,
     DRAWS_DUE,
     REQUEST_BATCHES,
     ROUNDS,
     SALES,
+    SCHEDULED_EVENTS,
     SEAT_PLANS,
     UPCOMING_EVENTS,
     WAITING_LIST,
@@ -61,3 +63,6 @@ exclude(
     WAITING_LIST,
     DRAWN_ENTRIES,
 )
+
+
+exclude("indexes of events", COMING_EVENTS, SCHEDULED_EVENTS)

@@ -9,6 +9,7 @@ from typing import Any, Final, Literal, get_args
 import msgspec
 
 from cluster.clock import now_ms
+from node.features.albums.views import view_album
 from node.features.booking import reads, seat_actions
 from node.features.booking.reads import AHEAD_MAX, find_visible
 from node.features.booking.requests import EVENT, EVENTS, SEAT_FIELD, WantedSeats, request_seats
@@ -100,6 +101,7 @@ def show_event(
         pieces={"plan": [plan_piece(event.plan, t)] if event.plan else []},
         state=state, state_json=msgspec.json.encode(state).decode(), ahead_max=AHEAD_MAX,
         choices_max=CHOICES_MAX, moderates=is_moderator(request.signed),
+        album=view_album(node, rows, int(event.album_id), viewer) if event.album_id else None,
         photo=posts[0].media[0] if posts and posts[0].media else None,
     )  # fmt: skip
 

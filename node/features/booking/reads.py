@@ -69,7 +69,7 @@ def upcoming(
             return events, last
         last = place
         event_and_sale = find_event(rows, place[1])
-        if event_and_sale is not None and _is_listed(rows, event_and_sale[0], viewer):
+        if event_and_sale is not None and is_listed(rows, event_and_sale[0], viewer):
             events.append((place[1], *event_and_sale))
     return events, last if next(places, None) else None
 
@@ -95,7 +95,7 @@ def _event_cursors(rows: Reader, partitions: Iterable[int], after: EventCursor) 
             heapq.heappop(heads)
 
 
-def _is_listed(rows: Reader, event: Event, viewer: int) -> bool:
+def is_listed(rows: Reader, event: Event, viewer: int) -> bool:
     organiser = event.organiser
     if organiser == viewer:
         return True
@@ -108,6 +108,15 @@ def organised(rows: Reader, organiser: int, after: int | None, limit: int) -> tu
     """Return the events of an organiser, newest first, and where the next page begins."""
     beyond = None if after is None else OwnEventKey(organiser, after)
     return _page(rows, (key.event for key, _ in OWN_EVENTS.scan(rows, organiser, beyond=beyond)), limit)
+
+
+def offered(
+    rows: Reader, organiser: int, viewer: int, after: int | None, limit: int
+) -> tuple[list[Found], int | None]:
+    """Return the events of an organiser that the viewer may book, like `organised`."""
+    events, _ = organised(rows, organiser, after, READ_MAX)
+    visible = [listed for listed in events if may_book(rows, listed[1], viewer)]
+    return visible[:limit], visible[limit - 1][0] if len(visible) > limit else None
 
 
 def booked(rows: Reader, user: int, after: int | None, limit: int) -> tuple[list[Found], int | None]:

@@ -21,6 +21,8 @@ from storage.rows import Present, Reader, Table
 
 BOOKING_ROWS: Final = 0xE5  # rows of an event: partition | 0xE5 | event | kind | …
 
+SITE: Final = 0  # in place of an id, for rows of the site's partition
+
 FIRST_COME: Final = "first_come"
 DRAW: Final = "draw"
 
@@ -102,6 +104,20 @@ class UpcomingEventKey(Key, kind=0xF3):
     partition: U16
     starts_ms: U64
     event: U64
+
+
+class ComingEventKey(Key, kind=0xB8):
+    """The events of all partitions again, so that a feed finds the next ones with one scan."""
+
+    site: Id  # SITE
+    starts_ms: U64
+    event: U64
+
+
+class ScheduledEventKey(Key, kind=0xBB):
+    """Where the event is among the `ComingEventKey`s."""
+
+    event: Id
 
 
 class DrawDueKey(Key, kind=0xF4):
@@ -243,6 +259,10 @@ class Waiting(msgspec.Struct, array_like=True, frozen=True):
     since_ms: int
 
 
+class Scheduled(msgspec.Struct, array_like=True, frozen=True):
+    starts_ms: int
+
+
 class Drawn(msgspec.Struct, array_like=True, frozen=True):
     entries: bytes  # 8 bytes each
 
@@ -258,6 +278,8 @@ WAITING_LIST: Final = Table(WaitingListKey, Codec(Waiting))
 DRAWN_ENTRIES: Final = Table(DrawnKey, Codec(Drawn))
 BOOKINGS_DUE: Final = Table(BookingDueKey, Codec(Present))
 UPCOMING_EVENTS: Final = Table(UpcomingEventKey, Codec(Present))
+COMING_EVENTS: Final = Table(ComingEventKey, Codec(Present))
+SCHEDULED_EVENTS: Final = Table(ScheduledEventKey, Codec(Scheduled))
 DRAWS_DUE: Final = Table(DrawDueKey, Codec(Present))
 OWN_EVENTS: Final = Table(OwnEventKey, Codec(Present))
 BOOKED_EVENTS: Final = Table(BookedEventKey, Codec(Present))

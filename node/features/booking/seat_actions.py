@@ -131,7 +131,7 @@ async def confirm_seats(caller: Caller, event_id: int, number: int) -> None:
 
 async def return_seats(caller: Caller, event_id: int, number: int) -> None:
     """Return one's own seats, or take seats back as the organiser."""
-    await _change(caller, event_id, ReleaseBooking(caller.user, event_id, number), grows=False)
+    await _change(caller, event_id, ReleaseBooking(caller.user, event_id, number, notifies=True), grows=False)
 
 
 async def stop_waiting(caller: Caller, event_id: int) -> None:

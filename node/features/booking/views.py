@@ -6,6 +6,7 @@ from typing import Any, Final, Literal
 import msgspec
 
 from cluster.clock import now_ms
+from node.features.albums.reads import event_album
 from node.features.booking.booking_commands import CheckedIn
 from node.features.booking.reads import (
     find_visible,
@@ -87,6 +88,7 @@ class EventView(msgspec.Struct, frozen=True):
     photo_url: str | None  # of the post
     has_plan: bool
     plan: tuple[SeatRow, ...] | None = None  # not in lists
+    album_id: str | None = None  # if it has an album that you may see
 
 
 class ReservationView(msgspec.Struct, frozen=True):
@@ -180,6 +182,7 @@ def _view(
     terms = event.terms
     post = find_post(rows, terms.post, viewer) if terms.post else None
     photo_url = node.get(Renderer).thumbnail_url(post, viewer, True, now_ms) if post else None
+    album = event_album(rows, event.organiser, id, viewer)
     draw = DrawView(event.secret_hash.hex(), sale.secret.hex() or None, sale.entered)
     return EventView(
         id=str(id),
@@ -202,6 +205,7 @@ def _view(
         audience=NAMES[terms.audience],
         post_id=str(terms.post) if post else None,
         photo_url=photo_url,
+        album_id=str(album[0]) if album else None,
         has_plan=bool(sale.rows),
         plan=_plan(rows, id, sale) if with_plan and sale.rows else None,
     )

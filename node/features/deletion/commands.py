@@ -14,6 +14,7 @@ import msgspec
 
 from cluster.partition import dedup
 from cluster.partition.apply import Apply
+from node.features.announcements import commands as announcements
 from node.features.accounts import commands as accounts
 from node.features.accounts import (
     held_text_rows,
@@ -22,6 +23,7 @@ from node.features.accounts import (
     username_commands,
     waiting_account_commands,
 )
+from node.features.albums.commands import leave_albums_piece
 from node.features.archives import commands as archives
 from node.features.blocks.commands import BlockGone
 from node.features.booking.event_commands import leave_events_piece
@@ -155,6 +157,7 @@ def delete_account(apply: Apply, command: DeleteAccount) -> None:
     site_texts.forget_acceptances(apply, user)
     invitation_commands.clear(apply, user)
     guest_links.clear(apply, user)
+    announcements.clear(apply, user)
     conversations.clear(apply, user)
     stored_notifications.clear(apply, user)
     setting_commands.clear(apply, user)
@@ -238,6 +241,7 @@ def _media(apply: Apply, user: int, limit: int) -> bool:
         and delete_comment_likes_piece(apply, user, limit)
         and repost_commands.delete_reposts_piece(apply, user)
         and delete_tags_piece(apply, user, limit)
+        and leave_albums_piece(apply, user)
         and saved_posts.delete_saved_piece(apply, user, limit)
         and linked_post_commands.delete_linked_piece(apply, user, limit)
         and resumable_upload_commands.delete_uploads_piece(apply, user)

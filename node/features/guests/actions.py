@@ -10,6 +10,7 @@ import trio
 
 from cluster.clock import now_ms
 from node.blobs.receiver import Received, UploadReceiver
+from node.features.albums.commands import MakeAlbumLink
 from node.features.checks.publishing import screen_text
 from node.features.guests.commands import AddGuestPhoto
 from node.features.guests.links import Guest
@@ -52,6 +53,17 @@ async def make_link(
     sent = MakeGuestLinkWithKey(signed.session, command) if is_tracked else command
     link = await caller.do(caller.home, sent, int)
     await database.require_visible(caller.home)
+    return link
+
+
+async def make_album_link(caller: Caller, album: int, *, days: float | None, password: str | None) -> int:
+    """Make a link with which guests see an album, and return its id. Raises Problem, Refused."""
+    caller.require_session()  # links must end with the API key that made them
+    caller.require_accepted_texts()
+    password_hash = await caller.node.get(Passwords).hash(password) if password else ""
+    expires_ms = now_ms() + int(days * DAY_MS) if days else 0
+    link = await caller.do(caller.home, MakeAlbumLink(caller.user, album, expires_ms, password_hash), int)
+    await caller.node.database.require_visible(caller.home)
     return link
 
 
@@ -107,7 +119,7 @@ async def add_photo(caller: Caller, guest: Guest, received: Received, name: str)
     try:
         stored = await receiver.store(received, owner)
         command = AddGuestPhoto(
-            owner, guest.id, name, stored.hash, received.type.mime, stored.size, stored.media
+            owner, guest.id, name, stored.hash, received.type.mime, stored.size, stored.media, notifies=True
         )
         media_id = await caller.do(partition_of(owner), receiver.quota.limited(owner, command), int)
     except BaseException:

@@ -20,6 +20,7 @@ from node.social.guest_photos import (
     photos_of,
 )
 from node.social.media import check_text
+from node.social.stored_notifications import notify
 
 
 class AddGuestPhoto(msgspec.Struct, array_like=True, frozen=True, tag=422):
@@ -33,6 +34,7 @@ class AddGuestPhoto(msgspec.Struct, array_like=True, frozen=True, tag=422):
     mime: str  # type, detected from the content
     size: int
     provisional: int
+    notifies: bool = False  # older logs have commands that notified nobody
 
 
 def add_guest_photo(apply: Apply, command: AddGuestPhoto) -> int:
@@ -53,6 +55,8 @@ def add_guest_photo(apply: Apply, command: AddGuestPhoto) -> int:
     state = WAITING if link.reviews else SHOWN
     added = GuestPhoto(command.name, command.hash, apply.now, state)
     GUEST_PHOTOS.put(apply, GuestPhotoKey(link.post, media_id), added)
+    if command.notifies:
+        notify(apply, user, "guest_photos", by=0, post=link.post, subject=link.post, text=command.name)
     return media_id
 
 

@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from node.social import guest_links
+from node.social.album_uses import is_album
 from node.social.guest_photos import GUEST_PHOTOS
 from node.social.people import rfc3339
 from node.social.sections import exclude, link, section
@@ -13,8 +14,10 @@ from storage.rows import Reader
 @section("guest_links", guest_links.GUEST_LINKS, own=True)
 def links_for_guests(rows: Reader, user: int) -> Iterator[Any]:
     for _, guest_link in guest_links.links_of(rows, user):
+        of_album = is_album(rows, guest_link.post)
         yield {
-            "post": link(guest_link.post) if guest_link.post else None,
+            "post": link(guest_link.post) if guest_link.post and not of_album else None,
+            **({"album": f"/albums/{guest_link.post}"} if of_album else {}),
             "password": bool(guest_link.password_hash),
             "may_add": guest_link.may_add,
             "may_download": guest_link.may_download,

@@ -14,6 +14,7 @@ from node.runtime.database import Behind
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.runtime.tokens import Signer, TokenError
+from node.social.album_uses import is_album
 from node.social.guest_links import GuestLink, find_link
 from node.social.keys import UserKey
 from node.social.records import USERS, User
@@ -33,6 +34,7 @@ class Guest(NamedTuple):
     id: int  # of the link
     link: GuestLink
     account: User
+    is_album: bool  # `link.post` is an album
 
     @property
     def path(self) -> str:
@@ -69,8 +71,9 @@ async def find_guest(node: Node, token: str) -> Guest:
         with node.database.read() as rows:
             link = find_link(rows, user, link_id, now_ms())
             account = USERS.get(rows, UserKey(user))
+            of_album = link is not None and is_album(rows, link.post)
         if link is not None and account is not None:
-            return Guest(token, user, link_id, link, account)
+            return Guest(token, user, link_id, link, account, of_album)
         if not is_current:
             raise Behind(home)
     raise Problem("link_ended", "this link has expired, or was revoked")

@@ -28,6 +28,7 @@ class NewGuestLink(Body, frozen=True):
     may_add: bool = False  # guests may add photos to the post
     may_download: bool = False  # guests may download everything
     review: bool = False  # others see added photos only after you have accepted them
+    album_id: str | None = None  # in place of a post; guests can only look at it
 
 
 class GuestLinks(msgspec.Struct, frozen=True):
@@ -40,16 +41,23 @@ def list_links(node: Node, viewer: int) -> Response:
 
 
 @routes.add(
-    "POST", "/v1/guest-links", "Make a link for people without an account, to a post or to your profile",
-    body=NewGuestLink, answers={201: GuestLinkView}, problems=("not_found", "invalid_field", "conflict"),
+    "POST", "/v1/guest-links", "Make a link for guests, to a post, an album or your profile",
+    body=NewGuestLink, answers={201: GuestLinkView},
+    problems=("not_found", "forbidden", "invalid_field", "conflict"),
     idempotent_by_key=True, publishes=True,
 )  # fmt: skip
 async def add_link(node: Node, caller: Caller, body: NewGuestLink) -> Response:
     post = checked_id("post_id", body.post_id) if body.post_id is not None else 0
-    link = await actions.make_link(
-        caller, post, days=body.days, password=body.password, may_add=body.may_add,
-        may_download=body.may_download, review=body.review,
-    )  # fmt: skip
+    if body.album_id is None:
+        link = await actions.make_link(
+            caller, post, days=body.days, password=body.password, may_add=body.may_add,
+            may_download=body.may_download, review=body.review,
+        )  # fmt: skip
+    elif post or body.may_add or body.may_download or body.review:
+        raise Problem("invalid_field", "album_id: leave out post_id, may_add, may_download and review")
+    else:
+        album = checked_id("album_id", body.album_id)
+        link = await actions.make_album_link(caller, album, days=body.days, password=body.password)
     for view in own_links(node, caller.user, node.urls.own):
         if view.id == str(link):
             return render(view, 201)

@@ -30,8 +30,11 @@ routes = Routes(WEB)
 
 @routes.add("GET", PAGE, "Your links for people without an account")
 def links_page(node: Node, web: Web, request: Request) -> Response:
-    """With `?post=ID`, the form makes a link to this post; otherwise to the profile."""
-    return show_links(node, web, request, request.query.get("post", ""), {})
+    """With `?post=ID`, the form makes a link to this post, with `?album=ID` to this album; otherwise to the
+    profile."""
+    return show_links(
+        node, web, request, request.query.get("post", ""), {"album": request.query.get("album", "")}
+    )
 
 
 def show_links(
@@ -62,10 +65,15 @@ async def make_link(node: Node, web: Web, request: Request, caller: Caller) -> R
         error = t("guest_short_password", count=PASSWORD_MIN)
         return show_links(node, web, request, post, fields, error)
     try:
-        link = await actions.make_link(
-            caller, checked_id("post_id", post) if post else 0, days=days, password=password,
-            may_add="may_add" in fields, may_download="may_download" in fields, review="review" in fields,
-        )  # fmt: skip
+        if album := fields.get("album"):
+            link = await actions.make_album_link(
+                caller, checked_id("album_id", album), days=days, password=password
+            )
+        else:
+            link = await actions.make_link(
+                caller, checked_id("post_id", post) if post else 0, days=days, password=password,
+                may_add="may_add" in fields, may_download="may_download" in fields, review="review" in fields,
+            )  # fmt: skip
     except Refused as refusal:
         if refusal.code != "conflict":
             raise

@@ -15,6 +15,10 @@ import msgspec
 from cluster.clock import now_ms, now_s
 from cluster.partition.commands import Refused
 from node.blobs.receiver import TooLarge, UploadReceiver
+from node.features.albums.album_html import photo_values, wall_values
+from node.features.albums.reads import Listed
+from node.features.albums.rows import require_album
+from node.features.albums.views import AlbumView, view_albums
 from node.features.archives.bundle_checksums import Checksums
 from node.features.archives.bundle_responses import send_post, send_profile
 from node.features.guests import actions
@@ -95,6 +99,10 @@ async def show_shared(node: Node, web: Web, request: Request, token: str) -> Res
     if not is_open(web, request, guest):
         return password_page(web, request, guest)
     with node.database.read() as rows:
+        if guest.is_album:
+            listed, album = shared_album(node, rows, guest)
+            wall = wall_values(node, request, rows, listed, GUESTS)
+            return guest_page(web, request, "album.html", album=album, at=guest.path, **wall)
         if guest.link.post:
             return post_page(node, web, request, rows, guest, guest.link.post)
         cursors = ListCursors(node.cursors, f"guests/{guest.user}", GUESTS)
@@ -109,16 +117,28 @@ async def show_shared(node: Node, web: Web, request: Request, token: str) -> Res
         )  # fmt: skip
 
 
-@routes.add("GET", f"{PATH}/<id:post_id>", "A post of a shared profile", sign_in="ignored")
+@routes.add(
+    "GET", f"{PATH}/<id:post_id>", "A post of a shared profile, or a photo of an album", sign_in="ignored"
+)
 async def show_shared_post(node: Node, web: Web, request: Request, token: str, post_id: int) -> Response:
     guest = await find_guest(node, token)
     if not is_open(web, request, guest):
         return password_page(web, request, guest)
     with node.database.read() as rows:
+        if guest.is_album:
+            listed, album = shared_album(node, rows, guest)
+            photo = photo_values(node, rows, listed, post_id, GUESTS)
+            return guest_page(web, request, "album_photo.html", album=album, at=guest.path, **photo)
         seen = post_pages.post_page(rows, post_id, GUESTS)
         if guest.link.post or seen.post.author != guest.user:
             raise Problem("not_found")
         return post_page(node, web, request, rows, guest, post_id)
+
+
+def shared_album(node: Node, rows: Reader, guest: Guest) -> tuple[Listed, AlbumView]:
+    """A link opens an album whatever its audience is. Raises Refused `not_found`."""
+    listed = guest.link.post, require_album(rows, guest.link.post, guest.user)
+    return listed, view_albums(node, rows, [listed], GUESTS)[0]
 
 
 def post_page(node: Node, web: Web, request: Request, rows: Reader, guest: Guest, post_id: int) -> Response:

@@ -11,6 +11,7 @@ from node.http.media_files import MODERATORS
 from node.runtime.node import Node, ReadNode
 from node.social import guest_links
 from node.social import media as media_rows
+from node.social.album_uses import is_album
 from node.social.guest_links import GuestLink
 from node.social.guest_photos import HELD, SHOWN, GuestPhoto, photos_of
 from node.social.keys import MediaKey
@@ -37,7 +38,7 @@ class GuestPhotoView(msgspec.Struct, frozen=True):
 class GuestLinkView(msgspec.Struct, frozen=True):
     id: str
     url: str
-    post_id: str | None  # null: the profile
+    post_id: str | None  # null: the profile, or an album
     created_at: str
     expires_at: str | None
     has_password: bool
@@ -45,6 +46,7 @@ class GuestLinkView(msgspec.Struct, frozen=True):
     may_download: bool
     review: bool
     works: bool  # false once it has expired, and while the post is hidden
+    album_id: str | None = None
 
 
 def view_guest_photos(
@@ -95,17 +97,20 @@ def own_links(node: Node, user: int, base: str) -> tuple[GuestLinkView, ...]:
     now = now_ms()
     with node.database.read() as rows:
         links = [
-            (link, row, guest_links.find_link(rows, user, link, now) is not None)
+            (link, row, guest_links.find_link(rows, user, link, now) is not None, is_album(rows, row.post))
             for link, row in guest_links.links_of(rows, user)
         ]
-    return tuple(_view(node, base, user, link, row, works) for link, row, works in links)
+    return tuple(_view(node, base, user, *link) for link in links)
 
 
-def _view(node: Node, base: str, user: int, link: int, row: GuestLink, works: bool) -> GuestLinkView:
+def _view(
+    node: Node, base: str, user: int, link: int, row: GuestLink, works: bool, of_album: bool
+) -> GuestLinkView:
     return GuestLinkView(
         id=str(link),
         url=f"{base}{LINK_PATH}/{token_of(node.signer, user, link)}",
-        post_id=str(row.post) if row.post else None,
+        post_id=str(row.post) if row.post and not of_album else None,
+        album_id=str(row.post) if of_album else None,
         created_at=rfc3339(row.made_ms),
         expires_at=rfc3339(row.expires_ms) if row.expires_ms else None,
         has_password=bool(row.password_hash),

@@ -17,6 +17,7 @@ from node.features.feeds.reader import Feeds
 from node.features.feeds.repost_commands import has_reposted, may_repost
 from node.features.follows import reads as listings
 from node.features.guests.views import view_guest_photos
+from node.features.home.above_posts import read_feed_top, read_profile_top
 from node.features.home.home_feed import FEED_LIMIT, explained, people_to_follow, read_home
 from node.features.media.rights_commands import may_download
 from node.features.moderation import decision_commands, removal_commands
@@ -77,6 +78,7 @@ def home(node: ReadNode, web: Web, request: Request, rows: Reader, newest_author
         request, "feed.html", rows=rows, keeps_frame=not is_empty,
         pieces={"posts": posts, "preload": [html.preload(raw) for raw in raws[:1]]},
         cursor=home.cursor, empty=is_empty,
+        top=read_feed_top(node, rows, request.viewer) if home.is_first else None,
         ranked=home.is_ranked, has_order=home.is_first and (home.is_ranked or home.page.count > 1),
         found_people=people_to_follow(node, rows, request.viewer, newest) if is_empty else [],
         stories=find_author_views(node, rows, request.viewer) if home.is_first else (),
@@ -169,6 +171,7 @@ def profile(node: ReadNode, web: Web, request: Request, rows: Reader, viewer: in
         og=None if user.private else graph,
         download_posts_max=POSTS_MAX if may_download(rows, int(user.id), viewer) else -1,
         story=find_author(rows, int(user.id), viewer, now_ms()) if viewer else None,
+        top=None if after else read_profile_top(node, rows, int(user.id), viewer),
         highlights=view_highlights(node, rows, int(user.id), viewer, now_ms()) if viewer else (),
     )  # fmt: skip
 

@@ -59,7 +59,9 @@ async def send_message(caller: Caller, conversation_id: int, content: Content) -
         _check_photos(caller, content.photos)
         await wait_for_media(caller.node, caller.user, content.photos)
     await use_allowance(caller, "", (content.text,))
-    command = SendMessage(caller.user, conversation_id, content.text, content.photos, content.attachment)
+    command = SendMessage(
+        caller.user, conversation_id, content.text, content.photos, content.attachment, notifies=True
+    )
     home = partition_of(conversation_id)
     sent = await caller.do(home, command, Sent, delivered_to=caller.home if content.photos else None)
     await caller.node.database.require_visible(home)
@@ -146,7 +148,7 @@ async def create_group(caller: Caller, others: Sequence[int], name: str) -> int:
     caller.require_accepted_texts()
     await _require_visible(caller, others)
     await _require_room(caller, [caller.user, *others], is_group=True)
-    command = CreateGroup(caller.user, tuple(others), name.strip(), _new_ms(caller))
+    command = CreateGroup(caller.user, tuple(others), name.strip(), _new_ms(caller), notifies=True)
     return await caller.do(caller.home, command, int, delivered_to=caller.home)
 
 
@@ -167,7 +169,9 @@ async def add_members(caller: Caller, conversation_id: int, others: Sequence[int
         raise Problem("conflict", f"a group has at most {MEMBERS_MAX} members")
     await _require_visible(caller, others)
     await _require_room(caller, new, is_group=True)
-    command = AddMembers(caller.user, conversation_id, tuple(others), _new_ms(caller))
+    command = AddMembers(
+        caller.user, conversation_id, tuple(others), _new_ms(caller), tuple(dict.fromkeys(new))
+    )
     if not await _deliver(caller, command, conversation_id):
         raise Problem("unavailable", "the members are being added; try again in a moment")
     await database.require_visible(partition_of(conversation_id))
@@ -181,7 +185,7 @@ async def add_members(caller: Caller, conversation_id: int, others: Sequence[int
 
 async def remove_member(caller: Caller, conversation_id: int, user: int) -> None:
     """Remove somebody from a group, or leave it if `user` is the caller."""
-    command = RemoveMember(caller.user, conversation_id, user)
+    command = RemoveMember(caller.user, conversation_id, user, notifies=True)
     await caller.do(partition_of(conversation_id), command, grows=False)
 
 

@@ -71,6 +71,7 @@ from node.social.keys import BlockKey, CountsKey, FollowerKey
 from node.social.media import check_text
 from node.social.records import BLOCKS, COUNTS, FOLLOWERS, User
 from node.social.state_machine import encode
+from node.social.stored_notifications import forget, notify
 from node.social.visibility import hidden_between, is_limited, require_active_user, user_not_found
 from storage.ids import partition_of
 from storage.rows import PRESENT
@@ -103,6 +104,7 @@ class SendMessage(msgspec.Struct, array_like=True, frozen=True, tag=801):
     text: str
     photos: tuple[int, ...] = ()  # media of the sender that are in no post
     attachment: Attachment | None = None
+    notifies: bool = False  # older logs have commands that notified nobody
 
 
 class Sent(msgspec.Struct, array_like=True, frozen=True):
@@ -305,6 +307,16 @@ def send_message(apply: Apply, command: SendMessage) -> Sent:
     message = Message(number, sender, command.text, command.photos, command.attachment)
     message_id = add_message(apply, conversation_id, conversation, message)
     photo_commands.send_photos(apply, sender, message_id, command.photos)
+    if number == 1 and command.notifies:  # a group begins with a line about it, so these are two people
+        for member in conversation.members:
+            is_request = member.request_state == REQUESTED
+            notify(
+                apply,
+                member.user,
+                "message_request" if is_request else "first_message",
+                by=sender,
+                subject=conversation_id,
+            )
     return Sent(message_id, number)
 
 
@@ -515,6 +527,7 @@ def end_conversation(
 
 
 def parted(apply: Apply, _: int, message: Parted) -> None:
+    forget(apply, message.user, ("first_message", "message_request"), message.conversation)
     key = MembershipKey(message.user, message.conversation)
     if MEMBERSHIPS.has(apply, key):
         if message.is_over:

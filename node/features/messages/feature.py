@@ -10,7 +10,7 @@ from node.web.rendering import REQUESTS_COUNTED_MAX
 
 def install_reads(app: ReadApp) -> None:
     app.web.counts["unread"] = lambda rows, signed: count_unread(
-        rows, signed.user, now_ms(), REQUESTS_COUNTED_MAX
+        rows, signed.user, now_ms(), REQUESTS_COUNTED_MAX, requests=True
     )
 
 

@@ -49,6 +49,7 @@ from node.social.feature_levels import Level
 from node.social.media import check_text
 from node.social.records import User
 from node.social.state_machine import encode
+from node.social.stored_notifications import notify
 from node.social.visibility import require_active_user
 from storage.ids import partition_of
 
@@ -61,6 +62,7 @@ class CreateGroup(msgspec.Struct, array_like=True, frozen=True, tag=810):
     others: tuple[int, ...]
     name: str
     new_ms: int  # how long an account is new
+    notifies: bool = False  # older logs have commands that notified nobody
 
 
 class AddMembers(msgspec.Struct, array_like=True, frozen=True, tag=811):
@@ -71,6 +73,7 @@ class AddMembers(msgspec.Struct, array_like=True, frozen=True, tag=811):
     conversation: int
     others: tuple[int, ...]
     new_ms: int
+    notified: tuple[int, ...] = ()  # those of the others who are no members yet
 
 
 class RemoveMember(msgspec.Struct, array_like=True, frozen=True, tag=812):
@@ -80,6 +83,7 @@ class RemoveMember(msgspec.Struct, array_like=True, frozen=True, tag=812):
     user: int
     conversation: int
     member: int
+    notifies: bool = False  # older logs have commands that notified nobody
 
 
 class RenameGroup(msgspec.Struct, array_like=True, frozen=True, tag=813):
@@ -112,6 +116,8 @@ def create_group(apply: Apply, command: CreateGroup) -> int:
     _tell(apply, conversation_id, group, user, "created", tuple(other for other, _ in added), command.name)
     for member in members:
         apply.send(partition_of(member.user), encode(Joined(member.user, conversation_id, user, True)))
+        if command.notifies and member.user != user:
+            notify(apply, member.user, "group_added", by=0, subject=conversation_id)
     return conversation_id
 
 
@@ -147,6 +153,8 @@ def add_members(apply: Apply, command: AddMembers) -> None:
     others = _introduced(apply, account, command.user, command.others, command.new_ms)
     added = MembersAdded(command.conversation, command.user, others)
     apply.send(partition_of(command.conversation), encode(added))
+    for other in command.notified:
+        notify(apply, other, "group_added", by=0, subject=command.conversation)
 
 
 def members_added(apply: Apply, _: int, message: MembersAdded) -> None:
@@ -178,6 +186,8 @@ def remove_member(apply: Apply, command: RemoveMember) -> None:
         raise Refused("forbidden", "only the first member of a group can remove others")
     rest = tuple(member for member in conversation.members if member.user != removed)
     apply.send(partition_of(removed), encode(Parted(removed, conversation_id, False)))
+    if command.notifies and removed != user and member.request_state == ACCEPTED:
+        notify(apply, removed, "group_removed", by=0)
     if not rest:
         end_conversation(apply, conversation_id, conversation, ())
         return

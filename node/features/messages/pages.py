@@ -8,6 +8,7 @@ from contextlib import suppress
 from typing import Any, Final
 
 from cluster.partition.commands import Refused
+from node.features.accounts.directory import SEARCH_MAX, find_people
 from node.features.checks.texts import MESSAGE
 from node.features.follows import reads as listings
 from node.features.messages import actions
@@ -41,6 +42,7 @@ from storage.ids import IdError, parse_id, partition_of
 from storage.rows import Reader
 
 FORM_BYTES_MAX: Final = 64 << 10  # a message of the longest characters, as forms encode them
+FOLLOWED_MAX: Final = 100  # people among whom a search for a recipient looks first
 HOME: Final = "/messages"
 REQUESTS: Final = "/messages/requests"
 # Errors that the page explains next to what was typed.
@@ -179,6 +181,21 @@ def explain(web: Web, request: Request, refusal: Refused | Problem) -> str:
 
 
 # --- writing to somebody new ---------------------------------------------------------------------------
+@routes.add("GET", f"{HOME}/to", "Write to somebody new: find them")
+def find_recipient(node: ReadNode, web: Web, request: Request, rows: Reader, viewer: int) -> Response:
+    """People whom the user follows come first, because the directory has no private accounts."""
+    search = request.query.get("name", "").strip()[:SEARCH_MAX]
+    part = search.removeprefix("@").casefold()
+    followed = listings.following(rows, viewer, viewer, None, FOLLOWED_MAX, node.avatar_url).users
+    known = [user for user in followed if part in f"{user.username}\n{user.display_name}".casefold()]
+    others = find_people(node, rows, viewer, search, None, PAGE_LIMIT).users
+    people = {user.id: user for user in (*known, *others) if int(user.id) != viewer}
+    return web.page(
+        request, "new_message.html", rows=rows, people=list(people.values())[:PAGE_LIMIT], search=search,
+        search_max=SEARCH_MAX,
+    )  # fmt: skip
+
+
 @routes.add("GET", f"{HOME}/to/<username>", "Write to a user")
 def write_page(
     node: ReadNode, web: Web, request: Request, rows: Reader, viewer: int, username: str

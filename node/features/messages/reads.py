@@ -160,14 +160,15 @@ def check_room(rows: Reader, user: int, by: int, *, is_group: bool) -> None:
     raise Refused("conflict", f"user {user} is in {TOO_MANY} to get another one")
 
 
-def count_unread(rows: Reader, user: int, now: int, at_most: int) -> int:
-    """Return the number of conversations with unread messages, without requests, and without muted
-    conversations and people; counting stops at `at_most`."""
+def count_unread(rows: Reader, user: int, now: int, at_most: int, *, requests: bool = False) -> int:
+    """Return the number of conversations with unread messages, without muted conversations and people, and
+    unless `requests`, without requests; counting stops at `at_most`."""
+    left_out = (DECLINED,) if requests else (REQUESTED, DECLINED)
     listed = (
         entry
         for entry in conversations_of(rows, user)
         if unread(entry.conversation, entry.me)
-        and entry.me.request_state not in (REQUESTED, DECLINED)
+        and entry.me.request_state not in left_out
         and entry.me.muted_until_ms <= now
         and next(unread_messages(rows, user, entry), None)
     )

@@ -94,6 +94,7 @@ class Conversations(msgspec.Struct, frozen=True):
     next_cursor: str | None
     unread: int  # conversations with unread messages, without requests and muted ones; at most 99
     requests: int  # that wait; at most 99
+    unread_with_requests: int = 0  # like `unread`; the number in the navigation
 
 
 def view_conversations(
@@ -236,6 +237,7 @@ def read_list(
         cursors.next(page.after),
         count_unread(rows, viewer, now_ms(), COUNTED_MAX),
         count_requests(rows, viewer, COUNTED_MAX),
+        count_unread(rows, viewer, now_ms(), COUNTED_MAX, requests=True),
     )
 
 

@@ -3,6 +3,7 @@ read, and raises Refused or Problem."""
 
 from cluster.clock import now_ms
 from cluster.partition.commands import Refused
+from node.features.albums.reads import is_hidden_upload
 from node.features.moderation.case_commands import check_room
 from node.features.moderation.decision_commands import Appeal, find_notice
 from node.features.moderation.message_report_commands import ReportMessage, is_reportable
@@ -21,9 +22,10 @@ from node.runtime.database import ALL_DESTINATIONS
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.social.conversation_rows import MESSAGES_SENT, MessageKey
-from node.social.findings import APPEAL, DECISION, MESSAGE, REPORT, Finding
+from node.social.findings import APPEAL, DECISION, MESSAGE, POST, REPORT, Finding
 from node.social.people import NOBODY
 from storage.ids import partition_of
+from storage.rows import Reader
 
 
 async def report(
@@ -49,15 +51,21 @@ async def report(
         return dict(reports_of(rows, user))[subject]
 
 
+def _reportable(rows: Reader, kind: str, subject: int, by: int) -> int | None:
+    if kind == POST and is_hidden_upload(rows, subject, by):
+        return None
+    return reportable_author(rows, kind, subject, by)
+
+
 async def _author(caller: Caller, kind: str, subject: int) -> int:
     """Return the author of something that the caller may report. Raises Refused not_found."""
     database, home = caller.node.database, partition_of(subject)
     with database.read() as rows:
-        author = reportable_author(rows, kind, subject, caller.user)
+        author = _reportable(rows, kind, subject, caller.user)
     if author is None and home < caller.node.partitions:  # it may be new on another node
         await database.require_current(home)
         with database.read() as rows:
-            author = reportable_author(rows, kind, subject, caller.user)
+            author = _reportable(rows, kind, subject, caller.user)
     if author is None:
         raise Refused("not_found", f"there is no {kind} {subject} of somebody else")
     return author

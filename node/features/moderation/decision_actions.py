@@ -175,7 +175,7 @@ async def undo_decision(caller: Caller, decision_id: int) -> Logged:
     command: msgspec.Struct
     if notice is not None or (logged.actions != (DISMISS,) and logged.user):
         home = partition_of(logged.user)
-        command = UndoDecision(logged.user, decision_id, caller.user, acts_as_admin(caller))
+        command = UndoDecision(logged.user, decision_id, caller.user, acts_as_admin(caller), notifies=True)
     else:
         home, command = SITE_PARTITION, UndoLogged(decision_id, caller.user)
     await caller.do(home, command, grows=False, delivered_to=ALL_DESTINATIONS)

@@ -79,6 +79,7 @@ from node.social.keys import SITE_PARTITION, USER_ROWS, PostKey, UserKey
 from node.social.media import RESERVED_ROWS, check_text, has_room
 from node.social.records import POSTS, USERS, Post, User
 from node.social.state_machine import encode
+from node.social.stored_notifications import notify
 from node.social.visibility import REMOVED, is_limited, story_of
 from storage.ids import partition_of
 from storage.keys import U16, U64, Descending, Id, Key
@@ -140,6 +141,7 @@ class UndoDecision(msgspec.Struct, array_like=True, frozen=True, tag=301):
     decision: int
     by: int
     as_admin: bool
+    notifies: bool = False  # older logs have commands that notified nobody
 
 
 class Appeal(msgspec.Struct, array_like=True, frozen=True, tag=302):
@@ -405,6 +407,8 @@ def undo_decision(apply: Apply, command: UndoDecision) -> None:
         return
     if notice.actions in ((DELETE,), (RESTORE,)):
         raise Refused("conflict", f"{notice.actions[0]} cannot be undone")
+    if command.notifies:  # first, because undoing may use up the room
+        notify(apply, user, "decision_undone", by=0)
     _undo(apply, user, decision, grants=False)
     apply.send(SITE_PARTITION, encode(DecisionUndone(decision, command.by, True)))
 

@@ -12,6 +12,7 @@ import msgspec
 
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
+from node.features.albums.rows import is_upload
 from node.features.booking.rows import BOOKING_EVENTS, EventKey, may_book
 from node.features.moderation.case_commands import ReportGone
 from node.social import changes, findings
@@ -178,7 +179,10 @@ def reportable_author(rows: Reader, kind: str, subject: int, by: int) -> int | N
     if find_post(rows, post_id, by) is None and find_story(rows, post_id, by, 0) is None:
         post = POSTS.get(rows, PostKey(post_id))
         user = USERS.get(rows, UserKey(post.author)) if post else None
-        if post is None or user is None or not is_public(post, user):
+        if post is None or user is None:
+            return None
+        # Who sees an album is known only in its partition, so the caller has checked that.
+        if not (is_public(post, user) or (kind == POST and post.published and is_upload(post))):
             return None
         if not _may_report(rows, post.author, by):
             return None

@@ -13,6 +13,7 @@ from node.social.conversation_rows import ACCEPTED, unread
 from node.social.keys import FollowingKey
 from node.social.people import NOBODY
 from node.social.records import FOLLOW_REQUEST_LIST, FOLLOWING
+from node.social.stored_notifications import REPLACING
 from storage.ids import ID_MAX, time_of
 from storage.rows import Reader
 
@@ -24,7 +25,7 @@ GATHER_MS: Final = 5000  # for likes, reactions, followers and requests, which o
 PATIENCE_MS: Final = 600_000  # between two messages that are only about these
 
 TOPIC_OF: Final = {
-    "message": "messages",
+    **dict.fromkeys(("message", "message_request"), "messages"),
     **dict.fromkeys(("mention", "share", "tag", "tag_request"), "mentions"),
     **dict.fromkeys(("comment", "reply"), "comments"),
     **dict.fromkeys(("follow", "request", "accepted"), "follows"),
@@ -32,7 +33,9 @@ TOPIC_OF: Final = {
     **dict.fromkeys(("like", "comment_like", "repost"), "likes"),
 }
 SITE: Final = "site"  # the topic of everything else: decisions, archives
-CAN_WAIT: Final = frozenset({"like", "comment_like", "repost", "follow", "request", "story_reaction"})
+CAN_WAIT: Final = frozenset(
+    {"album_photos", "guest_photos", "like", "comment_like", "repost", "follow", "request", "story_reaction"}
+)
 
 
 class News(NamedTuple):
@@ -62,6 +65,8 @@ class News(NamedTuple):
             return f"like-{self.post}"
         if self.kind == "story_reaction":
             return f"story_reaction-{self.subject}-{self.by}"
+        if self.kind in REPLACING:
+            return f"{self.kind}-{self.subject}-{self.by}"
         if self.kind == "request":  # it may have been taken back and sent again
             return f"request-{self.by}"
         return "follow" if self.kind == "follow" else f"{self.kind}-{self.place}"
@@ -108,6 +113,8 @@ def _notifications(rows: Reader, user: int, beyond: int) -> Iterator[News]:
     for entry in entries(rows, user, ID_MAX, beyond=beyond):
         newest = entry.newest
         if not entry.is_unread or newest.place <= beyond:
+            continue
+        if newest.kind == "first_message":  # the message itself is sent
             continue
         if newest.kind == "comment":
             by_post.setdefault(newest.post, (newest, set()))[1].add(newest.user)

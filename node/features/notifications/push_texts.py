@@ -6,6 +6,7 @@ import msgspec
 
 from node.features.notifications.groups import count_unread, read_state
 from node.features.notifications.push_news import SITE, News
+from node.features.notifications.reads import OF_OTHERS, REACTION, page_of
 from node.social.keys import PostKey
 from node.social.people import AvatarUrl, short_users
 from node.social.records import POSTS
@@ -21,9 +22,9 @@ URGENCY: Final = {
     "likes": "low",
     "follows": "low",
     SITE: "low",
+    "event_moved": "normal",
     "seats_offered": "high",  # must be confirmed in time
 }
-SETTINGS_OF: Final = {"archive": "archives", "decision": "decisions", "removal": "decisions"}
 
 
 class Content(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -47,7 +48,7 @@ def make_content(rows: Reader, user: int, news: News, words: Words, avatar_url: 
     if person is None:
         return None
     name = person.display_name or person.username
-    is_own = news.topic == SITE
+    is_own = news.topic == SITE and news.kind not in OF_OTHERS
     title = _title(words, news, name, is_own=is_own)
     post = POSTS.get(rows, PostKey(news.post)) if news.post else None
     text = news.text or (post.caption if post else "") or (words(news.label) if news.label else "")
@@ -82,10 +83,8 @@ def _title(words: Words, news: News, name: str, *, is_own: bool) -> str:
 def _url(news: News, username: str) -> str:
     if news.conversation:
         return f"/messages/{news.conversation}"
-    if news.kind == "seats_offered":
-        return f"/events/{news.subject}"
-    if news.kind in SETTINGS_OF:
-        return f"/settings/{SETTINGS_OF[news.kind]}"
+    if news.kind != REACTION and (page := page_of(news.kind, news.subject)):  # a story may be over by then
+        return page
     if news.kind == "request":
         return "/requests"
     if news.post:

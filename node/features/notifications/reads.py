@@ -29,7 +29,7 @@ from node.social.records import (
     Comment,
 )
 from node.social.stored_notifications import (
-    ABOUT_EVENTS,
+    IMPERSONAL,
     STORED_NOTIFICATIONS,
     StoredKind,
     StoredNotification,
@@ -48,9 +48,20 @@ Kind = (
 STORED_KINDS: Final = frozenset(get_args(StoredKind))
 T = TypeVar("T")
 # All other kinds concern the reader alone.
-OF_OTHERS: Final = frozenset(("follow", "like", "comment", *STORED_KINDS)) - {*ABOUT_EVENTS}
+OF_OTHERS: Final = frozenset(("follow", "like", "comment", *STORED_KINDS)) - {*IMPERSONAL}
 ABOUT_COMMENTS: Final = ("mention", "reply", "comment_like")  # if they have a subject
 REACTION: Final = "story_reaction"
+# The page to which a notification leads, with its subject.
+PAGES: Final = {
+    "archive": "/settings/archives",
+    **dict.fromkeys(("decision", "removal", "decision_undone", "unsuspended"), "/settings/decisions"),
+    REACTION: "/stories/{}",
+    **dict.fromkeys(("seats_offered", "event_moved", "seats_taken_back", "seats_expired"), "/events/{}"),
+    **dict.fromkeys(("album_invited", "album_photos", "album_photo_removed"), "/albums/{}"),
+    **dict.fromkeys(("first_message", "message_request", "group_added"), "/messages/{}"),
+    "role_moderator": "/admin/queue",
+    "role_admin": "/admin",
+}
 
 
 class Notification(NamedTuple):
@@ -63,6 +74,10 @@ class Notification(NamedTuple):
     text: str  # of a comment; of a removal, its reason
     removal: Removal | None = None
     subject: int = 0  # the comment, story or message
+
+
+def page_of(kind: str, subject: int) -> str | None:
+    return PAGES[kind].format(subject) if kind in PAGES else None
 
 
 class NotificationPage(NamedTuple):

@@ -7,7 +7,7 @@ import msgspec
 
 from cluster.clock import now_ms
 from node.features.notifications.groups import Entry, entries_page
-from node.features.notifications.reads import Kind, notifications_page
+from node.features.notifications.reads import Kind, notifications_page, page_of
 from node.features.posts.views import Renderer
 from node.social.keys import PostKey, UserKey
 from node.social.people import ShortUser, rfc3339, short_users
@@ -33,6 +33,7 @@ class NotificationView(msgspec.Struct, frozen=True):
     subject_id: str | None = None  # the comment or story that it is about
     others: int = 0  # in a grouped list: people besides `user`, at most 1000
     unread: bool = False  # only in a grouped list
+    page: str | None = None  # the path of a page about it, besides that of its post; of a removal, to appeal
 
 
 def find_entries(
@@ -74,6 +75,7 @@ def _views(
             subject_id=str(notification.subject) if notification.subject else None,
             others=others,
             unread=is_unread,
+            page=page_of(notification.kind, notification.subject),
         )
         for notification, others, is_unread in entries
     )

@@ -22,7 +22,16 @@ from node.features.posts.choices import Choices, changed_more, new_more
 from node.features.posts.comment_commands import end_comments
 from node.features.posts.draft_commands import plan, planned
 from node.features.posts.like_commands import end_likes
-from node.social import changes, grids, guest_links, guest_photos, legal_copies, mentions, story_rows
+from node.social import (
+    album_uses,
+    changes,
+    grids,
+    guest_links,
+    guest_photos,
+    legal_copies,
+    mentions,
+    story_rows,
+)
 from node.social import findings as checks
 from node.social import media as media_rows
 from node.social.audiences import audience_of
@@ -326,6 +335,8 @@ def begin_deletion(apply: Apply, post_id: int, post: Post) -> None:
 
 
 def end_post(apply: Apply, work: EndPost) -> EndPost | None:
+    if not album_uses.forget_post(apply, work.post):
+        return work
     post = POSTS.get(apply, PostKey(work.post))
     if post is not None and not guest_photos.end_photos(apply, work.post, post.author):
         return work

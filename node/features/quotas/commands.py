@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
+from node.features.albums import commands as albums
 from node.features.guests import commands as guest_uploads
 from node.features.imports import commands as imports
 from node.features.media import upload_commands
@@ -28,6 +29,7 @@ from node.social.space_claims import (
     claimed_bytes,
     unfinished_uploads,
 )
+from node.social.stored_notifications import notify
 from node.social.visibility import require_active_user, user_not_found
 
 CLAIMS_MAX: Final = 2000  # of an account: each upload reads them all
@@ -40,12 +42,14 @@ AddsMedia = (
     | imports.ImportPost
     | imports.AddImportedPhotos
     | imports.ImportPicture
+    | albums.CreateAlbumPost
 )
 _ADDS_MEDIA: Final[dict[type, Callable[..., Any]]] = {
     **posts.COMMANDS,
     **upload_commands.COMMANDS,
     **guest_uploads.COMMANDS,
     **imports.COMMANDS,
+    **albums.COMMANDS,
 }
 
 
@@ -66,6 +70,9 @@ def set_quota(apply: Apply, command: SetQuota) -> None:
         raise user_not_found(command.user)
     more = replace(account.more or UserMore(), quota_bytes=command.bytes_max)
     USERS.put(apply, UserKey(command.user), replace(account, more=None if more == UserMore() else more))
+    if more.quota_bytes != (account.more or UserMore()).quota_bytes:
+        size = f"{command.bytes_max >> 20} MiB" if command.bytes_max else ""
+        notify(apply, command.user, "quota_changed", by=0, text=size)
 
 
 def claim_space(apply: Apply, command: ClaimSpace) -> None:

@@ -27,7 +27,7 @@ async def decide_applicants(
     decided = []
     for user in users:
         try:
-            command = DecideApplication(user, approve, reason)
+            command = DecideApplication(user, approve, reason, notifies=True)
             await caller.do(partition_of(user), command, grows=False)
         except Refused as refusal:
             if refusal.code not in ("not_found", "conflict"):

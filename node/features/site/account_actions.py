@@ -52,7 +52,7 @@ async def suspend_account(caller: Caller, user: int) -> None:
 
 async def unsuspend_account(caller: Caller, user: int) -> None:
     caller.require_admin()
-    await _change(caller, user, Unsuspend(user))
+    await _change(caller, user, Unsuspend(user, notifies=True))
     await caller.audit("unsuspend", _subject(caller, user))
 
 
@@ -88,7 +88,7 @@ async def set_quota(caller: Caller, user: int, bytes_max: int) -> None:
 
 
 async def _set_role(caller: Caller, user: int, role: str) -> None:
-    await _change(caller, user, SetRole(user, role))
+    await _change(caller, user, SetRole(user, role, notifies=True))
     if role == "admin":
         await caller.node.get(
             SiteInvitations

@@ -17,7 +17,7 @@ export function tellMessages(count) {
 /** Does not use `call`, which would leave the page if the session has ended. */
 export async function lookAtMessages() {
   const answer = await fetch(href("/v1/conversations?limit=1")).catch(() => null); // the next event tries again
-  if (answer?.ok) tellMessages((await answer.json()).unread);
+  if (answer?.ok) tellMessages((await answer.json()).unread_with_requests);
 }
 
 export function watchMessages() {

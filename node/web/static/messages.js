@@ -289,7 +289,7 @@ class TalkList extends HTMLElement {
     this.querySelector("ul").replaceChildren(...page.conversations.map((talk) => entryView(talk, this.dataset.open)));
     this.querySelector(".empty-line").hidden = page.conversations.length > 0;
     tellTimes(this);
-    tellMessages(page.unread);
+    tellMessages(page.unread_with_requests);
   }
 }
 

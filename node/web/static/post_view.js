@@ -138,14 +138,11 @@ export function personView(user, kind) {
   return h("li", { class: "person", "data-user": user.id }, who(user, more), personButtons(user, kind));
 }
 
-const OF_OTHERS = ["follow", "like", "comment", "accepted", "mention", "reply", "share", "tag", "tag_request", "comment_like", "repost", "story_reaction", "story_reply"];
+const OF_OTHERS = ["follow", "like", "comment", "accepted", "mention", "reply", "share", "tag", "tag_request", "comment_like", "repost", "story_reaction", "story_reply",
+  "album_invited", "album_photos", "first_message", "message_request"];
 
-const OWN_PAGES = { archive: "/settings/archives", decision: "/settings/decisions" };
-const SUBJECTS = { story_reaction: "/stories", seats_offered: "/events" }; // with the id of what a notification is about
-
-export function notificationView({ id, type, user, post_id, subject_id, thumbnail_url, text, created_at, removed, others, unread }) {
+export function notificationView({ id, type, user, post_id, page, thumbnail_url, text, created_at, removed, others, unread }) {
   const did = others ? t(`did_${type}_more`, { count: others }) : t(`did_${type}`);
-  const page = SUBJECTS[type] ? `${SUBJECTS[type]}/${subject_id}` : OWN_PAGES[type];
   const image = thumbnail_url && h("img", { src: thumbnail_url, alt: "", width: 150, height: 150, loading: "lazy", decoding: "async" });
   return h(
     "li",
@@ -162,7 +159,7 @@ export function notificationView({ id, type, user, post_id, subject_id, thumbnai
         text && [" ", h("span", { class: "text", dir: "auto" }, text)],
       ),
       removed && h("p", { class: "text hint", dir: "auto" }, `“${removed}”`),
-      h("p", { class: "meta" }, h("time", { datetime: created_at }, dayOf(created_at))),
+      h("p", { class: "meta" }, h("time", { datetime: created_at }, dayOf(created_at)), type === "removal" && h("a", { class: "link", href: href(page) }, t("appeal"))),
     ),
     post_id && h("a", { class: "thumb", href: href(`/p/${post_id}${text ? "#comments" : ""}`), "aria-labelledby": `did-${id}` }, image),
   );

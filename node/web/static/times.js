@@ -8,6 +8,7 @@ const STEPS = [
 const whole = new Intl.DateTimeFormat(language, { dateStyle: "long", timeStyle: "short" });
 const day = new Intl.DateTimeFormat(language, { day: "numeric", month: "short" });
 const dayOfYear = new Intl.DateTimeFormat(language, { day: "numeric", month: "short", year: "numeric" });
+const coming = new Intl.DateTimeFormat(language, { weekday: "short", day: "numeric", month: "short", hour: "numeric", minute: "2-digit" });
 
 function ago(then, now) {
   let value = Math.max(0, (now - then) / 1000);
@@ -28,7 +29,7 @@ export function tellTimes(root = document) {
   const now = new Date();
   for (const element of root.querySelectorAll("time[datetime]")) {
     const then = new Date(element.dateTime);
-    const text = ago(then, now);
+    const text = "coming" in element.dataset ? coming.format(then) : ago(then, now);
     if (element.textContent !== text) element.textContent = text;
     element.title = whole.format(then);
   }

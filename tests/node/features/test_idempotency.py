@@ -51,8 +51,7 @@ class Requests:
         if {"{post_id}", "{comment_id}", "{media_id}"} & set(re.findall(r"{\w+}", path)):
             made = await self.ada.post_photo(picture((self.users, 0, 0)))
             self.fields |= {"post_id": made["id"], "media_id": made["media"][0]["id"]}
-            path = f"/v1/posts/{made['id']}/comments"
-            comment = await self.ada.call("POST", path, json={"text": "Mine"})
+            comment = await self.ada.call("POST", f"/v1/posts/{made['id']}/comments", json={"text": "Mine"})
             self.fields["comment_id"] = comment["id"]
         if "/people/me" in template:
             people = [{"user_id": self.ada.id, "media_id": self.fields["media_id"]}]
@@ -86,6 +85,8 @@ class Requests:
         if "{highlight_id}" in path:
             made = {name: self.fields[name] for name in ("title", "story_ids")}
             self.fields["highlight_id"] = (await self.ada.call("POST", "/v1/highlights", json=made))["id"]
+        if path.startswith("/v1/albums"):
+            await self.prepare_album(path)
         if "{collection_id}" in path:
             made = await self.ada.call("POST", "/v1/saved/collections", json={"name": "Light"})
             self.fields["collection_id"] = made["id"]
@@ -102,6 +103,16 @@ class Requests:
             await self.prepare_event(path)
         if path == "/v1/reports":
             self.fields |= {"kind": "user", "id": bob.id, "category": "spam"}
+
+    async def prepare_album(self, path):
+        """Create an album of ada, with a photo if the route needs one."""
+        self.fields |= {"title": "Walk", "position": 1}
+        self.fields["album_id"] = (await self.ada.call("POST", "/v1/albums", json={"title": "Old"}))["id"]
+        if "/photos" in path:
+            self.fields["post_ids"] = [self.fields.get("post_id") or (await self.ada.post_photo())["id"]]
+        if "{media_id}" in path:
+            added = {"post_ids": self.fields["post_ids"]}
+            await self.ada.call("POST", f"/v1/albums/{self.fields['album_id']}/photos", json=added)
 
     async def prepare_event(self, path):
         """Create an event of ada, with a booking of hers."""

@@ -7,9 +7,12 @@ from node.features.accounts.commands import SignedUp, SignUp, UpdateProfile
 from node.features.accounts.push_subscription_commands import Subscribe
 from node.features.accounts.session_commands import RememberAddress
 from node.features.accounts.username_commands import TakeUsername
+from node.features.albums.commands import AddAlbumPhotos, AlbumChoices, CreateAlbum, SetContributor
+from node.features.announcements.commands import ReadAnnouncement
 from node.features.archives import commands as archives
 from node.features.blocks.commands import BlockUser
 from node.features.booking.draw_commands import HoldDraw
+from node.features.booking.event_commands import CreateEvent, Seats
 from node.features.booking.rows import PlanRow
 from node.features.comments.commands import LikeComment, SetPostSwitches
 from node.features.deletion.commands import STAGES, DeleteAccount
@@ -67,7 +70,7 @@ from node.social.visibility import account_access
 from node.social.webhook_rows import Result, Undelivered, WebhookState
 from storage.part_list import PART_BYTES
 from storage.rows import Overlay
-from tests.node.features.booking.booking_fixture import SECRET, Box
+from tests.node.features.booking.booking_fixture import SECRET, Box, terms
 from tests.node.social.media_fixture import EVERY_TABLE, JPEG, KEPT_AFTER_DELETION, MediaNetwork, parts
 from tests.node.social.moderation_fixture import decide
 from tests.node.social.sign_in_fixture import LETTER, add_app, add_passkey, confirm, mail_of, with_app
@@ -130,12 +133,25 @@ def create_every_kind_of_row(network, user, other):
     tag_and_repost(network, other, user, post)
     network.run_in(2, TakeUsername(user, f"renamed{other % 1000}"))
     tell_stories(network, user, other)
+    share_albums(network, user, other)
+    share_albums(network, other, user)
     photo = network.photo(user).media[0]
     network.claim(photo)
     network.finish(photo, found=PictureChecks("spam", "", classify=True))
     moderate_everything(network, user, other)
     network.run(user, MuteUser(user, other))  # at the end, because muted people notify nobody
     network.run(other, MuteUser(other, user))
+
+
+def share_albums(network, owner, other):
+    """Make an event with an album to which both contribute, and read an announcement."""
+    new = CreateEvent(owner, terms(network.now), Seats(5), b"", b"", in_feeds=True)
+    album = network.run(owner, CreateAlbum(owner, AlbumChoices(title="Walk", event=network.run(owner, new))))
+    network.run(owner, SetContributor(owner, album, other, True))
+    for user in (owner, other):
+        post = network.post(user)
+        network.run(owner, AddAlbumPhotos(user, album, ((post, network.row(post).media[0].media),)))
+    network.run(owner, ReadAnnouncement(owner, 1, (1,)))
 
 
 def tag_and_repost(network, author, other, post):

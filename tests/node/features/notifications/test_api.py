@@ -8,6 +8,7 @@ FIELDS = {
     "type",
     "user",
     "post_id",
+    "page",
     "thumbnail_url",
     "text",
     "created_at",

@@ -1,0 +1,1 @@
+"""Shared albums, to which several people add photos."""

@@ -1,0 +1,145 @@
+"""What people do with albums. Each action returns when its result can be read, and raises Problem or
+Refused."""
+
+from collections.abc import Sequence
+from typing import Any
+
+import msgspec
+
+from node.blobs.receiver import Received, UploadReceiver
+from node.features.albums.commands import (
+    PHOTOS_MAX,
+    AddAlbumPhotos,
+    AlbumChoices,
+    ChangeAlbum,
+    CreateAlbum,
+    CreateAlbumPost,
+    DeleteAlbum,
+    MoveAlbumPhoto,
+    RemoveAlbumPhoto,
+    SetContributor,
+)
+from node.features.albums.rows import album_not_found, require_open_album
+from node.features.checks.publishing import before_publishing, use_allowance
+from node.features.media.actions import wait_for_variants
+from node.features.posts.actions import delete_post
+from node.runtime.caller import Caller
+from node.runtime.problems import Problem
+from node.social import newcomers
+from node.social.keys import PostKey
+from node.social.media import FAILED
+from node.social.records import POSTS
+from node.social.visibility import account_access, require_own_post, user_not_found
+from storage.ids import partition_of
+
+
+async def create_album(caller: Caller, choices: AlbumChoices) -> int:
+    await _check_texts(caller, newcomers.POSTS, choices.title, choices.text)
+    album_id = await caller.do(caller.home, CreateAlbum(caller.user, choices), int)
+    await caller.node.database.require_visible(caller.home)
+    return album_id
+
+
+async def change_album(caller: Caller, album_id: int, choices: AlbumChoices) -> None:
+    await _check_texts(caller, "", choices.title, choices.text)
+    await _change(caller, album_id, ChangeAlbum(caller.user, album_id, choices))
+
+
+async def delete_album(caller: Caller, album_id: int) -> None:
+    await _change(caller, album_id, DeleteAlbum(caller.user, album_id), grows=False)
+
+
+async def take_down_album(caller: Caller, album_id: int) -> None:
+    """Delete anybody's album. The posts stay."""
+    caller.require_admin(moderators=True)
+    await _change(caller, album_id, DeleteAlbum(caller.user, album_id, as_moderator=True), grows=False)
+    await caller.audit("take_down_album", str(album_id))
+
+
+async def invite(caller: Caller, album_id: int, user: int) -> None:
+    """Make somebody a contributor. For a new account, that counts like a follow."""
+    caller.require_accepted_texts()
+    database = caller.node.database
+    if partition_of(user) < caller.node.partitions:
+        await database.require_current(partition_of(user))
+    with database.read() as rows:
+        if not account_access(rows, user, caller.user).account:
+            raise user_not_found(user)
+    await use_allowance(caller, newcomers.FOLLOWS)
+    command = SetContributor(caller.user, album_id, user, True)
+    await _change(caller, album_id, command, delivered_to=partition_of(user))
+
+
+async def remove_contributor(caller: Caller, album_id: int, user: int) -> None:
+    await _change(caller, album_id, SetContributor(caller.user, album_id, user, False), grows=False)
+
+
+async def add_posts(caller: Caller, album_id: int, post_ids: Sequence[int]) -> None:
+    """Add all photos of the caller's posts. Videos are left out."""
+    caller.require_accepted_texts()
+    await caller.node.database.require_current(caller.home)
+    with caller.node.database.read() as rows:
+        posts = {post_id: require_own_post(rows, post_id, caller.user) for post_id in post_ids}
+    photos = tuple(
+        (post_id, entry.media)
+        for post_id, post in posts.items()
+        for entry in post.media
+        if entry.type.startswith("image/")
+    )
+    if not photos:
+        raise Problem("invalid_field", "post_ids: want at least one post with a photo")
+    await _change(caller, album_id, AddAlbumPhotos(caller.user, album_id, photos))
+
+
+async def require_room(caller: Caller, album_id: int) -> None:
+    """Refuse an upload before its file is read, if it could not be added."""
+    database = caller.node.database
+    if partition_of(album_id) < caller.node.partitions:
+        await database.require_current(partition_of(album_id))
+    with database.read() as rows:
+        if require_open_album(rows, album_id, caller.user).photos >= PHOTOS_MAX:
+            raise Problem("conflict", f"an album has at most {PHOTOS_MAX} photos")
+
+
+async def upload_photo(caller: Caller, album_id: int, photo: Received, alt: str = "") -> int:
+    """Add a file that has arrived, after `require_room`, and return its medium. Abandon the staged file
+    afterwards, whatever the outcome."""
+    if photo.type is None:
+        raise Problem("unsupported_media", photo.refusal)
+    await _check_texts(caller, newcomers.POSTS, alt)
+    node, receiver = caller.node, caller.node.get(UploadReceiver)
+    stored = await receiver.store(photo, caller.user)
+    command = CreateAlbumPost(caller.user, stored.hash, photo.type.mime, stored.size, stored.media, alt)
+    limited = receiver.quota.limited(caller.user, command)
+    post_id, media = await caller.do(caller.home, limited, tuple[int, int], step=CreateAlbumPost.__name__)
+    await wait_for_variants(node, media)
+    await node.database.require_visible(caller.home)
+    with node.database.read() as rows:
+        post = POSTS.get(rows, PostKey(post_id))
+    if post is not None and post.status == FAILED:
+        await delete_post(caller, post_id)
+        raise Problem("invalid_media", post.failure)
+    await _change(caller, album_id, AddAlbumPhotos(caller.user, album_id, ((post_id, media),)))
+    return media
+
+
+async def remove_photo(caller: Caller, album_id: int, media: int) -> None:
+    await _change(caller, album_id, RemoveAlbumPhoto(caller.user, album_id, media), grows=False)
+
+
+async def move_photo(caller: Caller, album_id: int, media: int, position: int) -> None:
+    await _change(caller, album_id, MoveAlbumPhoto(caller.user, album_id, media, position))
+
+
+async def _change(caller: Caller, album_id: int, command: msgspec.Struct, **options: Any) -> None:
+    home = partition_of(album_id)
+    if home >= caller.node.partitions:
+        raise album_not_found(album_id)
+    await caller.do(home, command, **options)
+    await caller.node.database.require_visible(home)
+
+
+async def _check_texts(caller: Caller, kind: str, *texts: str | None) -> None:
+    """Raises Problem text_not_allowed, also for texts that a moderator would have to read first."""
+    if await before_publishing(caller, kind, *texts) is not None:
+        raise Problem("text_not_allowed", "the text has words that moderators of this site check")

@@ -1,0 +1,31 @@
+"""The values of the templates that show an album, for members and for guests."""
+
+from typing import Any, Final
+
+from node.features.albums import reads
+from node.features.albums.reads import Listed
+from node.features.albums.views import view_photo
+from node.http.request import Request
+from node.runtime.node import ReadNode
+from node.web.lists import list_of
+from storage.rows import Reader
+
+PAGE_PHOTOS: Final = 90
+
+
+def wall_values(
+    node: ReadNode, request: Request, rows: Reader, listed: Listed, viewer: int
+) -> dict[str, Any]:
+    """Return the page of photos that the request asks for."""
+    cursors, after = list_of(node, request, f"album/{listed[0]}", tuple[int, int])
+    photos, last = reads.photos_page(rows, listed, viewer, after, PAGE_PHOTOS)
+    return {
+        "photos": [view_photo(node, rows, photo, viewer) for photo in photos],
+        "cursor": cursors.next(last),
+    }
+
+
+def photo_values(node: ReadNode, rows: Reader, listed: Listed, media: int, viewer: int) -> dict[str, Any]:
+    """Return one photo and its neighbours. Raises Refused `not_found`."""
+    photo, before, after = reads.photo_with_neighbours(rows, listed, media, viewer)
+    return {"photo": view_photo(node, rows, photo, viewer), "before": before, "after": after}

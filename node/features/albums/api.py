@@ -1,0 +1,250 @@
+"""Shared albums, their contributors and their photos."""
+
+from typing import Annotated, Final
+
+import msgspec
+from msgspec import Meta
+
+from node.features.albums import actions, reads
+from node.features.albums.commands import PHOTOS_MAX, TEXT_MAX, TITLE_MAX, AlbumChoices
+from node.features.albums.rows import require_album
+from node.features.albums.views import AlbumPhotoView, AlbumView, Order, view_album, view_albums, view_photo
+from node.features.checks.publishing import CHECKED
+from node.features.posts.photo_form import PHOTO_FORM, receive_photo
+from node.http.admin_routes import AdminRoutes
+from node.http.callers import caller_of
+from node.http.idempotency import IdempotencyKeys
+from node.http.pagination import Page, PageQuery
+from node.http.problems import Body, checked_id
+from node.http.request import Request, Response, empty, render
+from node.http.routes import Routes
+from node.runtime.caller import Caller
+from node.runtime.node import Node, ReadNode
+from node.runtime.problems import Problem
+from node.social.audiences import BY_NAME, AudienceName
+from node.social.visibility import account_access, user_not_found
+from storage.rows import Reader
+
+ALBUMS: Final = "/v1/albums"
+ALBUM: Final = f"{ALBUMS}/<id:album_id>"
+PHOTO: Final = f"{ALBUM}/photos/<id:media_id>"
+CONTRIBUTOR: Final = f"{ALBUM}/contributors/<id:user_id>"
+POSTS_MAX: Final = 100  # of one request
+WRONG_FILE: Final = ("malformed_form", "unknown_field", "invalid_field", "invalid_media")
+OWN: Final = ("not_found", "forbidden")
+
+Title = Annotated[str, Meta(min_length=1, max_length=TITLE_MAX)]
+Text = Annotated[str, Meta(max_length=TEXT_MAX)]
+IdText = Annotated[str, Meta(max_length=20)]
+
+routes = Routes("albums")
+admin_routes = AdminRoutes("moderation", moderators=True)
+
+
+class AlbumOptions(Body, frozen=True, kw_only=True):
+    """A field that is left out is unchanged."""
+
+    text: Text | None = None
+    audience: AudienceName | None = None  # at first "everyone"; "me": you and the contributors
+    open: bool | None = None  # every member who sees the album may add photos
+    order: Order | None = None
+    event_id: IdText | None = None  # an event of yours that shows the album; "" for none
+
+
+class NewAlbum(AlbumOptions, frozen=True):
+    title: Title
+
+
+class AlbumChange(AlbumOptions, frozen=True):
+    title: Title | None = None
+    cover_id: IdText | None = None  # a photo of the album; "" for the first one
+
+
+class AddedPosts(Body, frozen=True):
+    post_ids: Annotated[list[IdText], Meta(min_length=1, max_length=POSTS_MAX)]
+
+
+class PhotoMove(Body, frozen=True):
+    position: Annotated[int, Meta(ge=1, le=PHOTOS_MAX)]
+
+
+class AlbumList(msgspec.Struct, frozen=True):
+    albums: tuple[AlbumView, ...]
+    next_cursor: str | None
+
+
+class AlbumPhotos(msgspec.Struct, frozen=True):
+    photos: tuple[AlbumPhotoView, ...]
+    next_cursor: str | None
+
+
+def _choices(body: NewAlbum | AlbumChange) -> AlbumChoices:
+    def id_of(name: str, text: str | None) -> int | None:
+        return None if text is None else checked_id(name, text) if text else 0
+
+    return AlbumChoices(
+        title=body.title,
+        text=body.text,
+        audience=None if body.audience is None else BY_NAME[body.audience],
+        is_open=body.open,
+        newest_first=None if body.order is None else body.order == "newest_first",
+        cover=id_of("cover_id", body.cover_id) if isinstance(body, AlbumChange) else None,
+        event=id_of("event_id", body.event_id),
+    )
+
+
+def _render_album(caller: Caller, album_id: int, status: int = 200) -> Response:
+    with caller.node.database.read() as rows:
+        return render(view_album(caller.node, rows, album_id, caller.user), status)
+
+
+# --- albums --------------------------------------------------------------------------------------------
+@routes.add(
+    "GET", ALBUMS, "The albums of this site that you may see, newest first", query=PageQuery,
+    answers={200: AlbumList}, sign_in="optional", problems=("invalid_cursor",),
+)  # fmt: skip
+def list_albums(node: ReadNode, rows: Reader, viewer: int, page: Page) -> Response:
+    albums, last = reads.site_albums(
+        rows, range(node.partitions), viewer, page.open("albums", int), page.limit
+    )
+    return render(AlbumList(view_albums(node, rows, albums, viewer), page.seal(last)))
+
+
+@routes.add(
+    "GET", "/v1/users/<id:user_id>/albums", "A user's albums; yours include those to which you contribute",
+    query=PageQuery, answers={200: AlbumList}, sign_in="optional", problems=("not_found", "invalid_cursor"),
+)  # fmt: skip
+def list_user_albums(node: ReadNode, rows: Reader, viewer: int, page: Page, user_id: int) -> Response:
+    if not account_access(rows, user_id, viewer).account:
+        raise user_not_found(user_id)
+    albums, last = reads.user_albums(rows, user_id, viewer, page.open(f"albums/{user_id}", int), page.limit)
+    return render(AlbumList(view_albums(node, rows, albums, viewer), page.seal(last)))
+
+
+@routes.add(
+    "POST", ALBUMS, "Make an album", body=NewAlbum, answers={201: AlbumView},
+    problems=("invalid_field", "conflict", "not_found", *CHECKED), idempotent_by_key=True, publishes=True,
+)  # fmt: skip
+async def create_album(caller: Caller, body: NewAlbum) -> Response:
+    return _render_album(caller, await actions.create_album(caller, _choices(body)), 201)
+
+
+@routes.add("GET", ALBUM, "An album", answers={200: AlbumView}, sign_in="optional", problems=("not_found",))
+def get_album(node: ReadNode, rows: Reader, viewer: int, album_id: int) -> Response:
+    return render(view_album(node, rows, album_id, viewer))
+
+
+@routes.add(
+    "PATCH", ALBUM, "Change your album", body=AlbumChange, answers={200: AlbumView},
+    problems=(*OWN, "invalid_field", "conflict", *CHECKED), publishes=True,
+)  # fmt: skip
+async def change_album(caller: Caller, body: AlbumChange, album_id: int) -> Response:
+    await actions.change_album(caller, album_id, _choices(body))
+    return _render_album(caller, album_id)
+
+
+@routes.add(
+    "DELETE",
+    ALBUM,
+    "Delete your album; its photos stay with their authors",
+    answers={204: None},
+    problems=OWN,
+)
+async def delete_album(caller: Caller, album_id: int) -> Response:
+    await actions.delete_album(caller, album_id)
+    return empty()
+
+
+@admin_routes.add(
+    "DELETE", "/v1/admin/albums/<id:album_id>", "Delete anybody's album, but not its photos",
+    answers={204: None}, problems=("not_found",),
+)  # fmt: skip
+async def take_down_album(caller: Caller, album_id: int) -> Response:
+    await actions.take_down_album(caller, album_id)
+    return empty()
+
+
+# --- contributors --------------------------------------------------------------------------------------
+@routes.add(
+    "PUT", CONTRIBUTOR, "Let somebody see your album and add photos", answers={204: None},
+    problems=(*OWN, "conflict", "new_account_limit"), publishes=True,
+)  # fmt: skip
+async def invite_contributor(caller: Caller, album_id: int, user_id: int) -> Response:
+    await actions.invite(caller, album_id, user_id)
+    return empty()
+
+
+@routes.add(
+    "DELETE", CONTRIBUTOR, "Remove a contributor, or leave an album", answers={204: None}, problems=OWN
+)
+async def remove_contributor(caller: Caller, album_id: int, user_id: int) -> Response:
+    await actions.remove_contributor(caller, album_id, user_id)
+    return empty()
+
+
+# --- photos --------------------------------------------------------------------------------------------
+@routes.add(
+    "GET", f"{ALBUM}/photos", "The photos of an album, in its order", query=PageQuery,
+    answers={200: AlbumPhotos}, sign_in="optional", problems=("not_found", "invalid_cursor"),
+)  # fmt: skip
+def list_album_photos(node: ReadNode, rows: Reader, viewer: int, page: Page, album_id: int) -> Response:
+    listed = album_id, require_album(rows, album_id, viewer)
+    photos, last = reads.photos_page(
+        rows, listed, viewer, page.open(f"album/{album_id}", tuple[int, int]), page.limit
+    )
+    return render(
+        AlbumPhotos(tuple(view_photo(node, rows, photo, viewer) for photo in photos), page.seal(last))
+    )
+
+
+@routes.add(
+    "POST", f"{ALBUM}/photos", "Add the photos of your posts to an album; they keep their audience",
+    body=AddedPosts, answers={200: AlbumView}, problems=(*OWN, "invalid_field", "conflict"),
+    idempotent_by_key=True, publishes=True,
+)  # fmt: skip
+async def add_album_posts(caller: Caller, body: AddedPosts, album_id: int) -> Response:
+    await actions.add_posts(caller, album_id, [checked_id("post_ids", text) for text in body.post_ids])
+    return _render_album(caller, album_id)
+
+
+@routes.add(
+    "POST", f"{ALBUM}/uploads", "Upload a photo for everybody who sees the album; it is in no feed",
+    upload="multipart/form-data", form={name: PHOTO_FORM[name] for name in ("photo", "alt")},
+    form_required=("photo",), answers={201: AlbumPhotoView}, limit="uploads",
+    problems=(*OWN, *WRONG_FILE, "conflict", *CHECKED),
+    idempotent_by_key=True, publishes=True,
+)  # fmt: skip
+async def upload_album_photo(
+    node: Node, request: Request, idempotency: IdempotencyKeys, album_id: int
+) -> Response:
+    await actions.require_room(caller_of(node, request), album_id)
+    received, fields = await receive_photo(node, request)
+    try:
+        alt = fields.pop("alt", "")
+        if fields:
+            raise Problem("unknown_field", f"{next(iter(fields))}: want photo and alt")
+        async with idempotency.once(request, received.hash + alt.encode()) as retry:
+            media = await actions.upload_photo(caller_of(node, request, retry), album_id, received, alt)
+    finally:
+        received.staged.abandon()
+    with node.database.read() as rows:
+        listed = album_id, require_album(rows, album_id, request.viewer)
+        photo, _, _ = reads.photo_with_neighbours(rows, listed, media, request.viewer)
+        return render(view_photo(node, rows, photo, request.viewer), 201)
+
+
+@routes.add(
+    "PATCH", PHOTO, "Move a photo within your album", body=PhotoMove, answers={204: None}, problems=OWN
+)
+async def move_album_photo(caller: Caller, body: PhotoMove, album_id: int, media_id: int) -> Response:
+    await actions.move_photo(caller, album_id, media_id, body.position)
+    return empty()
+
+
+@routes.add(
+    "DELETE", PHOTO, "Remove your photo from an album, or any from your album", answers={204: None},
+    problems=OWN,
+)  # fmt: skip
+async def remove_album_photo(caller: Caller, album_id: int, media_id: int) -> Response:
+    await actions.remove_photo(caller, album_id, media_id)
+    return empty()

@@ -1,0 +1,445 @@
+"""Creates, changes and deletes albums, and adds photos to them.
+
+All commands are for the album's partition, except `CreateAlbumPost`, which is for the contributor's.
+"""
+
+from collections.abc import Callable
+from itertools import islice
+from typing import Any, Final
+
+import msgspec
+
+from cluster.partition.apply import Apply
+from cluster.partition.commands import Refused
+from node.features.albums.rows import (
+    ALBUM_ORDERS,
+    ALBUM_PHOTOS,
+    ALBUMS,
+    EVENT_ALBUMS,
+    SITE_ALBUMS,
+    UPLOAD_MARK,
+    USER_ALBUMS,
+    Album,
+    AlbumOf,
+    AlbumOrderKey,
+    AlbumPhoto,
+    AlbumPhotoKey,
+    EventAlbumKey,
+    SiteAlbumKey,
+    UserAlbumKey,
+    album_not_found,
+    pack_order,
+    require_album,
+    require_open_album,
+    require_own_album,
+    stored_order,
+)
+from node.features.media.upload_commands import store
+from node.features.posts.choices import new_more
+from node.social import findings, grids, guest_links, publication
+from node.social.album_uses import ALBUM_USES, AlbumKey, AlbumPhotoGone, AlbumUseKey
+from node.social.audiences import ME, checked_audience
+from node.social.keys import CountsKey, ImportKey, PostKey
+from node.social.media import check_text
+from node.social.records import COUNTS, IMPORTS, POSTS, Post, PostOf
+from node.social.state_machine import encode
+from node.social.stored_notifications import Retract, forget, notify, retracted
+from node.social.validation import has_control, is_blank
+from node.social.visibility import hidden_between, is_limited, require_active_user, user_not_found
+from storage.ids import partition_of
+from storage.rows import PRESENT
+
+PHOTOS_MAX: Final = 5000  # of an album; their order is one row of 40 KB
+ALBUMS_MAX: Final = 500  # that a user owns or was invited to, when making another one
+CONTRIBUTORS_MAX: Final = 100  # deleting an album sends two messages for each
+ADDED_MAX: Final = 200  # photos of one command; three changes each
+DELETED_AT_ONCE: Final = 300  # photos of one piece of work; three changes each
+TITLE_MAX: Final = 120  # characters
+TEXT_MAX: Final = 2000
+MARK_BYTES: Final = 16
+
+replace = msgspec.structs.replace
+
+
+class AlbumChoices(msgspec.Struct, frozen=True, omit_defaults=True):
+    """Fields of `Album`. None leaves one unchanged."""
+
+    title: str | None = None
+    text: str | None = None
+    audience: str | None = None
+    is_open: bool | None = None
+    newest_first: bool | None = None
+    cover: int | None = None
+    event: int | None = None
+
+
+class CreateAlbum(msgspec.Struct, array_like=True, frozen=True, tag=1400):
+    """Returns the album's id. Refused `unauthenticated`, `invalid_field`, `conflict`."""
+
+    owner: int
+    choices: AlbumChoices
+
+
+class ChangeAlbum(msgspec.Struct, array_like=True, frozen=True, tag=1401):
+    """Refused `not_found`, `forbidden`, `invalid_field`, `conflict`."""
+
+    owner: int
+    album: int
+    choices: AlbumChoices
+
+
+class DeleteAlbum(msgspec.Struct, array_like=True, frozen=True, tag=1402):
+    """The posts stay with their authors. Refused `not_found`, `forbidden`."""
+
+    user: int
+    album: int
+    as_moderator: bool = False
+
+
+class SetContributor(msgspec.Struct, array_like=True, frozen=True, tag=1403):
+    """The owner invites or removes somebody, or a contributor leaves. Their photos stay. Refused `not_found`,
+    `forbidden`, `conflict`."""
+
+    actor: int
+    album: int
+    user: int
+    contributes: bool
+
+
+class AddAlbumPhotos(msgspec.Struct, array_like=True, frozen=True, tag=1404):
+    """Appends photos of the user's posts, without those that the album has. Refused `not_found`, `forbidden`,
+    `invalid_field`, `conflict`."""
+
+    user: int
+    album: int
+    photos: tuple[tuple[int, int], ...]  # post and medium
+
+
+class RemoveAlbumPhoto(msgspec.Struct, array_like=True, frozen=True, tag=1405):
+    """By the owner, or by whoever added the photo. Refused `not_found`, `forbidden`."""
+
+    user: int
+    album: int
+    media: int
+
+
+class MoveAlbumPhoto(msgspec.Struct, array_like=True, frozen=True, tag=1406):
+    """Refused `not_found`, `forbidden`."""
+
+    owner: int
+    album: int
+    media: int
+    position: int  # as shown, from 1; a larger one than there is means the end
+
+
+class CreateAlbumPost(msgspec.Struct, array_like=True, frozen=True, tag=1407):
+    """Makes a post for a stored photo that is `Reference`d under `provisional`. It is in no feed, and outside
+    of albums only its author sees it. Returns the post and its medium, also if the file was sent before."""
+
+    author: int
+    hash: bytes
+    mime: str  # type, detected from the content
+    size: int
+    provisional: int
+    alt: str
+
+
+class MakeAlbumLink(msgspec.Struct, array_like=True, frozen=True, tag=1408):
+    """Returns the id of a guest link. Refused `not_found`, `forbidden`, `invalid_field`, `conflict`."""
+
+    owner: int
+    album: int
+    expires_ms: int  # 0: never
+    password_hash: str
+
+
+class AlbumPhotoUsed(msgspec.Struct, array_like=True, frozen=True, tag=1401):
+    """Sent to the post's partition when a photo is added or removed."""
+
+    post: int
+    album: int
+    media: int
+    is_used: bool
+
+
+class AlbumJoined(msgspec.Struct, array_like=True, frozen=True, tag=1402):
+    """Sent to the partition of somebody who became a contributor, or no longer is one."""
+
+    user: int
+    album: int
+    contributes: bool
+
+
+class ContributorGone(msgspec.Struct, array_like=True, frozen=True, tag=1403):
+    """Sent to the album's partition: the account was deleted."""
+
+    album: int
+    user: int
+
+
+class EmptyAlbum(msgspec.Struct, array_like=True, frozen=True, tag=1400):
+    """Work: delete the photos' rows of a deleted album."""
+
+    album: int
+
+
+# --- albums --------------------------------------------------------------------------------------------
+def create_album(apply: Apply, command: CreateAlbum) -> int:
+    owner = command.owner
+    require_active_user(apply, owner)
+    if sum(1 for _ in islice(USER_ALBUMS.scan(apply, owner), ALBUMS_MAX)) == ALBUMS_MAX:
+        raise Refused("conflict", f"you have {ALBUMS_MAX} albums; delete or leave some first")
+    album_id = apply.mint()
+    _change(apply, album_id, Album(owner, ""), command.choices)
+    USER_ALBUMS.put(apply, UserAlbumKey(owner, album_id), PRESENT)
+    SITE_ALBUMS.put(apply, SiteAlbumKey(apply.partition, album_id), PRESENT)
+    return album_id
+
+
+def change_album(apply: Apply, command: ChangeAlbum) -> None:
+    _change(apply, command.album, require_own_album(apply, command.album, command.owner), command.choices)
+
+
+def _change(apply: Apply, album_id: int, before: Album, choices: AlbumChoices) -> None:
+    given = {name: value for name, value in msgspec.structs.asdict(choices).items() if value is not None}
+    album = replace(before, **given)
+    if is_blank(album.title) or len(album.title) > TITLE_MAX or has_control(album.title):
+        raise Refused("invalid_field", f"title: want one line with 1 to {TITLE_MAX} characters")
+    check_text("text", album.text, TEXT_MAX)
+    checked_audience(album.audience)
+    if choices.cover and not ALBUM_PHOTOS.has(apply, AlbumPhotoKey(album_id, choices.cover)):
+        raise Refused("invalid_field", f"cover_id: the album has no photo {choices.cover}")
+    if album.event != before.event:
+        if before.event:
+            EVENT_ALBUMS.delete(apply, EventAlbumKey(album.owner, before.event))
+        if album.event:
+            key = EventAlbumKey(album.owner, album.event)
+            if EVENT_ALBUMS.has(apply, key):
+                raise Refused("conflict", f"event {album.event} has an album already")
+            EVENT_ALBUMS.put(apply, key, AlbumOf(album_id))
+    ALBUMS.put(apply, AlbumKey(album_id), album)
+
+
+def delete_album(apply: Apply, command: DeleteAlbum) -> None:
+    album_id = command.album
+    if not command.as_moderator:
+        album = require_own_album(apply, album_id, command.user)
+    elif (reported := ALBUMS.get(apply, AlbumKey(album_id))) is not None:
+        album = reported
+        notify(apply, album.owner, "album_taken_down", by=0, text=album.title)
+    else:
+        raise album_not_found(album_id)
+    _end(apply, album_id, album)
+
+
+def _end(apply: Apply, album_id: int, album: Album) -> None:
+    ALBUMS.delete(apply, AlbumKey(album_id))
+    ALBUM_ORDERS.delete(apply, AlbumOrderKey(album_id))
+    USER_ALBUMS.delete(apply, UserAlbumKey(album.owner, album_id))
+    SITE_ALBUMS.delete(apply, SiteAlbumKey(apply.partition, album_id))
+    if album.event:
+        EVENT_ALBUMS.delete(apply, EventAlbumKey(album.owner, album.event))
+    guest_links.forget_post(apply, album.owner, album_id)
+    forget(apply, album.owner, ("album_photos",), album_id)
+    for user in album.contributors:
+        apply.send(partition_of(user), encode(AlbumJoined(user, album_id, False)))
+        if not hidden_between(apply, album.owner, user):
+            notify(apply, user, "album_deleted", by=0, text=album.title)
+    apply.add_work(encode(EmptyAlbum(album_id)))
+
+
+def empty_album(apply: Apply, work: EmptyAlbum) -> EmptyAlbum | None:
+    photos = list(islice(ALBUM_PHOTOS.scan(apply, work.album), DELETED_AT_ONCE))
+    for key, photo in photos:
+        ALBUM_PHOTOS.delete(apply, key)
+        _tell_post(apply, key, photo, is_used=False)
+    return work if len(photos) == DELETED_AT_ONCE else None
+
+
+def make_album_link(apply: Apply, command: MakeAlbumLink) -> int:
+    if partition_of(command.album) != apply.partition:
+        raise album_not_found(command.album)
+    require_own_album(apply, command.album, command.owner)
+    link = guest_links.GuestLink(
+        command.album, apply.now, command.expires_ms, command.password_hash, False, False, False
+    )
+    return guest_links.add_link(apply, command.owner, link)
+
+
+# --- contributors --------------------------------------------------------------------------------------
+def set_contributor(apply: Apply, command: SetContributor) -> None:
+    album_id, user = command.album, command.user
+    leaves = command.actor == user and not command.contributes
+    album = (require_album if leaves else require_own_album)(apply, album_id, command.actor)
+    if user == album.owner or (user in album.contributors) == command.contributes:
+        return
+    contributors = tuple(other for other in album.contributors if other != user)
+    if command.contributes:
+        if hidden_between(apply, album.owner, user):
+            raise user_not_found(user)
+        if is_limited(require_active_user(apply, album.owner)):
+            raise Refused("forbidden", "your account is limited, so you cannot invite people")
+        if len(contributors) >= CONTRIBUTORS_MAX:
+            raise Refused("conflict", f"an album has at most {CONTRIBUTORS_MAX} contributors")
+        contributors += (user,)
+        notify(apply, user, "album_invited", by=album.owner, subject=album_id, text=album.title)
+    elif not leaves and not hidden_between(apply, album.owner, user):
+        notify(apply, user, "album_uninvited", by=0, subject=album_id, text=album.title)
+    ALBUMS.put(apply, AlbumKey(album_id), replace(album, contributors=contributors))
+    apply.send(partition_of(user), encode(AlbumJoined(user, album_id, command.contributes)))
+
+
+def album_joined(apply: Apply, _: int, message: AlbumJoined) -> None:
+    key = UserAlbumKey(message.user, message.album)
+    if not message.contributes:
+        USER_ALBUMS.delete(apply, key)
+        forget(apply, message.user, ("album_invited",), message.album)
+    elif COUNTS.has(apply, CountsKey(message.user)):
+        USER_ALBUMS.put(apply, key, PRESENT)
+    else:
+        apply.send(partition_of(message.album), encode(ContributorGone(message.album, message.user)))
+
+
+def contributor_gone(apply: Apply, _: int, message: ContributorGone) -> None:
+    album = ALBUMS.get(apply, AlbumKey(message.album))
+    if album is not None:
+        rest = tuple(user for user in album.contributors if user != message.user)
+        ALBUMS.put(apply, AlbumKey(message.album), replace(album, contributors=rest))
+
+
+# --- photos --------------------------------------------------------------------------------------------
+def create_album_post(apply: Apply, command: CreateAlbumPost) -> tuple[int, int]:
+    author, mark = command.author, (UPLOAD_MARK + command.hash)[:MARK_BYTES]
+    user = require_active_user(apply, author)
+    known = IMPORTS.get(apply, ImportKey(author, mark))
+    if known is not None and (post := POSTS.get(apply, PostKey(known.post))) is not None:
+        return known.post, post.media[0].media
+    media_id, medium = store(apply, author, command.hash, command.mime, command.size, command.alt)
+    media: publication.Album = {media_id: (None, medium)}
+    more = replace(new_more(apply, author, None), audience=ME, imported=mark)
+    new = Post(author, "", "", (), (), publication.PENDING, "", 0, 0, apply.now, 0, 0, False, more)
+    grids.start(apply)
+    post_id = apply.mint()
+    IMPORTS.put(apply, ImportKey(author, mark), PostOf(post_id))
+    why = findings.reasons(apply, None, media)
+    publication.add_post(apply, user, post_id, findings.in_review(new) if why else new, media)
+    publication.write_media(apply, author, media, command.provisional)
+    findings.hold_post(apply, post_id, why)
+    return post_id, media_id
+
+
+def add_album_photos(apply: Apply, command: AddAlbumPhotos) -> None:
+    album_id, user = command.album, command.user
+    album = require_open_album(apply, album_id, user)
+    if len(command.photos) > ADDED_MAX:
+        raise Refused("invalid_field", f"post_ids: want posts with at most {ADDED_MAX} photos in all")
+    order = stored_order(apply, album_id)
+    for post, media in command.photos:
+        key, photo = AlbumPhotoKey(album_id, media), AlbumPhoto(post, user)
+        if not ALBUM_PHOTOS.has(apply, key):
+            order.append(media)
+            ALBUM_PHOTOS.put(apply, key, photo)
+            _tell_post(apply, key, photo, is_used=True)
+    if len(order) > PHOTOS_MAX:
+        raise Refused("conflict", f"an album has at most {PHOTOS_MAX} photos")
+    if len(order) > album.photos:
+        _put_order(apply, album_id, album, order)
+        notify(apply, album.owner, "album_photos", by=user, subject=album_id, text=album.title)
+
+
+def remove_album_photo(apply: Apply, command: RemoveAlbumPhoto) -> None:
+    key, user = AlbumPhotoKey(command.album, command.media), command.user
+    album, photo = ALBUMS.get(apply, AlbumKey(key.album)), ALBUM_PHOTOS.get(apply, key)
+    if album is None or photo is None or photo.by != user:  # former contributors can remove theirs, too
+        album = require_own_album(apply, key.album, user)
+    if photo is not None:
+        _remove(apply, key, photo, album)
+        _tell_post(apply, key, photo, is_used=False)
+        if photo.by != user and not hidden_between(apply, user, photo.by):
+            notify(apply, photo.by, "album_photo_removed", by=0, subject=key.album, text=album.title)
+
+
+def move_album_photo(apply: Apply, command: MoveAlbumPhoto) -> None:
+    album = require_own_album(apply, command.album, command.owner)
+    step = -1 if album.newest_first else 1
+    shown = stored_order(apply, command.album)[::step]
+    if command.media not in shown:
+        raise Refused("not_found", f"the album has no photo {command.media}")
+    shown.remove(command.media)
+    shown.insert(min(max(command.position - 1, 0), len(shown)), command.media)
+    _put_order(apply, command.album, album, shown[::step])
+
+
+def album_photo_used(apply: Apply, _: int, message: AlbumPhotoUsed) -> None:
+    key, post = (
+        AlbumUseKey(message.post, message.album, message.media),
+        POSTS.get(apply, PostKey(message.post)),
+    )
+    if not message.is_used:
+        ALBUM_USES.delete(apply, key)
+    elif post is not None and not post.deleting:
+        ALBUM_USES.put(apply, key, PRESENT)
+    else:
+        apply.send(partition_of(key.album), encode(AlbumPhotoGone(key.album, key.post, key.media)))
+
+
+def album_photo_gone(apply: Apply, _: int, message: AlbumPhotoGone) -> None:
+    key = AlbumPhotoKey(message.album, message.media)
+    album, photo = ALBUMS.get(apply, AlbumKey(key.album)), ALBUM_PHOTOS.get(apply, key)
+    if album is not None and photo is not None and photo.post == message.post:
+        _remove(apply, key, photo, album)
+
+
+def _remove(apply: Apply, key: AlbumPhotoKey, photo: AlbumPhoto, album: Album) -> None:
+    retracted(apply, apply.partition, Retract(album.owner, "album_photos", photo.by, key.album))
+    ALBUM_PHOTOS.delete(apply, key)
+    order = stored_order(apply, key.album)
+    order.remove(key.media)
+    _put_order(apply, key.album, replace(album, cover=0) if album.cover == key.media else album, order)
+
+
+def _put_order(apply: Apply, album_id: int, album: Album, order: list[int]) -> None:
+    ALBUM_ORDERS.put(apply, AlbumOrderKey(album_id), pack_order(order))
+    ALBUMS.put(apply, AlbumKey(album_id), replace(album, photos=len(order)))
+
+
+def _tell_post(apply: Apply, key: AlbumPhotoKey, photo: AlbumPhoto, *, is_used: bool) -> None:
+    apply.send(partition_of(photo.post), encode(AlbumPhotoUsed(photo.post, key.album, key.media, is_used)))
+
+
+# --- deleted accounts ----------------------------------------------------------------------------------
+def leave_albums_piece(apply: Apply, user: int) -> bool:
+    """Delete or leave one album of a deleted account. Returns whether there was none, so that this apply has
+    room for something else. The user's photos leave other albums with their posts."""
+    first = next(USER_ALBUMS.scan(apply, user), None)
+    if first is None:
+        return True
+    key = first[0]
+    album = ALBUMS.get(apply, AlbumKey(key.album)) if partition_of(key.album) == apply.partition else None
+    if album is not None and album.owner == user:
+        _end(apply, key.album, album)
+    else:
+        USER_ALBUMS.delete(apply, key)
+        apply.send(partition_of(key.album), encode(ContributorGone(key.album, user)))
+    return False
+
+
+_Functions = dict[type, Callable[..., Any]]
+COMMANDS: Final[_Functions] = {
+    CreateAlbum: create_album,
+    ChangeAlbum: change_album,
+    DeleteAlbum: delete_album,
+    SetContributor: set_contributor,
+    AddAlbumPhotos: add_album_photos,
+    RemoveAlbumPhoto: remove_album_photo,
+    MoveAlbumPhoto: move_album_photo,
+    CreateAlbumPost: create_album_post,
+    MakeAlbumLink: make_album_link,
+}
+MESSAGES: Final[_Functions] = {
+    AlbumPhotoGone: album_photo_gone,
+    AlbumPhotoUsed: album_photo_used,
+    AlbumJoined: album_joined,
+    ContributorGone: contributor_gone,
+}
+WORK: Final[_Functions] = {EmptyAlbum: empty_album}

@@ -1,0 +1,43 @@
+"""What archives contain of the rows of this feature."""
+
+from collections.abc import Iterator
+from typing import Any
+
+from node.features.albums.reads import find_shown, shown_order
+from node.features.albums.rows import (
+    ALBUM_ORDERS,
+    ALBUM_PHOTOS,
+    ALBUMS,
+    EVENT_ALBUMS,
+    SITE_ALBUMS,
+    USER_ALBUMS,
+    may_see,
+)
+from node.social.album_uses import ALBUM_USES, AlbumKey
+from node.social.audiences import NAMES
+from node.social.sections import exclude, is_visible, link, section, username_of
+from storage.rows import Reader
+
+
+@section("albums", ALBUMS, ALBUM_ORDERS, ALBUM_PHOTOS, USER_ALBUMS, own=True)
+def albums(rows: Reader, user: int) -> Iterator[Any]:
+    """The albums that the user owns or was invited to. The files of their own photos are with their posts."""
+    for key, _ in USER_ALBUMS.scan(rows, user):
+        album = ALBUMS.get(rows, AlbumKey(key.album))
+        if album is None or not (album.owner == user or may_see(rows, album, user)):
+            continue
+        listed = key.album, album
+        photos = filter(None, (find_shown(rows, listed, media, user) for media in shown_order(rows, listed)))
+        yield {
+            "title": album.title,
+            "text": album.text,
+            "owner": username_of(rows, album.owner),
+            "audience": NAMES[album.audience] if album.owner == user else None,
+            "contributors": [
+                username_of(rows, other) for other in album.contributors if is_visible(rows, other, user)
+            ],
+            "photos": [{"post": link(photo.post_id), "by": photo.author.username} for photo in photos],
+        }
+
+
+exclude("indexes of albums", SITE_ALBUMS, EVENT_ALBUMS, ALBUM_USES)

@@ -1,0 +1,185 @@
+"""Reads albums and their photos for a viewer; pure."""
+
+import heapq
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import islice
+from typing import Final, NamedTuple
+
+from cluster.partition.commands import Refused
+from node.features.albums.rows import (
+    ALBUM_PHOTOS,
+    ALBUMS,
+    EVENT_ALBUMS,
+    SITE_ALBUMS,
+    USER_ALBUMS,
+    Album,
+    AlbumPhotoKey,
+    EventAlbumKey,
+    SiteAlbumKey,
+    UserAlbumKey,
+    is_upload,
+    may_see,
+    stored_order,
+)
+from node.social.album_uses import ALBUM_USES, AlbumKey
+from node.social.keys import PostKey, UserKey
+from node.social.records import POSTS, USERS, Post, PostMedia, User
+from node.social.visibility import (
+    GUESTS,
+    NOBODY,
+    account_access,
+    find_post,
+    hidden_between,
+    is_gone,
+    is_limited,
+    muted,
+)
+from storage.rows import Reader
+
+READ_MAX: Final = 300  # albums or photos read for one page; then it ends short, with a cursor
+COVERS_READ_MAX: Final = 10  # photos among which a cover is looked for
+
+Listed = tuple[int, Album]
+PhotoCursor = tuple[int, int]  # the last photo passed, and its position, which counts if it was removed
+
+
+class Shown(NamedTuple):
+    post_id: int
+    post: Post
+    author: User
+    medium: PostMedia
+
+
+class SeenPhoto(NamedTuple):
+    media: int
+    position: int  # from 1
+    shown: Shown | None  # None only for the album's owner, who can remove a photo without seeing it
+
+
+# --- albums --------------------------------------------------------------------------------------------
+def site_albums(
+    rows: Reader, partitions: Iterable[int], viewer: int, after: int | None, limit: int
+) -> tuple[list[Listed], int | None]:
+    """Return the newest albums that the viewer may see, without those of muted people."""
+
+    def newest(partition: int) -> Iterator[int]:
+        """Each step is a short scan, so no cursor stays open."""
+        beyond = None if after is None else SiteAlbumKey(partition, after)
+        while row := next(SITE_ALBUMS.scan(rows, partition, beyond=beyond), None):
+            beyond = row[0]
+            yield beyond.album
+
+    albums, last = _page(rows, heapq.merge(*map(newest, partitions), reverse=True), viewer, limit)
+    silent = muted(rows, viewer, {album.owner for _, album in albums})
+    return [listed for listed in albums if listed[1].owner not in silent], last
+
+
+def user_albums(
+    rows: Reader, user: int, viewer: int, after: int | None, limit: int
+) -> tuple[list[Listed], int | None]:
+    """Return the albums that a user owns; for the user also those that they were invited to."""
+    scan = USER_ALBUMS.scan(rows, user, beyond=None if after is None else UserAlbumKey(user, after))
+    return _page(rows, (key.album for key, _ in scan), viewer, limit, owner=0 if user == viewer else user)
+
+
+def _page(
+    rows: Reader, album_ids: Iterator[int], viewer: int, limit: int, *, owner: int = 0
+) -> tuple[list[Listed], int | None]:
+    page: list[Listed] = []
+    last = None
+    for count, album_id in enumerate(album_ids):
+        if len(page) == limit or count == READ_MAX:
+            return page, last
+        last, album = album_id, ALBUMS.get(rows, AlbumKey(album_id))
+        if album is not None and owner in (0, album.owner) and may_see(rows, album, viewer):
+            page.append((album_id, album))
+    return page, None
+
+
+def event_album(rows: Reader, organiser: int, event: int, viewer: int) -> Listed | None:
+    """Return the album of an event, if it has one that the viewer may see."""
+    of = EVENT_ALBUMS.get(rows, EventAlbumKey(organiser, event))
+    album = ALBUMS.get(rows, AlbumKey(of.album)) if of else None
+    return (of.album, album) if of and album and may_see(rows, album, viewer) else None
+
+
+# --- photos; callers check the access to the album -------------------------------------------------------
+def find_shown(rows: Reader, listed: Listed, media: int, viewer: int) -> Shown | None:
+    """Return a photo of the album, or None if it is hidden from the viewer. An upload is for everybody who
+    sees the album; a photo from a post keeps the audience of the post."""
+    album_id, album = listed
+    photo = ALBUM_PHOTOS.get(rows, AlbumPhotoKey(album_id, media))
+    if photo is None or hidden_between(rows, album.owner, photo.by):
+        return None
+    post, author = POSTS.get(rows, PostKey(photo.post)), USERS.get(rows, UserKey(photo.by))
+    if post is None or author is None or post.author != photo.by or is_gone(post):
+        return None
+    medium = next((entry for entry in post.media if entry.media == media), None)
+    if is_upload(post):
+        access = account_access(rows, photo.by, viewer)
+        is_visible = access.posts or (access.account and not is_limited(author))
+        is_visible = is_visible and (bool(post.published) or viewer == photo.by)
+    else:  # a guest link opens only the posts of its maker
+        reader = NOBODY if viewer == GUESTS and photo.by != album.owner else viewer
+        is_visible = find_post(rows, photo.post, reader) is not None
+    return Shown(photo.post, post, author, medium) if medium and is_visible else None
+
+
+def is_hidden_upload(rows: Reader, post_id: int, viewer: int) -> bool:
+    """Return whether the post is an upload that neither its own audience nor an album opens to the viewer."""
+    post = POSTS.get(rows, PostKey(post_id))
+    if (
+        post is None
+        or not is_upload(post)
+        or find_post(rows, post_id, viewer)
+        or find_post(rows, post_id, NOBODY)
+    ):
+        return False
+    uses = islice(ALBUM_USES.scan(rows, post_id), READ_MAX)
+    albums = ALBUMS.get_many(rows, {AlbumKey(key.album) for key, _ in uses})
+    return not any(may_see(rows, album, viewer) for album in albums.values())
+
+
+def shown_order(rows: Reader, listed: Listed) -> list[int]:
+    return stored_order(rows, listed[0])[:: -1 if listed[1].newest_first else 1]
+
+
+def _seen(
+    rows: Reader, listed: Listed, order: Sequence[int], indexes: Iterable[int], viewer: int
+) -> Iterator[SeenPhoto]:
+    for index in islice(indexes, READ_MAX):
+        shown = find_shown(rows, listed, order[index], viewer)
+        if shown is not None or viewer == listed[1].owner:
+            yield SeenPhoto(order[index], index + 1, shown)
+
+
+def photos_page(
+    rows: Reader, listed: Listed, viewer: int, after: PhotoCursor | None, limit: int
+) -> tuple[list[SeenPhoto], PhotoCursor | None]:
+    order, start = shown_order(rows, listed), 0
+    if after is not None:
+        start = order.index(after[0]) + 1 if after[0] in order else after[1] - 1
+    page = list(islice(_seen(rows, listed, order, range(start, len(order)), viewer), limit))
+    end = page[-1].position if len(page) == limit else start + READ_MAX
+    return page, (order[end - 1], end) if end < len(order) else None
+
+
+def photo_with_neighbours(
+    rows: Reader, listed: Listed, media: int, viewer: int
+) -> tuple[SeenPhoto, int, int]:
+    """Return a photo, and the media before and after it; 0 at an end. Raises Refused `not_found`."""
+    order = shown_order(rows, listed)
+    at = [order.index(media)] if media in order else []
+    for photo in _seen(rows, listed, order, at, viewer):
+        before = next(_seen(rows, listed, order, range(at[0] - 1, -1, -1), viewer), None)
+        after = next(_seen(rows, listed, order, range(at[0] + 1, len(order)), viewer), None)
+        return photo, before.media if before else 0, after.media if after else 0
+    raise Refused("not_found", f"the album has no photo {media}")
+
+
+def find_cover(rows: Reader, listed: Listed, viewer: int) -> SeenPhoto | None:
+    """Return the chosen cover, or the first photo that the viewer may see."""
+    order, cover = shown_order(rows, listed), listed[1].cover
+    indexes = [*([order.index(cover)] if cover else []), *range(min(len(order), COVERS_READ_MAX))]
+    photos = _seen(rows, listed, order, indexes, viewer)
+    return next((photo for photo in photos if photo.shown and photo.shown.medium.variants), None)

@@ -1,0 +1,133 @@
+"""The rows of albums, in the partition of their owner. Their photos belong to posts of the contributors."""
+
+import struct
+from collections.abc import Sequence
+from typing import Final
+
+import msgspec
+
+from cluster.partition.commands import Refused
+from node.social.album_uses import ALBUM_ROWS, AlbumKey
+from node.social.audiences import EVERYONE
+from node.social.records import Post
+from node.social.visibility import NOBODY, account_access, audiences
+from storage.keys import U16, U64, Descending, Id, Key
+from storage.records import Codec
+from storage.rows import Present, Reader, Table
+
+UPLOAD_MARK: Final = b"album\0"  # begins `PostMore.imported` of a photo that was uploaded to an album
+
+
+class AlbumOrderKey(Key, kind=0x02, family=ALBUM_ROWS):
+    album: Id
+
+
+class AlbumPhotoKey(Key, kind=0x03, family=ALBUM_ROWS):
+    album: Id
+    media: U64
+
+
+class UserAlbumKey(Key, kind=0xA1):
+    """The albums that a user owns or was invited to, newest first."""
+
+    user: Id
+    album: Descending
+
+
+class SiteAlbumKey(Key, kind=0xA3):
+    """All albums of a partition, newest first."""
+
+    partition: U16
+    album: Descending
+
+
+class EventAlbumKey(Key, kind=0xA4):
+    """The album that a user made for an event. Only that of the organiser is ever read."""
+
+    owner: Id
+    event: U64
+
+
+class Album(msgspec.Struct, frozen=True, omit_defaults=True):
+    owner: int
+    title: str
+    text: str = ""
+    audience: str = EVERYONE  # of the owner (`audiences.py`); contributors always see it
+    contributors: tuple[int, ...] = ()
+    is_open: bool = False  # every member who sees it may add photos
+    newest_first: bool = False  # its order is shown in reverse
+    cover: int = 0  # a medium; 0: the first one
+    event: int = 0
+    photos: int = 0  # with those that some viewers may not see
+
+
+class AlbumPhoto(msgspec.Struct, array_like=True, frozen=True):
+    post: int
+    by: int  # the author of the post
+
+
+class AlbumOf(msgspec.Struct, array_like=True, frozen=True):
+    album: int
+
+
+ALBUMS: Final = Table(AlbumKey, Codec(Album))
+ALBUM_ORDERS: Final = Table(AlbumOrderKey, Codec(bytes))  # 8-byte big-endian ids of media
+ALBUM_PHOTOS: Final = Table(AlbumPhotoKey, Codec(AlbumPhoto))
+USER_ALBUMS: Final = Table(UserAlbumKey, Codec(Present))
+SITE_ALBUMS: Final = Table(SiteAlbumKey, Codec(Present))
+EVENT_ALBUMS: Final = Table(EventAlbumKey, Codec(AlbumOf))
+
+
+def stored_order(rows: Reader, album: int) -> list[int]:
+    packed = ALBUM_ORDERS.get(rows, AlbumOrderKey(album)) or b""
+    return list(struct.unpack(f">{len(packed) // 8}Q", packed))
+
+
+def pack_order(media: Sequence[int]) -> bytes:
+    return struct.pack(f">{len(media)}Q", *media)
+
+
+def may_see(rows: Reader, album: Album, viewer: int) -> bool:
+    """Return whether the viewer may open the album. Reads the owner's rows only."""
+    access = account_access(rows, album.owner, viewer)
+    if viewer in album.contributors:
+        return access.account
+    return access.posts and (not album.audience or album.audience in audiences(rows, album.owner, viewer))
+
+
+def may_add(album: Album, viewer: int) -> bool:
+    """Return whether the viewer, who may see the album, may add photos."""
+    return viewer == album.owner or viewer in album.contributors or (album.is_open and viewer != NOBODY)
+
+
+def is_upload(post: Post) -> bool:
+    """Return whether the post was made for albums, so that their audiences see it instead of its own."""
+    return post.more is not None and post.more.imported.startswith(UPLOAD_MARK)
+
+
+def require_album(rows: Reader, album_id: int, viewer: int) -> Album:
+    """Raises Refused `not_found` if the album is absent or hidden from the viewer."""
+    album = ALBUMS.get(rows, AlbumKey(album_id))
+    if album is None or not may_see(rows, album, viewer):
+        raise album_not_found(album_id)
+    return album
+
+
+def require_own_album(rows: Reader, album_id: int, user: int) -> Album:
+    """Raises Refused `not_found`, or `forbidden` for a visible album of somebody else."""
+    album = require_album(rows, album_id, user)
+    if album.owner != user:
+        raise Refused("forbidden", f"album {album_id} is not yours")
+    return album
+
+
+def require_open_album(rows: Reader, album_id: int, user: int) -> Album:
+    """Return an album to which the user may add photos. Raises Refused `not_found`, `forbidden`."""
+    album = require_album(rows, album_id, user)
+    if not may_add(album, user):
+        raise Refused("forbidden", "only contributors can add photos to this album; ask its owner")
+    return album
+
+
+def album_not_found(album_id: int) -> Refused:
+    return Refused("not_found", f"there is no album {album_id}")

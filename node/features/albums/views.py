@@ -1,0 +1,121 @@
+"""Albums and their photos as the API and the pages show them."""
+
+from collections.abc import Iterable
+from typing import Literal
+
+import msgspec
+
+from cluster.clock import now_ms
+from node.features.albums.reads import Listed, SeenPhoto, find_cover
+from node.features.albums.rows import may_add, require_album
+from node.features.posts.views import Renderer
+from node.runtime.node import ReadNode
+from node.social.audiences import NAMES, AudienceName
+from node.social.media import FAILED
+from node.social.people import ShortUser, rfc3339, short_users
+from node.social.records import VARIANTS
+from node.social.visibility import GUESTS, account_access, find_post, is_public
+from storage.ids import time_of
+from storage.rows import Reader
+
+Order = Literal["oldest_first", "newest_first"]
+
+
+class AlbumPhotoFile(msgspec.Struct, frozen=True):
+    width: int
+    height: int
+    webp: str
+    jpeg: str
+
+
+class AlbumPhotoView(msgspec.Struct, frozen=True):
+    """A photo of an album. Only its author gets it while it is `processing` or `failed`. The album's owner
+    gets a photo that they may not see as `hidden`, to be able to remove it."""
+
+    id: str  # of the medium
+    position: int  # in the album, from 1
+    state: Literal["shown", "processing", "failed", "hidden"]
+    user: ShortUser | None = None
+    post_id: str | None = None
+    opens_post: bool = False  # you may see the post outside of the album, too
+    caption: str = ""
+    alt: str = ""
+    sensitive: bool = False
+    files: tuple[AlbumPhotoFile, ...] = ()  # 320, 640 and 1080 pixels
+
+
+class AlbumView(msgspec.Struct, frozen=True):
+    id: str
+    owner: ShortUser
+    title: str
+    text: str
+    audience: AudienceName | None  # only its owner knows; with "me", the owner and the contributors see it
+    open: bool  # every member who sees it may add photos
+    order: Order
+    photo_count: int  # with photos that you may not see
+    cover: AlbumPhotoView | None
+    event_id: str | None  # only for its owner
+    may_add: bool
+    created_at: str
+    contributors: tuple[ShortUser, ...] | None = None  # not in lists
+
+
+def view_photo(node: ReadNode, rows: Reader, photo: SeenPhoto, viewer: int) -> AlbumPhotoView:
+    if photo.shown is None:
+        return AlbumPhotoView(str(photo.media), photo.position, "hidden")
+    post_id, post, author, medium = photo.shown
+    renderer, now = node.get(Renderer), now_ms()
+    # Guests need signatures for everything, because others may not be able to read the site.
+    signed = viewer == GUESTS or not is_public(post, author)
+    files = tuple(
+        AlbumPhotoFile(
+            size.width, size.height, renderer.file_url(size.webp, "webp", viewer, signed, now),
+            renderer.file_url(size.jpeg, "jpeg", viewer, signed, now),
+        )
+        for size in medium.variants[VARIANTS.index("small") :]
+    )  # fmt: skip
+    return AlbumPhotoView(
+        id=str(photo.media),
+        position=photo.position,
+        state="shown" if files else "failed" if post.status == FAILED else "processing",
+        user=renderer.short_user(post.author, author),
+        post_id=str(post_id),
+        opens_post=viewer != GUESTS and find_post(rows, post_id, viewer) is not None,
+        caption=post.caption,
+        alt=medium.alt,
+        sensitive=post.more is not None and post.more.sensitive,
+        files=files,
+    )
+
+
+def view_albums(node: ReadNode, rows: Reader, albums: Iterable[Listed], viewer: int) -> tuple[AlbumView, ...]:
+    """The caller has checked that the viewer may see the albums."""
+    return tuple(_view(node, rows, listed, viewer) for listed in albums)
+
+
+def _view(node: ReadNode, rows: Reader, listed: Listed, viewer: int) -> AlbumView:
+    album_id, album = listed
+    cover, is_own = find_cover(rows, listed, viewer), album.owner == viewer
+    return AlbumView(
+        id=str(album_id),
+        owner=short_users(rows, [album.owner], node.avatar_url)[album.owner],
+        title=album.title,
+        text=album.text,
+        audience=NAMES[album.audience] if is_own else None,
+        open=album.is_open,
+        order="newest_first" if album.newest_first else "oldest_first",
+        photo_count=album.photos,
+        cover=view_photo(node, rows, cover, viewer) if cover else None,
+        event_id=str(album.event) if album.event and is_own else None,
+        may_add=viewer != GUESTS and may_add(album, viewer),
+        created_at=rfc3339(time_of(album_id)),
+    )
+
+
+def view_album(node: ReadNode, rows: Reader, album_id: int, viewer: int) -> AlbumView:
+    """Return an album with its contributors. Raises Refused `not_found`."""
+    album = require_album(rows, album_id, viewer)
+    visible = [user for user in album.contributors if account_access(rows, user, viewer).account]
+    users = short_users(rows, visible, node.avatar_url)
+    contributors = tuple(users[user] for user in visible)
+    return msgspec.structs.replace(_view(node, rows, (album_id, album), viewer), contributors=contributors)

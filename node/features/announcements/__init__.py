@@ -1,0 +1,1 @@
+"""Announcements by admins, which stay on top of the feed until they are read."""

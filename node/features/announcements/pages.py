@@ -1,0 +1,63 @@
+"""The admins' page of announcements, and the button with which members put one away."""
+
+from typing import Final
+
+from cluster.partition.commands import Refused
+from node.features.announcements import actions
+from node.features.announcements.commands import TEXT_MAX, TITLE_MAX
+from node.features.announcements.views import view_announcements
+from node.http.request import Request, Response
+from node.http.request_checks import WEB
+from node.http.routes import Routes
+from node.runtime.caller import Caller
+from node.runtime.node import Node
+from node.runtime.problems import Problem
+from node.web.admin_shell import DONE, admin_page, error_text
+from node.web.shell import Web
+
+PAGE: Final = "/admin/announcements"
+
+routes = Routes(WEB)
+
+
+@routes.add("GET", PAGE, "Announcements", admins_only=True)
+def announcements_page(node: Node, web: Web, request: Request) -> Response:
+    return _page(node, web, request, {})
+
+
+def _page(node: Node, web: Web, request: Request, fields: dict[str, str], error: str = "") -> Response:
+    with node.database.read() as rows:
+        made = view_announcements(rows, request.viewer)
+    return admin_page(
+        web, request, "admin_announcements.html", error, made=made, fields=fields, title_max=TITLE_MAX,
+        text_max=TEXT_MAX,
+    )  # fmt: skip
+
+
+@routes.add("POST", PAGE, "Make an announcement", admins_only=True)
+async def make_announcement(node: Node, caller: Caller, web: Web, request: Request) -> Response:
+    fields = await web.session_form(request, PAGE, "announcements")
+    text = fields.get("text", "").replace("\r\n", "\n").strip()
+    try:
+        await actions.announce(caller, fields.get("title", "").strip(), text)
+    except Refused as refusal:
+        return _page(node, web, request, fields, error_text(web, request, refusal))
+    return web.redirect(f"{PAGE}?{DONE}")
+
+
+@routes.add("POST", f"{PAGE}/<id:announcement_id>", "Withdraw an announcement", admins_only=True)
+async def end_announcement(caller: Caller, web: Web, request: Request, announcement_id: int) -> Response:
+    await web.session_form(request, PAGE, "announcements")
+    await actions.withdraw(caller, announcement_id)
+    return web.redirect(PAGE)
+
+
+@routes.add("POST", "/notifications/announcements/<id:announcement_id>", "Mark an announcement as read")
+async def put_away(caller: Caller, web: Web, request: Request, announcement_id: int) -> Response:
+    await web.session_form(request, "/", "home")
+    try:
+        await actions.mark_read(caller, announcement_id)
+    except Problem as problem:
+        if problem.code != "not_found":  # otherwise it was withdrawn meanwhile
+            raise
+    return web.redirect("/")

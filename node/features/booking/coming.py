@@ -1,0 +1,63 @@
+"""The next events, as feeds and profiles show them; pure."""
+
+from collections.abc import Iterable
+from itertools import islice
+from typing import Final
+
+import msgspec
+
+from node.features.booking.reads import is_listed
+from node.features.booking.rows import (
+    BOOKING_EVENTS,
+    COMING_EVENTS,
+    OWN_EVENTS,
+    SITE,
+    ComingEventKey,
+    Event,
+    EventKey,
+    may_book,
+)
+from node.social.people import rfc3339
+from storage.rows import Reader
+
+SHOWN_MAX: Final = 3
+READ_MAX: Final = 50  # events among which a feed looks for those that its reader may see
+SOON_MS: Final = 60 * 24 * 3600 * 1000  # later events are not in feeds yet
+
+
+class ComingEvent(msgspec.Struct, frozen=True):
+    id: str
+    title: str
+    place: str
+    starts_at: str
+
+
+def coming_in_feed(rows: Reader, viewer: int, now_ms: int) -> tuple[ComingEvent, ...]:
+    """Return the site's next events that the viewer may book, without those of muted people."""
+    scan = COMING_EVENTS.scan(rows, SITE, beyond=ComingEventKey(SITE, now_ms, 0))
+    soon = [key.event for key, _ in islice(scan, READ_MAX) if key.starts_ms < now_ms + SOON_MS]
+    return _first((id, event) for id, event in _events(rows, soon) if is_listed(rows, event, viewer))
+
+
+def coming_of(rows: Reader, organiser: int, viewer: int, now_ms: int) -> tuple[ComingEvent, ...]:
+    """Return the organiser's next events that the viewer may book."""
+    events = _events(rows, [key.event for key, _ in OWN_EVENTS.scan(rows, organiser)])
+    return _first(
+        (id, event)
+        for id, event in events
+        if event.terms.starts_ms >= now_ms and may_book(rows, event, viewer)
+    )
+
+
+def _events(rows: Reader, event_ids: Iterable[int]) -> list[tuple[int, Event]]:
+    events = BOOKING_EVENTS.get_many(rows, [EventKey(event_id) for event_id in event_ids])
+    return sorted(
+        ((key.event, event) for key, event in events.items()), key=lambda row: row[1].terms.starts_ms
+    )
+
+
+def _first(events: Iterable[tuple[int, Event]]) -> tuple[ComingEvent, ...]:
+    return tuple(
+        ComingEvent(str(id), event.terms.title, event.terms.place, rfc3339(event.terms.starts_ms))
+        for id, event in islice(events, SHOWN_MAX)
+    )

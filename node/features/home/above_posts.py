@@ -1,0 +1,53 @@
+"""What stands above the posts on the first page of a feed or a profile: announcements, events and albums."""
+
+from typing import Final
+
+import msgspec
+
+from cluster.clock import now_ms
+from node.features.albums.reads import user_albums
+from node.features.albums.views import AlbumView, view_albums
+from node.features.announcements.views import AnnouncementView, view_announcements
+from node.features.booking.coming import ComingEvent, coming_in_feed, coming_of
+from node.runtime.node import ReadNode
+from node.social.media import signed_until
+from storage.rows import Reader
+
+ALBUMS_SHOWN: Final = 6  # on a profile
+KEPT_MS: Final = 600_000  # how long an event may stay after it has begun
+
+
+class FeedTop(msgspec.Struct, frozen=True):
+    announcements: tuple[AnnouncementView, ...]
+    events: tuple[ComingEvent, ...]
+
+
+class ProfileTop(msgspec.Struct, frozen=True):
+    events: tuple[ComingEvent, ...]
+    albums: tuple[AlbumView, ...]
+
+
+def read_feed_top(node: ReadNode, rows: Reader, viewer: int) -> FeedTop:
+    since_ms = now_ms() // KEPT_MS * KEPT_MS
+
+    def read(rows: Reader) -> FeedTop:
+        unread = tuple(view for view in view_announcements(rows, viewer) if not view.read)
+        return FeedTop(unread, coming_in_feed(rows, viewer, since_ms))
+
+    return node.hot.values_for(rows).get(rows, ("feed top", viewer), read, since_ms, _size)
+
+
+def read_profile_top(node: ReadNode, rows: Reader, user: int, viewer: int) -> ProfileTop:
+    now = now_ms()
+    since_ms = now // KEPT_MS * KEPT_MS
+
+    def read(rows: Reader) -> ProfileTop:
+        albums, _ = user_albums(rows, user, viewer, None, ALBUMS_SHOWN)
+        return ProfileTop(coming_of(rows, user, viewer, since_ms), view_albums(node, rows, albums, viewer))
+
+    stamp = since_ms, signed_until(now)
+    return node.hot.values_for(rows).get(rows, ("profile top", user, viewer), read, stamp, _size)
+
+
+def _size(top: FeedTop | ProfileTop) -> int:
+    return len(msgspec.msgpack.encode(top))

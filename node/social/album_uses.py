@@ -1,0 +1,54 @@
+"""What posts and guest links know of albums (`node/features/albums/`).
+
+The albums that show a post's photos are noted in the post's partition, so that its deletion reaches them.
+"""
+
+from itertools import islice
+from typing import Final
+
+import msgspec
+
+from cluster.partition.apply import Apply
+from node.social.state_machine import encode
+from storage.ids import partition_of
+from storage.keys import U64, Id, Key
+from storage.records import Codec
+from storage.rows import Present, Reader, Table
+
+ALBUM_ROWS: Final = 0xA0  # rows of an album: partition | 0xA0 | album | kind | …
+FORGOTTEN_AT_ONCE: Final = 100  # three changes each
+
+
+class AlbumKey(Key, kind=0x01, family=ALBUM_ROWS):
+    album: Id
+
+
+class AlbumUseKey(Key, kind=0xA2):
+    post: Id
+    album: U64
+    media: U64
+
+
+ALBUM_USES: Final = Table(AlbumUseKey, Codec(Present))
+
+
+class AlbumPhotoGone(msgspec.Struct, array_like=True, frozen=True, tag=1400):
+    """Sent to the album's partition: the post was deleted."""
+
+    album: int
+    post: int
+    media: int
+
+
+def is_album(rows: Reader, id: int) -> bool:
+    return rows.get(AlbumKey(id).encode()) is not None
+
+
+def forget_post(apply: Apply, post: int) -> bool:
+    """Remove photos of a deleted post from albums. Returns whether there were none, so that this apply has
+    room for something else."""
+    uses = [key for key, _ in islice(ALBUM_USES.scan(apply, post), FORGOTTEN_AT_ONCE)]
+    for key in uses:
+        ALBUM_USES.delete(apply, key)
+        apply.send(partition_of(key.album), encode(AlbumPhotoGone(key.album, post, key.media)))
+    return not uses
