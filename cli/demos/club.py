@@ -1,4 +1,4 @@
-"""Fills the other pages of the demo: profiles, stories, videos, messages and an event."""
+"""Fills the other pages of the demo: profiles, stories, videos, messages, an event and an album."""
 
 from datetime import UTC, datetime, timedelta
 from importlib.util import find_spec
@@ -18,6 +18,7 @@ TALK: Final = (
     "Are you coming on Saturday?", "Yes! I’ll bring the long lens.", "Then let’s meet at the bridge at six.",
 )  # fmt: skip
 STORIES: Final = 5
+ALBUM_PHOTOS: Final = 18
 PICTURES_FOR_MORE_POSTS: Final = 6  # fewer would be repeated too often
 FILM_SIZE: Final = (360, 640)
 FILM_RATE: Final = 15
@@ -35,6 +36,7 @@ class DemoClub:
         self._people = people
         self._by_id = {person.user.id: person for person in people}
         self._posts = posts
+        self._organiser = self._author(posts[1]) if len(posts) > 1 else people[1]
 
     async def fill(self, pictures: list[DemoPhoto]) -> None:
         films = await self._post_films(pictures) if len(self._posts) >= PICTURES_FOR_MORE_POSTS else []
@@ -46,7 +48,8 @@ class DemoClub:
             )
         await self._tell_stories()
         await self._talk()
-        await self._plan_event()
+        await self._share_album(await self._plan_event())
+        await self._react()
         for post in self._posts[1:8:2]:
             await self._call("PUT", f"/v1/posts/{post['id']}/save", self._people[0], json={})
         await self._complete(films, [])
@@ -89,16 +92,43 @@ class DemoClub:
                     "POST", path, members[-1], json={"text": "Like this?", "post_id": post["id"]}
                 )
 
-    async def _plan_event(self) -> None:
+    async def _plan_event(self) -> str:
         starts = (datetime.now(UTC) + EVENT_IN).replace(hour=17, minute=0, second=0, microsecond=0)
         body = {
             "title": "Blue hour walk", "starts_at": starts.isoformat(), "place": "The old bridge",
             "text": "Two hours along the river. Bring a tripod and warm gloves.", "seats": 12, "hold_s": 0,
         }  # fmt: skip
-        event = await self._call("POST", "/v1/booking/events", self._people[1], json=body)
+        body |= {"post_id": post["id"] for post in self._posts[1:2]}  # the organiser's photo
+        event = await self._call("POST", "/v1/booking/events", self._organiser, json=body)
         path = f"/v1/booking/events/{event['id']}/reservations"
-        for person in self._people[2:7]:
+        for person in self._people[-5:]:
             await self._call("POST", path, person, json={"count": 1})
+        return str(event["id"])
+
+    async def _share_album(self, event: str) -> None:
+        owner = self._organiser
+        for title, more, posts in (
+            ("Best of the year", {}, self._posts[:ALBUM_PHOTOS]),
+            ("Blue hour walk", {"event_id": event}, self._posts[::-3]),
+        ):
+            album = await self._call(
+                "POST", "/v1/albums", owner, json={"title": title, "audience": "everyone", **more}
+            )
+            path = f"/v1/albums/{album['id']}"
+            for post in posts:
+                if (author := self._author(post)) is not owner:
+                    await self._call("PUT", f"{path}/contributors/{author.user.id}", owner)
+                await self._call("POST", f"{path}/photos", author, json={"post_ids": [post["id"]]})
+
+    async def _react(self) -> None:
+        """Pin posts, tag the first user in some, and repost one."""
+        for post in self._posts[1:4]:
+            path, author = f"/v1/posts/{post['id']}", self._author(post)
+            await self._call("PUT", f"{path}/pin", author)
+            tag = {"user_id": self._people[0].user.id, "media_id": post["media"][0]["id"]}
+            await self._call("PUT", f"{path}/people", author, json={"people": [tag]})
+        for post in self._posts[-1:]:
+            await self._call("PUT", f"/v1/posts/{post['id']}/repost", self._people[3])
 
 
 def film_of(picture: DemoPhoto) -> bytes:

@@ -29,7 +29,7 @@ from cli.drawings import landscape
 if TYPE_CHECKING:
     from node.runtime.settings import Settings
 
-DRAWN_PER_PERSON: Final = 4
+DRAWN_PER_PERSON: Final = 3
 PHOTOS_MAX: Final = 120  # used from the folder
 ENDINGS: Final = frozenset({".jpg", ".jpeg", ".png", ".webp", ".avif", ".gif", ".heic", ".heif"})
 FLAGS: Final = (
@@ -39,6 +39,7 @@ FLAGS: Final = (
     "limits.sign_up_count=1000", "limits.sign_in_count=1000", "limits.uploads_count=10000",
     "limits.writes_count=100000", "limits.reads_count=100000", "moderation.flood_accounts=0",
 )  # fmt: skip
+WELCOME: Final = {"title": "Welcome to the demo", "text": "Everything here is deleted when the demo stops."}
 LIVE_NODES: Final = 3  # at least, so that one can be killed
 REQUEST_TIMEOUT_S: Final = 60.0
 
@@ -130,7 +131,8 @@ async def _make_admin(url: str, folder: Path, person: DemoUser) -> None:
     headers = {"Authorization": f"Bearer {(folder / 'keys' / 'admin.token').read_text().strip()}"}
     async with httpx.AsyncClient(base_url=url, headers=headers, trust_env=False) as client:
         answer = await client.post(f"/v1/admin/accounts/{person.user.id}/role", json={"role": "admin"})
-    answer.raise_for_status()
+        answer.raise_for_status()
+        (await client.post("/v1/admin/announcements", json=WELCOME)).raise_for_status()
 
 
 async def _run_cluster(

@@ -7,6 +7,7 @@ import { recall, retain } from "./device.js";
 import { component, h, me } from "./dom.js";
 import { Pager } from "./pager.js";
 import "./photo_post.js";
+import { tellTimes } from "./times.js";
 import { address, wayBack } from "./way_back.js";
 import { t } from "./words.js";
 
@@ -27,6 +28,7 @@ class PhotoFeed extends HTMLElement {
     this.pill = this.querySelector(".pill");
     this.said = h("p", { class: "unseen", role: "status" }); // the text of the button, for screen readers
     this.prepend(this.said);
+    tellTimes(this);
     this.first = this.ids();
     this.pages = []; // the JSON of later pages, for the way back
     this.path = this.dataset.path ?? "/v1/feed?comments=true"; // another one if the feed is ranked, or that of the whole site
