@@ -4,9 +4,13 @@ from datetime import UTC, datetime, timedelta
 
 from playwright.sync_api import expect
 
+from tests.browser.api_users import Person
 from tests.browser.conftest import PHONE
 from tests.browser.test_offline import until
 from tests.browser.test_own_posts import take
+from tests.browser.test_quality import serious_findings
+from tests.cli.live import Person as Operator
+from tests.cli.live import running
 
 OPENS_IN = timedelta(seconds=1)
 LOOK = "document.dispatchEvent(new Event('visibilitychange'))"  # as if somebody returns to the page
@@ -70,3 +74,41 @@ def test_seats_are_booked_at_the_opening_and_move_up_from_the_waiting_list(visit
         organiser.get_by_role("button", name="Check in").click()
         expect(organiser.locator(".result.well")).to_contain_text("2 seats: A 1, A 2")
         expect(organiser.get_by_text("2 of 2 checked in")).to_be_visible()
+
+
+def test_a_member_sees_an_announcement_and_an_event_and_writes_to_its_organiser(visit, tmp_path):
+    with running(tmp_path / "data") as url:  # announcements and events would be in the feeds of other tests
+        ada, ben = Person(url, "ada", "Ada L."), Person(url, "ben", "Ben Okri")
+        operator = Operator(url, tmp_path / "operator")
+        operator.type("account", "role", "ada", "--role", "admin", "--data", tmp_path / "data")
+        ada.call(
+            "POST", "/v1/admin/announcements", json={"title": "Fees are due", "text": "Please pay by May."}
+        )
+        post = ada.post()
+        ben.follow(ada)
+        for days, title in ((2, "Harbour walk at dawn"), (9, "Print swap")):
+            starts = (datetime.now(UTC) + timedelta(days=days)).isoformat()
+            new = {"title": title, "place": "Old pier", "starts_at": starts, "seats": 9}
+            event = ada.call("POST", "/v1/booking/events", json=new)
+        album = ada.call("POST", "/v1/albums", json={"title": "Prints", "event_id": event["id"]})
+        ada.call("POST", f"/v1/albums/{album['id']}/photos", json={"post_ids": [post["id"]]})
+        with visit(PHONE, at=url) as phone:
+            page = phone.sign_in(ben)
+            expect(page.get_by_role("heading", name="Fees are due")).to_be_visible()
+            expect(page.locator(".coming time").first).not_to_contain_text("UTC")
+            assert not serious_findings(page)
+            page.get_by_role("button", name="Got it").click()
+            expect(page.get_by_role("heading", name="Fees are due")).to_have_count(0)
+            page.get_by_role("link", name="Print swap").click()
+            expect(page.get_by_role("radio", name="1")).to_be_checked()
+            assert not serious_findings(page)
+            page.goto(f"{url}/@ada")
+            expect(page.get_by_role("link", name="Prints")).to_be_visible()
+            assert not serious_findings(page)
+            page.goto(f"{url}/messages")
+            page.get_by_role("link", name="New message").click()
+            page.get_by_label("To whom?").fill("Ada")
+            page.get_by_role("button", name="Search").click()
+            assert not serious_findings(page)
+            page.get_by_role("link", name="Ada L.").click()
+            page.wait_for_url("**/messages/to/ada")

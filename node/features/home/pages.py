@@ -97,7 +97,9 @@ def post_page(
     )
     if removal is not None:
         reason = t("removed_on", date=rfc3339(removal.at_ms)[:10], reason=removal.reason)
-        return web.message(request, t("removed_post"), reason, 410, rows=rows)
+        return web.message(
+            request, t("removed_post"), reason, 410, "/settings/decisions", t("appeal"), rows=rows
+        )
     row = post_pages.post_page(rows, post_id, viewer).post
     raw = node.get(Feeds).render(rows, viewer, [post_id], now_ms())
     if not raw:

@@ -39,3 +39,4 @@ const again = () => document.hidden || tellTimes();
 setInterval(again, AGAIN_MS);
 document.addEventListener("visibilitychange", again);
 addEventListener("pageshow", again);
+for (const card of document.querySelectorAll(".coming, .announcement")) tellTimes(card);
