@@ -193,7 +193,9 @@ def expire_uploads(apply: Apply, _: ExpireUploads) -> Expired:
         if key.expires_ms > apply.now or len(over) == EXPIRED_AT_ONCE_MAX:
             break
         over.append((key, expiry))
-    for key, expiry in over:
+    for count, (key, expiry) in enumerate(over):
+        if apply.level >= Level.STRICT and not media_rows.has_room(apply):  # temporary media have many files
+            return Expired(count)
         medium = media_rows.get(apply, expiry.owner, key.media)
         if medium is None:
             raise AssertionError(f"medium {key.media} of an upload has no row")
