@@ -40,7 +40,7 @@ from node.features.imports.linked_post_commands import AddLinkedPost, ClearLinke
 from node.features.media.actions import wait_for_variants
 from node.features.media.part_receiver import PartReceiver
 from node.features.posts.choices import Choices
-from node.features.posts.commands import OLD_ALBUM_MAX
+from node.features.posts.commands import ALBUM_MAX
 from node.features.posts.comment_commands import COMMENT_MAX
 from node.features.posts.field_types import Caption, Date, Facts, License, Location, audience_given
 from node.features.video.actions import WEBVTT, store_captions
@@ -80,7 +80,7 @@ class ImportedPost(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     key: Annotated[str, Meta(pattern=HEX_KEY)]
     created_at: Annotated[str, Meta(max_length=40)]
-    files: Annotated[list[NewFile], Meta(min_length=1, max_length=OLD_ALBUM_MAX)]
+    files: Annotated[list[NewFile], Meta(min_length=1, max_length=ALBUM_MAX)]
     caption: Caption = ""
     location: Location = ""
     date: Date | None = None

@@ -27,13 +27,14 @@ from node.features.media.focal_point_commands import PERCENT_MAX
 from node.features.media.upload_commands import check_medium, media_types, new_medium
 from node.features.media.upload_commands import store as store_medium
 from node.features.posts.choices import Choices, new_more
-from node.features.posts.commands import CAPTION_MAX, LOCATION_MAX, OLD_ALBUM_MAX
+from node.features.posts.commands import CAPTION_MAX, LOCATION_MAX, OLD_ALBUM_MAX, album_max
 from node.features.posts.comment_commands import COMMENT_MAX, CommentMade
 from node.features.posts.draft_commands import planned
 from node.features.video.commands import CAPTIONS_MAX, LABEL_MAX, LANGUAGE_MAX
 from node.social import changes, grids
 from node.social import findings as checks
 from node.social import media as media_rows
+from node.social.feature_levels import Level
 from node.social.findings import Review
 from node.social.guest_photos import (
     GUEST_PHOTOS,
@@ -71,6 +72,7 @@ from storage.rows import Reader
 
 STARTED_AT_ONCE_MAX: Final = 50  # media; each changes four rows
 COMMENTS_MAX: Final = 100  # of an imported post; each writes three rows
+POST_CAPTIONS_MAX: Final = 200  # subtitle files of an imported post; all are written in one apply
 GUEST_PHOTOS_AT_ONCE_MAX: Final = 20  # each writes six rows
 
 
@@ -118,7 +120,7 @@ class ImportPost(msgspec.Struct, array_like=True, frozen=True, tag=400):
     caption: str
     location: str
     hashtags: tuple[str, ...]  # of the caption: `hashtags.hashtags`
-    files: tuple[ImportedFile, ...]  # 1 to OLD_ALBUM_MAX, in order
+    files: tuple[ImportedFile, ...]  # 1 to ALBUM_MAX, in order
     is_sensitive: bool
     choices: Choices | None = None
     review: Review | None = None  # why a moderator must see it first; only from `Level.MODERATION` on
@@ -225,8 +227,11 @@ def _album(
     apply: Apply, command: ImportPost
 ) -> tuple[Album, dict[int, int], dict[int, tuple[ImportedCaption, ...]]]:
     """Return the media of the post, the provisional numbers of their references, and their subtitles."""
-    if not 1 <= len(command.files) <= OLD_ALBUM_MAX:
-        raise Refused("invalid_field", f"files: {len(command.files)}, want 1 to {OLD_ALBUM_MAX}")
+    most = album_max(apply.level) if command.files else OLD_ALBUM_MAX  # old logs must give the same text
+    if not 1 <= len(command.files) <= most:
+        raise Refused("invalid_field", f"files: {len(command.files)}, want 1 to {most}")
+    if apply.level >= Level.STRICT and sum(len(one.captions) for one in command.details) > POST_CAPTIONS_MAX:
+        raise Refused("invalid_field", f"captions: an imported post has at most {POST_CAPTIONS_MAX}")
     if command.details and len(command.details) != len(command.files):
         raise Refused("invalid_field", f"details: {len(command.details)}, want those of all files")
     album: Album = {}

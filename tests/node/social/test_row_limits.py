@@ -16,6 +16,7 @@ from node.features.discovery.followed_tag_commands import FOLLOWED_TAGS_MAX, Fol
 from node.features.follows.following_index import PACK_AUTHORS_MAX
 from node.features.imports.commands import (
     COMMENTS_MAX,
+    POST_CAPTIONS_MAX,
     FileDetails,
     Imported,
     ImportedCaption,
@@ -24,6 +25,9 @@ from node.features.imports.commands import (
     ImportPost,
 )
 from node.features.mail import queue_commands as mail_queue
+from node.features.media.derived_commands import DERIVED_MAX, AddDerived
+from node.features.media.edit_commands import UNUSED_MS, MakeTemporary
+from node.features.media.upload_commands import EXPIRED_AT_ONCE_MAX, ExpireUploads
 from node.features.moderation import report_commands as reports
 from node.features.moderation.case_commands import ITEMS_MAX, counts
 from node.features.moderation.decision_commands import NOTICES_MAX, UndoDecision
@@ -53,7 +57,15 @@ from node.social.keys import FollowingPackKey
 from node.social.media import UNFINISHED_POSTS_PER_MEDIUM_MAX
 from node.social.mentions import MENTIONS_MAX, NOTIFIED_MAX
 from node.social.people import FOLLOWS_MAX
-from node.social.records import FOLLOWING_PACKS, VIDEO_PIECES, Caption, Video, VideoPiece, VideoStep
+from node.social.records import (
+    FOLLOWING_PACKS,
+    VIDEO_PIECES,
+    Caption,
+    DerivedBlob,
+    Video,
+    VideoPiece,
+    VideoStep,
+)
 from node.social.site_texts import ACCEPTANCES_MAX, AcceptTexts
 from node.social.stored_notifications import STORED_MAX, STORED_NOTIFICATIONS, Notify, notified
 from node.social.validation import INVITATIONS_EACH_MAX
@@ -213,26 +225,45 @@ def test_an_account_with_a_large_archive_is_deleted(network, ann):
     network.check()
 
 
-def test_the_largest_imported_post(network, ann):
+@pytest.mark.parametrize("count", [OLD_ALBUM_MAX, ALBUM_MAX])
+def test_the_largest_imported_post(network, ann, count):
     def stored(number, mime):
         blob = network.picture()
         network.store_blob(blob, PROVISIONAL | number, ann, 1000, mime)
         return ImportedFile("", blob, mime, 1000, PROVISIONAL | number)
 
-    files = tuple(stored(number, "video/mp4") for number in range(1, OLD_ALBUM_MAX + 1))
-    texts = [stored(100 + number, "text/vtt") for number in range(CAPTIONS_MAX)]
+    files = tuple(stored(number, "video/mp4") for number in range(1, count + 1))
+    texts = [stored(100 + number, "text/vtt") for number in range(POST_CAPTIONS_MAX // count)]
     captions = tuple(
         ImportedCaption(f"x-{number}", "", one.hash, one.provisional) for number, one in enumerate(texts)
     )
     comments = (ImportedComment("Light", 1),) * COMMENTS_MAX
-    details = (FileDetails(captions=captions),) * OLD_ALBUM_MAX
+    details = (FileDetails(captions=captions),) * count
     command = ImportPost(
         ann, bytes(16), 1, "", "", (), files, False, details=details, comments=comments
     )  # fmt: skip
     post = network.run(ann, command, Imported).post
     network.settle()
     shown = network.row(post).more.media
-    assert [len(one.video.captions) for one in shown] == [CAPTIONS_MAX] * OLD_ALBUM_MAX
+    assert [len(one.video.captions) for one in shown] == [len(texts)] * count
+
+
+@pytest.mark.slow
+def test_many_temporary_media_expire_together(network, ann):
+    uploads = [network.ready_medium(ann) for _ in range(32)]
+    for one in uploads:  # their files use up the room
+        files = tuple(DerivedBlob(f"{number}", network.new_blob(one, ann)) for number in range(DERIVED_MAX))
+        network.run(ann, AddDerived(ann, one, network.medium(ann, one).original, files))
+    while len(uploads) < EXPIRED_AT_ONCE_MAX:
+        uploads.append(network.promise(ann).media)
+        network.store(ann, uploads[-1])
+    for media_id in uploads:
+        network.run(ann, MakeTemporary(ann, media_id))
+    network.now += UNUSED_MS + 60_000
+    for _ in range(5):
+        network.run(ann, ExpireUploads())
+    network.settle()
+    assert not any(media.get(network.rows, ann, media_id) for media_id in uploads)
 
 
 def test_an_account_with_everything_at_its_limits_is_deleted(network, ann):
