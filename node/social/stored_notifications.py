@@ -52,7 +52,7 @@ StoredKind = Literal[
     "event_cancelled",
     LaterKind,
 ]  # fmt: skip
-# Nobody is named as having acted: `by` is 0.
+# Nobody is named as having acted: `by` is stored as 0, after blocks and mutes were checked.
 IMPERSONAL: Final = (
     *("seats_offered", "event_cancelled", "event_moved", "seats_taken_back", "seats_expired", "guest_photos"),
     *("album_deleted", "album_taken_down", "role_user", "role_moderator", "role_admin", "unsuspended"),
@@ -157,6 +157,7 @@ def notified(apply: Apply, _: int, message: Notify) -> None:
         if edge is None or not edge.granted:
             return
         _delete_where(apply, user, lambda stored: stored.kind == ACCEPTED and stored.by == by)
+    by = 0 if message.kind in IMPERSONAL else by
     if message.kind in REPLACING:
         same = (message.kind, by, message.subject)
         _delete_where(apply, user, lambda stored: (stored.kind, stored.by, stored.subject) == same)

@@ -244,7 +244,7 @@ def _end(apply: Apply, album_id: int, album: Album) -> None:
     for user in album.contributors:
         apply.send(partition_of(user), encode(AlbumJoined(user, album_id, False)))
         if not hidden_between(apply, album.owner, user):
-            notify(apply, user, "album_deleted", by=0, text=album.title)
+            notify(apply, user, "album_deleted", by=album.owner, text=album.title)
     apply.add_work(encode(EmptyAlbum(album_id)))
 
 
@@ -284,7 +284,7 @@ def set_contributor(apply: Apply, command: SetContributor) -> None:
         contributors += (user,)
         notify(apply, user, "album_invited", by=album.owner, subject=album_id, text=album.title)
     elif not leaves and not hidden_between(apply, album.owner, user):
-        notify(apply, user, "album_uninvited", by=0, subject=album_id, text=album.title)
+        notify(apply, user, "album_uninvited", by=album.owner, subject=album_id, text=album.title)
     ALBUMS.put(apply, AlbumKey(album_id), replace(album, contributors=contributors))
     apply.send(partition_of(user), encode(AlbumJoined(user, album_id, command.contributes)))
 

@@ -117,7 +117,7 @@ def create_group(apply: Apply, command: CreateGroup) -> int:
     for member in members:
         apply.send(partition_of(member.user), encode(Joined(member.user, conversation_id, user, True)))
         if command.notifies and member.user != user:
-            notify(apply, member.user, "group_added", by=0, subject=conversation_id)
+            notify(apply, member.user, "group_added", by=user, subject=conversation_id)
     return conversation_id
 
 
@@ -154,7 +154,7 @@ def add_members(apply: Apply, command: AddMembers) -> None:
     added = MembersAdded(command.conversation, command.user, others)
     apply.send(partition_of(command.conversation), encode(added))
     for other in command.notified:
-        notify(apply, other, "group_added", by=0, subject=command.conversation)
+        notify(apply, other, "group_added", by=command.user, subject=command.conversation)
 
 
 def members_added(apply: Apply, _: int, message: MembersAdded) -> None:

@@ -16,6 +16,8 @@ from node.features.albums.commands import (
 from node.features.albums.reads import photos_page, shown_order
 from node.features.albums.rows import require_album
 from node.features.deletion.commands import DeleteAccount
+from node.features.follows.mute_commands import MuteUser
+from node.social.stored_notifications import STORED_NOTIFICATIONS
 from tests.node.social.social_fixture import refused, rows_with
 
 
@@ -92,3 +94,12 @@ def test_nothing_is_left_of_deleted_posts_and_accounts(network, ann, bob, album)
     network.run(ann, DeleteAccount(ann))
     network.settle()
     assert not rows_with(network.rows, album)
+
+
+def test_a_muted_owner_sends_no_titles(network, ann, bob, album):
+    network.run(bob, MuteUser(bob, ann))
+    for contributes in (True, False, True):
+        network.run(ann, SetContributor(ann, album, bob, contributes))
+    network.run(ann, DeleteAlbum(ann, album))
+    network.settle()
+    assert not list(STORED_NOTIFICATIONS.scan(network.rows, bob))
