@@ -6,7 +6,7 @@ from functools import partial
 
 import msgspec
 
-from node.features.discovery.search_tables import place_named
+from node.features.discovery.search_tables import ONLY_AUTHOR, place_named
 from node.features.discovery.tag_posts import Place
 from node.features.discovery.tag_views import indexed_page
 from node.runtime.node import Node
@@ -38,7 +38,8 @@ def _newest(
     beyond = "AND (published, id) < (:key, :post)" if after else ""
     query = f"""
         SELECT published, id FROM search_posts
-        WHERE (public OR author IN (SELECT value FROM json_each(:follows))) {there} {beyond}
+        WHERE (public OR author IN (SELECT value FROM json_each(:follows))) AND closed != {ONLY_AUTHOR}
+        {there} {beyond}
         ORDER BY published DESC, id DESC LIMIT :limit
     """
     values = {"place": place, "follows": msgspec.json.encode(sorted(follows)).decode(), "limit": limit}

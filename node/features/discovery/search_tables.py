@@ -17,15 +17,16 @@ import msgspec
 
 from node.features.discovery.index_part import Batch, note_deleted_words
 from node.features.discovery.text import TYPO_LETTERS_MIN, WORD_MAX, folded, words
-from node.social.audiences import audience_of
+from node.social.audiences import ME, audience_of
 from node.social.keys import CommentKey, CommentPostKey, CountsKey, PostKey, UserKey
 from node.social.records import COMMENT_POSTS, COMMENTS, COUNTS, POSTS, USERS, Post, User
 from node.social.visibility import is_closed, is_gone
 from storage.ids import EPOCH_MS, SEQUENCE_MAX, compose, partition_of
 from storage.rows import Reader
 
-_ALTS_MAX: Final = 10
+_ALTS_MAX: Final = 20
 
+ONLY_AUTHOR: Final = 2  # `closed` of a post with the audience "me", such as an upload to an album
 _SCHEMA: Final = """
 CREATE TABLE search_people(
     id INTEGER PRIMARY KEY, followers INTEGER NOT NULL, closed INTEGER NOT NULL
@@ -35,7 +36,7 @@ CREATE TABLE search_posts(
     id INTEGER PRIMARY KEY,
     author INTEGER NOT NULL,
     likes INTEGER NOT NULL,
-    closed INTEGER NOT NULL,  -- not for everybody, whatever its author's account is
+    closed INTEGER NOT NULL,  -- 1: not for everybody, whatever its author's account is; ONLY_AUTHOR
     public INTEGER NOT NULL,
     place INTEGER,
     published INTEGER NOT NULL  -- `publication_order`
@@ -246,7 +247,7 @@ class _Update:
             self._run("DELETE FROM search_posts WHERE id = ?", (number,))
 
     def _change_post(self, number: int, post: Post, old: _Indexed | None, *, is_open: bool) -> None:
-        closed = int(is_for_some(post))
+        closed = _closed(post)
         public = int(is_open and not closed)
         new = " ".join(words(text_of(post)))
         place = place_named(post.location) if post.location else ""
@@ -274,7 +275,7 @@ class _Update:
                 number,
                 post.author,
                 post.likes,
-                int(is_for_some(post)),
+                _closed(post),
                 public,
                 places.get(place),
                 publication_order(number, post),
@@ -375,9 +376,9 @@ def place_named(location: str) -> str:
     return " ".join(folded(location).split())
 
 
-def is_for_some(post: Post) -> bool:
-    """Return whether the author chose who sees the post."""
-    return bool(audience_of(post))
+def _closed(post: Post) -> int:
+    """Return 0 unless the author chose who sees the post."""
+    return ONLY_AUTHOR if audience_of(post) == ME else int(bool(audience_of(post)))
 
 
 def names_of(account: User) -> str:

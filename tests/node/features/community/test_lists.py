@@ -16,6 +16,7 @@ async def test_lists_and_feeds_follow_audiences_blocks_and_deletions(node):
     some = await ada.post_photo(
         picture((2, 2, 2)), caption="#isar", location="isar munchen", audience="followers"
     )
+    await bob.post_photo(picture((4, 4, 4)), audience="me")  # like an upload to an album
     other = await bob.post_photo(picture((3, 3, 3)), location="Bonn")
 
     async def ids(user, path):
