@@ -15,6 +15,7 @@ import trio
 from cluster.clock import now_ms
 from cluster.partition.commands import Refused
 from node.features.accounts import waiting_account_commands
+from node.features.media.actions import limit_downloads
 from node.features.sign_up import imported_account_commands
 from node.features.sign_up.imported_account_commands import (
     JOINED,
@@ -164,6 +165,8 @@ async def _create_one(node: Node, by: int, plan: Planned, until_ms: int) -> Plan
         if refusal.code != "username_taken":
             raise
         return Planned(person, "", NEW, plan.digest)  # somebody else took the name a moment ago
+    if plan.state == NEW:
+        await limit_downloads(node, account.user)
     return Planned(person, plan.username, account.state, plan.digest, account.user)
 
 
