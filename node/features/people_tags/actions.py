@@ -27,6 +27,8 @@ async def tag_people(caller: Caller, post: int, tags: Sequence[PersonTag]) -> No
 
 
 async def decide_tag(caller: Caller, post: int, *, is_shown: bool) -> None:
+    if is_shown:
+        caller.require_accepted_texts()
     await caller.do(caller.home, DecideTag(caller.user, post, is_shown), grows=False)
     await caller.node.database.visible(caller.home)
 

@@ -69,7 +69,7 @@ async def tag_people(caller: Caller, body: NewPeople, post_id: int) -> Response:
 
 @routes.add(
     "PUT", "/v1/posts/<id:post_id>/people/me", "Approve your tag in a post", answers={204: None},
-    problems=("not_found",),
+    problems=("not_found",), publishes=True,
 )  # fmt: skip
 async def approve_tag(caller: Caller, post_id: int) -> Response:
     await actions.decide_tag(caller, post_id, is_shown=True)

@@ -18,7 +18,7 @@ routes = Routes("posts")
 
 @routes.add(
     "PUT", "/v1/posts/<id:post_id>/pin", f"Pin your post to your profile, at most {PINS_MAX}",
-    answers={204: None}, problems=("not_found", "forbidden", "conflict"),
+    answers={204: None}, problems=("not_found", "forbidden", "conflict"), publishes=True,
 )  # fmt: skip
 async def pin(caller: Caller, post_id: int) -> Response:
     await actions.pin_post(caller, post_id, is_pinned=True)

@@ -109,7 +109,10 @@ async def test_nothing_is_published_before_the_texts_are_accepted(node):
 
 def test_all_writes_of_posts_and_imports_count_as_publishing():
     routes = [route for group in API for route, _ in group.handlers if route.tag in ("posts", "imports")]
-    assert all(route.publishes for route in routes if route.method in ("POST", "PUT", "PATCH"))
+    others = {
+        route.name for route in routes if route.method in ("POST", "PUT", "PATCH") and not route.publishes
+    }
+    assert others == {"set_switches", "change_tag_settings"}, "they protect their sender from others"
 
 
 async def test_a_blocked_member_cannot_reach_the_blocker_by_renaming_their_group(node):
