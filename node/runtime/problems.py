@@ -60,6 +60,7 @@ CODES: Final[dict[str, Kind]] = {
     "too_slow": Kind(408, "Request timeout"),
     "conflict": Kind(409, "Conflict"),
     "in_review": Kind(409, "Waits for a moderator"),
+    "edit_locked": Kind(409, "Cannot be edited now"),
     "sold_out": Kind(409, "Sold out"),
     "not_open": Kind(409, "Not open yet"),
     "username_taken": Kind(409, "Username already taken"),

@@ -8,6 +8,7 @@ import msgspec
 from cluster.clock import now_ms
 from node.features.albums.reads import Listed, SeenPhoto, find_cover
 from node.features.albums.rows import may_add, require_album
+from node.features.feeds.tag_rule_commands import SENSITIVE, rule_of
 from node.features.posts.views import Renderer
 from node.runtime.node import ReadNode
 from node.social.audiences import NAMES, AudienceName
@@ -74,6 +75,7 @@ def view_photo(node: ReadNode, rows: Reader, photo: SeenPhoto, viewer: int) -> A
         )
         for size in medium.variants[VARIANTS.index("small") :]
     )  # fmt: skip
+    is_marked = post.more is not None and post.more.sensitive
     return AlbumPhotoView(
         id=str(photo.media),
         position=photo.position,
@@ -83,7 +85,7 @@ def view_photo(node: ReadNode, rows: Reader, photo: SeenPhoto, viewer: int) -> A
         opens_post=viewer != GUESTS and find_post(rows, post_id, viewer) is not None,
         caption=post.caption,
         alt=medium.alt,
-        sensitive=post.more is not None and post.more.sensitive,
+        sensitive=is_marked or any(rule_of(rows, tag) == SENSITIVE for tag in post.hashtags),
         files=files,
     )
 

@@ -9,6 +9,7 @@ from node.features.comments.commands import (
     no_comment,
     require_comment,
 )
+from node.features.media.edit_locks import require_unlocked
 from node.features.posts.actions import mentioned
 from node.features.posts.comment_commands import COMMENT_MAX
 from node.runtime.caller import Caller
@@ -38,6 +39,7 @@ async def edit_comment(caller: Caller, comment_id: int, text: str) -> tuple[Edit
     if is_blank(text) or len(text) > COMMENT_MAX:
         raise Problem("invalid_field", f"text: want 1 to {COMMENT_MAX} characters")
     review = await before_publishing(caller, "", text)
+    await require_unlocked(caller, (comment_id,))
     command = EditComment(caller.user, comment_id, text, review, mentioned(caller.node, text))
     edited = await caller.do(partition_of(comment_id), command, Edited)
     await caller.node.database.require_visible(partition_of(comment_id))

@@ -55,7 +55,7 @@ async def unlike_comment(caller: Caller, comment_id: int) -> Response:
 
 @routes.add(
     "PATCH", "/v1/comments/<id:comment_id>", "Edit your comment", body=CommentChange,
-    answers={200: CommentView}, problems=("not_found", "forbidden", "invalid_field", *CHECKED),
+    answers={200: CommentView}, problems=("not_found", "forbidden", "invalid_field", "edit_locked", *CHECKED),
     publishes=True,
 )  # fmt: skip
 async def edit_comment(caller: Caller, body: CommentChange, comment_id: int) -> Response:

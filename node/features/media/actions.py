@@ -12,6 +12,7 @@ from cluster.replication.waiters import Postponed
 from node.blobs.receiver import Received, UploadReceiver
 from node.features.checks.publishing import screen_text
 from node.features.media.edit_commands import DiscardMedium, MakeTemporary, SetAlt, check_edit, own_medium
+from node.features.media.edit_locks import require_unlocked
 from node.features.media.editor import PhotoEditor
 from node.features.media.focal_point_commands import SetFocus
 from node.features.media.job_runner import JobRunner
@@ -171,6 +172,8 @@ async def edit_photo(caller: Caller, media: int, edit: PhotoEdit, keeps_credits:
         return
     focus = medium.more.focus if medium.more and is_same_picture else None
     command = await caller.node.get(PhotoEditor).edited(caller.user, media, medium, edit, focus)
+    if medium.posts:  # checked last, because a report may arrive while the variants are made
+        await require_unlocked(caller, medium.posts)
     await caller.do(caller.home, command, delivered_to=ALL_DESTINATIONS)
     await caller.node.database.require_visible(caller.home)
 

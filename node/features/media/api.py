@@ -127,7 +127,7 @@ async def change_medium(caller: Caller, body: MediumChange, media_id: int) -> Re
 @routes.add(
     "PUT", "/v1/media/<id:media_id>/edit", "Rotate, straighten and crop a photo; `{}` restores it", body=Edit,
     answers={200: OwnMedium}, limit="uploads",
-    problems=("not_found", "conflict", "invalid_field", "invalid_media", "unavailable"),
+    problems=("not_found", "conflict", "edit_locked", "invalid_field", "invalid_media", "unavailable"),
 )  # fmt: skip
 async def edit_photo(caller: Caller, body: Edit, media_id: int) -> Response:
     crop = _stored_crop(body.crop) if body.crop else UNCROPPED

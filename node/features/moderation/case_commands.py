@@ -521,6 +521,13 @@ def case_of(rows: Reader, account: int) -> int | None:
     return accused.case if accused else None
 
 
+def has_open_item(rows: Reader, account: int, subjects: Collection[int]) -> bool:
+    """Return whether one of these posts or comments waits for a decision in the account's case."""
+    case_id = case_of(rows, account)
+    found = CASE_ITEMS.get_many(rows, [CaseItemKey(case_id, one) for one in subjects]) if case_id else {}
+    return any(not item.decision for item in found.values())
+
+
 def is_about(rows: Reader, case_id: int, case: Case, user: int) -> bool:
     """Return whether the user is the accused account of the case, or a member of its group."""
     if case.kind == ACCOUNT:

@@ -4,6 +4,7 @@ sign-ups, and the tasks that end holds and delete what is due."""
 from functools import partial
 
 from node.features.installation import App, ReadApp
+from node.features.media.edit_locks import EditLocks
 from node.features.moderation import (
     api,
     groups_api,
@@ -13,7 +14,7 @@ from node.features.moderation import (
     reports_api,
     reports_pages,
 )
-from node.features.moderation.case_commands import count_open
+from node.features.moderation.case_commands import count_open, has_open_item
 from node.features.moderation.decision_commands import DeleteRemoved, next_removed_ms
 from node.features.moderation.evidence import EvidenceSecret
 from node.features.moderation.legal_hold_commands import EndDueHold, is_due
@@ -31,7 +32,7 @@ def install_reads(app: ReadApp) -> None:
 
 
 def install(app: App) -> None:
-    app.add(EvidenceSecret(derive(app.secret, "evidence")))
+    app.add(EvidenceSecret(derive(app.secret, "evidence")), EditLocks(has_open_item))
     app.node.get(SignUps).watchers.append(partial(watch_for_flood, app.node))
     app.when_due(next_removed_ms, DeleteRemoved(), every_s=60, event="removed_posts_deleted")
     app.expire(lambda rows, partition, now: partition == SITE_PARTITION and is_due(rows, now), EndDueHold())

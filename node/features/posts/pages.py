@@ -5,7 +5,7 @@ from typing import Any
 
 from node.features.posts import reads
 from node.features.posts.choices import ALL_RIGHTS_RESERVED, usual_choices
-from node.features.posts.commands import ALBUM_MAX
+from node.features.posts.commands import album_max
 from node.features.posts.threads import first_comment, replies_page
 from node.features.posts.viewing import bytes_max, view_post, view_posts
 from node.features.posts.views import PostView
@@ -13,7 +13,7 @@ from node.http.pagination import PAGE_LIMIT
 from node.http.request import Request, Response
 from node.http.request_checks import WEB
 from node.http.routes import Routes
-from node.runtime.node import ReadNode
+from node.runtime.node import Node, ReadNode
 from node.runtime.problems import Problem
 from node.web.lists import list_of
 from node.web.shell import Web
@@ -32,12 +32,12 @@ def _choices_of(post: PostView) -> dict[str, Any]:
     }
 
 
-def _limits(node: ReadNode) -> dict[str, Any]:
-    return {**bytes_max(node), "media_max": ALBUM_MAX}
+def _limits(node: Node) -> dict[str, Any]:
+    return {**bytes_max(node), "media_max": album_max(node.database.level)}
 
 
 @routes.add("GET", "/new", "The form for a new post")
-def new_page(node: ReadNode, web: Web, request: Request, rows: Reader, viewer: int) -> Response:
+def new_page(node: Node, web: Web, request: Request, rows: Reader, viewer: int) -> Response:
     if accept := web.accept_page(request):  # before people choose photos that they could not post
         return web.redirect(accept)
     chosen = usual_choices(rows, viewer)
@@ -45,9 +45,7 @@ def new_page(node: ReadNode, web: Web, request: Request, rows: Reader, viewer: i
 
 
 @routes.add("GET", "/p/<id:post_id>/edit", "The form to change a post or a draft")
-def edit_page(
-    node: ReadNode, web: Web, request: Request, rows: Reader, viewer: int, post_id: int
-) -> Response:
+def edit_page(node: Node, web: Web, request: Request, rows: Reader, viewer: int, post_id: int) -> Response:
     seen = reads.post_page(rows, post_id, viewer)
     if seen.post.author != viewer:
         raise Problem("not_found")

@@ -30,6 +30,7 @@ const TEXTS = {
   quota_reached: "problem_quota",
   texts_not_accepted: "texts_not_accepted",
   in_review: "text_in_review",
+  edit_locked: "problem_edit_locked",
   new_account_limit: "problem_new_account",
   too_many_uploads: "problem_uploads",
 };

@@ -41,6 +41,10 @@ async def test_an_upload_is_only_for_the_audience_of_its_album(node):
     assert await cem.feed() == await ben.feed() == (await cem.call("GET", "/v1/albums"))["albums"] == []
     assert (await cem.ask("POST", "/v1/reports", json=report)).status_code == 404
     await ada.call("POST", "/v1/reports", json=report)
+    await ben.call("PATCH", f"/v1/posts/{photos[1]['post_id']}", json={"caption": "#Wound"})
+    (await node.admin.post("/v1/admin/tags", json={"tag": "wound", "rule": "sensitive"})).raise_for_status()
+    await node.settled()
+    assert [one["sensitive"] for one in (await ada.call("GET", f"{album}/photos"))["photos"]] == [False, True]
     await ben.call("DELETE", f"/v1/posts/{post}")
     await node.settled()
     assert (await ada.call("GET", album))["photo_count"] == 1

@@ -1,0 +1,24 @@
+"""Photos and comments cannot be edited while they wait for a moderator, who must see what was reported."""
+
+from collections.abc import Callable, Sequence
+from typing import NamedTuple
+
+from node.runtime.caller import Caller
+from node.runtime.problems import Problem
+from node.social.keys import SITE_PARTITION
+from storage.rows import Reader
+
+
+class EditLocks(NamedTuple):
+    """Added by `moderation`, which has the cases."""
+
+    has_open_item: Callable[[Reader, int, Sequence[int]], bool]
+
+
+async def require_unlocked(caller: Caller, subjects: Sequence[int]) -> None:
+    """Raises Problem `edit_locked` if one of these posts or comments is open in the caller's case."""
+    database = caller.node.database
+    await database.require_current(SITE_PARTITION)
+    with database.read() as rows:
+        if caller.node.get(EditLocks).has_open_item(rows, caller.user, subjects):
+            raise Problem("edit_locked", "this cannot be edited until a moderator has looked at it")
