@@ -4,7 +4,7 @@ import { language } from "./words.js";
 
 const FORMS = {
   long: { dateStyle: "full", timeStyle: "short" },
-  short: { weekday: "short", day: "numeric", month: "short", hour: "2-digit", minute: "2-digit" },
+  short: { weekday: "short", day: "numeric", month: "short", hour: "numeric", minute: "2-digit" },
   clock: { timeStyle: "short" },
   exact: { timeStyle: "medium" },
 };
