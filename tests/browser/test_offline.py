@@ -1,5 +1,6 @@
 """Data stored on a device: who can see it, and how it is used when the node or the network fails."""
 
+import random
 from contextlib import suppress
 from itertools import count
 from urllib.parse import urlsplit
@@ -442,13 +443,17 @@ def test_the_stored_feed_keeps_its_style_after_an_update(visit, people, url):
 def test_an_incomplete_response_is_requested_again(visit, people, gate):
     ada = people("ada")
     for number in range(PER_PAGE + 3):
-        ada.post(speck(number), caption=f"No. {number}")
+        long = random.Random(number).randbytes(450).hex()  # so that a compressed response is cut too
+        ada.post(speck(number), caption=f"No. {number}", alt=long)
     with visit(at=gate.url, service_workers="block") as browser:
         browser.expected = [*AWAY, "ERR_", "Unexpected"]
         page = browser.page()
         page.route("**/v1/feed?*cursor=*", lambda route: (gate.turn(CUT), route.continue_()))
         page.goto(f"{gate.url}/sign-in")
         sign_in_as(page, ada)
+        with page.expect_request("**/post_view.js*") as script:
+            page.evaluate("scrollBy(0, 10)")
+        page.evaluate("(address) => import(address).then(() => null)", script.value.url)
         page.locator(".rest").scroll_into_view_if_needed()
         expect(page.get_by_text("Couldn’t load more.")).to_be_visible()
         page.unroute_all(behavior="wait")
@@ -481,3 +486,15 @@ def test_deleted_posts_are_not_shown_from_the_storage(visit, people, url):
         expect(page.get_by_role("link", name="Try again")).to_be_visible()
         browser.context.set_offline(False)
         expect(page.get_by_role("heading", name="People")).to_be_visible()
+
+
+def test_the_feed_does_not_end_early_if_its_next_posts_cannot_be_shown(visit, people, url):
+    ada = people("ada")
+    for number in range(PER_PAGE + 1):
+        ada.post(speck(number))
+    with visit(service_workers="block") as browser:
+        browser.expected = ["ERR_"]
+        page = browser.sign_in(ada)
+        page.route("**/post_view.js*", lambda route: route.abort())
+        page.locator(".rest").scroll_into_view_if_needed()
+        expect(page.get_by_text("Couldn’t load more.")).to_be_visible()

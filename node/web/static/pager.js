@@ -37,7 +37,8 @@ export class Pager {
   /** Load the next page, with up to `limit` items if given. */
   async more(limit = null) {
     const { signal } = this.over;
-    if (this.busy || !this.cursor || signal.aborted) return;
+    const { cursor } = this;
+    if (this.busy || !cursor || signal.aborted) return;
     this.busy = true;
     this.failed = false;
     this.waits = false; // shows a button: after an empty page, the user decides whether to continue
@@ -46,7 +47,7 @@ export class Pager {
     try {
       const separator = this.path.includes("?") ? "&" : "?";
       const most = limit === null ? "" : `&limit=${limit}`;
-      const page = await call("GET", `${this.path}${separator}cursor=${encodeURIComponent(this.cursor)}${most}`, { signal });
+      const page = await call("GET", `${this.path}${separator}cursor=${encodeURIComponent(cursor)}${most}`, { signal });
       if (signal.aborted) return;
       this.cursor = page.next_cursor;
       this.rest.replaceChildren();
@@ -56,6 +57,7 @@ export class Pager {
       if (this.waits) this.rest.replaceChildren(h("button", { type: "button", class: "button quiet", onclick: () => this.more() }, t("older")));
     } catch {
       if (signal.aborted) return;
+      this.cursor = cursor; // also if the page came but could not be shown
       this.failed = true;
       this.rest.replaceChildren(
         h("p", {}, t("load_failed")),

@@ -16,11 +16,14 @@ const KEPT_POSTS_MAX = 300; // saved for the way back; later posts are loaded ag
 const FRESH_POSTS_MAX = 100; // maximum of a page of the API
 const KEPT = `${STORED}feed-${me.id}`; // in session storage
 
-/** Posts as elements. The first ones come with the page, so the script that makes them is loaded when it is needed. */
+/** Posts as elements. The first ones come with the page, so the script that makes them is loaded later. */
 async function views(posts) {
   const { postView } = await import("./post_view.js");
   return posts.map(postView);
 }
+
+// At the first scroll, while the network still works: browsers do not request a script again once it has failed.
+addEventListener("scroll", () => views([]).catch(() => {}), { once: true });
 
 class PhotoFeed extends HTMLElement {
   connectedCallback() {
@@ -66,9 +69,9 @@ class PhotoFeed extends HTMLElement {
   }
 
   async append({ posts, next_cursor }) {
-    this.pages.push({ posts, next_cursor });
     const here = new Set(this.ids());
     this.posts.append(...(await views(posts.filter((post) => !here.has(post.id)))));
+    this.pages.push({ posts, next_cursor });
   }
 
   // --- new posts
