@@ -88,7 +88,7 @@ def test_a_contributor_uploads_photos_and_the_owner_arranges_them(visit, people,
         page.get_by_role("link", name="Add photos").click()
         files = [
             {"name": f"{number}.jpg", "mimeType": "image/jpeg", "buffer": photographs()[number]}
-            for number in range(1, 5)
+            for number in range(4)
         ]
         page.set_input_files(
             "#photo", [*files, {"name": "notes.jpg", "mimeType": "image/jpeg", "buffer": b"a"}]

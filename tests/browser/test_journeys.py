@@ -161,7 +161,7 @@ def test_html_in_user_texts_is_shown_as_text(visit, people, url):
     ada.call("POST", f"/v1/posts/{post['id']}/comments", json={"text": SCRIPT})
     with visit() as browser:
         page = browser.sign_in(ada)
-        expect(page.get_by_text(SCRIPT)).to_be_visible()
+        expect(page.get_by_text(SCRIPT)).to_have_count(2)  # the caption and the comment
         expect(page.get_by_text("<b>Ada</b>").first).to_be_visible()
         arabic = page.get_by_text(ARABIC)
         assert arabic.evaluate("element => getComputedStyle(element).direction") == "rtl"
@@ -404,6 +404,7 @@ def test_users_can_change_their_password_and_delete_their_account(visit, people,
         page.get_by_role("button", name="Change password").click()
         expect(page.get_by_text("Password changed.")).to_be_visible()
         # The page continues with the new session that the password change opened.
+        unfold(page, "Appearance")
         looks = page.locator('form[action="/preferences"]')
         looks.get_by_label("Dark").check()
         looks.get_by_role("button", name="Save").click()

@@ -146,7 +146,7 @@ def test_reels_are_turned_with_keys_and_liked_over_the_picture(visit, people, cl
         posts = page.locator("photo-post")
         expect(posts).to_have_count(2)
         plays(posts.nth(0).locator("video-player"))
-        expect(page.get_by_text("Album")).to_be_in_viewport()
+        expect(page.get_by_text("Album", exact=True)).to_be_in_viewport()
         page.keyboard.press("ArrowDown")
         expect(page.get_by_text("Old")).to_be_in_viewport()
         plays(posts.nth(1).locator("video-player"))
