@@ -98,7 +98,8 @@ class DemoClub:
             "title": "Blue hour walk", "starts_at": starts.isoformat(), "place": "The old bridge",
             "text": "Two hours along the river. Bring a tripod and warm gloves.", "seats": 12, "hold_s": 0,
         }  # fmt: skip
-        body |= {"post_id": post["id"] for post in self._posts[1:2]}  # the organiser's photo
+        if len(self._posts) > 1:
+            body["post_id"] = self._posts[1]["id"]  # the organiser's photo
         event = await self._call("POST", "/v1/booking/events", self._organiser, json=body)
         path = f"/v1/booking/events/{event['id']}/reservations"
         for person in self._people[-5:]:
@@ -128,7 +129,8 @@ class DemoClub:
             tag = {"user_id": self._people[0].user.id, "media_id": post["media"][0]["id"]}
             await self._call("PUT", f"{path}/people", author, json={"people": [tag]})
         for post in self._posts[-1:]:
-            await self._call("PUT", f"/v1/posts/{post['id']}/repost", self._people[3])
+            other = next(person for person in self._people[3:] if person is not self._author(post))
+            await self._call("PUT", f"/v1/posts/{post['id']}/repost", other)
 
 
 def film_of(picture: DemoPhoto) -> bytes:

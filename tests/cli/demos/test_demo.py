@@ -162,7 +162,7 @@ def test_the_photos_of_a_folder_are_used(photos):
 @pytest.mark.slow
 def test_drawn_pictures_differ_and_are_reproducible():
     pictures = drawn()
-    assert len(pictures) == 24
+    assert len(pictures) == 36
     picture = pictures[len(SIZES)].read()
     assert picture == landscape(len(SIZES))
     assert picture != pictures[0].read()
