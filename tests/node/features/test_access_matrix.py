@@ -1,6 +1,7 @@
 """One rule decides who is seen where: each relation of two people against each list, page and count."""
 
 import json
+from datetime import UTC, datetime, timedelta
 
 import trio
 
@@ -53,6 +54,17 @@ reaction news    x        x      .       x      x       x    .     x      x
 conversations    x        x      x       x      x       x    x     x      x
 group members    x        x      x       x      x       x    x     x      x
 group messages   x        x      x       x      x       x    x     x      x
+site feed        x        .      .       x      x       x    .     x      .
+place            x        .      .       x      x       x    .     x      .
+atom feed        x        .      .       x      .       .    x     .      .
+tagged posts     x        .      .       x      x       x    x     x      .
+tags of post     x        x      .       x      x       x    x     x      x
+reposts          .        .      .       x      x       x    .     x      x
+albums           x        .      .       x      x       x    .     x      x
+album            x        .      .       x      x       x    x     x      x
+album photos     x        .      .       x      x       x    x     x      .
+events           x        .      .       x      x       x    .     x      x
+event            x        .      .       x      x       x    x     x      x
 """
 UNREAD = 9  # conversations: those above with each of them but muted, and the group
 
@@ -73,7 +85,7 @@ class Cast:
 
     def __init__(self, node, vic, friend, people):
         self.node, self.vic, self.friend, self.people = node, vic, friend, people
-        self.posts, self.stories = {}, {}
+        self.posts, self.stories, self.albums, self.events = {}, {}, {}, {}
 
     async def meet(self):
         """Everybody does the same."""
@@ -106,6 +118,26 @@ class Cast:
             await one.call("POST", f"{self.group}/messages", json={"text": f"group-{name}"})
             body = {"title": "Best", "story_ids": [self.stories[name]]}
             await one.call("POST", "/v1/highlights", json=body)
+
+    async def share(self):
+        """Everybody is tagged, tags the friend, reposts, and makes an album and an event."""
+        outsider = await self.node.sign_up("outsider")
+        starts = (datetime.now(UTC) + timedelta(days=1)).isoformat()
+        await self.tag(self.friend, self.other, self.people.values())
+        for number, (name, one) in enumerate(self.people.items()):
+            await self.tag(one, self.posts[name], [self.friend])
+            await one.call(
+                "PUT", f"/v1/posts/{(await outsider.post_photo(picture((number, 6, 6))))['id']}/repost"
+            )
+            album = await one.call("POST", "/v1/albums", json={"title": f"album-{name}"})
+            self.albums[name] = path = f"/v1/albums/{album['id']}"
+            await one.call("POST", f"{path}/photos", json={"post_ids": [self.posts[name]["id"]]})
+            event = {"title": f"walk-{name}", "starts_at": starts, "seats": 2}
+            self.events[name] = (await one.call("POST", "/v1/booking/events", json=event))["id"]
+
+    async def tag(self, author, post, people):
+        tags = [{"user_id": one.id, "media_id": post["media"][0]["id"]} for one in people]
+        await author.call("PUT", f"/v1/posts/{post['id']}/people", json={"people": tags})
 
     async def part(self):
         """The relations begin."""
@@ -151,10 +183,17 @@ class Cast:
         yield "suggestions", await get("/v1/search/suggestions", q="zz_")
         yield "tag", await get("/v1/tags/wombat/posts")
         yield "directory", await get("/v1/users")
-        yield "feed", await get("/v1/feed")
+        yield "feed", await self.feed(reposts=False)
+        yield "reposts", await self.feed(reposts=True)
+        yield "site feed", await get("/v1/community", limit=100)
+        yield "place", [await get(f"/v1/places/Billabong-{name}/posts") for name in RELATIONS]
+        yield "tagged posts", await get(f"/v1/users/{self.friend.id}/tagged")
+        yield "tags of post", await get(f"{other}/people")
+        yield "albums", await get("/v1/albums")
+        yield "events", await get("/v1/booking/events")
         yield "ranked feed", await get("/v1/feed", order="ranked")
         await self.vic.call("POST", "/v1/tags/wombat/follow")
-        yield "feed with tag", await get("/v1/feed")
+        yield "feed with tag", await self.feed(reposts=False)
         yield "story row", await get("/v1/stories")
         yield "saved", await get("/v1/saved")
         yield "comments", await get(f"{other}/comments")
@@ -173,6 +212,10 @@ class Cast:
         yield "group members", [one["members"] for one in talks if one["is_group"]]
         yield "group messages", await get(f"{self.group}/messages")
 
+    async def feed(self, reposts):
+        posts = (await self.get("/v1/feed", limit=100))["posts"]
+        return [post for post in posts if ((post.get("reason") or {}).get("type") == "repost") == reposts]
+
     def get(self, path, **query):
         return self.vic.call("GET", path, params=query)
 
@@ -190,9 +233,14 @@ class Cast:
             "story": f"/v1/stories/{story}",
             "highlights": f"/v1/users/{user}/highlights",
             "followers of": f"/v1/users/{user}/followers",
+            "atom feed": f"/@zz_{name}/feed.atom",
+            "album": self.albums[name],
+            "album photos": f"{self.albums[name]}/photos",
+            "event": f"/v1/booking/events/{self.events[name]}",
         }.items():
             answer = await self.vic.ask("GET", path)
             is_empty = answer.content in (b'{"highlights":[]}', b'{"photos":[],"next_cursor":null}')
+            is_empty |= row == "atom feed" and b"<entry" not in answer.content
             yield row, answer.status_code == 200 and not is_empty
 
 
@@ -200,6 +248,7 @@ async def test_each_relation_decides_in_the_same_way_everywhere(node):
     people = {name: await node.sign_up(f"zz_{name}") for name in RELATIONS}
     cast = Cast(node, await node.sign_up("vic"), await node.sign_up("friend_of_vic"), people)
     await cast.meet()
+    await cast.share()
     with trio.fail_after(10):  # until the index has followed
         while len((await cast.get("/v1/search", q="quokka", kind="posts"))["posts"]) < len(RELATIONS):
             await trio.sleep(0.05)
@@ -209,6 +258,7 @@ async def test_each_relation_decides_in_the_same_way_everywhere(node):
         async for row, is_seen in cast.pages(name):
             found.setdefault(row, set()).update({name} if is_seen else ())
     expected = table(SEEN)
+    expected["atom feed"] |= {"blocked", "blocking"}  # it is the same for all readers, signed in or not
     wrong = {row: (names ^ expected[row]) for row, names in found.items() if names != expected[row]}
     assert not wrong and found.keys() == expected.keys()
     assert (await cast.vic.call("GET", "/v1/conversations"))["unread"] == UNREAD
