@@ -1,6 +1,8 @@
 """The menus, the feed of the whole site, places, and the pages on which admins manage members."""
 
+import json
 import shutil
+import time
 
 import pytest
 from playwright.sync_api import expect
@@ -65,17 +67,61 @@ def test_an_admin_sees_the_whole_site_and_suspends_a_member(visit, club):
         expect(page.locator("photo-post")).to_have_count(0)
 
 
-@pytest.mark.skipif(not shutil.which("firefox-esr"), reason="Firefox is not installed")
-def test_firefox_shows_the_site_and_opens_its_menus(club, tmp_path):
+def wait_for(condition):
+    deadline = time.monotonic() + 30
+    while not condition():
+        assert time.monotonic() < deadline
+        time.sleep(0.1)
+
+
+class Visitor:
+    """Ada in Firefox. Its protocol runs scripts, so elements are found with selectors and their text."""
+
+    def __init__(self, browser, url):
+        self.browser, self.url = browser, url
+
+    def open(self, path):
+        self.browser.goto(self.url + path)
+        self.until("'ready' in document.documentElement.dataset")
+
+    def until(self, condition):
+        assert self.browser.evaluate(f"""async () => {{
+            for (let tries = 0; tries < 400; tries++) {{
+                if ({condition}) return true;
+                await new Promise((done) => setTimeout(done, 50));
+            }}
+        }}"""), condition
+
+    def use(self, selector, text="", action="element.click()"):
+        find = f"""[...document.querySelectorAll({json.dumps(selector)})].find((one) => one.checkVisibility()
+            && `${{one.ariaLabel}} ${{one.textContent}}`.includes({json.dumps(text)}))"""
+        self.until(find)
+        self.browser.evaluate(f"async () => {{ const element = {find}; {action}; }}")
+
+    def fill(self, selector, value):
+        event = "new Event('input', { bubbles: true })"
+        self.use(selector, action=f"element.value = {json.dumps(value)}; element.dispatchEvent({event})")
+
+    def choose_photos(self, selector, count):
+        self.browser.evaluate(f"""async () => {{
+            const canvas = new OffscreenCanvas(600, 400), files = new DataTransfer();
+            for (let number = 0; number < {count}; number++) {{
+                canvas.getContext("2d").fillRect(0, 0, 100 * (number + 1), 100);
+                const blob = await canvas.convertToBlob();
+                files.items.add(new File([blob], `${{number}}.png`, {{ type: blob.type }}));
+            }}
+            const input = document.querySelector("{selector}");
+            input.files = files.files;
+            input.dispatchEvent(new Event("change", {{ bubbles: true }}));
+        }}""")
+
+
+@pytest.fixture
+def in_firefox(club, tmp_path):
+    if not shutil.which("firefox-esr"):
+        pytest.skip("Firefox is not installed")
     url, ada, _ = club
     (tmp_path / "profile").mkdir()
-    wait = """async () => {
-        for (let tries = 0; tries < 200; tries++) {
-            if (%s) return true;
-            await new Promise((done) => setTimeout(done, 50));
-        }
-        return false;
-    }"""
     with firefox("firefox-esr", tmp_path / "profile") as browser:
         browser.goto(f"{url}/sign-in")
         browser.evaluate(f"""async () => {{
@@ -84,12 +130,48 @@ def test_firefox_shows_the_site_and_opens_its_menus(club, tmp_path):
             form.password.value = "{ada.password}";
             await fetch(form.action, {{ method: "POST", body: new URLSearchParams(new FormData(form)) }});
         }}""")
-        browser.goto(f"{url}/community")
-        assert browser.evaluate(wait % "'ready' in document.documentElement.dataset")
-        browser.evaluate("() => { document.querySelector('.like').click(); scrollTo(0, 1e6); }")
-        assert browser.evaluate(wait % "document.querySelectorAll('photo-post').length === 12")
-        assert browser.evaluate(wait % "document.querySelector('.likers .count').textContent === '1'")
-        browser.evaluate("() => document.querySelector('.corner summary').click()")
-        assert browser.evaluate(wait % "document.querySelector('[data-place=settings]').checkVisibility()")
-        browser.evaluate("() => document.querySelector('main').click()")
-        assert browser.evaluate(wait % "!document.querySelector('.menu[open]')")
+        yield Visitor(browser, url)
+
+
+def test_firefox_shows_the_site_and_opens_its_menus(in_firefox):
+    page = in_firefox
+    page.open("/community")
+    page.use(".like", action="element.click(); scrollTo(0, 1e6)")
+    page.until("document.querySelectorAll('photo-post').length === 12")
+    page.until("document.querySelector('.likers .count').textContent === '1'")
+    page.use(".corner summary")
+    page.until("document.querySelector('[data-place=settings]').checkVisibility()")
+    page.use("main")
+    page.until("!document.querySelector('.menu[open]')")
+
+
+def test_firefox_crops_tags_contributes_and_books(in_firefox, club):
+    page, (_, ada, bob) = in_firefox, club
+    page.open("/new")
+    page.choose_photos("#files", 2)
+    page.use("button", "Crop and rotate: 1.png")
+    page.fill("#crop-shape", "1:1")
+    page.use("#crop-shape", action="element.dispatchEvent(new Event('change'))")
+    page.use("dialog button", "Save")
+    page.until("!document.querySelector('dialog[open]')")
+    page.use("button", "Tag people: 1.png")
+    page.fill("#tag-name", bob.name)
+    page.use("dialog button", f"@{bob.name}")
+    page.use("dialog button", "Save")
+    page.until("!document.querySelector('dialog[open]')")
+    page.use("main button:not(.quiet)", "Post")
+    wait_for(ada.feed)
+    (post,) = ada.feed()
+    assert [medium["width"] for medium in post["media"]] == [600, pytest.approx(400, abs=2)]
+    wait_for(lambda: ada.call("GET", f"/v1/posts/{post['id']}/people")["people"])
+
+    album = bob.call("POST", "/v1/albums", json={"title": "Walk", "open": True})
+    page.open(f"/albums/{album['id']}/add")
+    page.choose_photos("#photo", 3)
+    page.until("document.body.innerText.includes('3 photos were added')")
+
+    wanted = {"title": "Walk", "starts_at": "2099-01-02T18:00:00Z", "seats": 5}
+    event = bob.call("POST", "/v1/booking/events", json=wanted)
+    page.open(f"/events/{event['id']}")
+    page.use("button.ask")
+    wait_for(lambda: bob.call("GET", f"/v1/booking/events/{event['id']}")["free"] == 4)
