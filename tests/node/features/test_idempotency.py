@@ -20,6 +20,7 @@ OWN = ("/v1/users/me", "/v1/feed", "/v1/notifications", "/v1/conversations")
 # These are endless, have a new secret each time, or list every request for seats.
 CHANGING = re.compile("^/v1/events|/authenticator-app|/options|/log$")
 PARTS = 4  # of the routes, so that several processes can share them
+STAMP = re.compile(r"DTSTAMP:\w+")  # when a calendar file was made
 SIGNATURE = re.compile(r"\?viewer=[^\"]*")  # of the URL of a private picture, which contains a time
 
 
@@ -159,7 +160,7 @@ class Requests:
                 continue
             if set(re.findall(r"{(\w+)}", path)) <= set(self.fields):
                 answer = await self.ada.ask("GET", path.format_map(self.fields))
-                found[path] = SIGNATURE.sub("", answer.text)
+                found[path] = STAMP.sub("", SIGNATURE.sub("", answer.text))
         assert len(found) >= len(OWN)
         return found
 
