@@ -14,7 +14,6 @@ import msgspec
 
 from cluster.partition import dedup
 from cluster.partition.apply import Apply
-from node.features.announcements import commands as announcements
 from node.features.accounts import commands as accounts
 from node.features.accounts import (
     held_text_rows,
@@ -24,6 +23,7 @@ from node.features.accounts import (
     waiting_account_commands,
 )
 from node.features.albums.commands import leave_albums_piece
+from node.features.announcements import commands as announcements
 from node.features.archives import commands as archives
 from node.features.blocks.commands import BlockGone
 from node.features.booking.event_commands import leave_events_piece

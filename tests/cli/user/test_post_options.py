@@ -58,5 +58,7 @@ def test_preferences(ada):
         "show_facts": ["camera", "lens"],
         "original_download": True,
         "audience": "everyone",
+        "downloads": "posts",
+        "keep_credits": False,
     }
     assert "camera, lens" in ada.type("preferences").stdout

@@ -8,7 +8,8 @@ PAGE = "/admin/announcements"
 
 
 async def test_an_announcement_stays_until_it_is_read(node):
-    await node.admin.post("/v1/admin/accounts", json={"username": "ada", "password": PASSWORD, "role": "admin"})
+    account = {"username": "ada", "password": PASSWORD, "role": "admin"}
+    await node.admin.post("/v1/admin/accounts", json=account)
     ben = await node.sign_up("ben")
     assert (await ben.ask("POST", "/v1/admin/announcements", json={"title": "Mine"})).status_code == 403
     async with Visitor(node) as admin, Visitor(node) as member:
