@@ -19,20 +19,21 @@ SEEDS_TO_FIND_A_BUG_MAX = 40
 # simulated nodes behave differently, other seeds find it, and the summary of the tests says which.
 FOUND_BY = {
     "AcceptsCommitsOfFormerMembers": 5,
-    "AcceptsRestoredCopies": 10,
+    "AcceptsRestoredCopies": 7,
     "AcknowledgesBeforeFsync": 12,
     "AnswersReadsOfADeposedLeader": 9,
     "AppendsWithoutMatching": 6,
-    "CollectsBlobsWithoutRows": 406,
-    "CountsWhatItHasNotSynced": 89,
+    "CollectsBlobsWithoutRows": 55,
+    "CountsWhatItHasNotSynced": 20,
     "DeletesBeforeTheNewOwnersHaveEverything": 4,
     "ForgetsTermsAtTheStart": 5,
-    "ForgetsWhoHasSeenAStory": 46,
+    "ForgetsWhoHasSeenAStory": 111,
     "IgnoresRemovedLeaders": 11,
     "InstallsWithoutInboxCursors": 6,
     "LeavesBeforeItIsDrained": 18,
     "ProposesInAnyTerm": 11,
     "ReadsWithoutQuorum": 26,
+    "SkipsTheTermCheck": 7,
     "VotesTwice": 8,
 }
 SEEDS_TO_REPORT = 5  # if more were tried, the seed that found the bug is worth an entry above
