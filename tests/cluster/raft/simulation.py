@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from random import Random
 
 from cluster.raft.core import Raft
-from cluster.raft.messages import Append, Release, decode, encode
+from cluster.raft.messages import Append, Dropped, Release, decode, encode
 from cluster.raft.ready import (
     AddLearner,
     ChangeRefused,
@@ -460,5 +460,6 @@ def run(seed, *, core_type=Raft, steps=700):
     return world.history
 
 
-# `Release` is only sent if there are relays, which `cluster.simulation` tests.
-MESSAGE_KINDS = set(Append.__mro__[1].__subclasses__()) - {Release}
+# `Release` is only sent if there are relays, and `Dropped` if rows are distributed. Neither is a part of this
+# simulation.
+MESSAGE_KINDS = set(Append.__mro__[1].__subclasses__()) - {Release, Dropped}
