@@ -95,3 +95,11 @@ def gate_to(url):
         yield gate
     finally:
         gate.close()
+
+
+def reload_without(page, script):
+    """Reload the page while the request for a script is held. Return its route, which the test continues."""
+    held = []
+    page.route(f"**/{script}", lambda route: held.append(route))
+    page.reload()
+    return held[0]

@@ -10,7 +10,7 @@ from playwright.sync_api import Error, expect
 
 from tests.browser.api_users import speck
 from tests.browser.conftest import PATIENCE_MS, PHONE
-from tests.browser.faulty_network import BUSY, CUT, HELD, OPEN, SILENT, gate_to
+from tests.browser.faulty_network import BUSY, CUT, HELD, OPEN, SILENT, gate_to, reload_without
 from tests.browser.menus import open_menu
 from tests.node.node_fixture import picture
 
@@ -451,6 +451,7 @@ def test_an_incomplete_response_is_requested_again(visit, people, gate):
         page.route("**/v1/feed?*cursor=*", lambda route: (gate.turn(CUT), route.continue_()))
         page.goto(f"{gate.url}/sign-in")
         sign_in_as(page, ada)
+        page.locator(".rest").wait_for(state="attached")  # a shorter page could not scroll
         with page.expect_request("**/post_view.js*") as script:
             page.evaluate("scrollBy(0, 10)")
         page.evaluate("(address) => import(address).then(() => null)", script.value.url)
@@ -498,3 +499,15 @@ def test_the_feed_does_not_end_early_if_its_next_posts_cannot_be_shown(visit, pe
         page.route("**/post_view.js*", lambda route: route.abort())
         page.locator(".rest").scroll_into_view_if_needed()
         expect(page.get_by_text("Couldn’t load more.")).to_be_visible()
+
+
+def test_a_scroll_before_the_scripts_are_loaded_prepares_the_next_posts(visit, people, url):
+    ada = people("ada")
+    for number in range(PER_PAGE):
+        ada.post(speck(number))
+    with visit(service_workers="block") as browser:
+        page = browser.sign_in(ada)
+        script = reload_without(page, "photo_feed.js")
+        page.evaluate("new Promise((done) => { onscroll = () => done(); scrollBy(0, 10); })")
+        with page.expect_request("**/post_view.js*"):
+            script.continue_()

@@ -23,7 +23,9 @@ async function views(posts) {
 }
 
 // At the first scroll, while the network still works: browsers do not request a script again once it has failed.
-addEventListener("scroll", () => views([]).catch(() => {}), { once: true });
+const preload = () => views([]).catch(() => {});
+if (scrollY) preload();
+else addEventListener("scroll", preload, { once: true });
 
 class PhotoFeed extends HTMLElement {
   connectedCallback() {
