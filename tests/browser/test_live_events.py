@@ -3,6 +3,8 @@
 import pytest
 from playwright.sync_api import expect
 
+from tests.browser.faulty_network import reload_without
+
 WITHOUT_LOCKS = "delete Navigator.prototype.locks"  # as in pages without TLS
 
 
@@ -35,3 +37,23 @@ def test_open_pages_show_what_happens(visit, people, url, script):
         second.goto(f"{url}/notifications")
         second.wait_for_selector("html[data-live]", state="attached")
         expect(second.locator(".news")).to_be_hidden()
+
+
+def test_events_and_keys_wait_for_the_scripts_of_the_feed(visit, people):
+    ada, bob = people("ada"), people("bob")
+    ada.follow(bob)
+    post = ada.post()["id"]
+    with visit(service_workers="block") as browser:
+        page = browser.sign_in(ada)
+        script = reload_without(page, "photo_post.js")
+        page.evaluate("(near) => import(new URL('live_posts.js', near)).then(() => null)", script.request.url)
+        page.wait_for_selector("html[data-live]", state="attached")
+        bob.post()
+        bob.call("POST", f"/v1/posts/{post}/like")
+        expect(page.locator(".news")).to_be_visible()  # the events have arrived
+        page.keyboard.press("l")
+        with page.expect_response("**/like"):
+            script.continue_()
+        expect(page.locator(".pill")).to_be_visible()
+        expect(page.get_by_role("button", name="Like", exact=True)).to_have_attribute("aria-pressed", "true")
+        expect(page.locator(".likers .count")).to_have_text("2")

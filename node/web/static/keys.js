@@ -57,10 +57,16 @@ function make() {
   else location.assign(href("/new"));
 }
 
+async function like() {
+  const post = current() ?? seen([...document.querySelectorAll("photo-post")]);
+  await customElements.whenDefined("photo-post");
+  post?.button.click();
+}
+
 const KEYS = {
   j: () => step(1),
   k: () => step(-1),
-  l: () => (current() ?? seen([...document.querySelectorAll("photo-post")]))?.button.click(),
+  l: like,
   n: make,
   "?": help,
 };

@@ -7,6 +7,12 @@ import { t } from "./words.js";
 
 const feed = document.querySelector("photo-feed");
 const postOf = (id) => document.getElementById(`post-${id}`);
+const defined = customElements.whenDefined(feed ? "photo-feed" : "photo-post");
+
+/** Listen to events. They wait for the scripts of the elements, which may arrive after this one. */
+function handle(name, handler) {
+  listen(name, (data) => defined.then(() => handler(data)));
+}
 
 function countLikes({ post_id, like_count }) {
   const post = postOf(post_id);
@@ -31,15 +37,15 @@ async function catchUp() {
   if (page) feed.tell(page.posts[0]);
 }
 
-listen("like", countLikes);
-listen("comment", ({ comment, comment_count }) => countComments({ post_id: comment.post_id, comment_count }));
-listen("counts", (counts) => {
+handle("like", countLikes);
+handle("comment", ({ comment, comment_count }) => countComments({ post_id: comment.post_id, comment_count }));
+handle("counts", (counts) => {
   countLikes(counts);
   countComments(counts);
 });
-listen("post_removed", feedChanged);
+handle("post_removed", feedChanged);
 if (feed) {
-  listen("post", ({ post_id, published_at }) => feed.tell({ id: post_id, published_at }));
-  listen("live", (is) => is && !isCurrent && catchUp());
-  listen("reload", catchUp);
+  handle("post", ({ post_id, published_at }) => feed.tell({ id: post_id, published_at }));
+  handle("live", (is) => is && !isCurrent && catchUp());
+  handle("reload", catchUp);
 }
