@@ -4,12 +4,16 @@ Nodes join, one is drained, one is killed while data moves, weights change, a zo
 disconnected. No acknowledged write and no photograph may be lost. The longest pauses are printed.
 """
 
+import sys
+from contextlib import ExitStack, closing
 from random import Random
 
 import httpx
 import pytest
 import trio
 
+from node.social import blob_references
+from storage.shard import ReadOnlyShard, Snapshot
 from tests.chaos import checks
 from tests.chaos.faults import Faults, impact_table
 from tests.chaos.load_clients import LoadClients
@@ -26,6 +30,20 @@ RECOVERY_TIMEOUT_S = 180.0  # the votes of more than a hundred groups move after
 
 def zone(letter):
     return (f"cluster.zone={letter}",)
+
+
+def referenced_blobs(node):
+    """Return the hashes of the blobs that the node's rows refer to. An upload that a kill interrupts leaves a
+    file without a reference, which needs no copies."""
+    with ExitStack() as stack:
+        paths = sorted((node.data / "shards").iterdir())
+        shards = [stack.enter_context(closing(ReadOnlyShard(path, 0))) for path in paths]
+        rows = stack.enter_context(Snapshot(shards))
+        return {
+            digest.hex()
+            for partition in range(blob_references.BLOB_PARTITIONS)
+            for digest, _ in blob_references.referenced(rows, partition, b"", sys.maxsize)
+        }
 
 
 class LayoutFaults(Faults):
@@ -48,12 +66,13 @@ class LayoutFaults(Faults):
                 await trio.sleep(0.5)
 
     def copies(self):
-        """Return the nodes that store each blob, from their disks."""
-        found = {}
+        """Return the nodes that store each referenced blob, from their disks."""
+        holders = {digest: set() for digest in referenced_blobs(self.cluster.nodes[1])}  # is never killed
         for node in self.cluster.nodes.values():
             for path in (node.data / "blobs").glob("*/*/*"):
-                found.setdefault(path.name.partition(".")[0], set()).add(node.number)
-        return found
+                if (digest := path.name.partition(".")[0]) in holders:
+                    holders[digest].add(node.number)
+        return holders
 
     async def progress(self):
         node = self.cluster.up[0]
@@ -143,6 +162,7 @@ async def test_layouts_change_under_load_while_nodes_fail(tmp_path, tell):
                 await cluster.healthy()
                 await checks.everything(clients, cluster.up)
                 await faults.moved()
+                assert len(faults.copies()) >= len(clients.history.posts)
             finally:
                 await trio.to_thread.run_sync(cluster.end)
             nursery.cancel_scope.cancel()
