@@ -6,7 +6,7 @@ from importlib.metadata import version
 
 from node.features.installation import App
 from node.http import forwarded, openapi
-from node.http.app_paths import APP_TAG
+from node.http.app_paths import APP_TAG, SERVER_TAG
 from node.http.request_checks import WEB, RequestChecks
 from node.http.routes import Routes
 from node.runtime.node import Node
@@ -24,7 +24,10 @@ def make_api(node: Node, other_routes: Sequence[Routes] = ()) -> ListenerRoutes:
         answer_problem = partial(routes.on_problem or forwarded.answer_problem, node)
         listener.serve(routes, node.services, check, web.problem if routes.tag == WEB else answer_problem)
     described = [
-        route for routes in installed if routes.tag not in (WEB, APP_TAG) for route, _ in routes.handlers
+        route
+        for routes in installed
+        if routes.tag not in (WEB, APP_TAG, SERVER_TAG)
+        for route, _ in routes.handlers
     ]
     listener.serve(
         openapi.docs(lambda: described, version=version("heliograph"), root=http.path), node.services

@@ -48,4 +48,5 @@ FEATURES: Final = (
     "home",
     "mastodon",
     "oauth",
+    "federation",
 )

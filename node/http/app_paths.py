@@ -10,7 +10,9 @@ from node.runtime.problems import Problem
 
 APP_API: Final = "/api/"
 APP_TAG: Final = "mastodon"  # of its routes, which are not in the OpenAPI document
+SERVER_TAG: Final = "activitypub"  # of the routes for other servers, which are not in it either
 FOR_ALL_ORIGINS: Final = (
+    "/.well-known/webfinger",
     *(APP_API, "/media/apps/", "/oauth/token", "/oauth/revoke", "/nodeinfo/"),
     *("/.well-known/nodeinfo", "/.well-known/host-meta", "/.well-known/oauth-authorization-server"),
 )

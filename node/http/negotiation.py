@@ -55,6 +55,11 @@ def accepts_page(header: str) -> bool:
     return weights(header).get("text/html", 0.0) > 0
 
 
+def wants_activity(header: str) -> bool:
+    """Return whether an `Accept` header is that of another server, which asks for ActivityStreams."""
+    return "application/activity+json" in header or "application/ld+json" in header
+
+
 def best_language(header: str, languages: Iterable[str]) -> str | None:
     """Return the preferred one of `languages` (primary subtags: "de"); None if the header accepts none of
     them.

@@ -59,6 +59,10 @@ class RequestFailed(Exception):
     """There was no complete response. Another attempt may succeed."""
 
 
+class ResponseTooLarge(RequestFailed):
+    """The body exceeds the caller's limit."""
+
+
 class Reply(NamedTuple):
     """A response whose body arrives with `chunks`, which raises RequestFailed."""
 
@@ -328,12 +332,12 @@ async def _limited(
 ) -> AsyncGenerator[bytes, None]:
     size = 0
     if headers.get("content-length", "").isdecimal() and int(headers["content-length"]) > bytes_max:
-        raise RequestFailed(f"a response of more than {bytes_max} bytes")
+        raise ResponseTooLarge(f"a response of more than {bytes_max} bytes")
     try:
         async for chunk in response.aiter_stream():
             size += len(chunk)
             if size > bytes_max:
-                raise RequestFailed(f"a response of more than {bytes_max} bytes")
+                raise ResponseTooLarge(f"a response of more than {bytes_max} bytes")
             yield chunk
     except _errors() as error:
         raise RequestFailed(_reason(error)) from error

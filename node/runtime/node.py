@@ -61,7 +61,10 @@ class ReadNode:
         return partition_of_name(name, self.name_key, self.partitions)
 
     def find_user(self, rows: Reader, username: str) -> int | None:
-        """Return the id of the user with this name; None if there is none, or if the name is not valid."""
+        """Return the id of the user with this name or handle; None if there is none, or if it is not
+        valid."""
+        if "@" in username and validation.HANDLE.fullmatch(username):
+            return people.user_with_handle(rows, self.partition_of_name(username), username)
         try:
             validation.check_username(username)
         except Refused:

@@ -22,6 +22,7 @@ OWN_PATHS = (
 # means the site, so a proxy must not remove that path.
 LATER_PATHS = (
     "albums",
+    "ap",
     "api",
     "community",
     "places",
@@ -500,6 +501,16 @@ class Outgoing(Struct, frozen=True, forbid_unknown_fields=True):
     ] = 10
 
 
+class Federation(Struct, frozen=True, forbid_unknown_fields=True):
+    """Limits for other servers. `heliograph site set --federation` turns federation on."""
+
+    activities_per_s: Annotated[int, _note("activities that one server may send to a node", ge=1)] = 300
+    accounts_per_hour: Annotated[int, _note("new accounts of one registered domain, per node", ge=1)] = 1000
+    objects_per_day: Annotated[
+        int, _note("new posts, comments and messages of one registered domain, per node", ge=1)
+    ] = 20_000
+
+
 class Topics(Struct, frozen=True, forbid_unknown_fields=True):
     """Topics, the event log for programs."""
 
@@ -538,6 +549,7 @@ class Settings(Struct, frozen=True):
     limits: Limits = Limits()
     moderation: Moderation = Moderation()
     outgoing: Outgoing = Outgoing()
+    federation: Federation = Federation()
     topics: Topics = Topics()
     logs: Logs = Logs()
     sources: dict[str, str] = {}  # key such as `http.port` → source of its value; defaults are absent

@@ -57,11 +57,19 @@ ALLOWED: Final = "allowed"
 REFUSED: Final = "refused"
 SEARCH_ENGINES: Final[tuple[SearchEngines, ...]] = (ALLOWED, REFUSED)
 
+FederationMode = Literal["off", "allow-list", "open"]
+OFF: Final = "off"
+ALLOW_LIST: Final = "allow-list"
+FEDERATION_MODES: Final[tuple[FederationMode, ...]] = (OFF, ALLOW_LIST, OPEN)
+
 _NAME: Final = "site.name"
 _RULES: Final = "site.rules"  # from versions that had no other texts
 _SIGN_UP: Final = "site.sign_up"
 _READERS: Final = "site.readers"
 _SEARCH_ENGINES: Final = "site.search_engines"
+_FEDERATION: Final = "site.federation"
+_FEDERATION_URL: Final = "site.federation_url"
+_FEDERATION_SINCE: Final = "site.federation_since_ms"
 _QUESTION: Final = "site.question"
 _INVITATIONS_EACH: Final = "site.invitations_each"
 _COLOURS: Final = "site.colours"
@@ -97,6 +105,9 @@ class SiteView(msgspec.Struct, frozen=True):
     log_days: int = 0  # how long its entries are kept; 0: until 10,000 newer ones replace them
     decisions_days: int = 0  # how long decisions of moderators are kept; 0: the same
     search_engines: SearchEngines = ALLOWED
+    federation: FederationMode = OFF
+    federation_url: str = ""  # the public URL at the time when it was turned on; all ids begin with it
+    federation_since_ms: int = 0  # that time; older accounts must opt in
 
     @property
     def is_indexed(self) -> bool:
@@ -122,6 +133,9 @@ class SiteChanges(msgspec.Struct, frozen=True):
     log_days: int | None = None
     decisions_days: int | None = None
     search_engines: str | None = None
+    federation: str | None = None
+    federation_url: str | None = None  # the action sets these two
+    federation_since_ms: int | None = None
 
     def names(self) -> tuple[str, ...]:
         return tuple(name for name in self.__struct_fields__ if getattr(self, name) is not None)
@@ -156,6 +170,9 @@ def view_of(rows: Reader) -> tuple[SiteView, bool]:
         log_days=int(setting(_LOG_DAYS) or 0),
         decisions_days=int(setting(_DECISIONS_DAYS) or 0),
         search_engines=ALLOWED if setting(_SEARCH_ENGINES) in ("", ALLOWED) else REFUSED,
+        federation=next((mode for mode in FEDERATION_MODES if mode == setting(_FEDERATION)), OFF),
+        federation_url=setting(_FEDERATION_URL),
+        federation_since_ms=int(setting(_FEDERATION_SINCE) or 0),
     )
     return view, in_force.newest >= newest
 
@@ -248,6 +265,9 @@ class Site(SiteReader):
 def checked_settings(changes: SiteChanges) -> dict[str, str]:
     """Return the cluster settings of all changes except the rules. Raises Refused `invalid_field`."""
     settings: dict[str, str] = {}
+    if changes.federation_url is not None:  # before the mode, which needs them
+        settings[_FEDERATION_URL] = changes.federation_url
+        settings[_FEDERATION_SINCE] = str(changes.federation_since_ms or "")
     if changes.name is not None:
         settings[_NAME] = check_site_name(changes.name)
     for setting, value, known in (
@@ -256,6 +276,7 @@ def checked_settings(changes: SiteChanges) -> dict[str, str]:
         (_FRONT_PAGE, changes.front_page, FRONT_PAGES),
         (_READERS, changes.readers, READERS),
         (_SEARCH_ENGINES, changes.search_engines, SEARCH_ENGINES),
+        (_FEDERATION, changes.federation, FEDERATION_MODES),
     ):
         if value is not None:
             if value not in known:

@@ -203,6 +203,14 @@ class Reported(msgspec.Struct, array_like=True, frozen=True, tag=48):
     item: int
 
 
+class ForServers(msgspec.Struct, array_like=True, frozen=True, tag=1960):
+    """Something that other servers must learn, and that no other record shows. Only from level 9 on."""
+
+    kind: str  # "accept": `other` has repeated a follow that `user` had granted
+    user: int  # the local account that acts
+    other: int = 0  # an account, a post or a comment
+
+
 class Unknown(msgspec.Struct, frozen=True):
     """A record of a type that this version of the program does not know."""
 
@@ -234,6 +242,7 @@ Change = (
     | PostGone
     | AccountDeleted
     | Reported
+    | ForServers
 )
 
 # Topics need these; `PostGone` is also a live event.

@@ -28,6 +28,13 @@ class NameKey(Key, kind=0x20):
     name: Text  # lower case
 
 
+class HandleKey(Key, kind=0x28):
+    """The accounts of other servers, in the partition of the handle's keyed hash."""
+
+    partition: U16
+    handle: Text  # `name@host`, in lower case
+
+
 class RestingNameKey(Key, kind=0x22):
     """Names of deleted accounts, ordered by the end of their resting period."""
 

@@ -48,6 +48,7 @@ from node.social.records import (
     PhotoEdit,
     Post,
     PostMedia,
+    RemoteFile,
     ShownMore,
     User,
 )
@@ -145,6 +146,8 @@ def blob_visibility(media: Media) -> dict[bytes, bool]:
 
     Variants of a small image may have the same bytes: one blob, public if any of its uses is.
     """
+    if remote_file(media):
+        return {}
     is_public = {media.original: False} if media.original else {}
     for number, pair in enumerate(media.variants):
         public = media.shown or (media.avatar_public and number == 0)
@@ -156,6 +159,10 @@ def blob_visibility(media: Media) -> dict[bytes, bool]:
     for blob in video_blobs(media):
         is_public[blob] = media.shown or is_public.get(blob, False)
     return is_public
+
+
+def remote_file(media: Media) -> RemoteFile | None:
+    return media.more.remote if media.more else None
 
 
 def is_photo(media: Media) -> bool:

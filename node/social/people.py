@@ -23,6 +23,7 @@ from node.social.keys import (
     CredentialKey,
     FollowerKey,
     FollowingKey,
+    HandleKey,
     MuteKey,
     NameKey,
     SessionKey,
@@ -36,6 +37,7 @@ from node.social.records import (
     CREDENTIALS,
     FOLLOWERS,
     FOLLOWING,
+    HANDLES,
     MUTES,
     NAMES,
     SESSIONS,
@@ -49,7 +51,7 @@ from node.social.records import (
     User,
 )
 from node.social.validation import folded
-from node.social.visibility import is_closed, listed, user_not_found
+from node.social.visibility import is_closed, is_remote, listed, user_not_found
 from storage.rows import Reader
 
 AvatarUrl = Callable[[int, Avatar], str]  # (user id, avatar) → its URL
@@ -172,6 +174,12 @@ def user_named(rows: Reader, partition: int, username: str) -> int | None:
     return name.user if name is not None and not name.rests_until_ms else None
 
 
+def user_with_handle(rows: Reader, partition: int, handle: str) -> int | None:
+    """Return the id of a known account of another server; `partition` is that of the handle's keyed hash."""
+    end = HANDLES.get(rows, HandleKey(partition, folded(handle)))
+    return end.user if end else None
+
+
 def credential(rows: Reader, user: int) -> Credential | None:
     """Return the credential for checking a password; its `changed_ms` goes into the command that the check
     permits."""
@@ -290,7 +298,7 @@ def _view(
         follows_me=follows_me,
         # A public account accepts follows at once, so an older request counts as none: the viewer can simply
         # follow.
-        requested_by_me=private and edge is not None and not edge.granted,
+        requested_by_me=(private or is_remote(account)) and edge is not None and not edge.granted,
         muted_by_me=muted,
         my_close_friend=close_friend,
     )

@@ -6,7 +6,7 @@ smallest of such sizes stands for all of them.
 """
 
 from collections.abc import Iterable, Mapping
-from typing import Final
+from typing import Final, NamedTuple
 
 from node.social.records import VARIANTS, DerivedBlob, VariantPair
 
@@ -17,6 +17,32 @@ THUMBNAIL: Final = "thumbnail"
 FORMATS: Final = ("avif", "webp", "jpeg")
 _SCALED: Final = tuple(size for size in EDGES if size != THUMBNAIL)
 LOGO_NAMES: Final = ("logo.png", "icon-192.png", "icon-512.png", "maskable-512.png")
+_STAND_IN: Final = b"remote\0\0"  # no hash begins so, except by a chance of one in 2^64
+STAND_IN_FILES: Final = (  # their positions are stored
+    *(f"{size}.{form}" for size in (*VARIANTS, "xlarge") for form in ("webp", "jpeg")),
+    "video.mp4",
+)
+
+
+class RemoteName(NamedTuple):
+    owner: int
+    media: int
+    file: str  # one of STAND_IN_FILES
+
+
+def stand_in(owner: int, media: int, file: str) -> bytes:
+    """Return what takes the place of a hash for a file of another server. So its URL looks like any other,
+    and is known before the file has been fetched."""
+    numbers = (owner, media, STAND_IN_FILES.index(file))
+    return _STAND_IN + b"".join(number.to_bytes(8, "big") for number in numbers)
+
+
+def remote_name(digest: bytes) -> RemoteName | None:
+    """Return what a stand-in names; None for the hash of a blob."""
+    if not digest.startswith(_STAND_IN):
+        return None
+    owner, media, file = (int.from_bytes(digest[at : at + 8], "big") for at in (8, 16, 24))
+    return RemoteName(owner, media, STAND_IN_FILES[file]) if file < len(STAND_IN_FILES) else None
 
 
 def exact_size(size: str, width: int, height: int) -> str:

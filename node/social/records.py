@@ -45,6 +45,10 @@ class UserMore(_More, frozen=True):
     keeps_credits: bool = False  # the files of new photos name their creator and copyright
     quota_bytes: int = 0  # in place of the setting `media.account_bytes_max`. Only from level 9 on
     refuses_indexing: bool = False  # by search engines. Only from level 9 on
+    # These three only from level 9 on, too.
+    federates: bool | None = None  # None: if the account is younger than the site's federation
+    actor: str = ""  # the id of an account of another server; its username is `name@host`
+    standing: str = ""  # of that server: "" | "limited" | "blocked"
 
 
 class User(_Record, frozen=True):
@@ -54,7 +58,7 @@ class User(_Record, frozen=True):
     avatar: Avatar | None
     private: bool
     role: str  # "user" | "moderator" | "admin"
-    state: str  # "active" | "waiting" (for approval) | "suspended" | "deleted"
+    state: str  # "active" | "waiting" (for approval) | "suspended" | "blocked" (its server) | "deleted"
     created_ms: int
     more: UserMore | None = None
 
@@ -348,6 +352,14 @@ class PostOf(_Record, frozen=True):
 
 
 # --- media, jobs, blobs --------------------------------------------------------------------------------
+class RemoteFile(_More, frozen=True):
+    """A photo or video of another server. It has no blobs; `photo_sizes.stand_in` names its files."""
+
+    url: str = ""
+    poster: str = ""  # of a video, if the server names one
+    is_measured: bool = False  # a node has decoded it, so its size is right and it has passed the checks
+
+
 class MediaMore(_More, frozen=True):
     facts: PhotoFacts | None = None  # only for the owner; posts embed what they show of them
     derived: tuple[DerivedBlob, ...] = ()
@@ -363,6 +375,7 @@ class MediaMore(_More, frozen=True):
     edit: PhotoEdit | None = None
     edition: int = 0  # how often it was edited
     animated: bool = False  # a photo with several frames; `video` is its loop, if one could be made
+    remote: RemoteFile | None = None
 
 
 class Media(_Record, frozen=True):
@@ -489,6 +502,7 @@ class ListedParts(_Record, frozen=True):
 
 
 NAMES: Final = Table(keys.NameKey, Codec(Name))
+HANDLES: Final = Table(keys.HandleKey, Codec(EdgeEnd))
 RESTING_NAMES: Final = Table(keys.RestingNameKey, Codec(Present))
 DIRECTORY: Final = Table(keys.DirectoryKey, Codec(Present))
 USERS: Final = Table(keys.UserKey, GrownCodec(User))

@@ -41,7 +41,12 @@ _HIDDEN = Access(account=False, posts=False)
 
 # --- accounts ------------------------------------------------------------------------------------------
 def is_limited(user: User) -> bool:
-    return user.more is not None and user.more.limited
+    return user.more is not None and (user.more.limited or user.more.standing == "limited")
+
+
+def is_remote(user: User) -> bool:
+    """Return whether the account belongs to another server."""
+    return user.more is not None and bool(user.more.actor)
 
 
 def is_closed(user: User) -> bool:
@@ -52,7 +57,7 @@ def is_closed(user: User) -> bool:
 def allows_indexing(rows: Reader, owner: int) -> bool:
     """Return whether search engines may list what visitors see of the account, if the site allows them."""
     user = USERS.get(rows, UserKey(owner))
-    if user is None or user.state != "active" or is_closed(user):
+    if user is None or user.state != "active" or is_closed(user) or is_remote(user):
         return False
     return user.more is None or not user.more.refuses_indexing
 

@@ -42,7 +42,7 @@ from node.social.records import (
     UserMore,
 )
 from node.social.stored_notifications import StoredKind, notify
-from node.social.visibility import is_closed, require_active_user
+from node.social.visibility import is_closed, is_remote, require_active_user
 from storage.rows import PRESENT, Reader
 
 ROLES: Final = ("user", "moderator", "admin")
@@ -214,7 +214,10 @@ def unsuspend(apply: Apply, command: Unsuspend) -> None:
 
 
 def state_without_suspension(apply: Apply, user: int) -> str:
-    """An account may have been approved while it was suspended."""
+    """An account may have been approved while it was suspended, or its server may have been blocked."""
+    account = USERS.get(apply, UserKey(user))
+    if account is not None and account.more is not None and account.more.standing == "blocked":
+        return "blocked"
     return "waiting" if WAITING.has(apply, WaitingKey(user)) else "active"
 
 
@@ -240,7 +243,7 @@ def put(apply: Apply, user: int, before: User, after: User) -> None:
     if (is_closed(after), after.state) == (is_closed(before), before.state):
         return
     directory = DirectoryKey(apply.partition, user)
-    if media.has_public_posts(after):
+    if media.has_public_posts(after) and not is_remote(after):
         DIRECTORY.put(apply, directory, PRESENT)
     else:
         DIRECTORY.delete(apply, directory)

@@ -9,7 +9,7 @@ from node.features.accounts.username_commands import USERNAMES, UsernamesKey
 from node.social import records
 from node.social.keys import CountsKey, CredentialKey, UserKey
 from node.social.people import rfc3339
-from node.social.records import DIRECTORY, NAMES, RESTING_NAMES, WAITING_UNTIL
+from node.social.records import DIRECTORY, HANDLES, NAMES, RESTING_NAMES, WAITING_UNTIL
 from node.social.sections import exclude, section, username_of
 from storage.rows import Reader
 
@@ -53,6 +53,6 @@ def usernames(rows: Reader, user: int) -> Iterator[Any]:
         yield {"usernames": [name for _, name in own.names], "changed_at": list(map(rfc3339, own.changes_ms))}
 
 
-exclude("an index of usernames", NAMES, RESTING_NAMES, DIRECTORY)
+exclude("an index of usernames", NAMES, HANDLES, RESTING_NAMES, DIRECTORY)
 exclude("belongs to the site or a partition, not to a person", PUSH_KEYS)
 exclude("an index of accounts", WAITING_UNTIL)

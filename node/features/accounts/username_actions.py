@@ -57,6 +57,8 @@ def _needs_change(caller: Caller, username: str) -> bool:
 async def user_signing_in(node: Node, username: str) -> int:
     """Return the account whose present name this is, or 0, after this node has caught up with its rows.
     Former names do not sign in: attempts are counted by name, so each would allow more guesses."""
+    if "@" in username:  # an account of another server
+        return 0
     home = node.partition_of_name(username)
     await node.database.require_current(home)
     with node.database.read() as rows:

@@ -73,6 +73,7 @@ from node.social.keys import (
     NameKey,
     UserKey,
 )
+from node.social.people import TIME_MS_MAX
 from node.social.records import (
     BLOCK_LIST,
     BLOCKS,
@@ -130,7 +131,11 @@ def delete_account(apply: Apply, command: DeleteAccount) -> None:
     ):  # nobody has seen the account, so its name is free
         NAMES.delete(apply, NameKey(apply.partition, name))
     else:
-        username_commands.rest_names(apply, user, account, apply.now + NAME_RESTS_MS)
+        # Other servers would take the next owner of the name for the same person.
+        has_federated = account.more is not None and account.more.federates is not None
+        username_commands.rest_names(
+            apply, user, account, TIME_MS_MAX if has_federated else apply.now + NAME_RESTS_MS
+        )
         changes.announce(apply, changes.AccountDeleted(user))
     accounts.put(apply, user, account, User("", "", "", None, True, "user", "deleted", account.created_ms))
     CREDENTIALS.delete(apply, CredentialKey(user))

@@ -26,7 +26,7 @@ from node.social.feature_levels import Level
 from node.social.keys import BlockKey, UserKey
 from node.social.records import BLOCKS, FOLLOW_REQUESTS, USERS
 from node.social.state_machine import encode
-from node.social.visibility import is_closed, require_active_user
+from node.social.visibility import is_closed, is_remote, require_active_user
 
 REQUESTS_PER_PIECE: Final = 100  # times the 9 rows of a grant, below ROWS_PER_APPLY_MAX
 
@@ -77,7 +77,8 @@ class GrantRequests(msgspec.Struct, array_like=True, frozen=True, tag=20):
     author: int
 
 
-def follow(apply: Apply, command: Follow) -> Followed:
+def follow(apply: Apply, command: Follow, *, needs_approval: bool = False) -> Followed:
+    """Only its own server grants the follow of a remote account."""
     author, viewer = command.author, command.viewer
     if author == viewer:
         raise Refused("invalid_field", "followed_id: one cannot follow oneself")
@@ -88,7 +89,7 @@ def follow(apply: Apply, command: Follow) -> Followed:
     state = follow_edges.follow_state(apply, author, viewer)
     if state is FollowState.GRANTED:
         return Followed(True)
-    if is_closed(account):
+    if needs_approval or is_closed(account) or is_remote(account):
         if state is FollowState.NOTHING:
             follow_edges.request(apply, author, viewer)
         return Followed(False)

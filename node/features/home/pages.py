@@ -39,6 +39,7 @@ from node.features.posts.views import PostView, Renderer, decode_post
 from node.features.site.welcome import NewestAuthors, welcome
 from node.features.stories.tray import find_author
 from node.features.stories.views import find_author_views, view_highlights
+from node.http.negotiation import wants_activity
 from node.http.pagination import PAGE_LIMIT, ListCursors
 from node.http.request import Request, Response
 from node.http.request_checks import WEB
@@ -91,6 +92,8 @@ def home(node: ReadNode, web: Web, request: Request, rows: Reader, newest_author
 def post_page(
     node: ReadNode, web: Web, request: Request, rows: Reader, viewer: int, post_id: int
 ) -> Response:
+    if _is_server(node, request):
+        return web.redirect(f"/ap/posts/{post_id}").add("Vary", "Accept")
     t = web.words(request)
     # Only the author has one.
     removal = removal_commands.removal_of(rows, viewer, post_id) or decision_commands.removal_of(
@@ -137,6 +140,11 @@ def likers_page(
     return people_page(web, request, rows, page, cursors, f"/v1/posts/{post_id}/likes", heading)
 
 
+def _is_server(node: ReadNode, request: Request) -> bool:
+    """People paste the addresses of pages into the search of other servers."""
+    return wants_activity(request.header("accept") or "") and node.site.view().federation != "off"
+
+
 def graph_of_post(base: str, post: PostView, title: str) -> OpenGraph:
     medium = post.media[0]
     image = medium.urls.large.jpeg if medium.urls else None
@@ -151,6 +159,8 @@ def graph_of_post(base: str, post: PostView, title: str) -> OpenGraph:
 @routes.add("GET", "/@<username>", "A user and their photos", sign_in="optional")
 def profile(node: ReadNode, web: Web, request: Request, rows: Reader, viewer: int, username: str) -> Response:
     user = user_named(node, rows, viewer, username)
+    if _is_server(node, request):
+        return web.redirect(f"/ap/users/{user.id}").add("Vary", "Accept")
     if user.username.lower().rstrip(".") != username.lower().rstrip("."):  # a former name
         return web.redirect(f"/@{user.username}")
     cursors, after = list_of(node, request, f"photos/{user.id}", GridCursor)

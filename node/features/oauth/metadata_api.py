@@ -67,7 +67,7 @@ def nodeinfo(node: Node, schema: str) -> Response:
         {
             "version": schema,
             "software": {"name": "heliograph", "version": _release()},
-            "protocols": [],
+            "protocols": [] if site.federation == "off" else ["activitypub"],
             "services": {"inbound": [], "outbound": ["atom1.0"]},
             "openRegistrations": site.sign_up == "open",
             "usage": {"users": {}},

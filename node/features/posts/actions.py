@@ -197,7 +197,7 @@ def mentioned(node: Node, text: str) -> tuple[int, ...]:
 def _with_mentions(node: Node, choices: Choices, caption: str | None) -> Choices | None:
     """Return the choices for a command, with the accounts that a new caption mentions; None if it is
     empty."""
-    if choices.is_covered is not None:
+    if choices.is_covered is not None or choices.stays_local:
         node.database.require_level(Level.STRICT)
     users = None if caption is None else mentioned(node, caption)
     if choices == NONE and not users:

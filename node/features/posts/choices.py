@@ -48,6 +48,7 @@ class Choices(msgspec.Struct, frozen=True, omit_defaults=True):
     mentions: tuple[int, ...] | None = None  # whom the new caption mentions; only from `mentions.LEVEL` on
     is_covered: bool | None = None  # by its author; this and the next only from `Level.STRICT` on
     warning: str = ""  # of a covered post: the first paragraph of its caption
+    stays_local: bool | None = None  # of a post that is not published yet
 
 
 NONE: Final = Choices()

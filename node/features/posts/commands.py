@@ -23,6 +23,7 @@ from node.features.posts.comment_commands import end_comments
 from node.features.posts.draft_commands import plan, planned
 from node.features.posts.like_commands import end_likes
 from node.features.posts.reposter_rows import forget_reposters
+from node.features.posts.switch_rows import put_switches, switches_of
 from node.features.posts.warning_rows import covered, forget_cover
 from node.social import (
     album_uses,
@@ -183,6 +184,7 @@ def _make(
     grids.start(apply)
     post_id = apply.mint()
     new = _with_cover(apply, post_id, new, choices)
+    _choose_local(apply, post_id, new, choices)
     why = checks.reasons(apply, review, album)
     if choices is not None and choices.mentions:
         mentions.set_mentions(apply, post_id, choices.mentions)
@@ -191,6 +193,16 @@ def _make(
     post = add_post(apply, user, post_id, checks.in_review(new) if why else new, album)
     checks.hold_post(apply, post_id, why)
     return post_id, post
+
+
+def _choose_local(apply: Apply, post_id: int, post: Post, choices: Choices | None) -> None:
+    """Raises Refused `conflict`."""
+    if choices is None or choices.stays_local is None or apply.level < Level.STRICT:
+        return
+    switches = switches_of(apply, post_id)
+    if switches.stays_local != choices.stays_local and (post.published or (post.more and post.more.place)):
+        raise Refused("conflict", "local_only: this cannot be changed after a post was published")
+    put_switches(apply, post_id, replace(switches, stays_local=choices.stays_local))
 
 
 def _with_cover(apply: Apply, post_id: int, post: Post, choices: Choices | None) -> Post:
@@ -294,6 +306,7 @@ def edit_post(apply: Apply, command: EditPost) -> None:
         more = changed_more(post.more or NO_POST_MORE, command.choices)
         edited = replace(edited, more=None if more == NO_POST_MORE else more)
     edited = _with_cover(apply, command.post, edited, command.choices)
+    _choose_local(apply, command.post, post, command.choices)
     media_ids = tuple(entry.media for entry in post.media)
     new_media = media_ids if command.media is None else command.media
     if edited != post or new_media != media_ids:

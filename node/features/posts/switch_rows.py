@@ -18,6 +18,7 @@ class SwitchesKey(Key, kind=0x93, family=POST_ROWS):
 class Switches(msgspec.Struct, frozen=True, omit_defaults=True):
     comments_off: bool = False
     reposts_off: bool = False
+    stays_local: bool = False  # other servers do not get it; chosen before it is published
 
 
 ALL_ON: Final = Switches()

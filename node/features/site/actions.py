@@ -7,15 +7,19 @@ from typing import Final
 
 import trio
 from blake3 import blake3
+from msgspec.structs import replace
 
+from cluster.clock import now_ms
 from node.features.site.logo_commands import VERSION_BYTES, StoreLogo
 from node.images.jobs import MakeLogo
 from node.images.probe import SUPPORTED_TYPES
 from node.images.variant_specs import ImageRefused
 from node.images.worker_pool import Pool, PoolFull, WorkerDied, WorkerHindered
 from node.runtime.caller import Caller
+from node.runtime.node import Node
 from node.runtime.problems import Problem
-from node.runtime.site_settings import SiteChanges
+from node.runtime.site_settings import OFF, SiteChanges
+from node.social.feature_levels import Level
 from node.social.keys import SITE_PARTITION
 from node.social.people import NOBODY
 from node.social.site_texts import AcceptTexts
@@ -63,8 +67,22 @@ async def replace_logo(caller: Caller, data: bytes) -> str:
 async def change_settings(caller: Caller, changes: SiteChanges) -> None:
     """Change the site's settings. Raises Refused invalid_field, and then changes nothing."""
     caller.require_admin()
-    await caller.node.site.change(changes, caller.user)
-    await caller.audit("change_site", ", ".join(changes.names()), changes.sign_up or "")
+    await caller.node.site.change(await _with_federation_url(caller.node, changes), caller.user)
+    await caller.audit("change_site", ", ".join(changes.names()), changes.sign_up or changes.federation or "")
+
+
+async def _with_federation_url(node: Node, changes: SiteChanges) -> SiteChanges:
+    """Fix the address under which other servers know the site, if these changes turn federation on."""
+    if changes.federation in (None, OFF):
+        return changes
+    site, url = await node.site.current_view(), node.settings.http.public_url.rstrip("/")
+    if site.federation != OFF:
+        return changes
+    node.database.require_level(Level.STRICT)
+    if not url:
+        raise Problem("conflict", "federation needs a lasting address: set http.public_url first")
+    since_ms = site.federation_since_ms if url == site.federation_url else now_ms()
+    return replace(changes, federation_url=url, federation_since_ms=since_ms)
 
 
 async def publish_version(caller: Caller, name: str, text: str, *, important: bool) -> None:

@@ -28,6 +28,7 @@ from node.runtime.site_settings import (
     SHOWN_MAX,
     WELCOME_MAX,
     Colours,
+    FederationMode,
     FrontPage,
     Readers,
     SearchEngines,
@@ -65,6 +66,7 @@ class SiteChange(Body, frozen=True):
     log_days: KeptDays | None = None
     decisions_days: KeptDays | None = None
     search_engines: SearchEngines | None = None
+    federation: FederationMode | None = None
 
 
 class SiteStatus(SiteView, frozen=True):

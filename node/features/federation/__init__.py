@@ -1,0 +1,1 @@
+"""Exchanges posts and follows with other servers, by ActivityPub."""

@@ -1,0 +1,393 @@
+"""Our actors, posts, comments and messages as ActivityStreams documents.
+
+Each method returns None for what must not leave the site. Who may read a restricted note follows from its
+`reach`, which the caller checks.
+"""
+
+from collections.abc import Iterable
+from html import escape
+from itertools import chain, islice, repeat
+from typing import Any, Final, NamedTuple
+from urllib.parse import quote
+
+from node.features.federation import policy
+from node.features.federation.addresses import PUBLIC
+from node.features.federation.rows import SITE_ACTOR, generation, local_actor, remote_account, remote_object
+from node.features.mastodon.attachments import NO_POST, attachment
+from node.features.posts.choices import LICENSES
+from node.features.posts.comment_mark_rows import COMMENT_MARKS, NO_MARKS, CommentMarksKey
+from node.features.posts.reposter_rows import reposters_of
+from node.features.posts.switch_rows import switches_of
+from node.features.posts.warning_rows import split_caption
+from node.runtime.node import Node
+from node.social import media
+from node.social.audiences import EVERYONE, FOLLOWERS, audience_of
+from node.social.conversation_rows import CONVERSATIONS, MESSAGES_SENT, ConversationKey, MessageKey
+from node.social.hashtags import Hashtag, find_hashtags
+from node.social.keys import CommentKey, CommentPostKey, FollowerKey, PostKey, UserKey
+from node.social.mentions import COMMENT_LINKS, MENTIONS_MAX, CommentLinksKey
+from node.social.people import rfc3339
+from node.social.publication import is_imported
+from node.social.records import COMMENT_POSTS, COMMENTS, POSTS, USERS, Post, PostMedia, ShownMore, User
+from node.social.records import FOLLOWERS as FOLLOWER_EDGES
+from node.social.text_links import Address, Mention, find_links
+from node.social.visibility import GUESTS, NOBODY, allows_indexing, find_post, is_gone
+from storage.ids import time_of
+from storage.rows import Reader
+
+Json = dict[str, Any]
+
+DIRECT: Final = "direct"  # a reach, besides EVERYONE and FOLLOWERS
+SHOWN_EVERYWHERE: Final = 4  # attachments; Mastodon drops the others without a hint
+ALT_BYTES_MAX: Final = 40_000  # of a post; Misskey refuses activities over 64 KiB
+EARLIER_MESSAGES_READ: Final = 20
+CONTEXT: Final = [
+    "https://www.w3.org/ns/activitystreams",
+    "https://w3id.org/security/v1",
+    {
+        "toot": "http://joinmastodon.org/ns#",
+        "schema": "http://schema.org#",
+        **{term: f"as:{term}" for term in ("Hashtag", "sensitive", "manuallyApprovesFollowers")},
+        **{term: {"@id": f"as:{term}", "@type": "@id"} for term in ("alsoKnownAs", "movedTo")},
+        **{term: f"toot:{term}" for term in ("blurhash", "discoverable", "indexable")},
+        **{term: f"schema:{term}" for term in ("PropertyValue", "value", "exifData", "license")},
+        "focalPoint": {"@id": "toot:focalPoint", "@container": "@list"},
+        "commentsEnabled": "http://pixelfed.org/ns#commentsEnabled",
+    },
+]
+_EXIF: Final = {  # FEP-ee3a
+    "camera": "Model", "lens": "LensModel", "aperture": "FNumber", "shutter_speed": "ExposureTime",
+    "iso": "PhotographicSensitivity", "taken": "DateTime",
+}  # fmt: skip
+
+
+class Note(NamedTuple):
+    json: Json
+    author: int
+    reach: str  # EVERYONE | FOLLOWERS | DIRECT
+    owner: int  # whose followers read it: the author of the post, who may be remote; 0 for a message
+    addressed: tuple[int, ...]  # remote accounts that it mentions or answers
+
+
+class _Text(NamedTuple):
+    html: str
+    tags: list[Json]
+    addressed: tuple[int, ...]
+
+
+class Documents:
+    """Renders from one snapshot."""
+
+    def __init__(self, node: Node, rows: Reader) -> None:
+        self._node = node
+        self._rows = rows
+        self.site = node.site.view()
+        self.addresses = policy.addresses_of(self.site)
+
+    # --- actors ----------------------------------------------------------------------------------------
+    def actor(self, user: int, public_key: str) -> Json | None:
+        account = policy.federating(self._rows, self.site, user)
+        if account is None:
+            return None
+        url, own, is_closed = (
+            self.addresses.actor(user),
+            local_actor(self._rows, user),
+            policy.approves_followers(self.site, account),
+        )
+        document = {
+            **self.key_of(user, account.username, public_key),
+            "name": account.display_name or account.username,
+            "summary": self._text(account.bio).html,
+            "url": f"{self.addresses.base}/@{account.username}",
+            "followers": self.addresses.followers(user),
+            "following": f"{url}/following",
+            "manuallyApprovesFollowers": is_closed,
+            "discoverable": not is_closed,
+            "indexable": self.site.is_indexed and allows_indexing(self._rows, user),
+            "published": rfc3339(account.created_ms),
+            "alsoKnownAs": list(own.aliases),
+        }
+        if account.avatar:
+            icon = f"{self.addresses.base}/media/{account.avatar.jpeg.hex()}.jpeg"
+            document["icon"] = {"type": "Image", "mediaType": "image/jpeg", "url": icon}
+        return {**document, "movedTo": own.moved_to} if own.moved_to else document
+
+    def key_of(self, user: int, name: str, public_key: str) -> Json:
+        """Return as much of an actor as is needed to verify its signatures."""
+        url = self.addresses.actor(user)
+        return {
+            "id": url,
+            "type": "Application" if user == SITE_ACTOR else "Person",
+            "preferredUsername": name,
+            "inbox": f"{url}/inbox",
+            "outbox": f"{url}/outbox",
+            "endpoints": {"sharedInbox": self.addresses.shared_inbox},
+            "publicKey": {"id": self.addresses.key(user), "owner": url, "publicKeyPem": public_key},
+        }
+
+    def actor_id(self, user: int) -> str:
+        """Return the id of a remote or a federating account; empty for all others."""
+        if remote := remote_account(self._rows, user):
+            return remote.actor
+        return self.addresses.actor(user) if policy.federating(self._rows, self.site, user) else ""
+
+    # --- ids of objects, whether or not they still exist -------------------------------------------------
+    def post_id(self, post: int) -> str:
+        origin = remote_object(self._rows, post)
+        return origin.url if origin else self.addresses.post(post, generation(self._rows, post))
+
+    def comment_id(self, comment: int) -> str:
+        origin = remote_object(self._rows, comment)
+        return origin.url if origin else self.addresses.comment(comment, generation(self._rows, comment))
+
+    # --- notes -----------------------------------------------------------------------------------------
+    def post(self, post_id: int) -> Note | None:
+        rows = self._rows
+        post = POSTS.get(rows, PostKey(post_id))
+        reach = policy.reach_of(rows, self.site, post_id, post) if post else None
+        if post is None or reach is None:
+            return None
+        warning, caption = split_caption(rows, post_id, post)
+        text, url = self._text(caption), self.post_id(post_id)
+        html = text.html
+        if len(post.media) > SHOWN_EVERYWHERE and reach == EVERYONE:
+            html += f'<p><a href="{self.addresses.base}/p/{post_id}">All {len(post.media)} photos</a></p>'
+        # Only those who may see the post here get it because of a mention.
+        addressed = tuple(
+            user
+            for user in text.addressed
+            if find_post(rows, post_id, user)
+            and (reach == EVERYONE or user in _followers_among(rows, post.author, text.addressed))
+        )
+        published_ms = post.created_ms if is_imported(post) else time_of(post.published)
+        json = {
+            **self._note(url, post.author, html, published_ms, post.edited_ms),
+            **self._audience(reach, self.addresses.followers(post.author), addressed),
+            "summary": warning or None,
+            "sensitive": bool(post.more and post.more.sensitive),
+            "tag": self._only(text.tags, text.addressed, addressed),
+            "attachment": self._attachments(post_id, post, NOBODY if reach == EVERYONE else GUESTS),
+            "replies": {
+                "id": f"{self.addresses.post(post_id)}/replies",
+                "type": "Collection",
+                "first": f"{self.addresses.post(post_id)}/replies?after=0",
+            },
+            "likes": {"type": "Collection", "totalItems": post.likes},
+            "shares": {"type": "Collection", "totalItems": reposters_of(rows, post_id).count},
+            "commentsEnabled": not switches_of(rows, post_id).comments_off,
+        }
+        if post.location:
+            json["location"] = {"type": "Place", "name": post.location}
+        return Note(json, post.author, reach, post.author, addressed)
+
+    def comment(self, comment_id: int) -> Note | None:
+        """A comment has the audience of its post."""
+        rows = self._rows
+        of = COMMENT_POSTS.get(rows, CommentPostKey(comment_id))
+        comment = COMMENTS.get(rows, CommentKey(of.post, comment_id)) if of else None
+        post = POSTS.get(rows, PostKey(of.post)) if of else None
+        if (
+            of is None
+            or comment is None
+            or post is None
+            or not policy.federating(rows, self.site, comment.author)
+        ):
+            return None
+        remote = remote_account(rows, post.author)
+        if remote is None:
+            reach, followers = (
+                policy.reach_of(rows, self.site, of.post, post),
+                self.addresses.followers(post.author),
+            )
+        else:
+            reach, followers = (
+                audience_of(post) if post.published and not is_gone(post) else None,
+                remote.followers,
+            )
+        if reach is None:
+            return None
+        links = COMMENT_LINKS.get(rows, CommentLinksKey(of.post, comment_id))
+        first = COMMENTS.get(rows, CommentKey(of.post, links.first)) if links and links.first else None
+        is_reply = links is not None and first is not None and bool(self.actor_id(first.author))
+        text = self._text(comment.text, (post.author, links.answered if links else 0))
+        readers = (
+            text.addressed
+            if reach == EVERYONE
+            else (post.author, *_followers_among(rows, post.author, text.addressed))
+        )
+        addressed = tuple(
+            user for user in text.addressed if user in readers and find_post(rows, of.post, user)
+        )
+        edited_ms = (COMMENT_MARKS.get(rows, CommentMarksKey(of.post, comment_id)) or NO_MARKS).edited_ms
+        json = {
+            **self._note(
+                self.comment_id(comment_id), comment.author, text.html, comment.created_ms, edited_ms
+            ),
+            **self._audience(
+                reach, self.addresses.followers(comment.author) if reach == EVERYONE else followers, addressed
+            ),
+            "inReplyTo": self.comment_id(links.first) if links and is_reply else self.post_id(of.post),
+            "tag": self._only(text.tags, text.addressed, addressed),
+        }
+        return Note(json, comment.author, reach, post.author, addressed)
+
+    def message(self, conversation_id: int, message_id: int) -> Note | None:
+        rows = self._rows
+        conversation = CONVERSATIONS.get(rows, ConversationKey(conversation_id))
+        message = MESSAGES_SENT.get(rows, MessageKey(conversation_id, message_id))
+        if conversation is None or conversation.is_group or message is None or message.gone or message.event:
+            return None
+        sender = message.sender
+        others = tuple(member.user for member in conversation.members if remote_account(rows, member.user))
+        if not others or not policy.federating(rows, self.site, sender):
+            return None
+        words = message.text
+        if message.attachment is not None and message.attachment.kind == "post":
+            origin = remote_object(rows, message.attachment.id)
+            words += "\n\n" + (origin.page if origin else f"{self.addresses.base}/p/{message.attachment.id}")
+        text = self._text(words.strip(), others)
+        photos = ((photo, media.get(rows, sender, photo)) for photo in message.photos)
+        earlier = MESSAGES_SENT.scan(rows, conversation_id, beyond=MessageKey(conversation_id, message_id))
+        origins = (remote_object(rows, key.message) for key, _ in islice(earlier, EARLIER_MESSAGES_READ))
+        json = {
+            **self._note(
+                self.addresses.message(conversation_id, message_id), sender, text.html, time_of(message_id), 0
+            ),
+            "to": [self.actor_id(other) for other in others],
+            "cc": [],
+            "inReplyTo": next((origin.url for origin in origins if origin), None),
+            "tag": [tag for tag in text.tags if tag["href"] in map(self.actor_id, others)],
+            "attachment": [
+                self._attachment(
+                    NO_POST, sender, media.embedded(photo, medium, medium.alt), media.shown_more(medium)
+                )
+                for photo, medium in photos
+                if medium is not None and medium.variants
+            ],
+        }
+        return Note(json, sender, DIRECT, 0, others)
+
+    def activity(self, kind: str, user: int, subject: Json | str, *unique: object) -> Json:
+        """Return an activity of a local actor. It has the audience of an embedded note."""
+        audience = (
+            {name: subject[name] for name in ("to", "cc", "published") if name in subject}
+            if isinstance(subject, dict) and subject.get("type") == "Note"
+            else {}
+        )
+        identifier = self.addresses.activity(user, kind.lower(), *unique)
+        return {
+            "id": identifier,
+            "type": kind,
+            "actor": self.addresses.actor(user),
+            **audience,
+            "object": subject,
+        }
+
+    def _note(self, url: str, author: int, html: str, published_ms: int, edited_ms: int) -> Json:
+        """The id is the `url`, too: Pixelfed fetches that, and browsers are redirected to the page."""
+        note = {
+            "id": url, "type": "Note", "url": url, "attributedTo": self.addresses.actor(author),
+            "content": html, "published": rfc3339(published_ms),
+        }  # fmt: skip
+        return {**note, "updated": rfc3339(edited_ms)} if edited_ms > published_ms else note
+
+    def _audience(self, reach: str, followers: str, addressed: Iterable[int]) -> Json:
+        people, collections = [self.actor_id(user) for user in addressed], [followers] if followers else []
+        return (
+            {"to": collections, "cc": people}
+            if reach == FOLLOWERS
+            else {"to": [PUBLIC], "cc": collections + people}
+        )
+
+    def _only(self, tags: list[Json], mentioned: tuple[int, ...], addressed: tuple[int, ...]) -> list[Json]:
+        """Leave out the tags of people who may not read the note, because a `Mention` lets them."""
+        others = {self.actor_id(user) for user in mentioned if user not in addressed}
+        return [tag for tag in tags if tag["href"] not in others]
+
+    # --- attachments -----------------------------------------------------------------------------------
+    def _attachments(self, post_id: int, post: Post, reader: int) -> list[Json]:
+        shown = chain(post.more.media if post.more else (), repeat(ShownMore()))
+        files = [
+            self._attachment(post_id, reader, entry, more)
+            for entry, more in zip(post.media, shown, strict=False)
+        ]
+        for file in files:
+            if sum(len(entry.alt.encode()) for entry in post.media) > ALT_BYTES_MAX and file["name"]:
+                file["name"] = file["name"].encode()[: ALT_BYTES_MAX // len(files)].decode(errors="ignore")
+            if post.more and post.more.license:
+                file["license"] = LICENSES[post.more.license][0]
+        return files
+
+    def _attachment(self, post_id: int, reader: int, entry: PostMedia, more: ShownMore) -> Json:
+        """The URLs are those of apps: they never expire, and each request checks the post again."""
+        file = attachment(self._node.signer, self.addresses.base, post_id, reader, entry, more)
+        size, focus = file.meta.original, file.meta.focus
+        json: Json = {
+            "type": "Document",
+            "mediaType": "image/jpeg" if file.type == "image" else "video/mp4",
+            "url": file.url,
+            "name": file.description,
+            "blurhash": file.blurhash,
+            **({"width": size.width, "height": size.height} if size else {}),
+            **({"focalPoint": [focus.x, focus.y]} if focus else {}),
+        }
+        if file.type != "image":
+            json["icon"] = {"type": "Image", "mediaType": "image/jpeg", "url": file.preview_url}
+            json["duration"] = f"PT{more.video.duration_ms / 1000 if more.video else 0:.3f}S"
+        if more.facts:
+            facts = ((name, getattr(more.facts, field)) for field, name in _EXIF.items())
+            json["exifData"] = [
+                {"type": "PropertyValue", "name": name, "value": str(value)} for name, value in facts if value
+            ]
+        return json
+
+    # --- texts -----------------------------------------------------------------------------------------
+    def _text(self, text: str, answered: Iterable[int] = ()) -> _Text:
+        """Return user text as HTML, with its tags. People who are `answered` get a `Mention`, because
+        Mastodon notifies nobody else."""
+        base, tags = self.addresses.base, list[Json]()
+        people = {user: account for user in answered if (account := self._known(user))}
+        parts, position = [], 0
+        for link in sorted(
+            chain[Mention | Address | Hashtag](find_links(text), find_hashtags(text)),
+            key=lambda link: link.start,
+        ):
+            if link.start < position:
+                continue
+            typed = escape(text[link.start : link.end])
+            if isinstance(link, Address):
+                html = f'<a href="{escape(link.href)}" rel="nofollow noopener noreferrer">{typed}</a>'
+            elif isinstance(link, Hashtag):
+                href = f"{base}/tags/{quote(link.name)}"
+                tags.append({"type": "Hashtag", "href": href, "name": text[link.start : link.end]})
+                html = f'<a href="{href}" class="mention hashtag" rel="tag">{typed}</a>'
+            else:
+                user = self._node.find_user(self._rows, link.name) or 0
+                if len(people) >= MENTIONS_MAX or (account := self._known(user)) is None:
+                    continue
+                people[user] = account
+                name = escape(account.username.partition("@")[0])
+                html = f'<a href="{escape(self.actor_id(user))}" class="u-url mention">@{name}</a>'
+            parts += [escape(text[position : link.start]), html]
+            position = link.end
+        for user, account in people.items():
+            handle = (
+                account.username if "@" in account.username else f"{account.username}@{self.addresses.host}"
+            )
+            tags.append({"type": "Mention", "href": self.actor_id(user), "name": f"@{handle}"})
+        paragraphs = "".join([*parts, escape(text[position:])]).split("\n\n")
+        html = "".join(
+            "<p>" + paragraph.replace("\n", "<br>") + "</p>" for paragraph in paragraphs if paragraph
+        )
+        return _Text(html, tags, tuple(user for user, account in people.items() if "@" in account.username))
+
+    def _known(self, user: int) -> User | None:
+        """Return an active account that has an id on other servers."""
+        account = USERS.get(self._rows, UserKey(user)) if user else None
+        return account if account and account.state == "active" and self.actor_id(user) else None
+
+
+def _followers_among(rows: Reader, author: int, users: Iterable[int]) -> set[int]:
+    return {
+        key.viewer for key in FOLLOWER_EDGES.get_many(rows, [FollowerKey(author, user) for user in users])
+    }

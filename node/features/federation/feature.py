@@ -1,0 +1,12 @@
+"""Installs the routes for other servers, and starts the tasks of federation when it is turned on."""
+
+from node.features.federation import api
+from node.features.federation.activation import Activation
+from node.features.installation import App
+
+
+def install(app: App) -> None:
+    activation = Activation(app)
+    app.add(activation)
+    app.serve(api.routes)
+    app.run(activation.run)

@@ -1,0 +1,394 @@
+"""The inbox: verifies an activity, and carries it out with the actions of local users before it answers.
+
+So a 202 means that the effect is stored, or that repeating the activity is useless. Signer, actor, object and
+author must have one origin. An activity that somebody else has signed is only a hint to ask its origin.
+"""
+
+from collections.abc import Awaitable, Callable
+from itertools import islice
+from typing import Final, NamedTuple
+
+import trio
+
+from cluster.clock import now_s
+from cluster.partition.commands import Refused
+from node.features.blocks import actions as blocks
+from node.features.checks.publishing import use_allowance
+from node.features.comments.actions import like_comment
+from node.features.deletion.commands import DeleteAccount
+from node.features.federation import parsing, policy, signatures
+from node.features.federation.actor_actions import Actors, Remote
+from node.features.federation.actor_commands import NoteMove, RemoteFollow
+from node.features.federation.addresses import host_of, registered_domain, same_origin
+from node.features.federation.client import SERVERS_MAX, Budget, Client, Missing, Unreachable
+from node.features.federation.contacts import Contacts
+from node.features.federation.note_actions import Notes
+from node.features.federation.object_commands import OBJECTS, DeleteObject, Remember
+from node.features.federation.parsing import Json, Malformed
+from node.features.federation.remote_text import plain
+from node.features.federation.rows import BLOCK, FOLLOW, LIKE, REPOST, local_actor
+from node.features.federation.signatures import BadSignature, SignedRequest
+from node.features.feeds import repost_actions
+from node.features.follows import actions as follows
+from node.features.moderation.actions import report
+from node.features.posts import actions as posts
+from node.runtime.caller import Caller
+from node.runtime.database import ALL_DESTINATIONS
+from node.runtime.logs import get_logger
+from node.runtime.node import Node
+from node.runtime.problems import Problem
+from node.runtime.rate_limits import Limit, refused
+from node.social import findings, people
+from node.social.keys import CommentPostKey, PostKey
+from node.social.newcomers import FOLLOWS
+from node.social.records import COMMENT_POSTS, FOLLOW_REQUESTS, FOLLOWERS, POSTS
+from storage.ids import partition_of
+
+BURST_S: Final = 10  # for which a server may send all its activities at once
+AT_ONCE_MAX: Final = 256  # activities that name keys of one registered domain
+TIMEOUT_S: Final = 25.0  # for an activity, with all its fetches
+REPORTED_MAX: Final = 20  # objects of one report
+MOVED_AT_ONCE: Final = 100  # followers that are read together
+_UNDONE: Final = {"Follow": FOLLOW, "Like": LIKE, "EmojiReact": LIKE, "Announce": REPOST, "Block": BLOCK}
+
+log = get_logger("federation")
+
+
+class Incoming(NamedTuple):
+    """An activity that its actor has signed."""
+
+    json: Json
+    sender: Remote
+    caller: Caller
+    budget: Budget
+
+    @property
+    def subject(self) -> str:
+        return parsing.id_of(self.json.get("object"))
+
+    @property
+    def embedded(self) -> Json:
+        return parsing.first_object(self.json.get("object"))
+
+
+class Inbox:
+    def __init__(self, node: Node, client: Client, actors: Actors, notes: Notes, contacts: Contacts) -> None:
+        self._node, self._client, self._actors, self._notes, self._contacts = (
+            node,
+            client,
+            actors,
+            notes,
+            contacts,
+        )
+        self._rate = Limit(node.settings.federation.activities_per_s * BURST_S, BURST_S, SERVERS_MAX)
+        self._under_way: dict[str, int] = {}
+        self._handlers: dict[str, Callable[[Incoming], Awaitable[None]]] = {
+            "Create": self._create, "Update": self._update, "Delete": self._delete, "Follow": self._follow,
+            "Accept": self._accept, "Reject": self._reject, "Like": self._like, "EmojiReact": self._like,
+            "Announce": self._announce, "Block": self._block, "Undo": self._undo, "Flag": self._flag,
+            "Move": self._move,
+        }  # fmt: skip
+
+    async def receive(self, request: SignedRequest, address: str) -> None:
+        """Raises Problem: unauthenticated, forbidden, malformed_json, and the temporary ones."""
+        try:
+            key_id = signatures.key_id_of(request, now_s())
+        except BadSignature as error:
+            raise Problem("unauthenticated", str(error)) from None
+        if self._client.rule_for(key_id).level == policy.BLOCK:
+            raise Problem("forbidden", f"this site does not federate with {host_of(key_id)}")
+        try:
+            activity = parsing.decode(request.body)
+        except Malformed as error:
+            raise Problem("malformed_json", str(error)) from None
+        domain = registered_domain(host_of(key_id))
+        if self._under_way.get(domain, 0) >= AT_ONCE_MAX:
+            raise Problem("unavailable", "too many activities at once", {"Retry-After": "10"})
+        self._under_way[domain] = self._under_way.get(domain, 0) + 1
+        try:
+            with trio.fail_after(TIMEOUT_S):
+                await self._receive(request, key_id, address, activity)
+        except (Unreachable, trio.TooSlowError) as error:
+            raise Problem(
+                "unavailable", str(error) or "fetching took too long", {"Retry-After": "60"}
+            ) from None
+        finally:
+            self._under_way[domain] -= 1
+            if not self._under_way[domain]:
+                del self._under_way[domain]
+
+    async def _receive(self, request: SignedRequest, key_id: str, address: str, activity: Json) -> None:
+        actor, kinds, budget = parsing.id_of(activity.get("actor")), parsing.types(activity), Budget()
+        if not actor:
+            raise Problem("malformed_json", "an activity needs an actor")
+        is_farewell = "Delete" in kinds and parsing.id_of(activity.get("object")) == actor
+        if is_farewell and await self._actors.stored(actor) is None:
+            return  # its key cannot be fetched any more
+        try:
+            sender = await self._actors.signer(request, key_id, address, budget)
+        except (BadSignature, Malformed, Refused) as error:
+            raise Problem("unauthenticated", str(error)) from None
+        host = host_of(key_id)
+        if not (verdict := self._rate.take(registered_domain(host), now_s())).allowed:
+            raise refused("inbox", verdict)
+        is_forwarded, identifier = actor != sender.account.actor, parsing.id_of(activity)
+        if is_forwarded and not kinds & {"Create", "Update", "Delete"}:
+            raise Problem("unauthenticated", "the activity is not signed by its actor")
+        if not is_forwarded and identifier and not same_origin(identifier, actor):
+            raise Problem("unauthenticated", "the id of the activity is not on the server of its actor")
+        self._contacts.received(host)
+        try:
+            if is_forwarded:
+                await self._check_hint(activity, budget)
+            elif handler := next(
+                (self._handlers[kind] for kind in sorted(kinds) if kind in self._handlers), None
+            ):
+                if not sender.is_active and not kinds & {"Delete", "Undo"}:
+                    raise Malformed("the account is suspended here")
+                await handler(Incoming(activity, sender, self._actors.caller(sender), budget))
+        except (Malformed, Refused, Problem) as error:
+            if isinstance(error, Problem) and (error.status >= 500 or error.code == "rate_limited"):
+                raise
+            reason = error.detail if isinstance(error, Problem) else str(error)
+            self._contacts.dropped(host, f"{min(kinds)[:20]}: {reason}")
+            log.info("activity_dropped", server=host, type=min(kinds)[:20], reason=reason)
+
+    async def _check_hint(self, activity: Json, budget: Budget) -> None:
+        """Servers pass on replies, and their deletions, to the followers of the post's author."""
+        url, embedded = parsing.id_of(activity.get("object")), parsing.first_object(activity.get("object"))
+        entry, parent = await self._actors.known(url), parsing.id_of(embedded.get("inReplyTo"))
+        if entry is not None and entry.kind in OBJECTS:
+            if "Create" in parsing.types(activity):
+                return
+        elif "Create" not in parsing.types(activity) or not (
+            parent and (await self._notes.find(parent)).post
+        ):
+            return
+        try:
+            document = await self._client.fetch(url, budget)
+        except Missing:
+            document = {"type": "Tombstone"}
+        if "Tombstone" not in parsing.types(document):
+            await self._notes.store(document, budget)
+        elif entry is not None and "Delete" in parsing.types(activity):
+            await self._forget(url, entry.author)
+
+    # --- objects ---------------------------------------------------------------------------------------
+    async def _own_object(self, incoming: Incoming) -> Json:
+        if not same_origin(incoming.subject, incoming.sender.account.actor):
+            raise Malformed("the object is not on the server of the actor")
+        if parsing.types(incoming.embedded):
+            return incoming.embedded
+        return await self._client.fetch(incoming.subject, incoming.budget)
+
+    async def _create(self, incoming: Incoming) -> None:
+        await self._store(incoming, await self._own_object(incoming))
+
+    async def _update(self, incoming: Incoming) -> None:
+        document = await self._own_object(incoming)
+        if parsing.id_of(document) == incoming.sender.account.actor:
+            await self._actors.store(document)
+        else:
+            await self._store(incoming, document)
+
+    async def _store(self, incoming: Incoming, document: Json) -> None:
+        if not parsing.values(document.get("attributedTo")):
+            document = {**document, "attributedTo": incoming.sender.account.actor}
+        if parsing.author_of(document) != incoming.sender.account.actor:
+            raise Malformed("the actor is not the author of the object")
+        if not any(name in document for name in ("to", "cc")):
+            document = {**document, "to": incoming.json.get("to"), "cc": incoming.json.get("cc")}
+        await self._notes.store(document, incoming.budget)
+
+    async def _delete(self, incoming: Incoming) -> None:
+        sender = incoming.sender
+        if incoming.subject == sender.account.actor:
+            await incoming.caller.do(incoming.caller.home, DeleteAccount(sender.user), grows=False)
+        elif same_origin(incoming.subject, sender.account.actor):
+            await self._forget(incoming.subject, sender.user)
+        else:
+            raise Malformed("the object is not on the server of the actor")
+
+    async def _forget(self, url: str, author: int) -> None:
+        mark = self._actors.mark(url)
+        command = DeleteObject(mark.digest, author)
+        await self._node.database.do(mark.partition, command, grows=False, delivered_to=ALL_DESTINATIONS)
+
+    # --- follows and blocks ----------------------------------------------------------------------------
+    async def _local_user(self, url: str) -> int:
+        users = await self._notes.local_users((url,))
+        if not users:
+            raise Malformed("there is no such account here")
+        return users[0]
+
+    async def _follow(self, incoming: Incoming) -> None:
+        author, account, site = (
+            await self._local_user(incoming.subject),
+            incoming.sender.account,
+            self._node.site.view(),
+        )
+        if not (identifier := parsing.id_of(incoming.json)):
+            raise Malformed("a follow needs an id")
+        with self._node.database.read() as rows:
+            followed, has_moved = (
+                policy.federating(rows, site, author),
+                bool(local_actor(rows, author).moved_to),
+            )
+        if followed is None or has_moved:
+            raise Malformed("this account has moved")
+        await use_allowance(incoming.caller, FOLLOWS)
+        is_limited = self._client.rule_for(account.actor).level == policy.LIMIT
+        command = RemoteFollow(
+            author, incoming.sender.user, identifier, account.actor, account.shared_inbox or account.inbox,
+            is_limited or policy.approves_followers(site, followed),
+        )  # fmt: skip
+        await incoming.caller.do(partition_of(author), command)
+        await self._remember(incoming, FOLLOW, author)
+
+    async def _requester(self, incoming: Incoming) -> int:
+        """Return the local account whose follow is answered. The id of our `Follow` begins with its actor."""
+        follow = incoming.embedded
+        if parsing.types(follow) - {"Follow"} or parsing.id_of(follow.get("object")) not in (
+            "",
+            incoming.sender.account.actor,
+        ):
+            raise Malformed("this answers no follow of its actor")
+        actor, _, activity = incoming.subject.partition("/activities/")
+        if not follow.get("actor") and not activity.startswith("follow"):
+            raise Malformed("this answers no follow")
+        return await self._local_user(parsing.id_of(follow.get("actor")) or actor)
+
+    async def _accept(self, incoming: Incoming) -> None:
+        await follows.accept_request(incoming.caller, await self._requester(incoming))
+
+    async def _reject(self, incoming: Incoming) -> None:
+        requester = await self._requester(incoming)
+        await follows.reject_request(incoming.caller, requester)
+        await follows.remove_follower(incoming.caller, requester)
+
+    async def _block(self, incoming: Incoming) -> None:
+        user = await self._local_user(incoming.subject)
+        await blocks.block(incoming.caller, user)
+        await self._remember(incoming, BLOCK, user)
+
+    async def _move(self, incoming: Incoming) -> None:
+        """Let local followers follow the new account. If this is interrupted, the sender repeats the
+        activity."""
+        old, url, database = incoming.sender, parsing.id_of(incoming.json.get("target")), self._node.database
+        if incoming.subject != old.account.actor or url == old.account.actor:
+            raise Malformed("an actor can only move itself")
+        if policy.addresses_of(self._node.site.view()).is_own(url):
+            new = await self._local_user(url)
+            with database.read() as rows:
+                aliases = local_actor(rows, new).aliases
+        else:
+            remote = await self._actors.fetch(url, incoming.budget)
+            new, aliases = remote.user, remote.account.aliases
+        if old.account.actor not in aliases:
+            raise Malformed("the new account does not name the old one in alsoKnownAs")
+        await incoming.caller.do(incoming.caller.home, NoteMove(old.user, url))
+        while True:
+            await database.require_current(incoming.caller.home)
+            with database.read() as rows:
+                edges = (
+                    *islice(FOLLOWERS.scan(rows, old.user), MOVED_AT_ONCE),
+                    *islice(FOLLOW_REQUESTS.scan(rows, old.user), MOVED_AT_ONCE),
+                )
+            if not edges:
+                return
+            for key, _ in edges:
+                await self._move_follower(Caller.on_behalf_of(self._node, key.viewer), old.user, new)
+
+    async def _move_follower(self, follower: Caller, old: int, new: int) -> None:
+        try:
+            await follows.follow(follower, new)
+        except (Refused, Problem) as error:  # for example, one of the two blocks the other
+            if isinstance(error, Problem) and error.status >= 500:
+                raise
+            log.info("follow_not_moved", user=follower.user, reason=str(error))
+        await follows.unfollow(follower, old)
+
+    # --- reactions -------------------------------------------------------------------------------------
+    async def _like(self, incoming: Incoming) -> None:
+        liked = await self._notes.find(incoming.subject)
+        if liked.comment:
+            await like_comment(incoming.caller, liked.comment, is_liked=True)
+        elif liked.post:
+            await posts.like(incoming.caller, liked.post, early=True)
+        if liked.post:
+            await self._remember(incoming, LIKE, liked.comment or liked.post)
+
+    async def _announce(self, incoming: Incoming) -> None:
+        """An embedded object is never believed."""
+        with self._node.database.read() as rows:
+            is_followed = people.counts(rows, incoming.sender.user).followers > 0
+        url = incoming.subject
+        if parsing.types(incoming.embedded) and not parsing.types(incoming.embedded) & parsing.NOTE_TYPES:
+            return  # groups announce the activities of their members
+        shared = await (self._notes.fetch(url, incoming.budget) if is_followed else self._notes.find(url))
+        if shared.post and not shared.comment:
+            await repost_actions.repost(incoming.caller, shared.post)
+            await self._remember(incoming, REPOST, shared.post)
+
+    async def _remember(self, incoming: Incoming, kind: str, target: int) -> None:
+        if identifier := parsing.id_of(incoming.json):
+            mark = self._actors.mark(identifier)
+            await incoming.caller.do(
+                mark.partition, Remember(mark.digest, kind, incoming.sender.user, target), early=True
+            )
+
+    async def _undo(self, incoming: Incoming) -> None:
+        """Only what the sender did can be undone, because the actions run as the sender."""
+        undone, caller = incoming.embedded, incoming.caller
+        if parsing.id_of(undone.get("actor")) not in ("", incoming.sender.account.actor):
+            raise Malformed("only its actor undoes an activity")
+        kind = next((_UNDONE[name] for name in sorted(parsing.types(undone)) if name in _UNDONE), "")
+        if kind and (url := parsing.id_of(undone.get("object"))):
+            own = policy.addresses_of(self._node.site.view()).parse(url)
+            if own is None:
+                stored = await self._notes.find(url)
+            target = own.id if own else stored.comment or stored.post
+        elif (
+            (entry := await self._actors.known(incoming.subject))
+            and entry.author == caller.user
+            and entry.items
+        ):
+            kind, target = entry.kind, entry.items[0][0]
+        else:
+            return
+        if not target or partition_of(target) >= self._node.partitions:
+            return
+        if kind == LIKE:
+            with self._node.database.read() as rows:
+                is_comment = COMMENT_POSTS.has(rows, CommentPostKey(target))
+            await (
+                like_comment(caller, target, is_liked=False) if is_comment else posts.unlike(caller, target)
+            )
+        elif undo := {
+            FOLLOW: follows.unfollow,
+            REPOST: repost_actions.undo_repost,
+            BLOCK: blocks.unblock,
+        }.get(kind):
+            await undo(caller, target)
+
+    async def _flag(self, incoming: Incoming) -> None:
+        """Report the named posts and comments, and the account if none of them can be reported."""
+        if self._client.rule_for(incoming.sender.account.actor).rejects_reports:
+            raise Malformed("reports of this server are rejected")
+        text = plain(parsing.natural(incoming.json, "content"), findings.TEXT_MAX)
+        urls = tuple(parsing.ids(incoming.json.get("object"))[:REPORTED_MAX])
+        users, is_reported = list(await self._notes.local_users(urls)), False
+        for url in filter(policy.addresses_of(self._node.site.view()).is_own, urls):
+            if not (item := await self._notes.find(url)).post:
+                continue
+            kind = findings.COMMENT if item.comment else findings.POST
+            try:
+                await report(incoming.caller, kind, item.comment or item.post, findings.OTHER, text)
+                is_reported = True
+            except Refused as refusal:  # the site's actor follows nobody
+                log.debug("report_refused", reason=str(refusal))
+                with self._node.database.read() as rows:
+                    post = POSTS.get(rows, PostKey(item.post))
+                users += [post.author] if post and not item.comment else []
+        if users and not is_reported:
+            await report(incoming.caller, findings.USER, users[0], findings.OTHER, text)

@@ -1,0 +1,76 @@
+"""Decides which servers the site federates with, and which accounts and posts leave it."""
+
+from typing import Final
+
+from node.features.federation.addresses import Addresses, host_of
+from node.features.federation.rows import SERVER_RULES, ServerRule, ServerRuleKey
+from node.features.posts.switch_rows import switches_of
+from node.runtime.site_settings import ALLOW_LIST, MEMBERS, OFF, SiteView
+from node.social.audiences import EVERYONE, FOLLOWERS, audience_of
+from node.social.keys import SITE_PARTITION, UserKey
+from node.social.records import USERS, Post, User
+from node.social.visibility import is_closed, is_gone, is_remote, story_of
+from storage.rows import Reader
+
+ALLOW: Final = "allow"
+LIMIT: Final = "limit"
+BLOCK: Final = "block"
+NO_LEVEL: Final = "none"
+LABELS_MAX: Final = 8  # of a domain that has a rule
+_BLOCKED: Final = ServerRule(BLOCK)
+_ALLOWED: Final = ServerRule(ALLOW)
+_STANDINGS: Final = {LIMIT: "limited", BLOCK: "blocked"}
+
+
+def rule_for(rows: Reader, site: SiteView, url: str) -> ServerRule:
+    """Return the rule of the longest domain that the URL's host belongs to, or else what the mode implies.
+    With an allow list, a limited server is not on the list. A rule without a port covers all ports."""
+    host = host_of(url)
+    if site.federation == OFF or not host or host == host_of(site.federation_url):
+        return _BLOCKED
+    labels = host.partition(":")[0].split(".")[-LABELS_MAX:]
+    domains = (host, *(".".join(labels[at:]) for at in range(len(labels))))
+    rules = (
+        SERVER_RULES.get(rows, ServerRuleKey(SITE_PARTITION, domain)) for domain in dict.fromkeys(domains)
+    )
+    rule = next(filter(None, rules), None)
+    if site.federation == ALLOW_LIST and (rule is None or rule.level != ALLOW):
+        return _BLOCKED
+    return rule or _ALLOWED
+
+
+def standing_of(rule: ServerRule) -> str:
+    """Return `UserMore.standing` for the accounts of a server."""
+    return _STANDINGS.get(rule.level, "")
+
+
+def has_opted_in(site: SiteView, account: User) -> bool:
+    choice = account.more.federates if account.more else None
+    return account.created_ms >= site.federation_since_ms if choice is None else choice
+
+
+def federating(rows: Reader, site: SiteView, user: int) -> User | None:
+    """Return the account if it is local and active, and other servers may know it."""
+    account = USERS.get(rows, UserKey(user))
+    if site.federation == OFF or account is None or account.state != "active" or is_remote(account):
+        return None
+    return account if has_opted_in(site, account) else None
+
+
+def approves_followers(site: SiteView, account: User) -> bool:
+    """If only members may read the site, every account is closed to other servers."""
+    return is_closed(account) or site.readers == MEMBERS
+
+
+def reach_of(rows: Reader, site: SiteView, post_id: int, post: Post) -> str | None:
+    """Return who sees a local post on other servers: EVERYONE, FOLLOWERS, or None for nobody."""
+    author = federating(rows, site, post.author)
+    if author is None or not post.published or is_gone(post) or story_of(post) is not None:
+        return None
+    if audience_of(post) not in (EVERYONE, FOLLOWERS) or switches_of(rows, post_id).stays_local:
+        return None
+    return FOLLOWERS if approves_followers(site, author) else audience_of(post)
+
+
+def addresses_of(site: SiteView) -> Addresses:
+    return Addresses(site.federation_url)

@@ -1,0 +1,36 @@
+"""What federation needs while it is on. `activation.py` imports this module only then."""
+
+import trio
+
+from node.features.federation.actor_actions import Actors
+from node.features.federation.actor_keys import ActorKeys
+from node.features.federation.client import Client
+from node.features.federation.contacts import Contacts
+from node.features.federation.inbox_actions import Inbox
+from node.features.federation.lookup_actions import Lookups
+from node.features.federation.note_actions import Notes
+from node.features.federation.serving import Serving
+from node.features.installation import App
+from node.runtime.supervision import supervised
+
+
+class Federation:
+    def __init__(self, app: App) -> None:
+        node = self.node = app.node
+        self.keys = ActorKeys(node)
+        self.client = Client(node, self.keys)
+        self.contacts = Contacts()
+        self.actors = Actors(node, self.client)
+        self.notes = Notes(node, self.client, self.actors)
+        self.inbox = Inbox(node, self.client, self.actors, self.notes, self.contacts)
+        self.lookups = Lookups(node, self.client, self.actors, self.notes)
+        self.serving = Serving(node, self.client, self.actors, self.keys)
+
+    async def run(self) -> None:
+        """Run the background tasks."""
+        try:
+            async with trio.open_nursery() as nursery:
+                nursery.start_soon(supervised, self.lookups.run)
+        finally:
+            with trio.CancelScope(shield=True):
+                await self.client.aclose()

@@ -1,0 +1,274 @@
+"""Answers the requests of other servers for our actors, notes and collections.
+
+Anybody may read what is public, unless the site has an allow list. A restricted note is only for a signed
+request from a server that has one of its readers; for all others it does not exist.
+"""
+
+from collections.abc import Callable
+from itertools import islice
+from typing import Final
+
+import msgspec
+
+from cluster.clock import now_s
+from cluster.partition.commands import Refused
+from node.features.federation import policy, signatures
+from node.features.federation.actor_actions import Actors
+from node.features.federation.actor_keys import ActorKeys
+from node.features.federation.addresses import host_of, origin_of
+from node.features.federation.client import Budget, Client, Unreachable
+from node.features.federation.documents import CONTEXT, Documents, Json, Note
+from node.features.federation.parsing import Malformed
+from node.features.federation.rows import (
+    REMOTE_FOLLOWERS,
+    SITE_ACTOR,
+    generation,
+    local_actor,
+    remote_account,
+    remote_object,
+)
+from node.features.federation.signatures import BadSignature, SignedRequest
+from node.features.posts.reads import GridCursor, grid_page, visible_users
+from node.runtime.node import Node
+from node.runtime.problems import Problem
+from node.runtime.site_settings import ALLOW_LIST
+from node.social import people
+from node.social.audiences import EVERYONE
+from node.social.keys import CommentKey, CommentPostKey, FollowerKey, UserKey
+from node.social.records import COMMENT_POSTS, COMMENTS, FOLLOWERS, USERS, User
+from node.social.visibility import NOBODY, find_post
+from storage.ids import partition_of
+from storage.rows import Reader
+
+PAGE_POSTS: Final = 20
+PAGE_REPLIES: Final = 100
+
+
+def encoded(document: Json) -> bytes:
+    return msgspec.json.encode({"@context": CONTEXT, **document})
+
+
+class Serving:
+    """Its methods raise Problem."""
+
+    def __init__(self, node: Node, client: Client, actors: Actors, keys: ActorKeys) -> None:
+        self._node, self._client, self._actors, self._keys = node, client, actors, keys
+
+    async def webfinger(self, resource: str) -> Json:
+        node, site = self._node, self._node.site.view()
+        addresses = policy.addresses_of(site)
+        own, name = (
+            addresses.parse(resource),
+            resource.removeprefix("acct:").removeprefix(f"{addresses.base}/").lower(),
+        )
+        name = name.removeprefix("@").removesuffix(f"@{addresses.host}")
+        if resource == addresses.actor(SITE_ACTOR) or name == self._site_name():
+            user, name, pages = SITE_ACTOR, self._site_name(), []
+        else:
+            await node.database.require_current(partition_of(own.id) if own else node.partition_of_name(name))
+            with node.database.read() as rows:
+                user = own.id if own and own.kind == "user" else node.find_user(rows, name) or NOBODY
+                name = self._require_account(rows, user).username
+            page = f"{addresses.base}/@{name}"
+            pages = [{"rel": "http://webfinger.net/rel/profile-page", "type": "text/html", "href": page}]
+        actor = {"rel": "self", "type": "application/activity+json", "href": addresses.actor(user)}
+        aliases = [link["href"] for link in (actor, *pages)]
+        return {"subject": f"acct:{name}@{addresses.host}", "aliases": aliases, "links": [actor, *pages]}
+
+    def _site_name(self) -> str:
+        return host_of(self._node.site.view().federation_url).partition(":")[0]
+
+    def _require_account(self, rows: Reader, user: int) -> User:
+        exists = user != NOBODY and partition_of(user) < self._node.partitions
+        account = policy.federating(rows, self._node.site.view(), user) if exists else None
+        if account is not None:
+            return account
+        if exists and local_actor(rows, user).public_key:
+            row = USERS.get(rows, UserKey(user))
+            if row is None or row.state == "deleted":
+                raise Problem("removed", "this account was deleted")
+        raise Problem("not_found")
+
+    async def site_actor(self) -> Json:
+        """Nobody needs a signature for it, or two strict servers would ask each other for keys forever."""
+        key = await self._keys.public_key(SITE_ACTOR)
+        with self._node.database.read() as rows:
+            documents = Documents(self._node, rows)
+            document = documents.key_of(SITE_ACTOR, self._site_name(), key)
+            return {
+                **document,
+                "name": documents.site.name,
+                "url": documents.addresses.base,
+                "manuallyApprovesFollowers": True,
+            }
+
+    async def actor(self, request: SignedRequest, address: str, user: int) -> Json:
+        """With an allow list, an unsigned request gets only the key."""
+        is_unsigned = self._node.site.view().federation == ALLOW_LIST and not signatures.is_signed(
+            request.headers
+        )
+        if not is_unsigned:
+            await self.admit(request, address)
+        await self._node.database.require_current(partition_of(user))
+        with self._node.database.read() as rows:
+            name = self._require_account(rows, user).username
+        key = await self._keys.public_key(user)
+        with self._node.database.read() as rows:
+            documents = Documents(self._node, rows)
+            document = documents.key_of(user, name, key) if is_unsigned else documents.actor(user, key)
+        if document is None:
+            raise Problem("not_found")
+        return document
+
+    async def admit(self, request: SignedRequest, address: str) -> None:
+        """Check a request for something public. Without an allow list, its signature need not be verified."""
+        if self._node.site.view().federation == ALLOW_LIST:
+            await self._server_of(request, address)
+        elif signatures.is_signed(request.headers):
+            self._key_id(request)
+
+    def _key_id(self, request: SignedRequest) -> str:
+        try:
+            key_id = signatures.key_id_of(request, now_s())
+        except BadSignature as error:
+            raise Problem("unauthenticated", str(error)) from None
+        if self._client.rule_for(key_id).level == policy.BLOCK:
+            raise Problem("forbidden", f"this site does not federate with {host_of(key_id)}")
+        return key_id
+
+    async def _server_of(self, request: SignedRequest, address: str) -> str:
+        """Return the origin of the server that has signed the request."""
+        try:
+            signer = await self._actors.signer(request, self._key_id(request), address, Budget())
+        except (BadSignature, Malformed, Refused) as error:
+            raise Problem("unauthenticated", str(error)) from None
+        except Unreachable as error:
+            raise Problem("unavailable", str(error)) from None
+        if not signer.is_active:
+            raise Problem("forbidden", "this account is suspended here")
+        return origin_of(signer.account.actor)
+
+    async def note(
+        self,
+        request: SignedRequest,
+        address: str,
+        item: int,
+        wanted: int,
+        render: Callable[[Documents], Note | None],
+    ) -> Json:
+        """Return the note that `render` makes of an item, if its generation is the `wanted` one."""
+        database = self._node.database
+        await self.admit(request, address)
+        if partition_of(item) >= self._node.partitions:
+            raise Problem("not_found")
+        await database.require_current(partition_of(item))
+
+        def read(rows: Reader) -> tuple[int, Note | None]:
+            return generation(rows, item), render(Documents(self._node, rows))
+
+        present, note = await database.with_rows(read)
+        if wanted < present:
+            raise Problem("removed", "this was deleted")
+        if note is not None and wanted == present and note.reach == EVERYONE:
+            return note.json
+        # Missing notes take the same way as hidden ones, so that no error tells them apart.
+        server = await self._server_of(request, address) if signatures.is_signed(request.headers) else ""
+        if (
+            note is None
+            or wanted != present
+            or not await database.with_rows(lambda rows: _has_reader(rows, note, server))
+        ):
+            raise Problem("not_found")
+        return note.json
+
+    def page_of(self, item: int, *, is_post: bool) -> str:
+        """Return the path of the web page with a post, or with a comment that everybody may see."""
+        if is_post:
+            return f"/p/{item}"
+        with self._node.database.read() as rows:
+            of = (
+                COMMENT_POSTS.get(rows, CommentPostKey(item))
+                if partition_of(item) < self._node.partitions
+                else None
+            )
+            return f"/p/{of.post}" if of and find_post(rows, of.post, NOBODY) else "/"
+
+    # --- collections, after `admit` ----------------------------------------------------------------------
+    def counted(self, rows: Reader, user: int, name: str) -> Json:
+        """Followers and followed accounts are only counted."""
+        self._require_account(rows, user)
+        counts, url = people.counts(rows, user), policy.addresses_of(self._node.site.view()).actor(user)
+        total = counts.followers if name == "followers" else counts.following
+        return {"id": f"{url}/{name}", "type": "OrderedCollection", "totalItems": total}
+
+    def outbox(self, rows: Reader, user: int, page: str | None) -> Json:
+        """Return the collection, or a page of its public posts."""
+        documents = Documents(self._node, rows)
+        url = f"{documents.addresses.actor(user)}/outbox"
+        if user == SITE_ACTOR or policy.approves_followers(documents.site, self._require_account(rows, user)):
+            return {"id": url, "type": "OrderedCollection", "totalItems": 0, "orderedItems": []}
+        if page is None:
+            total = people.user_view(rows, user, NOBODY, self._node.avatar_url).post_count
+            return {"id": url, "type": "OrderedCollection", "totalItems": total, "first": f"{url}?page=1"}
+        numbers = [
+            int(part)
+            for part in page.split("-")
+            if part.isascii() and part.isdecimal() and int(part) < 1 << 63
+        ]
+        listed = grid_page(
+            rows, user, NOBODY, GridCursor(*numbers) if len(numbers) == 3 else None, PAGE_POSTS
+        )
+        notes = ((seen.id, documents.post(seen.id)) for seen in listed.posts)
+        creations = [
+            documents.activity("Create", user, note.json, post_id, generation(rows, post_id))
+            for post_id, note in notes
+            if note is not None and note.reach == EVERYONE
+        ]
+        document = {
+            "id": f"{url}?page={page}",
+            "type": "OrderedCollectionPage",
+            "partOf": url,
+            "orderedItems": creations,
+        }
+        if listed.after is not None:
+            document["next"] = f"{url}?page=" + "-".join(map(str, msgspec.structs.astuple(listed.after)))
+        return document
+
+    def replies(self, rows: Reader, post_id: int, after: int | None) -> Json:
+        """Return the ids of the comments on a public post, the oldest first."""
+        documents = Documents(self._node, rows)
+        note = documents.post(post_id) if partition_of(post_id) < self._node.partitions else None
+        if note is None or note.reach != EVERYONE:
+            raise Problem("not_found")
+        url = f"{documents.addresses.post(post_id)}/replies"
+        if after is None:
+            return {"id": url, "type": "Collection", "first": f"{url}?after=0"}
+        beyond = CommentKey(post_id, after) if after else None
+        comments = list(islice(COMMENTS.scan(rows, post_id, beyond=beyond, reverse=True), PAGE_REPLIES))
+        shown = visible_users(rows, NOBODY, {comment.author for _, comment in comments})
+        items = [
+            documents.comment_id(key.comment)
+            for key, comment in comments
+            if comment.author in shown
+            and (remote_object(rows, key.comment) or documents.actor_id(comment.author))
+        ]
+        document: Json = {
+            "id": f"{url}?after={after}",
+            "type": "CollectionPage",
+            "partOf": url,
+            "items": items,
+        }
+        return (
+            {**document, "next": f"{url}?after={comments[-1][0].comment}"}
+            if len(comments) == PAGE_REPLIES
+            else document
+        )
+
+
+def _has_reader(rows: Reader, note: Note, server: str) -> bool:
+    addressed = (remote_account(rows, user) for user in note.addressed)
+    if not server or any(account and origin_of(account.actor) == server for account in addressed):
+        return bool(server)
+    followers = REMOTE_FOLLOWERS.scan(rows, partition_of(note.owner), note.owner) if note.owner else ()
+    on_server = (key.viewer for key, follower in followers if origin_of(follower.actor) == server)
+    return any(FOLLOWERS.has(rows, FollowerKey(note.owner, viewer)) for viewer in on_server)
