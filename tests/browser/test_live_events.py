@@ -57,3 +57,15 @@ def test_events_and_keys_wait_for_the_scripts_of_the_feed(visit, people):
         expect(page.locator(".pill")).to_be_visible()
         expect(page.get_by_role("button", name="Like", exact=True)).to_have_attribute("aria-pressed", "true")
         expect(page.locator(".likers .count")).to_have_text("2")
+
+
+def test_an_empty_feed_announces_its_first_post(visit, people):
+    ada, bob = people("ada"), people("bob")
+    ada.follow(bob)
+    with visit() as browser:
+        page = browser.sign_in(ada)
+        page.wait_for_selector("html[data-live]", state="attached")
+        bob.post(caption="By Bob")
+        page.get_by_role("button", name="New posts").click()
+        expect(page.get_by_text("By Bob")).to_be_visible()
+        expect(page.locator(".empty, .empty-feed")).to_have_count(0)

@@ -86,7 +86,7 @@ function afterPhotos() {
   }
   if (document.querySelector(".tray")) import("./story_rings.js");
   import("./news.js").then(({ watchNews }) => watchNews());
-  if (document.querySelector("photo-post")) import("./live_posts.js");
+  if (document.querySelector("photo-post, photo-feed")) import("./live_posts.js");
   if (document.querySelector(".save")) import("./saves.js").then(({ watchSaves }) => watchSaves());
 }
 // Photos come first; these scripts can wait.

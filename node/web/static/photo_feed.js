@@ -114,7 +114,7 @@ class PhotoFeed extends HTMLElement {
     try {
       const page = await call("GET", this.path);
       this.posts.replaceChildren(...(await views(page.posts)));
-      this.querySelector(".empty")?.remove();
+      this.querySelector(".empty, .empty-feed")?.remove();
       this.first = this.ids();
       this.pages = [];
       this.start(page.next_cursor);
