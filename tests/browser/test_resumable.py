@@ -120,7 +120,7 @@ def test_finished_uploads_are_not_sent_again_until_there_is_a_post(visit, people
 
 
 def refuse(page, status, code, detail=""):
-    """Let the node reject new resumable uploads."""
+    """Let the node reject new resumable uploads. An upload begins as soon as its file is selected."""
     problem = {"status": status, "code": code, "detail": detail}
     page.route("**/v1/uploads", lambda route: route.fulfill(status=status, json=problem))
 
@@ -130,8 +130,9 @@ def test_a_large_photo_is_posted_while_nodes_are_being_upgraded(visit, people, u
     photo.write_bytes(large_picture(9_000_000))
     with visit() as browser:
         browser.expected = ["503"]
-        page = composing(browser, ada, photo)
+        page = composing(browser, ada)
         refuse(page, 503, "unavailable", "resumable uploads work as soon as all nodes have been upgraded")
+        page.set_input_files("#files", photo)
         publish(page)
         page.wait_for_url(f"{url}/", timeout=30_000)
         assert len(ada.feed()) == 1
@@ -142,7 +143,8 @@ def test_a_full_disk_ends_an_upload(visit, people, url, photo):
     photo.write_bytes(large_picture(9_000_000))
     with visit() as browser:
         browser.expected = ["507"]
-        page = composing(browser, ada, photo)
+        page = composing(browser, ada)
         refuse(page, 507, "storage_full")
+        page.set_input_files("#files", photo)
         publish(page)
         expect(page.locator("new-post form > [role=alert]")).to_contain_text("out of storage space")
