@@ -1,6 +1,7 @@
-"""`make fuzz`: damaged images, unusual HTTP requests, and invalid data on connections between nodes.
+"""`make fuzz`: damaged activities and images, unusual HTTP requests, and invalid data on connections between
+nodes.
 
-    python -m tests.fuzz [--seconds N] [--seed N] [images] [http] [frames] [handshakes]
+    python -m tests.fuzz [--seconds N] [--seed N] [activities] [images] [http] [frames] [handshakes]
 
 Without a seed, each run is different. The seed is printed, so that a failure can be repeated. The exit code
 is 1 if there was a failure.
@@ -9,9 +10,10 @@ is 1 if there was a failure.
 import argparse
 import secrets
 
-from tests.fuzz import frames, handshakes, http, images
+from tests.fuzz import activities, frames, handshakes, http, images
 
 FUZZERS = {
+    "activities": activities.main,
     "images": images.main,
     "http": http.main,
     "frames": frames.main,

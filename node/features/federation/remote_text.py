@@ -1,6 +1,7 @@
 """Turns the HTML of other servers into plain text, in which pages find links as in any other; pure."""
 
 import re
+from html import escape
 from html.parser import HTMLParser
 from typing import Final
 
@@ -11,6 +12,9 @@ from node.social.text_links import Mention, find_links
 HTML_MAX: Final = 30_000  # characters
 TAGS_MAX: Final = 1000
 _CONTROL: Final = re.compile("[\x00-\x08\x0b-\x1f\x7f-\x9f\ud800-\udfff\u202a-\u202e]")
+_UNPARSABLE: Final = re.compile(
+    r"<!\[|&#[0-9]{20}"
+)  # the parser raises for unknown sections and huge numbers
 _NAME: Final = re.compile(r"@?([A-Za-z0-9_.-]{1,64})(?:@\S+)?")
 _OUR_SIGN: Final = "\x01"  # stands for the `@` of a local name while the other names get their host
 _BLOCKS: Final = frozenset(
@@ -57,7 +61,7 @@ def text_of(html: str, host: str, own_host: str) -> str:
     a host means an account of that server, unless it links to ours."""
     html = "<".join(_CONTROL.sub("", html[:HTML_MAX]).split("<")[: TAGS_MAX + 1])
     reader = _Reader(own_host, has_markup=bool(re.search(r"<(?:p|br|div)\b", html, re.IGNORECASE)))
-    reader.feed(html.replace("<![", "&lt;!["))  # the parser raises for unknown sections
+    reader.feed(_UNPARSABLE.sub(lambda match: escape(match[0]), html))
     reader.close()
     reader.end_link()
     text = re.sub(r"\n{3,}", "\n\n", "\n".join(line.strip() for line in "".join(reader.parts).split("\n")))
