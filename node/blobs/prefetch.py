@@ -83,7 +83,7 @@ class Prefetcher:
         if row is None:
             return []
         positions = [position for position, recipe in enumerate(RECIPES) if recipe.name in SIZES]
-        media = [medium for medium in row.media[:MEDIA_MAX] if medium.variants]
+        media = [medium for medium in row.media[:MEDIA_MAX] if medium.variants and medium.original]
         return [medium.variants[position].webp for position in positions for medium in media]
 
     async def _fetch(self, digest: bytes) -> None:

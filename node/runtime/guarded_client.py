@@ -133,6 +133,14 @@ class GuardedClient:
         async with self._stream("GET", url, {}, b"", bytes_max, timeout_s, REDIRECTS_MAX) as reply:
             yield reply
 
+    @asynccontextmanager
+    async def get(
+        self, url: str, headers: Mapping[str, str], bytes_max: int, timeout_s: float
+    ) -> AsyncGenerator[Reply, None]:
+        """Like `download`, for callers that check each redirect themselves."""
+        async with self._stream("GET", url, headers, b"", bytes_max, timeout_s, 0) as reply:
+            yield reply
+
     def check(self, url: str) -> None:
         """Raise UrlNotAllowed for a URL that can never be called. Whether its host has a public address is
         only checked when it is called."""

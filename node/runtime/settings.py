@@ -509,6 +509,9 @@ class Federation(Struct, frozen=True, forbid_unknown_fields=True):
     objects_per_day: Annotated[
         int, _note("new posts, comments and messages of one registered domain, per node", ge=1)
     ] = 20_000
+    media_cache_bytes: Annotated[
+        int, _note("disk space of a node for the photos and videos of other servers", ge=1 << 20)
+    ] = 1 << 30
 
 
 class Topics(Struct, frozen=True, forbid_unknown_fields=True):

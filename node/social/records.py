@@ -358,6 +358,7 @@ class RemoteFile(_More, frozen=True):
     url: str = ""
     poster: str = ""  # of a video, if the server names one
     is_measured: bool = False  # a node has decoded it, so its size is right and it has passed the checks
+    checked: tuple[bytes, ...] = ()  # digests of the last downloads: its server may send other bytes later
 
 
 class MediaMore(_More, frozen=True):

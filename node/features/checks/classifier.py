@@ -6,7 +6,7 @@ the classifier does not answer, they wait for up to a day.
 """
 
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, NamedTuple
 
@@ -24,11 +24,14 @@ from node.runtime import supervision
 from node.runtime.database import Database
 from node.runtime.leader_tasks import LeaderTask
 from node.runtime.logs import get_logger
+from node.runtime.problems import Problem
+from node.runtime.remote_lookup import RemoteLookup
 from node.runtime.settings import Moderation
 from node.social import checked_media
 from node.social import media as media_rows
 from node.social.checked_media import ToClassify, ToClassifyKey
 from node.social.findings import CLASSIFIER, FINDINGS_MAX, Classified, Review
+from node.social.photo_sizes import remote_name
 from storage.ids import partition_of
 
 if TYPE_CHECKING:
@@ -91,8 +94,15 @@ class Classifier(LeaderTask):
     WAKING_KIND = ToClassifyKey.KIND
 
     def __init__(
-        self, settings: Moderation, database: Database, photos: PhotoFiles, pool: Pool, folder: Path
+        self,
+        settings: Moderation,
+        database: Database,
+        photos: PhotoFiles,
+        pool: Pool,
+        folder: Path,
+        remote: Callable[[], RemoteLookup],
     ) -> None:
+        self._remote = remote
         self._settings = settings
         self._labels = labels_of(settings.classifier_labels)
         self._database = database
@@ -177,7 +187,8 @@ class Classifier(LeaderTask):
             return ()
         folder = self._folder / f"classify-{media_id}"
         try:
-            await self._photos.bring(medium.variants[SIZE].jpeg, folder)
+            if not await self._bring(medium.variants[SIZE].jpeg, folder):
+                return ()
             picture = folder / ORIGINAL
             if settings.classifier_url:
                 return await self._ask(await trio.to_thread.run_sync(picture.read_bytes))
@@ -192,6 +203,22 @@ class Classifier(LeaderTask):
         finally:
             with trio.CancelScope(shield=True):
                 await trio.to_thread.run_sync(remove_folder, folder)
+
+    async def _bring(self, digest: bytes, folder: Path) -> bool:
+        """Put a picture into the folder. Returns False for one of another server that nobody can see."""
+        if (name := remote_name(digest)) is None:
+            await self._photos.bring(digest, folder)
+            return True
+        try:
+            file = await self._remote().open_file(name)
+        except Problem as problem:
+            if problem.code == "not_found":
+                return False
+            raise ClassifierFailed(problem.detail) from None
+        with file:
+            await trio.Path(folder).mkdir(mode=0o700, parents=True, exist_ok=True)
+            await trio.Path(folder / ORIGINAL).write_bytes(await trio.to_thread.run_sync(file.readall))
+        return True
 
     async def _ask(self, picture: bytes) -> tuple[Review, ...]:
         """Return the findings of the operator's program. The address is a setting, so it may be a local

@@ -9,6 +9,7 @@ from node.features.checks.picture_lists import CHECK_POOL, PictureLists
 from node.features.checks.site_checks import SiteChecks
 from node.features.checks.texts import TextChecks
 from node.features.installation import App
+from node.runtime.remote_lookup import RemoteLookup
 
 
 def install(app: App) -> None:
@@ -16,7 +17,14 @@ def install(app: App) -> None:
     pool, folder = app.open_pool(CHECK_POOL), node.directory.cache / "hash-lists"
     lists = PictureLists(node.database, pool, folder, classifies=settings.has_classifier)
     texts = TextChecks(node.database)
-    classifier = Classifier(settings, node.database, node.get(PhotoFiles), pool, node.directory.work)
+    classifier = Classifier(
+        settings,
+        node.database,
+        node.get(PhotoFiles),
+        pool,
+        node.directory.work,
+        lambda: node.get(RemoteLookup),
+    )
     app.add(SiteChecks(texts, lists, classifier))
     node.engine.on_rows(lists.rows_changed, HashListKey.KIND)
     node.engine.on_rows(texts.rows_changed, ForbiddenWordKey.KIND)

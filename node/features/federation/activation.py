@@ -1,6 +1,7 @@
 """Loads federation when it is first turned on, so that other sites do not pay for it at their start."""
 
 from importlib import import_module
+from io import FileIO
 from typing import TYPE_CHECKING, Final
 
 import trio
@@ -12,6 +13,7 @@ from node.runtime.caller import Caller
 from node.runtime.problems import Problem
 from node.runtime.remote_lookup import RemoteLookup, Resolved
 from node.runtime.site_settings import OFF
+from node.social.photo_sizes import RemoteName
 
 if TYPE_CHECKING:
     from node.features.federation.service import Federation
@@ -53,6 +55,11 @@ class Activation(RemoteLookup):
 
     async def resolve(self, caller: Caller, text: str) -> Resolved:
         return await (await self.load()).lookups.resolve(caller, text) if self.is_on else Resolved()
+
+    async def open_file(self, name: RemoteName) -> FileIO:
+        if not self.is_on:
+            raise Problem("not_found")
+        return await (await self.load()).media.open(name)
 
     async def fill(self, caller: Caller, *, user: int = 0, post: int = 0) -> None:
         if self.is_on:

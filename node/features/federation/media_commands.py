@@ -1,17 +1,23 @@
 """The media of remote accounts: rows like any others, with stand-ins in place of the hashes of blobs."""
 
-from typing import Final
+from collections.abc import Callable
+from typing import Any, Final
 
 import msgspec
 
 from cluster.partition.apply import Apply
+from cluster.partition.commands import Refused
 from node.features.media.upload_commands import new_medium
-from node.social import media
+from node.social import findings, media
+from node.social.findings import PictureChecks
 from node.social.media import ALT_MAX, READY, check_text, replace
 from node.social.photo_sizes import EDGES, THUMBNAIL, stand_in
-from node.social.records import VARIANTS, DerivedBlob, MediaMore, RemoteFile, VariantPair, Video
+from node.social.publication import update_ready
+from node.social.records import VARIANTS, DerivedBlob, Media, MediaMore, RemoteFile, VariantPair, Video
 
 ASSUMED_EDGE: Final = 1080  # pixels, until a node has decoded a file whose size its server did not name
+DIGEST_BYTES: Final = 16
+CHECKED_MAX: Final = 4  # digests that a medium remembers
 
 
 class NewFile(msgspec.Struct, array_like=True, frozen=True):
@@ -28,26 +34,65 @@ class NewFile(msgspec.Struct, array_like=True, frozen=True):
     duration_ms: int = 0
 
 
+class MeasureMedium(msgspec.Struct, array_like=True, frozen=True, tag=2000):
+    """What a node found when it decoded a download. Each download is checked once, so a picture that
+    moderators have shown is not held again. Refused `not_found`."""
+
+    owner: int
+    media: int
+    digest: bytes
+    width: int
+    height: int
+    placeholder: str
+    video: Video | None  # with duration and sound; None for a picture
+    is_poster: bool  # the picture of a video
+    checks: PictureChecks | None
+
+
 def add_medium(apply: Apply, owner: int, file: NewFile) -> int:
     """Write a medium that is ready at once, and return its id."""
     check_text("alt", file.alt, ALT_MAX)
     media_id = apply.mint()
     width, height = (file.width, file.height) if file.width and file.height else (ASSUMED_EDGE, ASSUMED_EDGE)
-    video, derived = None, ()
-    if file.is_video:
-        video = Video(file.duration_ms, has_sound=True, plain=stand_in(owner, media_id, "video.mp4"))
-    else:
-        derived = tuple(
-            DerivedBlob(name, stand_in(owner, media_id, name)) for name in ("xlarge.webp", "xlarge.jpeg")
-        )
-    more = MediaMore(derived=derived, video=video, focus=file.focus, remote=RemoteFile(file.url, file.poster))
+    more = MediaMore(focus=file.focus, remote=RemoteFile(file.url, file.poster))
     medium = replace(
-        new_medium(apply, READY, "video/mp4" if file.is_video else "image/jpeg", 0, file.alt, 0, b""),
+        new_medium(apply, READY, "", 0, file.alt, 0, b""),
         width=width, height=height, placeholder=file.placeholder,
         variants=variants_of(owner, media_id, width, height), more=more,
     )  # fmt: skip
-    media.put(apply, owner, media_id, None, medium)
+    video = Video(file.duration_ms, has_sound=True) if file.is_video else None
+    media.put(apply, owner, media_id, None, _with_files(owner, media_id, medium, video))
     return media_id
+
+
+def _with_files(owner: int, media_id: int, medium: Media, video: Video | None) -> Media:
+    """Return the medium as this video, or as a photo."""
+    if video is not None:
+        video = replace(video, plain=stand_in(owner, media_id, "video.mp4"))
+        return media.with_more(replace(medium, type="video/mp4"), derived=(), video=video)
+    derived = tuple(
+        DerivedBlob(name, stand_in(owner, media_id, name)) for name in ("xlarge.webp", "xlarge.jpeg")
+    )
+    return media.with_more(replace(medium, type="image/jpeg"), derived=derived, video=None)
+
+
+def measure_medium(apply: Apply, command: MeasureMedium) -> None:
+    owner, media_id, width, height = command.owner, command.media, command.width, command.height
+    before = media.get(apply, owner, media_id)
+    remote = media.remote_file(before) if before else None
+    if before is None or remote is None:
+        raise Refused("not_found", f"there is no remote medium {media_id}")
+    if command.digest in remote.checked:  # another node was faster
+        return
+    remote = replace(remote, is_measured=True, checked=(*remote.checked, command.digest)[-CHECKED_MAX:])
+    after = replace(
+        media.with_more(before, remote=remote), width=width, height=height, placeholder=command.placeholder,
+        variants=variants_of(owner, media_id, width, height),
+    )  # fmt: skip
+    if not command.is_poster:
+        after = _with_files(owner, media_id, after, command.video)
+    update_ready(apply, owner, media_id, before, after)
+    findings.processed(apply, owner, media_id, after, command.checks)
 
 
 def variants_of(owner: int, media_id: int, width: int, height: int) -> tuple[VariantPair, ...]:
@@ -65,3 +110,6 @@ def url_of(apply: Apply, owner: int, media_id: int) -> str:
     medium = media.get(apply, owner, media_id)
     file = media.remote_file(medium) if medium else None
     return file.url if file else ""
+
+
+COMMANDS: Final[dict[type, Callable[..., Any]]] = {MeasureMedium: measure_medium}

@@ -8,6 +8,7 @@ from node.features.federation.client import Client
 from node.features.federation.contacts import Contacts
 from node.features.federation.inbox_actions import Inbox
 from node.features.federation.lookup_actions import Lookups
+from node.features.federation.media.file_actions import RemoteMedia
 from node.features.federation.note_actions import Notes
 from node.features.federation.serving import Serving
 from node.features.installation import App
@@ -19,6 +20,7 @@ class Federation:
         node = self.node = app.node
         self.keys = ActorKeys(node)
         self.client = Client(node, self.keys)
+        self.media = RemoteMedia(node, self.keys)
         self.contacts = Contacts()
         self.actors = Actors(node, self.client)
         self.notes = Notes(node, self.client, self.actors)
@@ -30,6 +32,7 @@ class Federation:
         """Run the background tasks."""
         try:
             async with trio.open_nursery() as nursery:
+                nursery.start_soon(supervised, self.media.run)
                 nursery.start_soon(supervised, self.lookups.run)
         finally:
             with trio.CancelScope(shield=True):

@@ -26,6 +26,7 @@ from node.features.video.files import parts_of_file
 from node.features.video.plain_files import PlainFiles
 from node.http.media_files import FILE_POLICY, PRIVATE, PUBLIC, VIEW
 from node.http.part_files import answer_parts
+from node.http.remote_files import answer_remote
 from node.http.request import Request, Response
 from node.runtime.node import Node
 from node.runtime.problems import Problem
@@ -61,6 +62,10 @@ async def attachment_file(
         raise Problem("not_found") from None
     find = partial(require_medium, node, post_id, media_id, reader)
     medium = await find()
+    if (remote := photo_sizes.remote_name(medium.entry.variants[0].jpeg)) is not None:
+        return await answer_remote(
+            node, request, remote._replace(file=_remote_file(medium, name)), lambda: reader
+        )
     if name.endswith(".mp4"):
         with trio.move_on_after(PLAYABLE_WITHIN_S):
             while (video := medium.more.video) and not video.renditions and video.progress is not None:
@@ -79,6 +84,16 @@ async def attachment_file(
     files = photo_sizes.files_of(medium.entry.variants, medium.more.derived)
     blob = files[photo_sizes.next_best(size, "jpeg", files)]
     return await _stored(node, request, blob, "image/jpeg", is_shared=medium.is_public and name in files)
+
+
+def _remote_file(medium: ShownMedium, name: str) -> str:
+    if name.endswith(".mp4"):
+        return "video.mp4"
+    if name not in (f"{FULL}.jpeg", f"{PREVIEW}.jpeg"):
+        raise Problem("not_found")
+    entry = medium.entry
+    size = photo_sizes.exact_size(name.removesuffix(".jpeg"), entry.width, entry.height)
+    return photo_sizes.next_best(size, "jpeg", photo_sizes.files_of(entry.variants, medium.more.derived))
 
 
 async def _video(node: Node, request: Request, medium: ShownMedium, name: str) -> Response:

@@ -210,12 +210,12 @@ class DerivedFiles:
         return len(files)
 
     def _medium(self, photo: Photo) -> Media | None:
-        """Return the medium, if it is a photo and ready."""
+        """Return the medium, if it is a photo of this site and ready."""
         with self._database.read() as rows:
             medium = media_rows.get(rows, photo.owner, photo.media)
         if medium is None or medium.state != media_rows.READY or not media_rows.is_photo(medium):
             return None
-        return medium
+        return None if media_rows.remote_file(medium) else medium
 
     async def _store(self, file: DerivedFile, photo: Photo) -> bytes:
         """Store a file and refer to it. Returns the name of its blob."""

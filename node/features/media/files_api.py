@@ -5,8 +5,9 @@ from typing import Final
 
 from node.blobs.opening import open_blob
 from node.http.files import answer_file
-from node.http.media_files import ViewQuery, resolve_current, viewer_of
+from node.http.media_files import ViewQuery, check_signature, resolve_current, viewer_of
 from node.http.part_files import answer_parts
+from node.http.remote_files import answer_remote, remote_file_named
 from node.http.request import Request, Response
 from node.http.routes import Routes, parse_query
 from node.runtime.logs import get_logger
@@ -26,6 +27,8 @@ routes = Routes("media")
     problems=("not_found", "range_not_satisfiable"),
 )  # fmt: skip
 async def blob(node: ReadNode, request: Request, name: str) -> Response:
+    if (remote := remote_file_named(name)) is not None:
+        return await answer_remote(node, request, remote, partial(_signed_reader, node, request, name))
     digest, etag, headers, parts = await resolve_current(node, request, name)
 
     def reader() -> int:
@@ -43,3 +46,13 @@ async def blob(node: ReadNode, request: Request, name: str) -> Response:
             request, parts, partial(open_blob, node, reader=reader), etag=etag, headers=headers
         )
     return answer_file(request, await open_blob(node, digest, reader), etag=etag, headers=headers)
+
+
+def _signed_reader(node: ReadNode, request: Request, name: str) -> int:
+    """Raises Problem not_found."""
+    try:
+        query = parse_query(ViewQuery, request.query)
+    except Problem:
+        raise Problem("not_found") from None
+    check_signature(node.signer, name, query)
+    return query.viewer or NOBODY

@@ -62,7 +62,9 @@ async def photo_file(
     file_name = f"{size}.{form}"
     files = _files(post, entry)
     caching = REDIRECT if is_public else PRIVATE
-    if file_name not in files:
+    if photo_sizes.remote_name(entry.variants[0].jpeg):  # no other files are made of it
+        file_name = photo_sizes.next_best(size, form, files)
+    elif file_name not in files:
         photo = Photo(post.author, media_id)
         is_coming = node.get(DerivedFiles).request(photo, file_name)
         if is_coming and size in photo_sizes.LARGER:

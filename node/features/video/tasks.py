@@ -138,6 +138,10 @@ class VideoTasks:
 
             return await self._checked(run)
 
+    async def inspect_file(self, source: Path, into: Path, mime: str, lists: tuple[Path, ...]) -> Inspected:
+        """Like `inspect`, for a file that is no blob. It must have the name of a first part."""
+        return await self._short.run(InspectVideo(source.parent, into, (source.stat().st_size,), mime, lists))
+
     async def encode_piece(
         self, task: PieceTask, when_encoded: Callable[[], None] = lambda: None
     ) -> tuple[bytes, ...]:

@@ -1,0 +1,1 @@
+"""Fetches, decodes and caches the photos and videos of other servers."""
