@@ -25,6 +25,7 @@ PATH: Final = "/v1/admin/site"
 PAGE_MAX: Final = 100  # entries per page of the API
 READERS: Final = ("everyone", "members")
 SEARCH_ENGINES: Final = ("allowed", "refused")
+FEDERATION_MODES: Final = ("off", "allow-list", "open")
 MODES: Final = ("open", "invitation", "approval", "closed")
 COLOURS: Final = ("sun", "sea", "wood")
 TEXTS: Final = ("rules", "terms", "privacy", "legal-notice", "minimum-age")
@@ -75,6 +76,11 @@ def show(target: Target, as_json: bool) -> None:
     help="The posts on the front page. `newest` shows the newest ones, an empty text none.",
 )
 @click.option(
+    "--federation",
+    type=click.Choice(FEDERATION_MODES),
+    help="Exchange posts with no other servers, with allowed ones, or with all that are not blocked.",
+)
+@click.option(
     "--addresses-days", type=DAYS, help="Delete client addresses from the log after so many days; usually 7."
 )
 @click.option("--log-days", type=DAYS, help="Delete log entries after so many days; 0: keep the newest.")
@@ -93,6 +99,7 @@ def change(
     sign_up: str | None,
     readers: str | None,
     search_engines: str | None,
+    federation: str | None,
     question: str | None,
     invitations_each: int | None,
     colours: str | None,
@@ -114,6 +121,7 @@ def change(
         "sign_up": sign_up,
         "readers": readers,
         "search_engines": search_engines,
+        "federation": federation,
         "question": question,
         "invitations_each": invitations_each,
         "colours": colours,
@@ -162,6 +170,7 @@ def _print_site(site: dict[str, Any], as_json: bool) -> None:
                 "sign-up": site["sign_up"],
                 "readers": site.get("readers", "everyone"),
                 "search engines": site.get("search_engines", SEARCH_ENGINES[0]),
+                "federation": site.get("federation", FEDERATION_MODES[0]),
                 **({"question": site["question"]} if site.get("question") else {}),
                 "invitations each": site.get("invitations_each", 0),
                 "minimum age": site.get("minimum_age") or "(none)",
