@@ -67,6 +67,7 @@ SECTIONS: Final[dict[str, dict[str, tuple[str, str]]]] = {
             "cli.admin.moderation:moderation",
             "Work through reported accounts, posts and comments.",
         ),
+        "federation": ("cli.admin.federation:federation", "Check, allow and block other servers."),
         "log": ("cli.admin.site:log", "Show the audit log."),
         "mail": ("cli.admin.mail:mail", "Test the mail server, and show mails that were not delivered."),
     },

@@ -33,3 +33,7 @@ class RemoteLookup(ABC):
     async def fill(self, caller: Caller, *, user: int = 0, post: int = 0) -> None:
         """Fetch the posts of a remote account, or the replies to a remote post, unless that was done lately.
         Waits a moment for them; the rest arrives in the background."""
+
+    @abstractmethod
+    async def keep(self, caller: Caller, post: int) -> None:
+        """Keep a post from expiring, if it is a remote one."""

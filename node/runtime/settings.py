@@ -512,6 +512,10 @@ class Federation(Struct, frozen=True, forbid_unknown_fields=True):
     media_cache_bytes: Annotated[
         int, _note("disk space of a node for the photos and videos of other servers", ge=1 << 20)
     ] = 1 << 30
+    keep_days: Annotated[
+        float,
+        _note("days after which remote posts and accounts that no member uses are deleted", gt=0, le=3650),
+    ] = 30.0
 
 
 class Topics(Struct, frozen=True, forbid_unknown_fields=True):

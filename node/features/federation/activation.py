@@ -64,3 +64,7 @@ class Activation(RemoteLookup):
     async def fill(self, caller: Caller, *, user: int = 0, post: int = 0) -> None:
         if self.is_on:
             await (await self.load()).lookups.fill(caller, user=user, post=post)
+
+    async def keep(self, caller: Caller, post: int) -> None:
+        if self.is_on:
+            await (await self.load()).upkeep.keep(caller, post)

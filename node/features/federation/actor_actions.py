@@ -110,7 +110,7 @@ class Actors:
         marks = tuple(map(self.mark, dict.fromkeys((url, *(key.id for key in actor.account.keys)))))
         home = node.partition_of_name(actor.handle)
         command = StoreActor(
-            replace(actor.account, marks=marks, handle_partition=home), actor.handle, *texts,
+            replace(actor.account, marks=marks, handle=actor.handle, handle_partition=home), *texts,
             "" if rule.rejects_media else actor.avatar, actor.published_ms, policy.standing_of(rule), review,
         )  # fmt: skip
         user = (await node.database.do(marks[0].partition, command, int, delivered_to=home)).result

@@ -50,8 +50,7 @@ class StoreActor(msgspec.Struct, array_like=True, frozen=True, tag=1960):
     """Sent to the partition of the first mark. Creates or updates the account, and returns its id. Refused
     `not_found` if it was deleted, `invalid_field`."""
 
-    account: RemoteAccount  # with `marks` and `handle_partition`
-    handle: str
+    account: RemoteAccount  # with `marks`, `handle` and `handle_partition`
     display_name: str
     bio: str
     avatar: str  # a URL, or empty
@@ -108,10 +107,10 @@ def store_actor(apply: Apply, command: StoreActor) -> int:
     for key in after.marks[1:]:
         if before is None or key not in before.marks:
             apply.send(key.partition, encode(Index(key.digest, Known(ACTOR, user, apply.now))))
-    if before is not None and account.username != command.handle:
+    if before is not None and account.username != command.account.handle:
         apply.send(before.handle_partition, encode(SetHandle(account.username, user, False)))
-        accounts.put(apply, user, account, replace(account, username=command.handle))
-    apply.send(after.handle_partition, encode(SetHandle(command.handle, user, True)))
+        accounts.put(apply, user, account, replace(account, username=command.account.handle))
+    apply.send(after.handle_partition, encode(SetHandle(command.account.handle, user, True)))
     if account.state == "active":
         _update_profile(apply, user, account, command)
     return user
@@ -122,7 +121,9 @@ def _create(apply: Apply, mark: Mark, command: StoreActor) -> int:
     more = UserMore(actor=command.account.actor, standing=command.standing)
     created_ms = min(command.created_ms or apply.now, apply.now)
     USERS.put(
-        apply, UserKey(user), User(command.handle, "", "", None, False, "user", "active", created_ms, more)
+        apply,
+        UserKey(user),
+        User(command.account.handle, "", "", None, False, "user", "active", created_ms, more),
     )
     COUNTS.put(apply, CountsKey(user), Counts(0, 0, 0, 0, 0))
     KNOWN.put(apply, KnownKey(apply.partition, mark.digest), Known(ACTOR, user, apply.now))

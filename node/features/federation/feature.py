@@ -2,11 +2,13 @@
 
 from node.features.federation import api
 from node.features.federation.activation import Activation
+from node.features.federation.admin import api as admin_api
+from node.features.federation.admin import pages as admin_pages
 from node.features.installation import App
 
 
 def install(app: App) -> None:
     activation = Activation(app)
     app.add(activation)
-    app.serve(api.routes)
+    app.serve(admin_api.routes, admin_pages.routes, api.routes)
     app.run(activation.run)

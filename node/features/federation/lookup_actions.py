@@ -22,7 +22,7 @@ from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.runtime.rate_limits import Limit, refused
 from node.runtime.remote_lookup import Resolved
-from node.social.people import NOBODY
+from node.social.people import NOBODY, usernames
 from node.social.validation import DAY_MS, HANDLE
 from node.social.visibility import account_access, find_post
 
@@ -80,6 +80,9 @@ class Lookups:
             name = text.removeprefix(f"{addresses.base}/@").lower().removesuffix(f"@{addresses.host}")
             with self._node.database.read() as rows:
                 user = self._node.find_user(rows, name)
+                user = (
+                    user if user and usernames(rows, {user}) else None
+                )  # else another actor may have the name
             return Resolved(user=user) if user else None
         if (own := addresses.parse(text)) is not None:
             return Resolved(**{own.kind: own.id})

@@ -192,7 +192,9 @@ def _note_update(apply: Apply, item: int, origin: RemoteObject) -> bool:
     before = remote_object(apply, item)
     if before is None or before.updated_ms >= origin.updated_ms:
         return False
-    REMOTE_OBJECTS.put(apply, RemoteObjectKey(apply.partition, item), origin)
+    REMOTE_OBJECTS.put(
+        apply, RemoteObjectKey(apply.partition, item), replace(origin, is_saved=before.is_saved)
+    )
     return True
 
 

@@ -79,6 +79,7 @@ class RemoteAccount(_Record, frozen=True):
     moved_ms: int = 0
     fetched_ms: int = 0
     marks: tuple[Mark, ...] = ()  # of the actor, then of its keys
+    handle: str = ""
     handle_partition: int = 0
 
 
@@ -98,6 +99,7 @@ class RemoteObject(_Record, frozen=True):
     page: str = ""  # for people
     replies: str = ""  # a collection
     within: int = 0  # the post of a comment, the conversation of a message
+    is_saved: bool = False  # by a member, so it never expires
 
 
 class RemoteFollowerKey(Key, kind=0x4A):

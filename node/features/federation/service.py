@@ -11,6 +11,7 @@ from node.features.federation.lookup_actions import Lookups
 from node.features.federation.media.file_actions import RemoteMedia
 from node.features.federation.note_actions import Notes
 from node.features.federation.serving import Serving
+from node.features.federation.upkeep import Upkeep
 from node.features.installation import App
 from node.runtime.supervision import supervised
 
@@ -27,6 +28,7 @@ class Federation:
         self.inbox = Inbox(node, self.client, self.actors, self.notes, self.contacts)
         self.lookups = Lookups(node, self.client, self.actors, self.notes)
         self.serving = Serving(node, self.client, self.actors, self.keys)
+        self.upkeep = Upkeep(node)
 
     async def run(self) -> None:
         """Run the background tasks."""
@@ -34,6 +36,8 @@ class Federation:
             async with trio.open_nursery() as nursery:
                 nursery.start_soon(supervised, self.media.run)
                 nursery.start_soon(supervised, self.lookups.run)
+                nursery.start_soon(supervised, self.upkeep.follow_rules)
+                nursery.start_soon(supervised, self.upkeep.expire_regularly)
         finally:
             with trio.CancelScope(shield=True):
                 await self.client.aclose()

@@ -7,6 +7,7 @@ import msgspec
 
 from node.features.saved.commands import DeleteCollection, PutCollection, SavePost, UnsavePost
 from node.runtime.caller import Caller
+from node.runtime.remote_lookup import RemoteLookup
 from node.social.visibility import require_published_post
 
 
@@ -14,6 +15,7 @@ async def save_post(caller: Caller, post: int, collection: int) -> None:
     """Save a post that the caller can see, or move it to another collection."""
     with caller.node.database.read() as rows:
         require_published_post(rows, post, caller.user)
+    await caller.node.get(RemoteLookup).keep(caller, post)
     await _change(caller, SavePost(caller.user, post, collection), grows=True)
 
 

@@ -233,7 +233,7 @@ async def federating(path, *flags, peers=1, mode="open"):
     async with AsyncExitStack() as stack:
         others = [await stack.enter_async_context(peer_server()) for _ in range(peers)]
         port = stack.enter_context(reserved_port()).getsockname()[1]
-        own = site_flags(port, *(peer.port for peer in others))
+        own = site_flags(port, port, *(peer.port for peer in others))
         node = await stack.enter_async_context(running(path / "node", *own, *flags))
         await set_mode(node, mode)
         yield node, *others

@@ -1,0 +1,1 @@
+"""What admins see and decide about other servers."""

@@ -1,0 +1,128 @@
+"""Lists servers and changes their rules. The actions raise Problem and Refused."""
+
+import csv
+from collections.abc import Mapping
+from typing import Final
+
+from node.features.federation import policy
+from node.features.federation.addresses import host_of
+from node.features.federation.admin.rule_lists import COMMENT_MAX, domain_of, read_list
+from node.features.federation.admin.views import RulesImported, RuleView, Servers, ServerView
+from node.features.federation.remote_text import plain
+from node.features.federation.rows import REMOTE_ACCOUNTS, SERVER_RULES, ServerRule
+from node.features.federation.service import Federation
+from node.features.federation.upkeep import pages
+from node.features.federation.upkeep_commands import RULES_AT_ONCE_MAX, SetServerRules
+from node.runtime.caller import Caller
+from node.runtime.node import Node
+from node.runtime.problems import Problem
+from node.social.keys import SITE_PARTITION, CountsKey
+from node.social.people import rfc3339
+from node.social.records import COUNTS
+
+RULES_MAX: Final = 30_000  # the longest shared block lists have some thousands
+SERVERS_SHOWN_MAX: Final = 500
+SKIPPED_SHOWN_MAX: Final = 50
+
+
+def checked_domain(text: str) -> str:
+    try:
+        return domain_of(text)
+    except ValueError as error:
+        raise Problem("invalid_field", f"domain: {error}") from None
+
+
+async def rules(node: Node) -> tuple[RuleView, ...]:
+    await node.database.require_current(SITE_PARTITION)
+    return tuple(
+        [
+            RuleView(key.domain, rule.level, rule.rejects_media, rule.rejects_reports, rule.comment)
+            async for page in pages(node, SERVER_RULES, SITE_PARTITION)
+            for key, rule in page
+        ]
+    )
+
+
+async def set_rule(
+    caller: Caller, federation: Federation, domain: str, level: str, *, rejects_media: bool = False,
+    rejects_reports: bool = False, comment: str = "",
+) -> None:  # fmt: skip
+    """An empty `level` removes the rule."""
+    domain, comment = checked_domain(domain), plain(comment, COMMENT_MAX, lines=False)
+    await _store(
+        caller,
+        federation,
+        {domain: ServerRule(level, rejects_media, rejects_reports, comment) if level else None},
+    )
+    await caller.audit("set_server_rule", domain, level or "removed")
+
+
+async def import_rules(caller: Caller, federation: Federation, text: str, level: str) -> RulesImported:
+    try:
+        new, skipped = read_list(text, level)
+    except csv.Error as error:
+        raise Problem("invalid_field", f"this is not a list of domains: {error}") from None
+    if not new:
+        raise Problem("invalid_field", "; ".join(["the list has no domain", *skipped[:3]]))
+    await _store(caller, federation, new)
+    await caller.audit("import_server_rules", f"{len(new)} domains")
+    more = [f"and {len(skipped) - SKIPPED_SHOWN_MAX} more"] if len(skipped) > SKIPPED_SHOWN_MAX else []
+    return RulesImported(len(new), (*skipped[:SKIPPED_SHOWN_MAX], *more))
+
+
+async def _store(caller: Caller, federation: Federation, new: Mapping[str, ServerRule | None]) -> None:
+    """Return when the stored accounts follow the rules."""
+    caller.require_admin()
+    node, changes = caller.node, tuple(new.items())
+    if (
+        len({rule.domain for rule in await rules(node)} | {domain for domain, rule in changes if rule})
+        > RULES_MAX
+    ):
+        raise Problem(
+            "conflict", f"a site has at most {RULES_MAX} rules; block whole domains, or use an allow list"
+        )
+    for start in range(0, len(changes), RULES_AT_ONCE_MAX):
+        await caller.do(
+            SITE_PARTITION, SetServerRules(changes[start : start + RULES_AT_ONCE_MAX]), retry=None
+        )
+    await federation.upkeep.set_standings(range(node.partitions))
+
+
+async def servers(federation: Federation, domain: str = "") -> Servers:
+    """Return the servers that the site knows; with a domain, only those that belong to it."""
+    node, by_host = federation.node, dict[str, ServerView]()
+
+    def view(host: str) -> ServerView:
+        return by_host.setdefault(host, ServerView(host, ""))
+
+    for partition in range(node.partitions):
+        async for page in pages(node, REMOTE_ACCOUNTS, partition):
+            with node.database.read() as rows:
+                counts = COUNTS.get_many(rows, [CountsKey(key.user) for key, _ in page])
+            for key, account in page:
+                if numbers := counts.get(CountsKey(key.user)):
+                    server = view(host_of(account.actor))
+                    server.accounts += 1
+                    server.followers += numbers.following
+                    server.followed += numbers.followers
+    for host, contact in federation.contacts.by_host.items():
+        server = view(host)
+        server.last_received_at, server.last_dropped_at = (
+            _time(contact.received_ms),
+            _time(contact.dropped_ms),
+        )
+        server.last_dropped = contact.dropped_reason
+    matching = [server for host, server in by_host.items() if not domain or _belongs(host, domain)]
+    matching.sort(key=lambda server: (-server.lag_s, -server.followers - server.followed, server.host))
+    with node.database.read() as rows:
+        for server in matching[:SERVERS_SHOWN_MAX]:
+            server.level = policy.rule_for(rows, node.site.view(), f"https://{server.host}").level
+    return Servers(tuple(matching[:SERVERS_SHOWN_MAX]), len(matching))
+
+
+def _belongs(host: str, domain: str) -> bool:
+    return host == domain or f".{host.partition(':')[0]}".endswith(f".{domain}")
+
+
+def _time(at_ms: int) -> str | None:
+    return rfc3339(at_ms) if at_ms else None
