@@ -70,6 +70,7 @@ _SEARCH_ENGINES: Final = "site.search_engines"
 _FEDERATION: Final = "site.federation"
 _FEDERATION_URL: Final = "site.federation_url"
 _FEDERATION_SINCE: Final = "site.federation_since_ms"
+_FEDERATION_ON: Final = "site.federation_on_ms"
 _QUESTION: Final = "site.question"
 _INVITATIONS_EACH: Final = "site.invitations_each"
 _COLOURS: Final = "site.colours"
@@ -134,8 +135,9 @@ class SiteChanges(msgspec.Struct, frozen=True):
     decisions_days: int | None = None
     search_engines: str | None = None
     federation: str | None = None
-    federation_url: str | None = None  # the action sets these two
+    federation_url: str | None = None  # the action sets these three
     federation_since_ms: int | None = None
+    federation_on_ms: int | None = None
 
     def names(self) -> tuple[str, ...]:
         return tuple(name for name in self.__struct_fields__ if getattr(self, name) is not None)
@@ -182,6 +184,11 @@ def retention(rows: Reader) -> Periods:
     addresses = int(_setting(rows, _ADDRESSES_DAYS) or ADDRESSES_DAYS)
     log, decisions = (int(_setting(rows, name) or 0) for name in (_LOG_DAYS, _DECISIONS_DAYS))
     return Periods(addresses * DAY_MS, log * DAY_MS, decisions * DAY_MS)
+
+
+def federation_on_ms(rows: Reader) -> int:
+    """Return when federation was last turned on. Nothing that happened before is sent."""
+    return int(_setting(rows, _FEDERATION_ON) or 0)
 
 
 def _setting(rows: Reader, name: str) -> str:
@@ -268,6 +275,7 @@ def checked_settings(changes: SiteChanges) -> dict[str, str]:
     if changes.federation_url is not None:  # before the mode, which needs them
         settings[_FEDERATION_URL] = changes.federation_url
         settings[_FEDERATION_SINCE] = str(changes.federation_since_ms or "")
+        settings[_FEDERATION_ON] = str(changes.federation_on_ms or "")
     if changes.name is not None:
         settings[_NAME] = check_site_name(changes.name)
     for setting, value, known in (

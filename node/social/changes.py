@@ -206,9 +206,11 @@ class Reported(msgspec.Struct, array_like=True, frozen=True, tag=48):
 class ForServers(msgspec.Struct, array_like=True, frozen=True, tag=1960):
     """Something that other servers must learn, and that no other record shows. Only from level 9 on."""
 
-    kind: str  # "accept": `other` has repeated a follow that `user` had granted
+    kind: str  # `federation/delivery/activities.py` has them all
     user: int  # the local account that acts
     other: int = 0  # an account, a post or a comment
+    number: int = 0  # by kind: the version of a like, repost or block, a further id, or a flag
+    text: str = ""  # of a report
 
 
 class Unknown(msgspec.Struct, frozen=True):
@@ -280,3 +282,8 @@ def announce(apply: Apply, change: Change) -> None:
     """Add a record of a type that older versions of the program cannot decode."""
     if apply.level >= (Level.TOPICS if isinstance(change, _FOR_TOPICS) else Level.CONVERSATIONS):
         apply.publish(_encode(change))
+
+
+def for_servers(apply: Apply, kind: str, user: int, other: int = 0, number: int = 0, text: str = "") -> None:
+    if apply.level >= Level.STRICT:
+        apply.publish(_encode(ForServers(kind, user, other, number, text)))

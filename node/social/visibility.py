@@ -49,6 +49,18 @@ def is_remote(user: User) -> bool:
     return user.more is not None and bool(user.more.actor)
 
 
+def is_known_abroad(user: User | None) -> bool:
+    """Return whether this is a local account that other servers may have seen."""
+    return user is not None and user.more is not None and bool(user.more.federates)
+
+
+def may_federate(user: User | None) -> bool:
+    """Return whether this is a local account that has not opted out. The site's settings decide the rest."""
+    return user is not None and (
+        user.more is None or (user.more.federates is not False and not user.more.actor)
+    )
+
+
 def is_closed(user: User) -> bool:
     """Return whether only accepted followers may see the posts of the account."""
     return user.private or is_limited(user)

@@ -42,7 +42,7 @@ from node.social.records import (
     UserMore,
 )
 from node.social.stored_notifications import StoredKind, notify
-from node.social.visibility import is_closed, is_remote, require_active_user
+from node.social.visibility import is_closed, is_known_abroad, is_remote, require_active_user
 from storage.rows import PRESENT, Reader
 
 ROLES: Final = ("user", "moderator", "admin")
@@ -242,6 +242,8 @@ def put(apply: Apply, user: int, before: User, after: User) -> None:
         changes.announce(apply, changes.ProfileChanged(user))
     if (is_closed(after), after.state) == (is_closed(before), before.state):
         return
+    if is_known_abroad(after):
+        changes.for_servers(apply, "profile", user)
     directory = DirectoryKey(apply.partition, user)
     if media.has_public_posts(after) and not is_remote(after):
         DIRECTORY.put(apply, directory, PRESENT)

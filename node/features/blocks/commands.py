@@ -16,7 +16,7 @@ from node.social import changes
 from node.social.keys import BlockKey, BlockListKey, CountsKey
 from node.social.records import BLOCK_LIST, BLOCKS, COUNTS, Block, EdgeEnd
 from node.social.state_machine import encode
-from node.social.visibility import require_active_user
+from node.social.visibility import may_federate, require_active_user
 from storage.ids import partition_of
 
 
@@ -63,11 +63,11 @@ def block_user(apply: Apply, command: BlockUser) -> None:
     user, other = command.user, command.other
     if user == other:
         raise Refused("invalid_field", "one cannot block oneself")
-    require_active_user(apply, user)
+    account = require_active_user(apply, user)
     block = BLOCKS.get(apply, BlockKey(user, other)) or _NONE
     if block.by_user:
         return
-    follow_edges.revoke(apply, user, other)
+    follow_edges.dismiss(apply, user, other)
     follow_edges.forget_following(apply, user, other)
     version = apply.mint()
     BLOCKS.put(apply, BlockKey(user, other), Block(True, block.by_other, apply.now, version))
@@ -76,11 +76,13 @@ def block_user(apply: Apply, command: BlockUser) -> None:
     apply.publish(changes.encode(changes.Restricted(user)))
     apply.send(partition_of(other), encode(Blocked(other, user)))
     conversations.tell_block(apply, user, other, blocks=True)
+    if may_federate(account):
+        changes.for_servers(apply, "block", user, other, version)
 
 
 def unblock_user(apply: Apply, command: UnblockUser) -> None:
     user, other = command.user, command.other
-    require_active_user(apply, user)
+    account = require_active_user(apply, user)
     block = BLOCKS.get(apply, BlockKey(user, other))
     if block is None or not block.by_user:
         return
@@ -89,6 +91,8 @@ def unblock_user(apply: Apply, command: UnblockUser) -> None:
     _count(apply, user, -1)
     apply.send(partition_of(other), encode(Unblocked(other, user)))
     conversations.tell_block(apply, user, other, blocks=False)
+    if may_federate(account):
+        changes.for_servers(apply, "unblock", user, other, block.version)
 
 
 def blocked(apply: Apply, source: int, message: Blocked) -> None:
@@ -98,7 +102,7 @@ def blocked(apply: Apply, source: int, message: Blocked) -> None:
         return
     block = BLOCKS.get(apply, BlockKey(user, by)) or Block(False, False, apply.now)
     BLOCKS.put(apply, BlockKey(user, by), msgspec.structs.replace(block, by_other=True))
-    follow_edges.revoke(apply, user, by)
+    follow_edges.withdraw(apply, user, by)
     apply.publish(changes.encode(changes.Restricted(user)))
 
 

@@ -155,6 +155,7 @@ def like_comment(apply: Apply, command: LikeComment) -> int:
     post_id, _, comment = require_comment(apply, comment_id, user)
     if _set_like(apply, CommentLikeKey(post_id, comment_id, user), command.is_liked):
         apply.send(partition_of(user), encode(CommentLiked(user, post_id, comment_id, command.is_liked)))
+        changes.for_servers(apply, "like_comment" if command.is_liked else "unlike_comment", user, comment_id)
         if command.is_liked:
             stored_notifications.notify(
                 apply, comment.author, "comment_like", by=user, post=post_id, subject=comment_id

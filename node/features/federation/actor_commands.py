@@ -166,6 +166,7 @@ def remote_follow(apply: Apply, command: RemoteFollow) -> None:
     follows.follow(apply, follows.Follow(author, viewer), needs_approval=command.needs_approval)
     follower = RemoteFollower(command.follow, command.actor, command.inbox, apply.now)
     REMOTE_FOLLOWERS.put(apply, RemoteFollowerKey(apply.partition, author, viewer), follower)
+    _note_choice(apply, author)
 
 
 def store_key(apply: Apply, command: StoreKey) -> None:
@@ -173,13 +174,17 @@ def store_key(apply: Apply, command: StoreKey) -> None:
     if not actor.public_key:
         actor = replace(actor, public_key=command.public_key, sealed_key=command.sealed_key)
         LOCAL_ACTORS.put(apply, LocalActorKey(apply.partition, command.user), actor)
-    account = USERS.get(apply, UserKey(command.user))
+    _note_choice(apply, command.user)
+
+
+def _note_choice(apply: Apply, user: int) -> None:
+    account = USERS.get(apply, UserKey(user))
     if (
         account is not None
         and account.state == "active"
         and (more := account.more or UserMore()).federates is None
     ):
-        accounts.put(apply, command.user, account, replace(account, more=replace(more, federates=True)))
+        accounts.put(apply, user, account, replace(account, more=replace(more, federates=True)))
 
 
 _Functions = dict[type, Callable[..., Any]]

@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 from typing import Any
 
+from node.features.federation import delivery_commands as deliveries
 from node.features.federation import rows as tables
 from node.social.sections import exclude, section
 from storage.ids import partition_of
@@ -20,4 +21,6 @@ def federation(rows: Reader, user: int) -> Iterator[Any]:
 
 
 exclude("addresses on other servers", tables.KNOWN, tables.REMOTE_ACCOUNTS, tables.REMOTE_OBJECTS)
+exclude("the progress of deliveries", deliveries.POSITIONS, deliveries.SERVER_STATUSES)
+exclude("the ids of activities, and when they are checked", deliveries.SENT, deliveries.CHORES)
 exclude("not about a person", tables.DELETIONS, tables.SERVER_RULES)

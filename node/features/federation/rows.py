@@ -103,7 +103,8 @@ class RemoteObject(_Record, frozen=True):
 
 
 class RemoteFollowerKey(Key, kind=0x4A):
-    """Remote accounts that follow a local one, or once did or asked to: their servers know the account."""
+    """Remote accounts that follow a local one, once did or asked to, or got an activity of it: their servers
+    know the account."""
 
     partition: U16
     author: U64
@@ -111,7 +112,7 @@ class RemoteFollowerKey(Key, kind=0x4A):
 
 
 class RemoteFollower(_Record, frozen=True):
-    follow: str  # the id of the latest `Follow`, which the answer embeds
+    follow: str  # the id of the latest `Follow`, which the answer embeds; empty if there was none
     actor: str
     inbox: str  # the shared one, if the server has one
     at_ms: int
@@ -139,8 +140,9 @@ class DeletionsKey(Key, kind=0x4C):
 
 
 class Deletions(_Record, frozen=True):
-    offsets: tuple[int, ...]  # in the change stream
+    offsets: tuple[int, ...]  # of the latest ones, in the change stream
     at_ms: int
+    earlier: int = 0  # the number of the others
 
 
 class ServerRuleKey(Key, kind=0x4D):
@@ -186,4 +188,4 @@ def local_actor(rows: Reader, user: int) -> LocalActor:
 
 def generation(rows: Reader, item: int) -> int:
     deletions = DELETIONS.get(rows, DeletionsKey(partition_of(item), item))
-    return len(deletions.offsets) if deletions else 0
+    return deletions.earlier + len(deletions.offsets) if deletions else 0

@@ -6,6 +6,7 @@ from node.features.federation.actor_actions import Actors
 from node.features.federation.actor_keys import ActorKeys
 from node.features.federation.client import Client
 from node.features.federation.contacts import Contacts
+from node.features.federation.delivery.streams import Deliveries
 from node.features.federation.inbox_actions import Inbox
 from node.features.federation.lookup_actions import Lookups
 from node.features.federation.media.file_actions import RemoteMedia
@@ -27,6 +28,7 @@ class Federation:
         self.notes = Notes(node, self.client, self.actors)
         self.inbox = Inbox(node, self.client, self.actors, self.notes, self.contacts)
         self.lookups = Lookups(node, self.client, self.actors, self.notes)
+        self.deliveries = Deliveries(node, self.keys, self.contacts)
         self.serving = Serving(node, self.client, self.actors, self.keys)
         self.upkeep = Upkeep(node)
 
@@ -38,6 +40,7 @@ class Federation:
                 nursery.start_soon(supervised, self.lookups.run)
                 nursery.start_soon(supervised, self.upkeep.follow_rules)
                 nursery.start_soon(supervised, self.upkeep.expire_regularly)
+                nursery.start_soon(supervised, self.deliveries.run)
         finally:
             with trio.CancelScope(shield=True):
                 await self.client.aclose()

@@ -11,11 +11,11 @@ import msgspec
 from cluster.partition.apply import Apply
 from node.features.posts.reposter_rows import count_repost
 from node.features.posts.switch_rows import switches_of
-from node.social import stored_notifications
+from node.social import changes, stored_notifications
 from node.social.keys import SITE_PARTITION, USER_ROWS, PostKey, UserKey
 from node.social.records import POSTS, USERS, Post
 from node.social.state_machine import encode
-from node.social.visibility import hidden_between, is_public, require_active_user
+from node.social.visibility import hidden_between, is_public, may_federate, require_active_user
 from storage.ids import partition_of
 from storage.keys import U64, Id, Key
 from storage.records import Codec
@@ -90,12 +90,18 @@ def may_repost(rows: Reader, post_id: int, post: Post, user: int) -> bool:
 
 def repost(apply: Apply, command: Repost) -> None:
     user, post = command.user, command.post
-    require_active_user(apply, user)
+    account = require_active_user(apply, user)
     if not has_reposted(apply, user, post):
-        _put(apply, user, ((apply.mint(), post), *reposts_of(apply, user))[:REPOSTS_MAX])
+        version = apply.mint()
+        _put(apply, user, ((version, post), *reposts_of(apply, user))[:REPOSTS_MAX])
+        if may_federate(account):
+            changes.for_servers(apply, "repost", user, post, version)
 
 
 def undo_repost(apply: Apply, command: UndoRepost) -> None:
+    for version, post in reposts_of(apply, command.user):
+        if post == command.post and may_federate(USERS.get(apply, UserKey(command.user))):
+            changes.for_servers(apply, "unrepost", command.user, post, version)
     _put(
         apply,
         command.user,

@@ -100,7 +100,7 @@ def follow(apply: Apply, command: Follow, *, needs_approval: bool = False) -> Fo
 
 
 def unfollow(apply: Apply, command: Unfollow) -> None:
-    follow_edges.revoke(apply, command.author, command.viewer)
+    follow_edges.withdraw(apply, command.author, command.viewer)
 
 
 def accept(apply: Apply, command: Accept) -> None:
@@ -115,13 +115,13 @@ def accept(apply: Apply, command: Accept) -> None:
 def reject(apply: Apply, command: Reject) -> None:
     require_active_user(apply, command.author)
     if follow_edges.follow_state(apply, command.author, command.viewer) is FollowState.REQUESTED:
-        follow_edges.revoke(apply, command.author, command.viewer)
+        follow_edges.dismiss(apply, command.author, command.viewer)
 
 
 def remove_follower(apply: Apply, command: RemoveFollower) -> None:
     require_active_user(apply, command.author)
     if follow_edges.follow_state(apply, command.author, command.viewer) is FollowState.GRANTED:
-        follow_edges.revoke(apply, command.author, command.viewer)
+        follow_edges.dismiss(apply, command.author, command.viewer)
 
 
 def grant_requests(apply: Apply, work: GrantRequests) -> GrantRequests | None:

@@ -26,6 +26,7 @@ from node.social.keys import (
     FollowingListKey,
     FollowRequestKey,
     FollowRequestListKey,
+    UserKey,
 )
 from node.social.people import FOLLOWS_MAX
 from node.social.records import (
@@ -38,12 +39,14 @@ from node.social.records import (
     FOLLOWERS,
     FOLLOWING,
     FOLLOWING_LIST,
+    USERS,
     Counts,
     Edge,
     EdgeEnd,
     FollowingEdge,
 )
 from node.social.state_machine import encode
+from node.social.visibility import is_known_abroad, is_remote
 from storage.ids import partition_of
 
 
@@ -148,6 +151,24 @@ def revoke(apply: Apply, author: int, viewer: int) -> bool:
     return True
 
 
+def dismiss(apply: Apply, author: int, viewer: int) -> None:
+    """End an edge or a request as its author wishes. The server of a remote viewer learns of it."""
+    if revoke(apply, author, viewer) and is_known_abroad(USERS.get(apply, UserKey(author))):
+        changes.for_servers(apply, "reject", author, viewer)
+
+
+def withdraw(apply: Apply, author: int, viewer: int) -> None:
+    """End an edge or a request as its viewer wishes. The server of a remote author learns of it."""
+    if revoke(apply, author, viewer):
+        _tell_remote_author(apply, author, viewer)
+
+
+def _tell_remote_author(apply: Apply, author: int, viewer: int) -> None:
+    account = USERS.get(apply, UserKey(author))
+    if account is not None and is_remote(account):
+        changes.for_servers(apply, "unfollow", viewer, author)
+
+
 def _count_followers(apply: Apply, author: int, change: int) -> None:
     key = CountsKey(author)
     counts = COUNTS.get(apply, key)
@@ -159,6 +180,7 @@ def left(apply: Apply, source: int, message: Left) -> None:
     author, viewer, version = message.author, message.viewer, message.version
     if drop_follower(apply, author, viewer, version) or drop_request(apply, author, viewer, version):
         changes.announce(apply, changes.Unfollowed(author, viewer))
+        _tell_remote_author(apply, author, viewer)
 
 
 # --- the viewer's end ----------------------------------------------------------------------------------

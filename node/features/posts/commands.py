@@ -37,11 +37,11 @@ from node.social import (
 )
 from node.social import findings as checks
 from node.social import media as media_rows
-from node.social.audiences import audience_of
+from node.social.audiences import EVERYONE, FOLLOWERS, audience_of
 from node.social.feature_levels import Level
 from node.social.findings import Review
 from node.social.hashtags import HASHTAG_MAX, HASHTAGS_MAX
-from node.social.keys import PostKey
+from node.social.keys import PostKey, UserKey
 from node.social.legal_rows import CHANGED, DELETED
 from node.social.media import (
     ALT_MAX,
@@ -66,9 +66,9 @@ from node.social.publication import (
     withdraw,
     write_media,
 )
-from node.social.records import DRAFTS, IMPORTS, POSTS, TIMELINES, UNFINISHED, Post
+from node.social.records import DRAFTS, IMPORTS, POSTS, TIMELINES, UNFINISHED, USERS, Post
 from node.social.state_machine import encode
-from node.social.visibility import require_active_user, require_own_post, story_of
+from node.social.visibility import is_closed, is_known_abroad, require_active_user, require_own_post, story_of
 
 CAPTION_MAX: Final = 2200  # characters
 LOCATION_MAX: Final = 100
@@ -317,6 +317,7 @@ def edit_post(apply: Apply, command: EditPost) -> None:
         POSTS.put(apply, PostKey(command.post), edited)
     if post.published and audience_of(edited) != audience_of(post):
         change_audience(apply, command.post, post, edited)
+        _send_anew(apply, command.post, post, edited)
     if new_media != media_ids or _shows(edited) != _shows(post):
         user = require_active_user(apply, post.author)
         album = _album(apply, post.author, new_media, post)
@@ -337,6 +338,24 @@ def edit_post(apply: Apply, command: EditPost) -> None:
         mentions.notify_mentioned(apply, command.post, post.author)
 
 
+def _send_anew(apply: Apply, post_id: int, before: Post, after: Post) -> None:
+    """Other servers cannot change the audience of a post, so they get a deletion and a new post."""
+    author = USERS.get(apply, UserKey(before.author))
+    if author is None or not is_known_abroad(author):
+        return
+    if not (is_closed(author) and {audience_of(before), audience_of(after)} == {EVERYONE, FOLLOWERS}):
+        withdraw_from_servers(apply, post_id, before)
+        changes.for_servers(apply, "show", before.author, post_id)
+
+
+def withdraw_from_servers(apply: Apply, post_id: int, post: Post) -> None:
+    """Have other servers delete a post, if they may have it."""
+    was_shown = post.published or (post.more is not None and post.more.place)
+    is_for_them = audience_of(post) in (EVERYONE, FOLLOWERS) and story_of(post) is None
+    if was_shown and is_for_them and not switches_of(apply, post_id).stays_local:
+        changes.for_servers(apply, "withdraw", post.author, post_id, int(audience_of(post) == EVERYONE))
+
+
 def _shows(post: Post) -> tuple[str, ...]:
     return post.more.shows if post.more else ()
 
@@ -351,6 +370,8 @@ def begin_deletion(apply: Apply, post_id: int, post: Post) -> None:
     legal_copies.keep_post(apply, post_id, post, DELETED)
     POSTS.put(apply, PostKey(post_id), replace(post, deleting=True))
     withdraw(apply, post_id, post)
+    if is_known_abroad(USERS.get(apply, UserKey(post.author))):
+        withdraw_from_servers(apply, post_id, post)
     story_rows.release(apply, post_id, post)
     remove_post_from_media(apply, post.author, post_id, [entry.media for entry in post.media])
     guest_links.forget_post(apply, post.author, post_id)

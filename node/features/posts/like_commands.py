@@ -12,11 +12,11 @@ import msgspec
 
 from cluster.partition.apply import Apply
 from node.social import changes
-from node.social.keys import CountsKey, LikeGivenKey, LikeKey, LikeListKey, PostKey
-from node.social.records import COUNTS, LIKE_LIST, LIKES, LIKES_GIVEN, POSTS, EdgeEnd, Post
+from node.social.keys import CountsKey, LikeGivenKey, LikeKey, LikeListKey, PostKey, UserKey
+from node.social.records import COUNTS, LIKE_LIST, LIKES, LIKES_GIVEN, POSTS, USERS, EdgeEnd, Post
 from node.social.records import Like as LikeRow
 from node.social.state_machine import encode
-from node.social.visibility import require_published_post, require_visible_post
+from node.social.visibility import is_remote, require_published_post, require_visible_post
 from storage.ids import partition_of
 
 
@@ -85,6 +85,9 @@ def unlike(apply: Apply, command: Unlike) -> Likes:
     count = _count(apply, post_id, post, -1)
     apply.send(partition_of(viewer), encode(Unliked(viewer, post_id, row.version)))
     changes.announce(apply, changes.Unliked(post.author, post_id, viewer))
+    author = USERS.get(apply, UserKey(post.author))
+    if author is not None and is_remote(author):
+        changes.for_servers(apply, "unlike", viewer, post_id, row.version)
     return Likes(count, False)
 
 

@@ -82,7 +82,7 @@ async def _with_federation_url(node: Node, changes: SiteChanges) -> SiteChanges:
     if not url:
         raise Problem("conflict", "federation needs a lasting address: set http.public_url first")
     since_ms = site.federation_since_ms if url == site.federation_url else now_ms()
-    return replace(changes, federation_url=url, federation_since_ms=since_ms)
+    return replace(changes, federation_url=url, federation_since_ms=since_ms, federation_on_ms=now_ms())
 
 
 async def publish_version(caller: Caller, name: str, text: str, *, important: bool) -> None:
