@@ -4,10 +4,12 @@ import csv
 from collections.abc import Mapping
 from typing import Final
 
+from cluster.clock import now_ms
 from node.features.federation import policy
 from node.features.federation.addresses import host_of
 from node.features.federation.admin.rule_lists import COMMENT_MAX, domain_of, read_list
 from node.features.federation.admin.views import RulesImported, RuleView, Servers, ServerView
+from node.features.federation.delivery.reads import deliveries_by_host
 from node.features.federation.remote_text import plain
 from node.features.federation.rows import REMOTE_ACCOUNTS, SERVER_RULES, ServerRule
 from node.features.federation.service import Federation
@@ -105,6 +107,14 @@ async def servers(federation: Federation, domain: str = "") -> Servers:
                     server.accounts += 1
                     server.followers += numbers.following
                     server.followed += numbers.followers
+    deliveries = await node.database.with_rows(
+        lambda rows: deliveries_by_host(rows, node.partitions, now_ms())
+    )
+    for host, sent in deliveries.items():
+        server = view(host)
+        server.last_success_at, server.last_error_at = _time(sent.delivered_ms), _time(sent.failed_ms)
+        server.last_error = sent.reason + ("; given up until it sends something" if sent.is_given_up else "")
+        server.lag_s = sent.lag_ms / 1000
     for host, contact in federation.contacts.by_host.items():
         server = view(host)
         server.last_received_at, server.last_dropped_at = (

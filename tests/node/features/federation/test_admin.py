@@ -1,5 +1,7 @@
 """Rules for servers, the check, and the expiry of remote rows."""
 
+from urllib.parse import quote
+
 import pytest
 import trio
 
@@ -126,3 +128,22 @@ async def test_unused_posts_and_accounts_expire_and_can_come_again(tmp_path, mon
         await sam.send(node, "Create", unused)
         await kim.send(node, "Like", unused["id"])
         assert (await ada.feed())[0]["like_count"] == 1
+
+
+async def test_the_page_of_a_server_shows_why_deliveries_fail(site):
+    node, peer, _ = site
+    ada, sam = await node.sign_up("ada"), peer.actor("sam")
+    assert (
+        await node.admin.post(f"/v1/admin/accounts/{ada.id}/role", json={"role": "admin"})
+    ).status_code < 300
+    peer.inbox_status = 503
+    await sam.send(node, "Follow", actor_of(node, ada))
+
+    async def shows_error():
+        return (
+            "status 503"
+            in (await ada.ask("GET", "/admin/federation/server", params={"domain": peer.host})).text
+        )
+
+    await until(shows_error)
+    assert f"domain={quote(peer.host)}" in (await ada.ask("GET", "/admin/federation")).text
