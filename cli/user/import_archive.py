@@ -447,7 +447,9 @@ def _fields(post: FoundPost) -> dict[str, Any]:
     )  # fmt: skip
     body = {name: getattr(post, name) for name in names} | {"files": files}
     # Older nodes do not know these fields, and their plans have none.
-    body |= {name: value for name in ("publish_at", "unpublished") if (value := getattr(post, name))}
+    body |= {
+        name: value for name in ("publish_at", "unpublished", "local_only") if (value := getattr(post, name))
+    }
     if post.comments:
         body["comments"] = post.comments
     if photos := [{**photo.uploaded, "name": photo.name} for photo in post.guest_photos if photo.uploaded]:

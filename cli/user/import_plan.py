@@ -96,6 +96,7 @@ class FoundPost(msgspec.Struct):
     sensitive: bool = False
     post_id: str | None = None
     audience: str | None = None
+    local_only: bool = False
     publish_at: str | None = None
     draft_without_audience: bool = False
     unpublished: bool = False

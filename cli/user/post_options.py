@@ -13,7 +13,16 @@ from cli.client.output import json_option, print_fields, print_json, print_table
 from node.features.posts.choices import FACTS, LICENSES
 from node.social.audiences import BY_NAME
 
-OPTIONS: Final = ("date", "license", "show_facts", "original_download", "draft", "publish_at", "audience")
+OPTIONS: Final = (
+    "date",
+    "license",
+    "show_facts",
+    "original_download",
+    "draft",
+    "publish_at",
+    "audience",
+    "local_only",
+)
 NOTHING: Final = "none"
 DRAFTS_LIMIT: Final = 100
 CAPTION_SHOWN: Final = 40  # characters
@@ -57,7 +66,8 @@ def post_options(command: F) -> F:
         "--draft/--publish", "draft", default=None, help="Keep it as a draft, or publish it."
     )
     date = click.option("--date", help="The post's own date: 1954, 1954-07 or 1954-07-12.")
-    return cast(F, date(_usual(draft(at(run)))))
+    local = click.option("--local-only/--federate", default=None, help="Keep it from other servers, or not.")
+    return cast(F, date(_usual(draft(at(local(run))))))
 
 
 class LocalTime(click.ParamType[str]):

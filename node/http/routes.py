@@ -90,6 +90,7 @@ class Route(msgspec.Struct, frozen=True):
     idempotent_by_key: bool = False  # supports Idempotency-Key
     allows_slash: bool = False  # at the end of the path
     is_polled: bool = False  # clients send it again at once, and only the main process can answer it
+    before: Callable[[ReadNode, Request], Awaitable[None]] | None = None  # a step that waits, for any handler
 
     @property
     def template(self) -> str:
@@ -163,6 +164,8 @@ def bind(route: Route, handler: Callable[..., Any], given: Mapping[type, Any]) -
     async def answer(request: Request) -> Response:
         if request.method not in SAFE:
             check_if_match(request)
+        if route.before is not None:
+            await route.before(given[ReadNode], request)
         arguments = {**fixed, **request.parameters}
         if "request" in takes:
             arguments["request"] = request

@@ -3,6 +3,7 @@
 from dataclasses import dataclass
 from functools import cached_property
 from typing import Any, TypeVar
+from urllib.parse import urlsplit
 
 import trio
 
@@ -64,7 +65,10 @@ class ReadNode:
         """Return the id of the user with this name or handle; None if there is none, or if it is not
         valid."""
         if "@" in username and validation.HANDLE.fullmatch(username):
-            return people.user_with_handle(rows, self.partition_of_name(username), username)
+            name, _, host = username.partition("@")
+            if host.lower() != urlsplit(self.settings.http.public_url).netloc.lower():
+                return people.user_with_handle(rows, self.partition_of_name(username), username)
+            username = name
         try:
             validation.check_username(username)
         except Refused:

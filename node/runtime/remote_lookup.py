@@ -2,10 +2,38 @@
 
 from abc import ABC, abstractmethod
 from io import FileIO
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
+import trio
+
+from cluster.replication.waiters import Postponed
 from node.runtime.caller import Caller
+from node.runtime.logs import get_logger
+from node.runtime.problems import Problem
 from node.social.photo_sizes import RemoteName
+from node.social.text_links import Mention, find_links
+from storage.rows import Reader
+
+MENTIONS_RESOLVED_MAX: Final = 10  # of one text
+MENTIONS_TIMEOUT_S: Final = 5.0  # then the text is stored without the others
+
+log = get_logger("federation")
+
+
+class Origin(NamedTuple):
+    id: str  # on its server
+    page: str  # for people
+
+
+class RemoteOrigins(ABC):
+    """Reader processes have it too. The methods return None for what is local."""
+
+    @abstractmethod
+    def of_user(self, rows: Reader, user: int) -> Origin | None: ...
+
+    @abstractmethod
+    def of_item(self, rows: Reader, item: int) -> Origin | None:
+        """Return the origin of a post, comment or message."""
 
 
 class Resolved(NamedTuple):
@@ -37,3 +65,22 @@ class RemoteLookup(ABC):
     @abstractmethod
     async def keep(self, caller: Caller, post: int) -> None:
         """Keep a post from expiring, if it is a remote one."""
+
+
+async def resolve_mentions(caller: Caller, text: str | None) -> None:
+    """Fetch the unknown accounts of other servers that a new text mentions."""
+    if not text or text.count("@") + text.count("\uff20") < 2:
+        return
+    names = (link.name.lower() for link in find_links(text) if isinstance(link, Mention))
+    handles = [*dict.fromkeys(name for name in names if "@" in name)][:MENTIONS_RESOLVED_MAX]
+
+    async def resolve(handle: str) -> None:
+        try:
+            await caller.node.get(RemoteLookup).resolve(caller, handle)
+        except (Problem, Postponed) as error:
+            log.info("mention_not_resolved", reason=str(error))
+
+    with trio.move_on_after(MENTIONS_TIMEOUT_S):
+        async with trio.open_nursery() as nursery:
+            for handle in handles:
+                nursery.start_soon(resolve, handle)

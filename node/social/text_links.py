@@ -3,7 +3,8 @@
 A mention is `@` (or `＠`) and a username. It may not touch anything that belongs to a mail address, a path
 or a longer name. Letters of scripts without spaces between words may touch it, as in `@mariaさん`, and so may
 Hebrew and Arabic prepositions, which are written without a space. Accented Latin letters may not, because
-usernames have none, as in `@adaß`. A final dot belongs to the sentence.
+usernames have none, as in `@adaß`. A final dot belongs to the sentence. An account of another server is
+mentioned as `@name@host`; the host has a dot, and may have a port.
 
 A web address begins with `http://` or `https://`. It ends before the white space, quotation marks and
 punctuation around it, and before letters of scripts without spaces. The node never opens it. Its host is
@@ -38,8 +39,10 @@ _OUTSIDE: Final = (
     "\u2039\u203a\\u205f-\\u206f\\u3000-\\u3004\\u3008-\\u3020\u3030\u30fb\ufeff\uff01-\uff0f\uff1a-\uff20"
     "\uff3b-\uff40\uff5b-\uff65"
 )
+_HANDLE: Final = r"[a-z0-9_.-]{1,64}@(?:[a-z0-9-]{1,63}\.){1,8}[a-z0-9-]{0,62}[a-z0-9](?::[0-9]{1,5})?"
 _TOKEN: Final = re.compile(
-    rf"(https?://[^{_OUTSIDE}]{{1,{ADDRESS_MAX}}})|[@\uff20]([a-z0-9_.]*[a-z0-9_])", re.IGNORECASE | re.ASCII
+    rf"(https?://[^{_OUTSIDE}]{{1,{ADDRESS_MAX}}})|[@\uff20]({_HANDLE}|[a-z0-9_.]*[a-z0-9_])",
+    re.IGNORECASE | re.ASCII,
 )
 _UNSPACED_LETTER: Final = re.compile(f"[{UNSPACED}]")
 _TOUCHABLE: Final = re.compile(f"[{UNSPACED}{PREFIXED}]")
@@ -60,7 +63,7 @@ _DISTINCT: Final = re.compile("[a-z0-9_\u00df-\u00f6\u00f8-\u0130\u0132-\u0137\u
 class Mention(msgspec.Struct, frozen=True):
     start: int
     end: int
-    name: str
+    name: str  # or `name@host`
 
 
 class Address(msgspec.Struct, frozen=True):
@@ -82,7 +85,7 @@ def find_links(text: str) -> Iterator[Mention | Address]:
             if (address := _address(start, match[1])) is not None:
                 position = last_end = address.end
                 yield address
-        elif len(match[2]) <= USERNAME_MAX and not _AFTER_MENTION.match(text, position):
+        elif ("@" in match[2] or len(match[2]) <= USERNAME_MAX) and not _AFTER_MENTION.match(text, position):
             last_end = position
             yield Mention(start, position, match[2])
 

@@ -61,6 +61,11 @@ def may_federate(user: User | None) -> bool:
     )
 
 
+def remote_among(rows: Reader, users: Iterable[int]) -> set[int]:
+    accounts = USERS.get_many(rows, [UserKey(user) for user in users])
+    return {key.user for key, account in accounts.items() if is_remote(account)}
+
+
 def is_closed(user: User) -> bool:
     """Return whether only accepted followers may see the posts of the account."""
     return user.private or is_limited(user)
@@ -257,3 +262,10 @@ def require_active_user(apply: Apply, user: int) -> User:
     if account is None or account.state != "active":
         raise Refused("unauthenticated", "this account is not active")
     return account
+
+
+def require_local(rows: Reader, users: Iterable[int], place: str) -> None:
+    """Raise Refused `invalid_field` for an account of another server. `place` completes "cannot be …"."""
+    for account in USERS.get_many(rows, [UserKey(user) for user in users]).values():
+        if is_remote(account):
+            raise Refused("invalid_field", f"@{account.username} is on another server, and cannot be {place}")

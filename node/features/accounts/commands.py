@@ -42,7 +42,7 @@ from node.social.records import (
     UserMore,
 )
 from node.social.stored_notifications import StoredKind, notify
-from node.social.visibility import is_closed, is_known_abroad, is_remote, require_active_user
+from node.social.visibility import is_closed, is_known_abroad, is_remote, require_active_user, require_local
 from storage.rows import PRESENT, Reader
 
 ROLES: Final = ("user", "moderator", "admin")
@@ -186,6 +186,8 @@ def show_held(apply: Apply, user: int) -> None:
 def set_role(apply: Apply, command: SetRole) -> None:
     check_role(command.role, apply.level)
     before = require_account(apply, command.user)
+    if command.role != "user" and is_remote(before):
+        require_local(apply, [command.user], "given a role")
     put(apply, command.user, before, msgspec.structs.replace(before, role=command.role))
     if command.notifies and command.role != before.role:
         notify(apply, command.user, ROLE_NEWS[command.role], by=0)

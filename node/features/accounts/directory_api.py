@@ -6,6 +6,7 @@ import msgspec
 
 from node.features.accounts.directory import SEARCH_MAX, find_people, list_name
 from node.http.pagination import PAGE_LIMIT, ListCursors, PageQuery, Users
+from node.http.remote_opening import open_named, open_user
 from node.http.request import Response, render
 from node.http.routes import Routes
 from node.runtime.node import ReadNode
@@ -23,7 +24,7 @@ class DirectoryQuery(PageQuery, frozen=True):
 
 @routes.add(
     "GET", "/v1/users/<id:user_id>", "A user", answers={200: UserView}, sign_in="optional",
-    problems=("not_found",),
+    problems=("not_found",), before=open_user,
 )  # fmt: skip
 def user(node: ReadNode, rows: Reader, viewer: int, user_id: int) -> Response:
     return render(people.user_view(rows, user_id, viewer, node.avatar_url))
@@ -31,7 +32,7 @@ def user(node: ReadNode, rows: Reader, viewer: int, user_id: int) -> Response:
 
 @routes.add(
     "GET", "/v1/users/by-name/<username>", "A user by name", answers={200: UserView}, sign_in="optional",
-    problems=("not_found",),
+    problems=("not_found",), before=open_named,
 )  # fmt: skip
 def user_by_name(node: ReadNode, rows: Reader, viewer: int, username: str) -> Response:
     user_id = node.find_user(rows, username)

@@ -29,7 +29,7 @@ from node.social import newcomers
 from node.social.keys import PostKey
 from node.social.media import FAILED
 from node.social.records import POSTS
-from node.social.visibility import account_access, require_own_post, user_not_found
+from node.social.visibility import account_access, require_local, require_own_post, user_not_found
 from storage.ids import partition_of
 
 
@@ -65,6 +65,7 @@ async def invite(caller: Caller, album_id: int, user: int) -> None:
     with database.read() as rows:
         if not account_access(rows, user, caller.user).account:
             raise user_not_found(user)
+        require_local(rows, [user], "invited to an album")
     await use_allowance(caller, newcomers.FOLLOWS)
     command = SetContributor(caller.user, album_id, user, True)
     await _change(caller, album_id, command, delivered_to=partition_of(user))

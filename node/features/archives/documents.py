@@ -14,6 +14,7 @@ from node.features.messages.reads import kept_messages
 from node.features.posts.choices import ALL_RIGHTS_RESERVED
 from node.features.posts.draft_commands import drafts
 from node.features.posts.reads import visible_users
+from node.features.posts.switch_rows import switches_of
 from node.images.probe import HEIC, JXL, RAW_TYPES
 from node.social import grids, guest_photos
 from node.social.audiences import NAMES, AudienceName, audience_of
@@ -103,6 +104,7 @@ class ArchivedPost(msgspec.Struct, frozen=True):
     publish_at: str | None = None
     sensitive: bool = False
     audience: AudienceName = "everyone"
+    local_only: bool = False
     like_count: int = 0
     comments: tuple[ArchivedComment, ...] = ()  # the newest COMMENTS_MAX of them, the oldest first
     comment_count: int = 0
@@ -229,6 +231,7 @@ def _archived(rows: Reader, post_id: int, post: Post) -> tuple[ArchivedPost, lis
         publish_at=rfc3339(more.publish_at_ms) if more and more.publish_at_ms else None,
         sensitive=bool(more and more.sensitive),
         audience=NAMES[audience_of(post)],
+        local_only=switches_of(rows, post_id).stays_local,
         like_count=post.likes,
         comments=tuple(reversed(list(islice(comments_of(rows, post_id, post.author), COMMENTS_MAX)))),
         comment_count=post.comments,

@@ -33,6 +33,8 @@ routes = Routes("atom")
 )  # fmt: skip
 def user_feed(node: Node, web: Web, request: Request, rows: Reader, username: str) -> Response:
     user = user_named(node, rows, NOBODY, username)
+    if "@" in user.username:
+        raise Problem("not_found", "this account is on another server")
     try:
         posts, _ = render_grid(node, rows, int(user.id), NOBODY, None, POSTS)
     except Refused:

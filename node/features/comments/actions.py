@@ -14,6 +14,7 @@ from node.features.posts.actions import mentioned
 from node.features.posts.comment_commands import COMMENT_MAX
 from node.runtime.caller import Caller
 from node.runtime.problems import Problem
+from node.runtime.remote_lookup import resolve_mentions
 from node.social.validation import is_blank
 from node.social.visibility import account_access
 from storage.ids import partition_of
@@ -40,6 +41,7 @@ async def edit_comment(caller: Caller, comment_id: int, text: str) -> tuple[Edit
         raise Problem("invalid_field", f"text: want 1 to {COMMENT_MAX} characters")
     review = await before_publishing(caller, "", text)
     await require_unlocked(caller, (comment_id,))
+    await resolve_mentions(caller, text)
     command = EditComment(caller.user, comment_id, text, review, mentioned(caller.node, text))
     edited = await caller.do(partition_of(comment_id), command, Edited)
     await caller.node.database.require_visible(partition_of(comment_id))

@@ -24,7 +24,7 @@ from node.features.follows import following_index
 from node.features.posts.reads import grid_page, visible_users
 from node.social.keys import FollowingKey, UserKey
 from node.social.records import FOLLOWING, FOLLOWING_PACKS, LIKE_LIST, LIKES_GIVEN, USERS
-from node.social.visibility import NOBODY, find_post, listed, muted
+from node.social.visibility import NOBODY, find_post, listed, muted, remote_among
 from storage.rows import Reader
 
 POSTS_MAX: Final = 96  # four pages; a cursor has 1 KB for them
@@ -122,12 +122,14 @@ def _liked_by_friends(rows: Reader, friends: Iterable[int], now_ms: int) -> Coun
 
 
 def _not_suggested(rows: Reader, circle: Circle, users: set[int]) -> set[int]:
-    """Return those whom the viewer follows already, or asked to, or muted; and the viewer."""
+    """Return those whom the viewer follows already, or asked to, or muted; the viewer, and remote
+    accounts."""
     if circle.viewer == NOBODY:
         return set()
     viewer = circle.viewer
     requested = FOLLOWING.get_many(rows, [FollowingKey(viewer, user) for user in users - circle.followed])
-    return {viewer, *circle.followed, *muted(rows, viewer, users), *(key.author for key in requested)}
+    unwanted = muted(rows, viewer, users) | remote_among(rows, users)
+    return {viewer, *circle.followed, *unwanted, *(key.author for key in requested)}
 
 
 def _varied(candidates: Sequence[int], authors: Mapping[int, int], hidden: set[int]) -> Iterator[int]:

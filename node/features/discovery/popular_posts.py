@@ -23,6 +23,7 @@ from node.runtime.logs import get_logger
 from node.social.keys import CountsKey, PostKey, TimelineHeadKey, UserKey
 from node.social.people import post_count
 from node.social.records import COUNTS, POSTS, TIMELINE_HEADS, USERS, Post
+from node.social.visibility import remote_among
 from storage.ids import EPOCH_MS, compose, partition_of, time_of
 from storage.rows import Reader
 
@@ -117,7 +118,12 @@ CREATE TABLE popular(
         at_ms = self._now()
         self._reputations.forget(batch.users)
         posts = batch.read_posts(rows)
-        shown = {post_id: post for post_id, post in posts.items() if post.published and not post.deleting}
+        remote = remote_among(rows, {post.author for post in posts.values()})
+        shown = {
+            post_id: post
+            for post_id, post in posts.items()
+            if post.published and not post.deleting and post.author not in remote
+        }
         kept = [
             self._row(rows, post_id, post, at_ms, batch.pause)
             for post_id, post in shown.items()

@@ -2,8 +2,8 @@
 
 Anybody can make accounts, so the number of likes says little. A like has the *weight* of the account that
 gives it: its age, its posts and its followers. Accounts that moderators or the detection of sign-up floods
-have limited have none. Moderators and admins have the full weight from the first day, so that a new site has
-trends, too.
+have limited have none, nor have those of other servers, which can claim any age. Moderators and admins
+have the full weight from the first day, so that a new site has trends, too.
 
 Accounts that were made together count as one *group*: those that one person invited, and those that signed up
 on the same day. A group has the weight of its strongest member, and grows only with the logarithm of what the
@@ -16,7 +16,7 @@ from math import log
 from typing import Final, NamedTuple
 
 from node.social.records import Counts, User
-from node.social.visibility import is_limited
+from node.social.visibility import is_limited, is_remote
 
 DAY_MS: Final = 24 * 3600 * 1000
 GROWN_MS: Final = 30 * DAY_MS  # at this age, an account has the full weight that its activity allows
@@ -49,7 +49,7 @@ NO_REPUTATION: Final = Reputation(0.0, 0, 0)
 
 def reputation_of(user: int, account: User, counts: Counts | None, posts: int) -> Reputation:
     """`posts` is the number of published posts."""
-    if account.state != "active" or counts is None or is_limited(account):
+    if account.state != "active" or counts is None or is_limited(account) or is_remote(account):
         return NO_REPUTATION
     if account.role != "user":
         return Reputation(1.0, 0, user)

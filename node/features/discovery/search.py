@@ -83,7 +83,7 @@ class _Table(NamedTuple):
 
 _FOLLOWED: Final = "IN (SELECT value FROM json_each(:follows))"
 _TABLES: Final[dict[Kind, _Table]] = {
-    "people": _Table("o.followers", "o.id", f"(NOT o.closed OR o.id {_FOLLOWED})", is_name=True),
+    "people": _Table("o.followers", "o.id", f"(o.closed % 2 = 0 OR o.id {_FOLLOWED})", is_name=True),
     "posts": _Table("o.likes", "o.author", f"(o.public OR o.author {_FOLLOWED})"),
     "tags": _Table("o.posts", "0", "o.posts > 0", "o.name", is_name=True),
     "places": _Table("o.posts", "0", "o.posts > 0", "o.name", is_name=True),

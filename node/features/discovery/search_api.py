@@ -7,7 +7,7 @@ import msgspec
 from msgspec import Meta
 
 from node.features.discovery.search import Kind, Rank
-from node.features.discovery.search_views import MIXED, PAGE, PlaceView, TagView, find, list_name
+from node.features.discovery.search_views import MIXED, PAGE, PlaceView, TagView, find, list_name, resolve
 from node.features.discovery.text import QUERY_MAX
 from node.features.posts.reads import CommentView
 from node.features.posts.views import PostView
@@ -15,6 +15,7 @@ from node.http.pagination import ListCursors, PageQuery
 from node.http.problems import Body
 from node.http.request import Response, render
 from node.http.routes import Routes
+from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.social.people import UserView
 
@@ -56,11 +57,11 @@ class Suggestions(msgspec.Struct, frozen=True):
     query=SearchQuery, answers={200: SearchResults}, sign_in="optional",
     problems=("invalid_cursor", "unavailable"),
 )  # fmt: skip
-async def search_all(node: Node, viewer: int, query: SearchQuery) -> Response:
+async def search_all(node: Node, caller: Caller, viewer: int, query: SearchQuery) -> Response:
     cursors = ListCursors(node.cursors, list_name(query.kind, query.q), viewer)
     after = cursors.position(query.cursor, Rank) if query.kind else None
     limits: Mapping[Kind, int] = {query.kind: query.limit or PAGE} if query.kind else MIXED
-    results = await find(node, viewer, query.q, limits, after)
+    results = await find(node, viewer, query.q, limits, after, resolved=await resolve(caller, query.q))
     shown: dict[str, Any] = {name: getattr(results, name) for name in MIXED}
     shown["posts"] = [msgspec.Raw(post) for post in results.posts]
     return render({**shown, "next_cursor": cursors.next(results.after)})

@@ -38,14 +38,15 @@ routes = Routes(WEB)
 
 
 @routes.add("GET", "/explore", "Search, and what is popular", sign_in="optional")
-async def explore(node: Node, web: Web, request: Request, viewer: int) -> Response:
+async def explore(node: Node, caller: Caller, web: Web, request: Request, viewer: int) -> Response:
     text = request.query.get("q", "").strip()[:QUERY_MAX]
     if not text:
         return await start_page(node, web, request)
     kind = next((name for name in get_args(Kind) if name == request.query.get("kind")), None)
     cursors, after = list_of(node, request, search_views.list_name(kind, text), Rank)
     limits = {kind: search_views.PAGE} if kind else MIXED
-    results = await search_views.find(node, viewer, text, limits, after if kind else None)
+    resolved = await search_views.resolve(caller, text)
+    results = await search_views.find(node, viewer, text, limits, after if kind else None, resolved=resolved)
     return web.page(
         request, "explore.html", text=text, kind=kind, found=results, popular=(), followed=(),
         posts=list(map(decode_post, results.posts)), cursor=cursors.next(results.after), text_max=QUERY_MAX,

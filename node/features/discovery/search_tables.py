@@ -21,13 +21,14 @@ from node.features.discovery.text import TYPO_LETTERS_MIN, WORD_MAX, folded, wor
 from node.social.audiences import ME, audience_of
 from node.social.keys import CommentKey, CommentPostKey, CountsKey, PostKey, UserKey
 from node.social.publication import is_imported
-from node.social.records import COMMENT_POSTS, COMMENTS, COUNTS, POSTS, USERS, Post, User
-from node.social.visibility import is_closed, is_gone
+from node.social.records import COMMENT_POSTS, COMMENTS, COUNTS, POSTS, USERS, Post, PostMore, User
+from node.social.visibility import is_closed, is_gone, is_remote
 from storage.ids import EPOCH_MS, SEQUENCE_MAX, compose, partition_of
 from storage.rows import Reader
 
 _ALTS_MAX: Final = 20
 
+REMOTE: Final = 2  # added to `closed` of an account of another server
 ONLY_AUTHOR: Final = 2  # `closed` of a post with the audience "me", such as an upload to an album
 _SCHEMA: Final = """
 CREATE TABLE search_people(
@@ -177,7 +178,8 @@ class _Update:
             new = names_of(account)
             self._replace_words("people", user, old[1] if old else None, new)
             change = "INSERT OR REPLACE INTO search_people VALUES (?, ?, ?)"
-            self._run(change, (user, followers, int(closed)))
+            self._run(change, (user, followers, closed + REMOTE * is_remote(account)))
+            closed = closed or is_remote(account)
         elif old is not None:
             self._replace_words("people", user, old[1], None)
             self._run("DELETE FROM search_people WHERE id = ?", (user,))
@@ -223,6 +225,7 @@ class _Update:
             if post is None or not _exists(post, accounts.get(post.author)):
                 self._remove_post(number)
             elif post.published:
+                post = _unlisted(post) if is_remote(accounts[post.author]) else post
                 old = self._indexed(number) if number in known else None
                 self._change_post(number, post, old, is_open=post.author in open_authors)
             elif number in known:
@@ -348,7 +351,8 @@ class _Update:
         comment = COMMENTS.get(self._rows, CommentKey(of.post, number)) if of else None
         post = self._find_post(of.post) if of and comment else None
         old = self._words_of("comments", number)
-        if of is None or comment is None or post is None:
+        author = USERS.get(self._rows, UserKey(comment.author)) if comment else None
+        if of is None or comment is None or post is None or (author and is_remote(author)):
             if old is not None:
                 self._remove_comment(number, old)
         elif old is None:
@@ -365,6 +369,12 @@ class _Update:
     def _remove_comments(self, post: int) -> None:
         for (number,) in self._run("SELECT id FROM search_comments WHERE post = ?", (post,)).fetchall():
             self._remove_comment(number, self._words_of("comments", number))
+
+
+def _unlisted(post: Post) -> Post:
+    """Return a post of another server so that no search or list has it. Apps find it by its place."""
+    more = msgspec.structs.replace(post.more or PostMore(), audience=ME)
+    return msgspec.structs.replace(post, caption="", location="", hashtags=(), media=(), more=more)
 
 
 def _exists(post: Post, author: User | None) -> bool:

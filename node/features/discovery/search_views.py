@@ -21,8 +21,10 @@ from node.features.follows import following_index
 from node.features.posts import reads as post_pages
 from node.features.posts.reads import CommentView, comment_view
 from node.features.posts.views import covered
+from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
+from node.runtime.remote_lookup import RemoteLookup, Resolved
 from node.social import people, visibility
 from node.social.hashtags import hashtags
 from node.social.keys import CommentKey, CommentPostKey
@@ -33,6 +35,7 @@ from storage.rows import Reader
 # How many results of each kind a search without `kind` shows, in the order of the page.
 MIXED: Final[dict[Kind, int]] = {"people": 6, "tags": 8, "places": 4, "posts": 24, "comments": 4}
 PAGE: Final = 24  # results of one kind
+UNRESOLVED: Final = Resolved()
 T = TypeVar("T")
 
 
@@ -61,12 +64,15 @@ class Found(msgspec.Struct):
 class _Visible:
     """Selects what the viewer may see, and renders it."""
 
-    def __init__(self, node: Node, rows: Reader, viewer: int, text: str, suggests: bool) -> None:
+    def __init__(
+        self, node: Node, rows: Reader, viewer: int, text: str, suggests: bool, resolved: Resolved
+    ) -> None:
         self._node = node
         self._rows = rows
         self._viewer = viewer
         # Anybody who knows a username can look it up, even that of a private account.
-        self._named = node.find_user(rows, text.strip().removeprefix("@")) or 0
+        self._linked = resolved.post
+        self._named = resolved.user or node.find_user(rows, text.strip().removeprefix("@")) or 0
         self._rules = tag_rule_commands.all_rules(rows)
         self._unsuggested = self._rules.keys() - {tag_rule_commands.tag_named(text)} if suggests else set()
         query_terms = terms(text)
@@ -90,9 +96,10 @@ class _Visible:
         }
         for kind, limit in limits.items():
             candidates = matches[kind]
-            if kind == "people" and self._named:  # on the first page, and on no other one
-                first = [Match(Rank(-1, 0, 0, 0, -self._named))] if after is None else []
-                candidates = [*first, *(match for match in candidates if match.id != self._named)]
+            exact = {"people": self._named, "posts": self._linked}.get(kind)
+            if exact:  # on the first page, and on no other one
+                first = [Match(Rank(-1, 0, 0, 0, -exact))] if after is None else []
+                candidates = [*first, *(match for match in candidates if match.id != exact)]
             shown, last = take(candidates, after, limit, views[kind])
             setattr(results, kind, shown)
             if len(limits) == 1:
@@ -106,6 +113,8 @@ class _Visible:
             views += people.user_views(self._rows, [self._named], self._viewer, avatar_url, lists=False)
         muted = visibility.muted(self._rows, self._viewer, [int(view.id) for view in views])
         always = (self._named, self._viewer)
+        if self._viewer == NOBODY:  # only members browse the accounts of other servers
+            views = [view for view in views if "@" not in view.username or int(view.id) == self._named]
         return {
             user: view
             for view in views
@@ -186,14 +195,20 @@ async def find(
     after: Rank | None = None,
     *,
     suggests: bool = False,
+    resolved: Resolved = UNRESOLVED,
 ) -> Found:
     """Return the results that the viewer may see, up to the limit of each kind. `suggests`: hashtags with a
     rule are only there if the text is exactly their name. Raises Problem unavailable."""
     search = SiteSearch(node.get(SiteIndex), await followed_by(node, viewer))
     matches = await from_index(search.run(tuple(limits), text))
     return await node.database.with_rows(
-        lambda rows: _Visible(node, rows, viewer, text, suggests).results(matches, limits, after)
+        lambda rows: _Visible(node, rows, viewer, text, suggests, resolved).results(matches, limits, after)
     )
+
+
+async def resolve(caller: Caller, text: str) -> Resolved:
+    """Return what a handle or a URL names, for `find`. It may be fetched from another server."""
+    return await caller.node.get(RemoteLookup).resolve(caller, text)
 
 
 async def followed_by(node: Node, viewer: int) -> set[int]:

@@ -4,7 +4,12 @@ from node.features.federation import api
 from node.features.federation.activation import Activation
 from node.features.federation.admin import api as admin_api
 from node.features.federation.admin import pages as admin_pages
-from node.features.installation import App
+from node.features.federation.origins import Origins
+from node.features.installation import App, ReadApp
+
+
+def install_reads(app: ReadApp) -> None:
+    app.add(Origins())
 
 
 def install(app: App) -> None:

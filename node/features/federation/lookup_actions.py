@@ -131,13 +131,25 @@ class Lookups:
             with trio.move_on_after(FILL_TIMEOUT_S):
                 budget = Budget(FILL_FETCHES)
                 if collection := await self._collection_of(subject, budget):
-                    async with aclosing(self._items(collection, budget)) as entries:
-                        async for entry in entries:
-                            await self._store_entry(entry, collection, budget)
+                    entries = await self._entries(collection, budget)
+                    # Apps order posts by their ids, and an outbox begins with the newest.
+                    for entry in reversed(entries) if self._actors.by_id(subject) else entries:
+                        await self._store_entry(entry, collection, budget)
         except FAILURES as error:
             log.info("fill_failed", subject=subject, reason=str(error))
         finally:
             self._filling.pop(subject).set()
+
+    async def _entries(self, collection: str, budget: Budget) -> list[Any]:
+        """Return the entries up to the first page that fails."""
+        entries = []
+        try:
+            async with aclosing(self._items(collection, budget)) as items:
+                async for entry in items:
+                    entries.append(entry)  # noqa: PERF401  # a comprehension would lose them in a failure
+        except FAILURES as error:
+            log.info("collection_not_read", reason=str(error))
+        return entries
 
     async def _collection_of(self, subject: int, budget: Budget) -> str:
         if remote := self._actors.by_id(subject):

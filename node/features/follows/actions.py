@@ -86,6 +86,8 @@ async def reject_request(caller: Caller, requester: int) -> None:
 # --- close friends and mutes ---------------------------------------------------------------------------
 async def add_close_friend(caller: Caller, follower: int) -> None:
     await _require_visible_user(caller, follower)
+    with caller.node.database.read() as rows:
+        visibility.require_local(rows, [follower], "a close friend")
     await _change_list(caller, AddCloseFriend(caller.user, follower))
 
 

@@ -12,7 +12,7 @@ from node.http.routes import Routes
 from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
-from node.social.validation import USERNAME_MAX, check_username
+from node.social.validation import HANDLE, USERNAME_MAX, check_username
 from node.web.lists import list_of
 from node.web.shell import Web
 from storage.ids import IdError, parse_id
@@ -69,7 +69,8 @@ async def change_people(node: Node, caller: Caller, web: Web, request: Request) 
         return people_page(node, web, request, FRIENDS, t("close_friend_unknown"))
     if at in ("", MUTES):
         return web.redirect(at or FRIENDS)
-    check_username(at)
+    if not HANDLE.fullmatch(at):
+        check_username(at)
     return web.redirect(f"/@{at}")
 
 

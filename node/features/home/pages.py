@@ -41,12 +41,14 @@ from node.features.stories.tray import find_author
 from node.features.stories.views import find_author_views, view_highlights
 from node.http.negotiation import wants_activity
 from node.http.pagination import PAGE_LIMIT, ListCursors
+from node.http.remote_opening import open_named, open_post, resolve_handle
 from node.http.request import Request, Response
 from node.http.request_checks import WEB
 from node.http.routes import Routes
 from node.runtime.caller import is_moderator
 from node.runtime.node import ReadNode
 from node.runtime.problems import Problem
+from node.runtime.remote_lookup import RemoteOrigins
 from node.social import people, visibility
 from node.social.conversation_rows import messaging_of
 from node.social.people import NOBODY, AvatarUrl, PeoplePage, UserView, rfc3339
@@ -88,7 +90,7 @@ def home(node: ReadNode, web: Web, request: Request, rows: Reader, newest_author
 
 
 # --- posts ---------------------------------------------------------------------------------------------
-@routes.add("GET", "/p/<id:post_id>", "A post and its comments", sign_in="optional")
+@routes.add("GET", "/p/<id:post_id>", "A post and its comments", sign_in="optional", before=open_post)
 def post_page(
     node: ReadNode, web: Web, request: Request, rows: Reader, viewer: int, post_id: int
 ) -> Response:
@@ -113,7 +115,8 @@ def post_page(
     comments = threads_page(rows, post_id, viewer, after, PAGE_LIMIT, node.avatar_url)
     text = OF_AUTHOR[album_text(post.media)]
     title = t(text, name=post.user.display_name or post.user.username, count=len(post.media))
-    is_public = post.published_at is not None and visibility.find_post(rows, post_id, NOBODY) is not None
+    origin = node.get(RemoteOrigins).of_item(rows, post_id) if "@" in post.user.username else None
+    is_public = not origin and bool(row.published) and visibility.find_post(rows, post_id, NOBODY) is not None
     return web.page(
         request, "post.html", rows=rows,
         pieces={"post": [node.get(PostHtml).post(raw[0], t, first=True, whole=True)]},
@@ -124,7 +127,7 @@ def post_page(
         people=people_in(rows, post_id, row, viewer, node.avatar_url),
         is_pinned=row.author == viewer and post_id in pinned(rows, viewer, viewer),
         is_reposted=has_reposted(rows, viewer, post_id), may_repost=may_repost(rows, post_id, row, viewer),
-        switches=switches_of(rows, post_id),
+        switches=switches_of(rows, post_id), origin=origin,
         photos=view_guest_photos(node, rows, post_id, int(post.user.id), viewer),
         story=find_author(rows, int(post.user.id), viewer, now_ms()) if viewer else None,
     )  # fmt: skip
@@ -156,7 +159,7 @@ def graph_of_post(base: str, post: PostView, title: str) -> OpenGraph:
 
 
 # --- people --------------------------------------------------------------------------------------------
-@routes.add("GET", "/@<username>", "A user and their photos", sign_in="optional")
+@routes.add("GET", "/@<username>", "A user and their photos", sign_in="optional", before=open_named)
 def profile(node: ReadNode, web: Web, request: Request, rows: Reader, viewer: int, username: str) -> Response:
     user = user_named(node, rows, viewer, username)
     if _is_server(node, request):
@@ -175,14 +178,16 @@ def profile(node: ReadNode, web: Web, request: Request, rows: Reader, viewer: in
             raise
         is_limited = True
     base, words, html = web.base(request), web.words(request), node.get(PostHtml)
+    origin = node.get(RemoteOrigins).of_user(rows, int(user.id)) if "@" in user.username else None
     graph = OpenGraph(
         "profile", user.display_name or user.username, shortened(user.bio), f"{base}/@{user.username}",
         absolute(base, user.avatar_url),
     )  # fmt: skip
     return web.page(
         request, "profile.html", rows=rows, user=user, cursor=cursor, limited=is_limited,
-        pieces={"tiles": [html.tiles(raws, words)]}, has_tiles=bool(raws),
-        og=None if user.private else graph, indexable=visibility.allows_indexing(rows, int(user.id)),
+        pieces={"tiles": [html.tiles(raws, words)]}, has_tiles=bool(raws), origin=origin,
+        og=None if user.private or origin else graph,
+        indexable=visibility.allows_indexing(rows, int(user.id)),
         download_posts_max=POSTS_MAX if may_download(rows, int(user.id), viewer) else -1,
         story=find_author(rows, int(user.id), viewer, now_ms()) if viewer else None,
         top=None if after else read_profile_top(node, rows, int(user.id), viewer),
@@ -234,7 +239,11 @@ def relation_page(
     return people_page(web, request, rows, page, cursors, source, heading, kind=kind)
 
 
-@routes.add("GET", "/people", "The directory", sign_in="optional")
+async def _resolve_name(node: ReadNode, request: Request) -> None:
+    await resolve_handle(node, request, request.query.get("name", ""))
+
+
+@routes.add("GET", "/people", "The directory", sign_in="optional", before=_resolve_name)
 def directory_page(node: ReadNode, web: Web, request: Request, rows: Reader, viewer: int) -> Response:
     search = request.query.get("name", "").strip()[:SEARCH_MAX]
     cursors, after = list_of(node, request, list_name(search), int)

@@ -90,6 +90,7 @@ class ImportedPost(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     draft: bool = False
     sensitive: bool = False
     audience: AudienceName | None = None
+    local_only: bool = False
     publish_at: Annotated[str, Meta(max_length=40)] | None = (
         None  # of a draft; a time that is over is ignored
     )
@@ -141,6 +142,7 @@ def _command(node: Node, viewer: int, post: ImportedPost) -> ImportPost:
         offers_original=post.original_download,
         draft=post.draft,
         audience=audience_given(post.audience),
+        stays_local=post.local_only or None,
         publish_at_ms=publish_at_ms if publish_at_ms > now else None,
     )
     files = tuple(imported_file(node, viewer, file) for file in post.files)

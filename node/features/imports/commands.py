@@ -27,7 +27,7 @@ from node.features.media.focal_point_commands import PERCENT_MAX
 from node.features.media.upload_commands import check_medium, media_types, new_medium
 from node.features.media.upload_commands import store as store_medium
 from node.features.posts.choices import Choices, new_more
-from node.features.posts.commands import CAPTION_MAX, LOCATION_MAX, OLD_ALBUM_MAX, album_max
+from node.features.posts.commands import CAPTION_MAX, LOCATION_MAX, OLD_ALBUM_MAX, album_max, choose_local
 from node.features.posts.comment_commands import COMMENT_MAX, CommentMade
 from node.features.posts.draft_commands import planned
 from node.features.video.commands import CAPTIONS_MAX, LABEL_MAX, LANGUAGE_MAX
@@ -178,6 +178,7 @@ def import_post(apply: Apply, command: ImportPost) -> Imported:
     grids.start(apply)
     post_id = apply.mint()
     IMPORTS.put(apply, ImportKey(author, command.mark), PostOf(post_id))
+    choose_local(apply, post_id, new, command.choices)
     why = checks.reasons(apply, command.review, album)
     add_post(apply, user, post_id, checks.in_review(new) if why else new, album)
     for media_id, (before, after) in album.items():

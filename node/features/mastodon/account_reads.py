@@ -61,7 +61,8 @@ def profile(rows: Reader, user: int, viewer: int, avatar_url: AvatarUrl) -> User
 
 
 def user_at(address: str, base: str) -> str:
-    """Return the name in `@name` or `name@domain`, unless the domain is not that of the site at `base`."""
+    """Return the name in `@name` or `name@domain`, with the domain unless it is that of the site at
+    `base`."""
     name, _, domain = address.strip().removeprefix("@").partition("@")
     own = base.partition("://")[2].lower()
-    return name if domain.lower() in ("", own, own.partition(":")[0]) else address
+    return name if domain.lower() in ("", own, own.partition(":")[0]) else f"{name}@{domain}"

@@ -22,6 +22,7 @@ from node.features.mastodon.routes import MastodonRoutes, not_offered
 from node.features.mastodon.status_ids import current_target
 from node.features.media.actions import store_photo, wait_for_variants
 from node.features.moderation import actions as moderation
+from node.http.remote_opening import open_user, resolve_handle
 from node.http.request import Request, Response, render
 from node.runtime.caller import Caller
 from node.runtime.node import Node
@@ -127,7 +128,7 @@ def _render_own(node: Node, request: Request) -> Response:
 
 
 # --- other accounts ------------------------------------------------------------------------------------
-@routes.add("GET", ACCOUNT, "An account", **PUBLIC)
+@routes.add("GET", ACCOUNT, "An account", before=open_user, **PUBLIC)
 def show_account(node: Node, rows: Reader, request: Request, user_id: int) -> Response:
     user = profile(rows, user_id, request.viewer, node.avatar_url)
     return render(rendering_for(node, rows, request).account(user))
@@ -139,9 +140,12 @@ def show_accounts(node: Node, rows: Reader, request: Request, parameters: Ids) -
 
 
 @routes.add("GET", "/api/v1/accounts/lookup", "The account with a name", **PUBLIC)
-def lookup_account(node: Node, rows: Reader, request: Request, parameters: Lookup) -> Response:
-    user = node.find_user(rows, user_at(parameters.acct, base_of(node, request)))
-    accounts = rendering_for(node, rows, request).accounts([user] if user else [], lists=False)
+async def lookup_account(node: Node, request: Request, parameters: Lookup) -> Response:
+    name = user_at(parameters.acct, base_of(node, request))
+    remote = await resolve_handle(node, request, name)
+    with node.database.read() as rows:
+        user = remote or node.find_user(rows, name)
+        accounts = rendering_for(node, rows, request).accounts([user] if user else [], lists=False)
     if not accounts:
         raise Problem("not_found", "there is no account with this name on this site")
     return render(accounts[0])

@@ -105,6 +105,7 @@ class Status(msgspec.Struct, frozen=True, kw_only=True):
     language: None = None
     card: None = None
     poll: None = None
+    local_only: bool | UnsetType = UNSET  # as in glitch-soc and GoToSocial
     # The following fields differ between readers, so cached posts lack them.
     account: Account | msgspec.Raw | UnsetType = UNSET
     favourited: bool | UnsetType = UNSET

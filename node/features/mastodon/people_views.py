@@ -123,8 +123,9 @@ def message_status(rendering: Rendering, message: MessageView, members: list[int
         return None
     sender, url = int(message.user.id), f"{rendering.base}/messages/{message.conversation_id}"
     others = rendering.accounts([member for member in members if member != sender], lists=False)
+    uri = rendering.origin(rendering.rows, int(message.id), f"{url}#{message.id}").id
     return Status(
-        id=message.id, uri=f"{url}#{message.id}", url=url, created_at=message.created_at, visibility="direct",
+        id=message.id, uri=uri, url=url, created_at=message.created_at, visibility="direct",
         content=rendering.html(message.text), account=Raw(rendering.author(sender)),
         mentions=tuple(StatusMention(other.id, other.username, other.acct, other.url) for other in others),
         media_attachments=tuple(_photo(rendering.base, photo) for photo in message.photos if photo.large_url),

@@ -19,10 +19,13 @@ from node.features.posts import actions, preference_commands
 from node.features.posts.choices import Choices
 from node.features.posts.commands import ALBUM_MAX
 from node.features.posts.field_types import Alt, Caption
+from node.features.posts.switch_rows import switches_of
 from node.features.posts.warning_rows import split_caption, with_warning
 from node.http.moments import moment_ms
 from node.http.problems import checked_id
 from node.runtime.caller import Caller
+from node.runtime.remote_lookup import resolve_mentions
+from node.runtime.site_settings import OFF
 from node.social import audiences, media
 from node.social.people import rfc3339, user_view
 from node.social.records import Comment
@@ -69,6 +72,7 @@ class NewStatus(StatusChange, frozen=True):
     in_reply_to_id: str = ""
     visibility: str = ""
     scheduled_at: str = ""
+    local_only: bool = False
 
 
 def time_given(text: str) -> int:
@@ -122,7 +126,7 @@ async def publish(caller: Caller, new: NewStatus) -> int:
     choices = Choices(
         audience=audience, warning=new.spoiler_text or "",
         publish_at_ms=time_given(new.scheduled_at) if new.scheduled_at else None,
-        is_covered=True if new.sensitive or new.spoiler_text else None,
+        is_covered=True if new.sensitive or new.spoiler_text else None, stays_local=new.local_only or None,
     )  # fmt: skip
     created = await actions.publish_media(caller, media_ids, caption=new.text, choices=choices)
     await database.require_visible(caller.home)
@@ -140,6 +144,12 @@ async def reply(caller: Caller, new: NewStatus, base: str) -> Status:
     with node.database.read() as rows:
         if Rendering(node, rows, caller.user, base).target(target) is None:
             raise no_status(status_id)
+        if (
+            new.local_only
+            and node.site.view().federation != OFF
+            and not switches_of(rows, target.post).stays_local
+        ):
+            raise not_offered("A reply goes wherever its post goes, so it cannot stay on this site alone.")
         is_private = user_view(rows, caller.user, caller.user, node.avatar_url).private
         is_usually_private = is_private or preference_commands.read(rows, caller.user).audience
     visibility = new.visibility or ("private" if is_usually_private else "public")
@@ -158,6 +168,7 @@ async def reply(caller: Caller, new: NewStatus, base: str) -> Status:
 async def send_direct(caller: Caller, new: NewStatus, base: str) -> Status:
     """Send a message to the one person whom the text mentions."""
     node, photos = caller.node, tuple(new.media())
+    await resolve_mentions(caller, new.text)
     others = [user for user in actions.mentioned(node, new.text) if user != caller.user]
     if len(others) != 1 or new.scheduled_at:
         raise not_offered("A direct message must mention exactly one other person, and cannot be scheduled.")

@@ -31,10 +31,12 @@ from node.features.posts.comment_mark_rows import (
 )
 from node.features.posts.reads import visible_users
 from node.features.posts.reposter_rows import reposters_of
+from node.features.posts.switch_rows import switches_of
 from node.features.posts.warning_rows import split_caption
 from node.features.saved.rows import SavedKey
 from node.http.request import Request
 from node.runtime.node import Node
+from node.runtime.remote_lookup import Origin, RemoteOrigins
 from node.social.audiences import audience_of
 from node.social.hashtags import Hashtag, find_hashtags
 from node.social.keys import CommentKey, LikeKey, PostKey, UserKey
@@ -44,7 +46,7 @@ from node.social.people import NOBODY, UserView, rfc3339, user_views, usernames
 from node.social.publication import is_imported
 from node.social.records import COMMENTS, POSTS, USERS, Comment, Post, ShownMore
 from node.social.text_links import Address, Mention, find_links
-from node.social.visibility import account_access, find_post, hidden_between, is_closed, is_public
+from node.social.visibility import account_access, find_post, hidden_between, is_closed, is_public, is_remote
 from node.web.shell import Web
 from node.web.text_links import REL
 from storage.ids import time_of
@@ -100,15 +102,24 @@ class Rendering:
 
     def account(self, user: UserView) -> Account:
         base = self.base
-        url, avatar = f"{base}/@{user.username}", user.avatar_url or NO_PICTURE
+        origin, avatar = self._profile(self.rows, int(user.id), user.username), user.avatar_url or NO_PICTURE
         avatar = base + avatar if avatar.startswith("/") else avatar
         return Account(
-            id=user.id, username=user.username, acct=user.username, display_name=user.display_name,
-            note=self.html(user.bio), url=url, uri=url, created_at=user.created_at, locked=user.private,
+            id=user.id, username=user.username.partition("@")[0], acct=user.username,
+            display_name=user.display_name, note=self.html(user.bio), url=origin.page, uri=origin.id,
+            created_at=user.created_at, locked=user.private,
             followers_count=user.follower_count, following_count=user.following_count,
             statuses_count=user.post_count, avatar=avatar, avatar_static=avatar, header=base + NO_PICTURE,
             header_static=base + NO_PICTURE, discoverable=not user.private,
         )  # fmt: skip
+
+    def _profile(self, rows: Reader, user: int | None, name: str) -> Origin:
+        origin = self.node.get(RemoteOrigins).of_user(rows, user) if user and "@" in name else None
+        return origin or Origin(f"{self.base}/@{name}", f"{self.base}/@{name}")
+
+    def origin(self, rows: Reader, item: int, url: str) -> Origin:
+        """Return the addresses of a post, comment or message, which has this URL if it is local."""
+        return self.node.get(RemoteOrigins).of_item(rows, item) or Origin(url, url)
 
     def author(self, user: int) -> bytes:
         """Return an account for a status, as JSON; empty if it is not active. The caller checks blocks."""
@@ -146,7 +157,8 @@ class Rendering:
             href = escape(self._tag(link.name).url)
             return f'<a href="{href}" class="mention hashtag" rel="tag">#<span>{name}</span></a>'
         if isinstance(link, Mention):
-            href = escape(f"{self.base}/@{link.name.lower()}")
+            user = self.node.find_user(self.rows, link.name) if "@" in link.name else None
+            href = escape(self._profile(self.rows, user, link.name.lower()).page)
             return (
                 f'<span class="h-card"><a href="{href}" class="u-url mention">@<span>{name}</span></a></span>'
             )
@@ -165,7 +177,11 @@ class Rendering:
             user = self.node.find_user(rows, name)
             if user and account_access(rows, user, viewer).account:
                 username = usernames(rows, {user})[user]  # apps match the URL with that in the text
-                mentions.append(StatusMention(str(user), username, username, f"{self.base}/@{name}"))
+                mentions.append(
+                    StatusMention(
+                        str(user), username.partition("@")[0], username, self._profile(rows, user, name).page
+                    )
+                )
         return tuple(mentions)
 
     # --- statuses --------------------------------------------------------------------------------------
@@ -238,11 +254,13 @@ class Rendering:
             return EncodedPost(status_id, post.author, visibility, b"", (), b"")
         warning, text = split_caption(rows, post_id, post)
         rules = [tag_rule_commands.rule_of(rows, tag) for tag in post.hashtags]
-        url, mentions = f"{self.base}/p/{post_id}", self._mentions(rows, post.caption, viewer)
+        origin = self.origin(rows, post_id, f"{self.base}/p/{post_id}")
+        mentions = self._mentions(rows, post.caption, viewer)
+        has_own_time = is_imported(post) or is_remote(author)
         status = Status(
-            id=str(status_id), uri=url, url=url, content=self.html(text, post.hashtags),
-            visibility=visibility,
-            created_at=rfc3339(post.created_ms if is_imported(post) else time_of(status_id)),
+            id=str(status_id), uri=origin.id, url=origin.page, content=self.html(text, post.hashtags),
+            visibility=visibility, local_only=switches_of(rows, post_id).stays_local or msgspec.UNSET,
+            created_at=rfc3339(post.created_ms if has_own_time else time_of(status_id)),
             edited_at=rfc3339(post.edited_ms) if post.edited_ms else None,
             sensitive=bool(post.more and post.more.sensitive) or tag_rule_commands.SENSITIVE in rules,
             spoiler_text=warning, mentions=mentions, tags=tuple(map(self._tag, post.hashtags)),
@@ -303,8 +321,9 @@ class Rendering:
         """Return a comment that the reader may see. It has the visibility of its post."""
         marks = COMMENT_MARKS.get(self.rows, CommentMarksKey(post_id, comment_id)) or NO_MARKS
         answered, url = self.answered(post_id, comment_id), f"{self.base}/p/{post_id}#comment-{comment_id}"
+        origin = self.origin(self.rows, comment_id, url)
         return Status(
-            id=str(comment_id), uri=url, url=url, created_at=rfc3339(comment.created_ms),
+            id=str(comment_id), uri=origin.id, url=origin.page, created_at=rfc3339(comment.created_ms),
             content=self.html(comment.text), visibility=self._cached(post_id, NOBODY).visibility,
             edited_at=rfc3339(marks.edited_ms) if marks.edited_ms else None,
             in_reply_to_id=str(answered.status), in_reply_to_account_id=str(answered.author),

@@ -10,7 +10,7 @@ from node.features.discovery import actions, followed_tag_commands
 from node.features.discovery.explore_views import view_hashtags, view_posts
 from node.features.discovery.explorer import Explorer
 from node.features.discovery.search import Kind
-from node.features.discovery.search_views import find
+from node.features.discovery.search_views import UNRESOLVED, find, resolve
 from node.features.discovery.tag_views import require_tag
 from node.features.discovery.text import QUERY_MAX
 from node.features.feeds.tag_rule_commands import tag_named
@@ -20,9 +20,12 @@ from node.features.mastodon.entities import Account
 from node.features.mastodon.people_views import suggested_statuses
 from node.features.mastodon.rendering import Rendering, base_of, rendering_for
 from node.features.mastodon.routes import MastodonRoutes
+from node.features.mastodon.status_ids import Target
+from node.http.callers import caller_of
 from node.http.request import Request, Response, render
 from node.runtime.caller import Caller
 from node.runtime.node import Node
+from node.runtime.remote_lookup import Resolved
 from node.social.people import NOBODY
 from storage.rows import Reader
 
@@ -49,6 +52,7 @@ class Search(Window, frozen=True):
     type: str = ""
     following: bool = False
     account_id: str = ""
+    resolve: bool = False  # fetch an unknown handle; URLs are always fetched
 
 
 class _Author(msgspec.Struct, frozen=True):
@@ -75,14 +79,17 @@ async def search_accounts(node: Node, request: Request, parameters: Search) -> R
 
 async def _search(node: Node, request: Request, query: Search, only: str) -> dict[str, list[Any]]:
     text, part, base = query.q.strip(), query.part(), base_of(node, request)
-    if text.startswith(("https://", "http://")):
+    is_url = text.startswith(("https://", "http://"))
+    resolved = await resolve(caller_of(node, request), text) if is_url or query.resolve else UNRESOLVED
+    if is_url:
         with node.database.read() as rows:
-            results = _resolve(rendering_for(node, rows, request), text.removeprefix(base))
+            rendering = rendering_for(node, rows, request)
+            results = _resolve(rendering, text.removeprefix(base)) or _resolved(rendering, resolved)
     else:
         limit = RESULTS_MAX if query.following or query.account_id else part.stop
         limits = {kind: limit for name, kind in KIND_OF.items() if only not in KIND_OF or only == name}
         words = f"@{user_at(text, base)}" if user_at(text, base) != text else text
-        matches = await find(node, request.viewer, words[:QUERY_MAX], limits)
+        matches = await find(node, request.viewer, words[:QUERY_MAX], limits, resolved=resolved)
         posts = [msgspec.json.decode(post, type=_Post) for post in matches.posts]
         post_ids = [int(post.id) for post in posts if query.account_id in ("", post.user.id)]
         with node.database.read() as rows:
@@ -111,7 +118,15 @@ def _resolve(rendering: Rendering, path: str) -> dict[str, list[Any]]:
         user = rendering.node.find_user(rendering.rows, match[2])
         return {"accounts": rendering.accounts([user] if user else [], lists=False)}
     tag = tag_named(unquote(match[2])) if match else ""
-    return {"hashtags": [_tag(rendering, tag)] if tag else []}
+    return {"hashtags": [_tag(rendering, tag)]} if tag else {}
+
+
+def _resolved(rendering: Rendering, resolved: Resolved) -> dict[str, list[Any]]:
+    status = rendering.target(Target(resolved.post, resolved.comment)) if resolved.post else None
+    return {
+        "accounts": rendering.accounts([resolved.user] if resolved.user else [], lists=False),
+        "statuses": [] if status is None else [status],
+    }
 
 
 # --- hashtags ------------------------------------------------------------------------------------------

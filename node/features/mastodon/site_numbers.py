@@ -9,6 +9,7 @@ import trio
 from cluster.replication.waiters import Postponed
 from node.features.discovery.index import NotReady
 from node.features.discovery.scope import ALL, Scope
+from node.features.discovery.search_tables import REMOTE
 from node.features.discovery.site_index import SiteIndex, index_query
 from node.runtime.logs import get_logger
 from node.runtime.node import Node
@@ -42,7 +43,9 @@ class SiteNumbers:
 
 @index_query("site_numbers")
 def _count(tables: sqlite3.Connection, scope: Scope = ALL) -> tuple[int, int]:
-    users = tables.execute(f"SELECT count(*) FROM search_people WHERE {scope.has('id')}").fetchone()[0]
+    users = tables.execute(
+        f"SELECT count(*) FROM search_people WHERE closed < {REMOTE} AND {scope.has('id')}"
+    ).fetchone()[0]
     posts = tables.execute(
         f"SELECT count(*) FROM search_posts WHERE public AND {scope.has('id')}"
     ).fetchone()[0]

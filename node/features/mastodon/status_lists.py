@@ -29,15 +29,17 @@ from node.features.posts.reads import visible_users
 from node.features.saved.reads import places
 from node.features.saved.rows import EVERYTHING
 from node.runtime.node import Node
+from node.runtime.remote_lookup import RemoteOrigins
 from node.social.keys import CommentMadeKey, DraftKey, LikeGivenKey, TimelineKey
 from node.social.media import signed_until
 from node.social.people import counts
 from node.social.publication import is_imported
-from node.social.records import COMMENTS, COMMENTS_MADE, DRAFTS, LIKES_GIVEN, TIMELINES
+from node.social.records import COMMENTS, COMMENTS_MADE, DRAFTS, IMPORTS, LIKES_GIVEN, TIMELINES
 from node.social.visibility import account_access, user_not_found
 from storage.rows import Reader
 
 COMMENTS_MAX: Final = 300  # in a context: the newest ones
+FETCHED_MAX: Final = 1000  # older posts of a remote account that are found without the index
 LIKES_SORTED_MAX: Final = 2000  # liked posts that are ordered by their likes; older ones by their age
 
 Newest = Callable[[Place, int], Awaitable[tuple[list[bytes], Place | None]]]
@@ -88,9 +90,7 @@ def home(node: Node, viewer: int, base: str, before: int, count: int, rows: Read
     if before != TOP:
         return Slice(translate(rows), page.next)
     name, stamp = ("home", viewer, base, count), (page.posts, signed_until(now_ms()))
-    return Slice(
-        node.hot.for_apps.get(rows, name, translate, stamp, lambda _: len(page.posts)), page.next
-    )
+    return Slice(node.hot.for_apps.get(rows, name, translate, stamp, lambda _: len(page.posts)), page.next)
 
 
 async def public(
@@ -140,7 +140,11 @@ async def of_account(
             raise user_not_found(user)
         if not access.posts:
             return Slice([], None)
-        targets = merge(*_targets(rendering, user, only, before, imported), reverse=True)
+        older = imported
+        if node.get(RemoteOrigins).of_user(rows, user):  # the index may not have those that were just fetched
+            fetched = (of.post for _, of in islice(IMPORTS.scan(rows, user), FETCHED_MAX) if of.post < before)
+            older = nlargest(PASSED_MAX, {*imported, *fetched})
+        targets = merge(*_targets(rendering, user, only, before, older), reverse=True)
         tag = tag_named(only.tagged) if only.tagged else None
 
         def shown(target: Target) -> Raw | None:

@@ -11,7 +11,7 @@ from node.features.mastodon.paging import Paging, add_link
 from node.features.mastodon.posting import NewStatus, StatusChange, scheduled_status
 from node.features.mastodon.rendering import Rendering, base_of, rendering_for
 from node.features.mastodon.routes import MastodonRoutes, not_offered
-from node.features.mastodon.status_ids import Target, current_target, no_status, require_target
+from node.features.mastodon.status_ids import Target, current_target, find_target, no_status, require_target
 from node.features.pins.actions import pin_post
 from node.features.posts import actions
 from node.features.posts.choices import Choices
@@ -23,9 +23,10 @@ from node.features.saved.reads import saved_of
 from node.features.saved.rows import EVERYTHING
 from node.http.callers import caller_of
 from node.http.idempotency import IdempotencyKeys
+from node.http.remote_opening import fill, may_fetch
 from node.http.request import Request, Response, render
 from node.runtime.caller import Caller
-from node.runtime.node import Node
+from node.runtime.node import Node, ReadNode
 from node.social.visibility import NOBODY, account_access, muted
 from storage.ids import partition_of
 from storage.rows import Reader
@@ -76,6 +77,16 @@ async def _written(caller: Caller, request: Request, target: Target) -> Response
     return render(shown)
 
 
+async def _open_status(node: ReadNode, request: Request) -> None:
+    if may_fetch(node, request):
+        main, status_id = node.get(Node), request.parameters["status_id"]
+        target = await main.database.with_rows(
+            lambda rows: find_target(main, rows, status_id, request.viewer)
+        )
+        if target is not None:
+            await fill(node, request, post=target.post)
+
+
 def _source(rendering: Rendering, target: Target) -> dict[str, str]:
     post = rendering.visible_post(target.post)
     comment = rendering.visible_comment(target.post, target.comment) if target.comment else None
@@ -91,7 +102,9 @@ def status(node: Node, rows: Reader, request: Request, status_id: int) -> Respon
     return render(_visible(rendering_for(node, rows, request), status_id)[1])
 
 
-@routes.add("GET", f"{STATUS}/context", "What a status replies to, and its replies", **READS)
+@routes.add(
+    "GET", f"{STATUS}/context", "What a status replies to, and its replies", before=_open_status, **READS
+)
 def context(node: Node, rows: Reader, request: Request, status_id: int) -> Response:
     rendering = rendering_for(node, rows, request)
     return render(status_lists.context(rendering, _visible(rendering, status_id)[0]))

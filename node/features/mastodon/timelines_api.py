@@ -14,6 +14,7 @@ from node.features.mastodon.paging import Entry, Paging, Slice, read_page, rende
 from node.features.mastodon.rendering import Rendering, base_of, rendering_for
 from node.features.mastodon.routes import MastodonRoutes
 from node.features.mastodon.status_lists import AccountFilter
+from node.http.remote_opening import open_user
 from node.http.request import Request, Response, render
 from node.runtime.node import Node
 
@@ -24,7 +25,7 @@ routes = MastodonRoutes()
 
 
 class PublicFilter(Paging, frozen=True):
-    remote: bool = False  # only posts of other sites, of which there are none
+    remote: bool = False  # only posts of other sites, which are in no public timeline
 
 
 class TagFilter(PublicFilter, frozen=True):
@@ -77,7 +78,12 @@ async def tagged(node: Node, request: Request, parameters: TagFilter, name: str)
 
 
 @routes.add(
-    "GET", "/api/v1/accounts/<id:user_id>/statuses", "An account's statuses", sign_in="optional", scope=READ
+    "GET",
+    "/api/v1/accounts/<id:user_id>/statuses",
+    "An account's statuses",
+    sign_in="optional",
+    scope=READ,
+    before=open_user,
 )
 async def of_account(node: Node, request: Request, parameters: AccountFilter, user_id: int) -> Response:
     base = base_of(node, request)

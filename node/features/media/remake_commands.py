@@ -14,7 +14,7 @@ import msgspec
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
 from node.social.keys import MediaKey, UserKey
-from node.social.media import NO_MORE, READY, is_photo
+from node.social.media import NO_MORE, READY, is_photo, remote_file
 from node.social.records import MEDIA, Media
 from storage.ids import ID_MAX
 from storage.keys import U16, Key
@@ -139,7 +139,7 @@ def next_old(
 
 
 def _is_old(medium: Media, remake: Remake, video_settings: int) -> bool:
-    if medium.state != READY or medium.created_ms < remake.since_ms:
+    if medium.state != READY or medium.created_ms < remake.since_ms or remote_file(medium):
         return False
     more = medium.more or NO_MORE
     if more.video is not None and not is_photo(medium):

@@ -61,7 +61,8 @@ def may_download(rows: Reader, author: int, viewer: int, post: Post | None = Non
     guests, their link decides."""
     if viewer in (author, GUESTS) or (post is not None and offers_originals(post)):
         return True
-    return rights_of(rows, author).downloads in (("profile",) if post is None else ("profile", "posts"))
+    rights = rights_of(rows, author)  # the files of other servers are not ours to hand out
+    return not rights.actor and rights.downloads in (("profile",) if post is None else ("profile", "posts"))
 
 
 def require_download(rows: Reader, author: int, viewer: int, post: Post | None = None) -> None:

@@ -18,9 +18,12 @@ from node.features.messages.commands import (
 )
 from node.features.messages.group_commands import AddMembers, CreateGroup, RemoveMember, RenameGroup
 from node.features.messages.reads import check_room, find_conversation, is_member
+from node.features.posts.switch_rows import switches_of
 from node.runtime.caller import Caller
 from node.runtime.problems import Problem
+from node.runtime.remote_lookup import resolve_mentions
 from node.social import media, people
+from node.social.audiences import EVERYONE, FOLLOWERS, audience_of
 from node.social.conversation_rows import (
     FOREVER_MS,
     MEMBERS_MAX,
@@ -32,7 +35,7 @@ from node.social.conversation_rows import (
 )
 from node.social.newcomers import DAY_MS
 from node.social.validation import is_blank
-from node.social.visibility import find_post, user_not_found
+from node.social.visibility import find_post, require_local, user_not_found
 from storage.ids import partition_of
 
 
@@ -58,7 +61,10 @@ async def send_message(caller: Caller, conversation_id: int, content: Content) -
     if content.photos:
         _check_photos(caller, content.photos)
         await wait_for_media(caller.node, caller.user, content.photos)
+    if content.attachment is not None:
+        _check_shared(caller, conversation_id, content.attachment)
     await use_allowance(caller, "", (content.text,))
+    await resolve_mentions(caller, content.text)
     command = SendMessage(
         caller.user, conversation_id, content.text, content.photos, content.attachment, notifies=True
     )
@@ -81,6 +87,21 @@ def _check_content(caller: Caller, content: Content) -> None:
     screen_text(
         caller.node, content.text
     )  # nobody reads private texts first, but forbidden ones are rejected
+
+
+def _check_shared(caller: Caller, conversation_id: int, attached: Attachment) -> None:
+    """Raises Refused `invalid_field` if something that stays on this site is sent to another server."""
+    with caller.node.database.read() as rows:
+        post = find_post(rows, attached.id, caller.user) if attached.kind == POST else None
+        if (
+            post
+            and audience_of(post) in (EVERYONE, FOLLOWERS)
+            and not switches_of(rows, attached.id).stays_local
+        ):
+            return
+        if is_member(rows, conversation_id, caller.user):
+            members = find_conversation(rows, conversation_id, caller.user).conversation.members
+            require_local(rows, [member.user for member in members], "sent what stays on this site")
 
 
 def _check_photos(caller: Caller, photos: Sequence[int]) -> None:
@@ -146,7 +167,7 @@ async def clear_conversation(caller: Caller, conversation_id: int) -> None:
 async def create_group(caller: Caller, others: Sequence[int], name: str) -> int:
     """Create a group and return its id."""
     caller.require_accepted_texts()
-    await _require_visible(caller, others)
+    await _require_members(caller, others)
     await _require_room(caller, [caller.user, *others], is_group=True)
     command = CreateGroup(caller.user, tuple(others), name.strip(), _new_ms(caller), notifies=True)
     return await caller.do(caller.home, command, int, delivered_to=caller.home)
@@ -167,7 +188,7 @@ async def add_members(caller: Caller, conversation_id: int, others: Sequence[int
     new = [other for other in others if find_member(group, other) is None]
     if len(group.members) + len(new) > MEMBERS_MAX:
         raise Problem("conflict", f"a group has at most {MEMBERS_MAX} members")
-    await _require_visible(caller, others)
+    await _require_members(caller, others)
     await _require_room(caller, new, is_group=True)
     command = AddMembers(
         caller.user, conversation_id, tuple(others), _new_ms(caller), tuple(dict.fromkeys(new))
@@ -207,6 +228,12 @@ async def _require_room(caller: Caller, users: Iterable[int], *, is_group: bool)
         with caller.node.database.read() as rows:
             check_room(rows, user, caller.user, is_group=is_group)
         await trio.lowlevel.checkpoint()  # each user may have thousands of rows
+
+
+async def _require_members(caller: Caller, others: Sequence[int]) -> None:
+    await _require_visible(caller, others)
+    with caller.node.database.read() as rows:
+        require_local(rows, others, "in a group")
 
 
 async def _require_visible(caller: Caller, others: Sequence[int]) -> None:

@@ -43,6 +43,7 @@ from node.social.visibility import (
     find_post,
     hidden_between,
     is_gone,
+    remote_among,
 )
 from storage.rows import Reader
 
@@ -160,7 +161,22 @@ def people_of(change: changes.Change | changes.Unknown) -> tuple[int, ...] | Non
 def render(reader: Readership, change: changes.Change | changes.Unknown, at_ms: int) -> Event | None:
     """Return the event as the reader may see it; None if there is none for them. `at_ms`: when it
     happened."""
-    return _EVENTS[type(change)][1](reader, change, at_ms) if type(change) in _EVENTS else None
+    if type(change) not in _EVENTS or _is_of_stranger(reader, change):
+        return None
+    return _EVENTS[type(change)][1](reader, change, at_ms)
+
+
+def _is_of_stranger(reader: Readership, change: changes.Change | changes.Unknown) -> bool:
+    """Only their followers get the posts and profiles of other servers' accounts."""
+    match change:
+        case changes.Published() | changes.Returned() | changes.Edited():
+            user = change.author
+        case changes.ProfileChanged():
+            user = change.user
+        case _:
+            return False
+    is_remote = bool(remote_among(reader.rows, [user]))
+    return is_remote and not FOLLOWERS.has(reader.rows, FollowerKey(user, reader.viewer))
 
 
 # --- posts ---------------------------------------------------------------------------------------------

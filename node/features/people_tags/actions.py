@@ -8,7 +8,7 @@ from node.runtime.caller import Caller
 from node.runtime.database import ALL_DESTINATIONS
 from node.runtime.problems import Problem
 from node.social.mentions import PersonTag
-from node.social.visibility import account_access
+from node.social.visibility import account_access, require_local
 from storage.ids import partition_of
 
 
@@ -21,6 +21,8 @@ async def tag_people(caller: Caller, post: int, tags: Sequence[PersonTag]) -> No
             await database.require_current(partition_of(user))
             if not _is_visible(caller, user):
                 raise Problem("invalid_field", f"user_id: there is no user {user}")
+    with database.read() as rows:
+        require_local(rows, {tag.user for tag in tags}, "tagged")
     command = TagPeople(caller.user, post, tuple(tags))
     await caller.do(partition_of(post), command, grows=bool(tags), delivered_to=ALL_DESTINATIONS)
     await database.require_visible(partition_of(post))

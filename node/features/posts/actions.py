@@ -22,6 +22,7 @@ from node.features.posts.preference_commands import Preferences, SetPreferences
 from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
+from node.runtime.remote_lookup import resolve_mentions
 from node.social.feature_levels import Level
 from node.social.findings import Review
 from node.social.hashtags import hashtags
@@ -144,6 +145,7 @@ async def _check_texts(
     caller.require_accepted_texts()
     review = screen_text(caller.node, caption, *other_texts)
     await use_allowance(caller, kind, (caption,))
+    await resolve_mentions(caller, caption)
     return review
 
 
@@ -168,6 +170,7 @@ async def add_comment(
     if is_blank(text):
         raise Problem("invalid_field", f"text: empty, want 1 to {COMMENT_MAX} characters")
     review = await before_publishing(caller, COMMENTS, text)
+    await resolve_mentions(caller, text)
     command = AddComment(caller.user, post, text, review, reply_to, mentioned(caller.node, text))
     added = await caller.do(partition_of(post), command, Added, delivered_to=caller.home, early=early)
     return AddedComment(added.comment, added.created_ms, added.first, is_held=review is not None)

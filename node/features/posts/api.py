@@ -20,6 +20,7 @@ from node.http.callers import caller_of
 from node.http.idempotency import IdempotencyKeys
 from node.http.pagination import Page, PageQuery
 from node.http.problems import checked_id
+from node.http.remote_opening import open_user
 from node.http.request import JSON, Request, Response, empty, render
 from node.http.routes import Routes
 from node.runtime.caller import Caller
@@ -166,7 +167,7 @@ def drafts(node: ReadNode, rows: Reader, viewer: int, page: Page) -> Response:
 @routes.add(
     "GET", "/v1/users/<id:user_id>/photos", "A user's posts, the latest first by their dates",
     query=PostsQuery, answers={200: Photos}, sign_in="optional",
-    problems=("not_found", "forbidden", "invalid_cursor"),
+    problems=("not_found", "forbidden", "invalid_cursor"), before=open_user,
 )  # fmt: skip
 def grid(node: ReadNode, rows: Reader, viewer: int, query: PostsQuery, page: Page, user_id: int) -> Response:
     after = page.open(f"photos/{user_id}", GridCursor)

@@ -184,7 +184,7 @@ def _make(
     grids.start(apply)
     post_id = apply.mint()
     new = _with_cover(apply, post_id, new, choices)
-    _choose_local(apply, post_id, new, choices)
+    choose_local(apply, post_id, new, choices)
     why = checks.reasons(apply, review, album)
     if choices is not None and choices.mentions:
         mentions.set_mentions(apply, post_id, choices.mentions)
@@ -195,7 +195,7 @@ def _make(
     return post_id, post
 
 
-def _choose_local(apply: Apply, post_id: int, post: Post, choices: Choices | None) -> None:
+def choose_local(apply: Apply, post_id: int, post: Post, choices: Choices | None) -> None:
     """Raises Refused `conflict`."""
     if choices is None or choices.stays_local is None or apply.level < Level.STRICT:
         return
@@ -306,7 +306,7 @@ def edit_post(apply: Apply, command: EditPost) -> None:
         more = changed_more(post.more or NO_POST_MORE, command.choices)
         edited = replace(edited, more=None if more == NO_POST_MORE else more)
     edited = _with_cover(apply, command.post, edited, command.choices)
-    _choose_local(apply, command.post, post, command.choices)
+    choose_local(apply, command.post, post, command.choices)
     media_ids = tuple(entry.media for entry in post.media)
     new_media = media_ids if command.media is None else command.media
     if edited != post or new_media != media_ids:

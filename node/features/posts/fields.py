@@ -17,7 +17,8 @@ class PostOptions(Body, frozen=True):
     `date` is the post's own date, as exact as it is known: "1954", "1954-07", "1954-07-12" or
     "1954-07-12T18:30". `show_facts` names the facts about the photos that others see. `original_download`
     lets others download the originals, without private data. `draft` hides a new post until it is set to
-    false, or until `publish_at`.
+    false, or until `publish_at`. `local_only` keeps a post from other servers; it cannot be changed once the
+    post is published.
     """
 
     date: Date | msgspec.UnsetType | None = msgspec.UNSET  # null removes it
@@ -27,6 +28,7 @@ class PostOptions(Body, frozen=True):
     draft: bool | None = None
     publish_at: Moment | msgspec.UnsetType | None = msgspec.UNSET  # null removes it
     audience: AudienceName | None = None  # who sees the post
+    local_only: bool | None = None
 
 
 def choices_of(options: PostOptions) -> Choices:
@@ -39,6 +41,7 @@ def choices_of(options: PostOptions) -> Choices:
         draft=options.draft,
         publish_at_ms=_time_or_none(options.publish_at),
         audience=audience_given(options.audience),
+        stays_local=options.local_only,
     )
 
 

@@ -6,6 +6,7 @@ from typing import Any
 from node.features.posts import reads
 from node.features.posts.choices import ALL_RIGHTS_RESERVED, usual_choices
 from node.features.posts.commands import album_max
+from node.features.posts.switch_rows import switches_of
 from node.features.posts.threads import first_comment, replies_page
 from node.features.posts.viewing import bytes_max, view_post, view_posts
 from node.features.posts.views import PostView
@@ -50,7 +51,7 @@ def edit_page(node: Node, web: Web, request: Request, rows: Reader, viewer: int,
     if seen.post.author != viewer:
         raise Problem("not_found")
     view = view_post(node, rows, viewer, seen)
-    chosen = _choices_of(view)
+    chosen = _choices_of(view) | {"local_only": switches_of(rows, post_id).stays_local}
     return web.page(request, "edit.html", rows=rows, view=view, chosen=chosen, **_limits(node))
 
 

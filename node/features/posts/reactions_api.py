@@ -12,6 +12,7 @@ from node.http.callers import caller_of
 from node.http.idempotency import IdempotencyKeys
 from node.http.pagination import Page, PageQuery, Users, render_people
 from node.http.problems import Body, checked_id
+from node.http.remote_opening import open_post
 from node.http.request import Request, Response, empty, render
 from node.http.routes import Routes
 from node.runtime.caller import Caller
@@ -87,7 +88,7 @@ async def add_comment(
 
 @routes.add(
     "GET", "/v1/posts/<id:post_id>/comments", "A post's comments, newest first", query=PageQuery,
-    answers={200: Comments}, sign_in="optional", problems=("not_found", "invalid_cursor"),
+    answers={200: Comments}, sign_in="optional", problems=("not_found", "invalid_cursor"), before=open_post,
 )  # fmt: skip
 def comments_of(node: ReadNode, rows: Reader, viewer: int, page: Page, post_id: int) -> Response:
     after = page.open(f"comments/{post_id}", int)
@@ -98,7 +99,7 @@ def comments_of(node: ReadNode, rows: Reader, viewer: int, page: Page, post_id: 
 @routes.add(
     "GET", "/v1/posts/<id:post_id>/threads",
     f"A post's comments, newest first, each with up to {REPLIES_SHOWN} replies", query=PageQuery,
-    answers={200: Threads}, sign_in="optional", problems=("not_found", "invalid_cursor"),
+    answers={200: Threads}, sign_in="optional", problems=("not_found", "invalid_cursor"), before=open_post,
 )  # fmt: skip
 def threads_of(node: ReadNode, rows: Reader, viewer: int, page: Page, post_id: int) -> Response:
     after = page.open(f"threads/{post_id}", int)

@@ -83,7 +83,8 @@ def list_accounts(node: Node, rows: Reader, query: AccountsQuery) -> Response:
     problems=("not_found",),
 )  # fmt: skip
 def account_by_name(node: Node, rows: Reader, username: str) -> Response:
-    user = people.user_named(rows, node.partition_of_name(username), username)
+    find = people.user_with_handle if "@" in username else people.user_named
+    user = find(rows, node.partition_of_name(username), username)
     if user is None:
         raise Problem("not_found", f"there is no account named {username[:40]}")
     return render(read_account(rows, user))

@@ -24,6 +24,7 @@ from node.runtime.database import ALL_DESTINATIONS, join_tokens
 from node.runtime.problems import Problem
 from node.social import blob_references
 from node.social.feature_levels import Level
+from node.social.visibility import require_local
 from storage.ids import partition_of
 from storage.part_list import list_name
 from storage.staged_parts import StagedParts
@@ -54,6 +55,7 @@ async def create_topic(
     if name in topics.built_in:
         raise Refused("conflict", f"there is already a topic {name}")
     with node.database.read() as rows:
+        require_local(rows, (*settings.reading, *settings.writing), "given access to a topic")
         if find_topic(rows, home, name) is None:  # otherwise this may be a retry, with a stored result
             check_quota(rows, owner, size_of(partitions, settings), *quota)
     command = CreateTopic(owner, name, description, partitions, settings, *quota)
@@ -75,6 +77,8 @@ async def change_topic(caller: Caller, topic: TopicInfo, description: str, setti
     `invalid_field`."""
     _require_owner(caller, topic)
     node = caller.node
+    with node.database.read() as rows:
+        require_local(rows, (*settings.reading, *settings.writing), "given access to a topic")
     before, after = size_of(topic.logs, topic.settings), size_of(topic.logs, settings)
     resize = ResizeTopic(caller.user, topic.id, after, node.settings.topics.topic_bytes_max)
     reports_size = node.database.level >= Level.STRICT  # the topic's partition does it then

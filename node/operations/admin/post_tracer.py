@@ -25,6 +25,7 @@ from node.social.blob_references import blob_partition, part_list, served
 from node.social.encodings import video_files
 from node.social.keys import PostKey
 from node.social.people import rfc3339
+from node.social.photo_sizes import remote_name
 from node.social.records import POSTS, VARIANTS, Post
 from storage.blobs import Blobs
 from storage.ids import time_of
@@ -235,4 +236,4 @@ def files_of(post: Post) -> list[tuple[int, str, bytes]]:
         post_files += [(number, derived.name, derived.blob) for derived in more.derived]
         if more.video is not None:
             post_files += [(number, name, blob) for name, blob in video_files(more.video)]
-    return post_files
+    return [file for file in post_files if remote_name(file[2]) is None]

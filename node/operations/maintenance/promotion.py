@@ -28,6 +28,7 @@ from node.runtime.tokens import SECRET_BYTES
 from node.social import blob_references
 from node.social.encodings import video_blobs
 from node.social.keys import USER_ROWS, UserKey
+from node.social.media import remote_file
 from node.social.photo_sizes import files_of
 from node.social.records import MEDIA, SESSIONS, USERS
 from node.social.session_details import (
@@ -220,7 +221,7 @@ def _without_blob_rows(rows: Reader, partition: int) -> Iterator[MissingPhoto]:
     for user in _users(rows, partition):
         account = USERS.get(rows, UserKey(user))
         for _, medium in MEDIA.scan(rows, user):
-            if account is None or medium.state != "ready" or not medium.posts:
+            if account is None or medium.state != "ready" or not medium.posts or remote_file(medium):
                 continue
             for digest in {medium.original, *files_of(medium.variants, ()).values(), *video_blobs(medium)}:
                 if digest and not blob_references.is_known(rows, digest):

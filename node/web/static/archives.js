@@ -224,6 +224,7 @@ function fieldsOf({ post, files, captions, guests }) {
   const own = { key, created_at, caption, location: place, date, license, show_facts, original_download, draft, sensitive, audience };
   own.files = files.map((file, number) => (file && captions[number].length ? { ...file, captions: captions[number] } : file)).filter(Boolean);
   if (post.publish_at) own.publish_at = post.publish_at;
+  if (post.local_only) own.local_only = true;
   if (post.unpublished) own.unpublished = true;
   if (post.comments?.length) own.comments = post.comments;
   if (guests.length) own.guest_photos = guests;

@@ -31,7 +31,7 @@ class FollowButton extends HTMLElement {
     const before = this.dataset.state;
     const off = before !== "none";
     if (before === "following" && this.dataset.private === "true" && !(await this.isSure())) return;
-    this.show(off ? "none" : this.dataset.private === "true" ? "requested" : "following");
+    this.show(off ? "none" : this.dataset.private === "true" || this.dataset.name.includes("@") ? "requested" : "following");
     this.button.ariaDisabled = "true";
     try {
       const answer = await call(off ? "DELETE" : "POST", `/v1/users/${this.dataset.user}/follow`);

@@ -18,7 +18,8 @@ const OUTSIDE =
   "\\u2039\\u203a\\u205f-\\u206f\\u3000-\\u3004\\u3008-\\u3020\\u3030\\u30fb\\ufeff\\uff01-\\uff0f\\uff1a-\\uff20" +
   "\\uff3b-\\uff40\\uff5b-\\uff65";
 const SCHEME = "[Hh][Tt][Tt][Pp][Ss]?:\\/\\/";
-const TOKEN = new RegExp(`(${SCHEME}[^${OUTSIDE}]{1,${ADDRESS_MAX}})|[@\\uff20]([A-Za-z0-9_.]*[A-Za-z0-9_])`, "gu");
+const HANDLE = "[A-Za-z0-9_.\\-]{1,64}@(?:[A-Za-z0-9\\-]{1,63}\\.){1,8}[A-Za-z0-9\\-]{0,62}[A-Za-z0-9](?::[0-9]{1,5})?";
+const TOKEN = new RegExp(`(${SCHEME}[^${OUTSIDE}]{1,${ADDRESS_MAX}})|[@\\uff20](${HANDLE}|[A-Za-z0-9_.]*[A-Za-z0-9_])`, "gu");
 const TOUCHABLE = new RegExp(`[${UNSPACED}\\u0590-\\u08ff]`, "u");
 const UNSPACED_LETTER = new RegExp(`[${UNSPACED}]`, "u");
 const BEFORE_MENTION = /^[\p{L}\p{N}_@\uff20/]$/u;
@@ -141,7 +142,7 @@ export function linked(text, hashtags = []) {
         link = h("a", { class: "mention", href: address.address, dir: "ltr", rel: REL }, address.shown);
         TOKEN.lastIndex = start + address.length;
       }
-    } else if (name.length <= USERNAME_MAX && !AFTER_MENTION.test(text.slice(TOKEN.lastIndex, TOKEN.lastIndex + 2))) {
+    } else if ((name.includes("@") || name.length <= USERNAME_MAX) && !AFTER_MENTION.test(text.slice(TOKEN.lastIndex, TOKEN.lastIndex + 2))) {
       link = h("a", { class: "mention", href: href(`/@${name}`) }, all);
     }
     if (!link) continue;

@@ -7,7 +7,7 @@ const isSwitched = (box) => box.checked !== box.defaultChecked;
 
 /** The changed options, as the API takes them. */
 export function changedOptions(form) {
-  const { audience, date, license, original_download: original, publish_at: at } = form.elements;
+  const { audience, date, license, local_only: local, original_download: original, publish_at: at } = form.elements;
   const facts = [...form.querySelectorAll('[name="fact"]')];
   const wanted = {};
   if (date && date.value.trim() !== date.defaultValue) wanted.date = date.value.trim() || null;
@@ -16,6 +16,7 @@ export function changedOptions(form) {
   }
   if (facts.some(isSwitched)) wanted.show_facts = facts.filter((box) => box.checked).map((box) => box.value);
   if (isSwitched(original)) wanted.original_download = original.checked;
+  if (local && isSwitched(local)) wanted.local_only = local.checked;
   if (at && at.value !== at.defaultValue) wanted.publish_at = at.value ? new Date(at.value).toISOString() : null;
   return wanted;
 }
@@ -35,10 +36,11 @@ export function chosenPreferences(form) {
 
 /** All options, as the API takes them. */
 export function chosenOptions(form) {
-  const { date, publish_at: at } = form.elements;
+  const { date, local_only: local, publish_at: at } = form.elements;
   return {
     ...usualOptions(form),
     date: date.value.trim() || null,
+    local_only: Boolean(local?.checked),
     publish_at: at.value ? new Date(at.value).toISOString() : null,
   };
 }

@@ -35,6 +35,7 @@ def test_links_and_hashtags_are_recognised(case):
         ("@ada and @Bob_1.x", ["ada", "Bob_1.x"]),
         ("(@ada), @bob. @x.y!", ["ada", "bob", "x.y"]),
         ("mail a@b.c, path x/@ada, @ada@bob, ß@ada, @adaß", []),
+        ("@a-b@x.example. (@c@h.test:8443), @d@e.f@g", ["a-b@x.example", "c@h.test:8443"]),
         ("@ @. @... @…", []),
         ("@" + "a" * 30, ["a" * 30]),
         ("@" + "a" * 31 + " @bob", ["bob"]),

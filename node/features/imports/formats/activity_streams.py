@@ -189,7 +189,11 @@ def with_servers(text: str, origin: str, mentioned: Sequence[str] = ()) -> str:
     host, servers = HOST.match(origin), _servers(mentioned)
     parts, at = [], 0
     for link in find_links(text[:KEPT_MAX]):
-        if isinstance(link, Mention) and (server := _server(link.name, servers, host[1] if host else "")):
+        if (
+            isinstance(link, Mention)
+            and "@" not in link.name
+            and (server := _server(link.name, servers, host[1] if host else ""))
+        ):
             parts += [text[at : link.end], f"@{server}"]
             at = link.end
     return "".join(parts) + text[at:]

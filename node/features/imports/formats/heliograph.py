@@ -65,6 +65,7 @@ def posts(_document: str, items: list[Any]) -> Iterator[Planned]:
             sensitive=archived.sensitive,
             post_id=archived.id if archived.key == import_mark(SOURCE, archived.id).hex() else None,
             audience=archived.audience,
+            local_only=archived.local_only,
             publish_at=None if is_cropped else archived.publish_at,
             unpublished=archived.draft and archived.published_at is None,
             comments=comments,

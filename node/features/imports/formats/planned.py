@@ -80,6 +80,7 @@ class PlannedPost(msgspec.Struct, frozen=True):
     sensitive: bool = False
     post_id: str | None = None  # the post, if it exists already
     audience: AudienceName | None = None
+    local_only: bool = False
     publish_at: str | None = None  # of a draft
     draft_without_audience: bool = False  # no draft for clients that send `audience` back
     unpublished: bool = False  # a draft that was never published
