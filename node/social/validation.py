@@ -13,6 +13,7 @@ DISPLAY_NAME_MAX: Final = 60
 BIO_MAX: Final = 300
 
 _USERNAME: Final = re.compile(rf"[a-zA-Z0-9_.]{{1,{USERNAME_MAX}}}", re.ASCII)
+HANDLE_MAX: Final = 324  # characters of the longest handle
 # Of an account on another server. The host may have a port.
 HANDLE: Final = re.compile(r"[a-zA-Z0-9_.-]{1,64}@[a-zA-Z0-9.-]{1,253}(?::[0-9]{1,5})?", re.ASCII)
 _CONTROL: Final = re.compile("[\x00-\x1f\x7f-\x9f\ud800-\udfff]")

@@ -34,7 +34,7 @@ from node.social.conversation_rows import (
     pair_id,
 )
 from node.social.people import UserView
-from node.social.validation import USERNAME_MAX
+from node.social.validation import HANDLE_MAX
 from node.social.visibility import require_published_post
 from node.web.lists import list_of, user_named
 from node.web.shell import Web
@@ -246,7 +246,7 @@ def choose_talk(
     followed = listings.following(rows, viewer, viewer, None, PAGE_LIMIT, node.avatar_url).users
     return web.page(
         request, "send_post.html", 422 if error else 200, rows=rows, talks=talks, post_id=post_id, to=name,
-        people=[user for user in followed if user.id not in known], error=error, name_max=USERNAME_MAX + 1,
+        people=[user for user in followed if user.id not in known], error=error, name_max=HANDLE_MAX + 1,
     )  # fmt: skip
 
 

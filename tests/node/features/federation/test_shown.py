@@ -112,7 +112,9 @@ async def test_other_features_leave_remote_content_out_or_handle_it(tmp_path):
             await node.admin.post(f"/v1/admin/accounts/{user}/role", json={"role": "admin"}),
         ):
             assert refused.status_code == 422 and "on another server" in refused.text, refused.text
-        password = await node.admin.post(f"/v1/admin/accounts/{user}/password", json={"password": "x7!" * 6})
+        password = await node.admin.post(
+            f"/v1/admin/accounts/{user}/password", json={"password": "quiet viaduct at dusk"}
+        )
         assert password.status_code == 404
 
         async def admin(path, **body):
