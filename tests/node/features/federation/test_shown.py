@@ -4,6 +4,7 @@ import pytest
 
 from node.operations.maintenance.check import check
 from tests.node.features.federation.peers import actor_of, federating, note_of, set_mode
+from tests.node.operations.readers.test_readers import clients, readers, ready  # noqa: F401
 from tests.node.web.visitors import Visitor
 
 pytestmark = pytest.mark.slow
@@ -151,3 +152,17 @@ async def test_other_features_leave_remote_content_out_or_handle_it(tmp_path):
         await admin(f"accounts/{user}/delete")
         assert (await node.admin.get(f"/v1/admin/holds/{hold['id']}/evidence")).status_code == 200
     assert check(node.data, lambda *_: None).damage == ()
+
+
+async def test_reader_processes_hand_over_what_must_be_fetched(tmp_path, readers):  # noqa: F811
+    async with federating(tmp_path, "http.processes=2") as (node, peer):
+        await ready(readers[-1])
+        ada = await node.sign_up("ada")
+        async with clients(node, ada, 4) as connections:
+            for number, client in enumerate(connections):
+                actor = peer.actor(f"sam{number}")
+                collection(peer, f"{actor.id}/outbox", [actor.photo_note()])
+                user = (await client.get(f"/v1/users/by-name/{actor.handle}")).json()
+                (post,) = (await client.get(f"/v1/users/{user['id']}/photos")).json()["photos"]
+                assert (await client.get(post["photo_url"])).status_code == 200
+                assert "Open the original" in (await client.get(f"/p/{post['id']}")).text
