@@ -1,5 +1,6 @@
 """The services that all features share. Those of one feature are found by their type, with `get`."""
 
+from collections.abc import Callable
 from dataclasses import dataclass
 from functools import cached_property
 from typing import Any, TypeVar
@@ -52,9 +53,9 @@ class ReadNode:
     partitions: int
     services: dict[type, Any]  # that features have added, by their types
 
-    def get(self, kind: type[T]) -> T:
+    def get(self, kind: Callable[..., T]) -> T:
         """Return the service of this type. In a reader process, raises ForMainProcess if it has none."""
-        service: T = self.services[kind]
+        service: T = self.services[kind]  # type: ignore[index]  # `type[T]` excludes abstract classes
         return service
 
     def partition_of_name(self, name: str) -> int:
