@@ -45,7 +45,11 @@ class Unreachable(Exception):
 
 
 class Missing(Malformed):
-    """The server says that the document does not exist."""
+    """The server says that the document does not exist, or hides it from us."""
+
+
+class Gone(Missing):
+    """The server says that the document was deleted."""
 
 
 @dataclass
@@ -123,7 +127,7 @@ class Client:
                 return url, answer
             reason = f"{origin_of(url)} answered with status {answer.status}"
             if answer.status in (404, 410):
-                raise Missing(reason)
+                raise (Gone if answer.status == 410 else Missing)(reason)
             if answer.status not in REDIRECTS:
                 raise (Unreachable if answer.status >= 500 or answer.status in _TEMPORARY else Malformed)(
                     reason

@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 
 import trio
 
-from cluster.clock import now_s
+from cluster.clock import now_ms, now_s
 from cluster.partition.commands import Refused
 from node.features.blocks import actions as blocks
 from node.features.checks.publishing import use_allowance
@@ -20,28 +20,30 @@ from node.features.federation import parsing, policy, signatures
 from node.features.federation.actor_actions import Actors, Remote
 from node.features.federation.actor_commands import NoteMove, RemoteFollow
 from node.features.federation.addresses import host_of, registered_domain, same_origin
-from node.features.federation.client import SERVERS_MAX, Budget, Client, Missing, Unreachable
+from node.features.federation.client import SERVERS_MAX, Budget, Client, Gone, Missing, Unreachable
 from node.features.federation.contacts import Contacts
-from node.features.federation.note_actions import Notes
-from node.features.federation.object_commands import OBJECTS, DeleteObject, Remember
+from node.features.federation.note_actions import Notes, is_overdue, is_temporary
+from node.features.federation.object_commands import OBJECTS, Remember
 from node.features.federation.parsing import Json, Malformed
 from node.features.federation.remote_text import plain
-from node.features.federation.rows import BLOCK, FOLLOW, LIKE, REPOST, local_actor
+from node.features.federation.rows import BLOCK, FOLLOW, LIKE, MESSAGE, REPOST, Known, local_actor
 from node.features.federation.signatures import BadSignature, SignedRequest
 from node.features.feeds import repost_actions
 from node.features.follows import actions as follows
 from node.features.moderation.actions import report
 from node.features.posts import actions as posts
 from node.runtime.caller import Caller
-from node.runtime.database import ALL_DESTINATIONS
 from node.runtime.logs import get_logger
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.runtime.rate_limits import Limit, refused
-from node.social import findings, people
+from node.social import findings
+from node.social.audiences import EVERYONE, audience_of
 from node.social.keys import CommentPostKey, PostKey
 from node.social.newcomers import FOLLOWS
+from node.social.people import rfc3339
 from node.social.records import COMMENT_POSTS, FOLLOW_REQUESTS, FOLLOWERS, POSTS
+from node.social.validation import DAY_MS
 from storage.ids import partition_of
 
 BURST_S: Final = 10  # for which a server may send all its activities at once
@@ -71,6 +73,12 @@ class Incoming(NamedTuple):
         return parsing.first_object(self.json.get("object"))
 
 
+def _may_give_up(activity: Json, sender: str) -> bool:
+    """Return whether an activity has waited long enough for an object on a third server."""
+    is_elsewhere = host_of(parsing.id_of(activity.get("object"))) != sender
+    return is_elsewhere and is_overdue(parsing.time_ms(activity.get("published")))
+
+
 class Inbox:
     def __init__(self, node: Node, client: Client, actors: Actors, notes: Notes, contacts: Contacts) -> None:
         self._node, self._client, self._actors, self._notes, self._contacts = (
@@ -81,6 +89,8 @@ class Inbox:
             contacts,
         )
         self._rate = Limit(node.settings.federation.activities_per_s * BURST_S, BURST_S, SERVERS_MAX)
+        # Rows that only remember an id: of a reaction, or of an object that was deleted before it came.
+        self._remembered = Limit(node.settings.federation.objects_per_day, DAY_MS / 1000, SERVERS_MAX)
         self._under_way: dict[str, int] = {}
         self._handlers: dict[str, Callable[[Incoming], Awaitable[None]]] = {
             "Create": self._create, "Update": self._update, "Delete": self._delete, "Follow": self._follow,
@@ -146,8 +156,8 @@ class Inbox:
                 if not sender.is_active and not kinds & {"Delete", "Undo"}:
                     raise Malformed("the account is suspended here")
                 await handler(Incoming(activity, sender, self._actors.caller(sender), budget))
-        except (Malformed, Refused, Problem) as error:
-            if isinstance(error, Problem) and (error.status >= 500 or error.code == "rate_limited"):
+        except (Malformed, Refused, Problem, Unreachable) as error:
+            if is_temporary(error) or (isinstance(error, Unreachable) and not _may_give_up(activity, host)):
                 raise
             reason = error.detail if isinstance(error, Problem) else str(error)
             self._contacts.dropped(host, f"{min(kinds)[:20]}: {reason}")
@@ -166,12 +176,20 @@ class Inbox:
             return
         try:
             document = await self._client.fetch(url, budget)
-        except Missing:
+        except Missing as error:
+            if not isinstance(error, Gone) and entry is not None and not self._is_public(entry):
+                return  # its server hides it from the site's actor, so anybody could have it deleted
             document = {"type": "Tombstone"}
         if "Tombstone" not in parsing.types(document):
             await self._notes.store(document, budget)
         elif entry is not None and "Delete" in parsing.types(activity):
-            await self._forget(url, entry.author)
+            await self._notes.forget(url, entry.author)
+
+    def _is_public(self, entry: Known) -> bool:
+        item, within = entry.items[0]
+        with self._node.database.read() as rows:
+            post = None if entry.kind == MESSAGE else POSTS.get(rows, PostKey(within or item))
+        return post is not None and audience_of(post) == EVERYONE
 
     # --- objects ---------------------------------------------------------------------------------------
     async def _own_object(self, incoming: Incoming) -> Json:
@@ -189,7 +207,8 @@ class Inbox:
         if parsing.id_of(document) == incoming.sender.account.actor:
             await self._actors.store(document)
         else:
-            await self._store(incoming, document)
+            updated = document.get("updated") or rfc3339(now_ms())  # not all servers date their edits
+            await self._store(incoming, {**document, "updated": updated})
 
     async def _store(self, incoming: Incoming, document: Json) -> None:
         if not parsing.values(document.get("attributedTo")):
@@ -204,15 +223,13 @@ class Inbox:
         sender = incoming.sender
         if incoming.subject == sender.account.actor:
             await incoming.caller.do(incoming.caller.home, DeleteAccount(sender.user), grows=False)
-        elif same_origin(incoming.subject, sender.account.actor):
-            await self._forget(incoming.subject, sender.user)
-        else:
+        elif not same_origin(incoming.subject, sender.account.actor):
             raise Malformed("the object is not on the server of the actor")
+        elif await self._actors.known(incoming.subject) or self._may_remember(incoming.subject):
+            await self._notes.forget(incoming.subject, sender.user)
 
-    async def _forget(self, url: str, author: int) -> None:
-        mark = self._actors.mark(url)
-        command = DeleteObject(mark.digest, author)
-        await self._node.database.do(mark.partition, command, grows=False, delivered_to=ALL_DESTINATIONS)
+    def _may_remember(self, url: str) -> bool:
+        return self._remembered.take(registered_domain(host_of(url)), now_s()).allowed
 
     # --- follows and blocks ----------------------------------------------------------------------------
     async def _local_user(self, url: str) -> int:
@@ -303,7 +320,7 @@ class Inbox:
         try:
             await follows.follow(follower, new)
         except (Refused, Problem) as error:  # for example, one of the two blocks the other
-            if isinstance(error, Problem) and error.status >= 500:
+            if is_temporary(error):
                 raise
             log.info("follow_not_moved", user=follower.user, reason=str(error))
         await follows.unfollow(follower, old)
@@ -320,9 +337,7 @@ class Inbox:
 
     async def _announce(self, incoming: Incoming) -> None:
         """An embedded object is never believed."""
-        with self._node.database.read() as rows:
-            is_followed = people.counts(rows, incoming.sender.user).followers > 0
-        url = incoming.subject
+        url, is_followed = incoming.subject, await self._notes.is_followed(incoming.sender.user)
         if parsing.types(incoming.embedded) and not parsing.types(incoming.embedded) & parsing.NOTE_TYPES:
             return  # groups announce the activities of their members
         shared = await (self._notes.fetch(url, incoming.budget) if is_followed else self._notes.find(url))
@@ -331,7 +346,7 @@ class Inbox:
             await self._remember(incoming, REPOST, shared.post)
 
     async def _remember(self, incoming: Incoming, kind: str, target: int) -> None:
-        if identifier := parsing.id_of(incoming.json):
+        if (identifier := parsing.id_of(incoming.json)) and self._may_remember(identifier):
             mark = self._actors.mark(identifier)
             await incoming.caller.do(
                 mark.partition, Remember(mark.digest, kind, incoming.sender.user, target), early=True

@@ -17,19 +17,35 @@ from node.features.checks.publishing import before_publishing, screen_text
 from node.features.federation import parsing, policy
 from node.features.federation.actor_actions import Actors, Remote
 from node.features.federation.addresses import Addresses, host_of, registered_domain
-from node.features.federation.client import SERVERS_MAX, Budget, Client
-from node.features.federation.object_commands import ITEMS_MAX, StoreComment, StoreMessage, StorePost
+from node.features.federation.client import SERVERS_MAX, Budget, Client, Unreachable
+from node.features.federation.object_commands import (
+    ITEMS_MAX,
+    DeleteObject,
+    StoreComment,
+    StoreMessage,
+    StorePost,
+)
 from node.features.federation.parsing import Json, Malformed, RemoteNote
 from node.features.federation.remote_text import shortened
-from node.features.federation.rows import COMMENT, GONE, MESSAGE, POST, RemoteObject, remote_account
+from node.features.federation.rows import (
+    COMMENT,
+    GONE,
+    MESSAGE,
+    POST,
+    RemoteObject,
+    remote_account,
+    remote_object,
+)
 from node.features.messages.actions import open_pair
 from node.features.posts.choices import Choices
 from node.features.posts.commands import CAPTION_MAX
 from node.features.posts.comment_commands import COMMENT_MAX
 from node.features.posts.switch_rows import Switches
 from node.features.posts.warning_rows import with_warning
+from node.runtime.database import ALL_DESTINATIONS
 from node.runtime.logs import get_logger
 from node.runtime.node import Node
+from node.runtime.problems import Problem
 from node.runtime.rate_limits import Limit, refused
 from node.runtime.remote_lookup import Resolved
 from node.social import people
@@ -39,7 +55,7 @@ from node.social.hashtags import hashtags
 from node.social.keys import CommentPostKey, PostKey
 from node.social.mentions import MENTIONS_MAX
 from node.social.newcomers import COMMENTS
-from node.social.records import COMMENT_POSTS, POSTS
+from node.social.records import COMMENT_POSTS, FOLLOW_REQUESTS, POSTS
 from node.social.validation import DAY_MS, is_blank
 from storage.ids import partition_of
 
@@ -47,8 +63,22 @@ from storage.ids import partition_of
 DELIVERED_AGE_MS_MAX: Final = 3 * DAY_MS
 FETCHED_AGE_MS_MAX: Final = 10 * 60_000
 PARENTS_MAX: Final = 3  # that are fetched to find the post of a reply
+# For so long, a sender is asked to repeat what needs a third server that fails. Its later activities may
+# wait.
+PATIENCE_MS: Final = 10 * 60_000
 
 log = get_logger("federation")
+
+
+def is_temporary(error: Exception) -> bool:
+    """Return whether the site is busy or failing, so that the sender should repeat its activity."""
+    if isinstance(error, Problem):
+        return error.status >= 500 or error.code == "rate_limited"
+    return isinstance(error, Refused) and error.code == "unavailable"
+
+
+def is_overdue(published_ms: int) -> bool:
+    return 0 < published_ms < now_ms() - PATIENCE_MS
 
 
 class Notes:
@@ -104,9 +134,28 @@ class Notes:
         """Return the post or comment with this id, from its own server if it is not known."""
         if (stored := await self.find(url)).post or self._addresses.is_own(url):
             return stored
-        return await self.store(
-            await self._client.fetch(url, budget), budget, is_wanted=True, parents=parents
-        )
+        document = await self._client.fetch(url, budget)
+        if "Create" in parsing.types(document):  # some outboxes list only the ids of activities
+            document = await self._client.fetch(parsing.id_of(document.get("object")), budget)
+        return await self.store(document, budget, is_wanted=True, parents=parents)
+
+    async def is_followed(self, user: int) -> bool:
+        """A request counts, because the first post may overtake the `Accept`."""
+
+        def read() -> bool:
+            with self._node.database.read() as rows:
+                return people.counts(rows, user).followers > 0 or any(FOLLOW_REQUESTS.scan(rows, user))
+
+        if read():
+            return True
+        await self._node.database.require_current(partition_of(user))
+        return read()
+
+    async def forget(self, url: str, author: int) -> None:
+        """Delete what the object has become here, and never store it again."""
+        mark = self._actors.mark(url)
+        command = DeleteObject(mark.digest, author)
+        await self._node.database.do(mark.partition, command, grows=False, delivered_to=ALL_DESTINATIONS)
 
     async def store(
         self, document: Json, budget: Budget, *, is_wanted: bool = False, parents: int = PARENTS_MAX
@@ -117,19 +166,25 @@ class Notes:
         author, entry = await self._actors.require(note.author, budget), await self._actors.known(note.id)
         if entry is not None and entry.kind == GONE and entry.author == author.user:
             raise Malformed("this note was deleted")
+        if entry is not None and entry.kind == POST and not note.files:  # an edit has removed them
+            with self._node.database.read() as rows:
+                before = remote_object(rows, entry.items[0][0])
+            if before is not None and before.updated_ms < note.updated_ms:
+                await self.forget(note.id, author.user)
+            return Resolved()
         if self._client.rule_for(note.id).rejects_media:
             note = note._replace(files=())
         named = await self.local_users((*note.mentions, *note.audience))
         is_new = entry is None or entry.kind == GONE
-        with self._node.database.read() as rows:
-            is_expected = (
-                is_wanted or not is_new or bool(named) or people.counts(rows, author.user).followers > 0
-            )
         if note.in_reply_to:
             parent = await self._parent(note, budget, parents if is_wanted or named else 0)
-            if parent.post and self._is_for_all_readers(note, parent.post):
+            if parent.post and await self._is_for_all_readers(note, parent.post):
                 return await self._store_comment(note, author, parent, named, is_new=is_new)
-        elif note.files and is_expected and (note.is_public or author.account.followers in note.audience):
+        elif (
+            note.files
+            and (note.is_public or author.account.followers in note.audience)
+            and (is_wanted or not is_new or named or await self.is_followed(author.user))
+        ):
             return await self._store_post(note, author, named, is_new=is_new, is_wanted=is_wanted)
         if named and not is_wanted and (entry is None or entry.kind in (MESSAGE, GONE)):
             await self._store_messages(note, author, named)
@@ -140,14 +195,17 @@ class Notes:
             return await self.find(note.in_reply_to)
         try:
             return await self.fetch(note.in_reply_to, budget, parents - 1)
-        except (Malformed, Refused) as error:
+        except (Malformed, Refused, Problem, Unreachable) as error:
+            if is_temporary(error) or (isinstance(error, Unreachable) and not is_overdue(note.published_ms)):
+                raise
             log.debug("parent_not_stored", reason=str(error))
             return Resolved()
 
-    def _is_for_all_readers(self, note: RemoteNote, post_id: int) -> bool:
+    async def _is_for_all_readers(self, note: RemoteNote, post_id: int) -> bool:
         """A reply for its author's own followers, or for single people, must not become a comment."""
         if note.is_public:
             return True
+        await self._node.database.require_current(partition_of(post_id))
         with self._node.database.read() as rows:
             post = POSTS.get(rows, PostKey(post_id))
             if post is None:
@@ -215,6 +273,8 @@ class Notes:
                 unique = self._actors.mark(f"{note.id} {user}").digest
                 await self._execute(partition_of(conversation), StoreMessage(origin, text, unique))
             except Refused as refusal:  # the other recipients may still get it
+                if is_temporary(refusal):
+                    raise
                 refusals.append(refusal)
         if refusals:
             raise refusals[0]

@@ -151,7 +151,7 @@ def natural(document: Json, name: str) -> str:
     return string(document.get(name)) or string(list(by_language.values()))
 
 
-def _time_ms(value: Any) -> int:
+def time_ms(value: Any) -> int:
     try:
         moment = datetime.fromisoformat(string(value)[:40].upper())
         return max(0, int(moment.replace(tzinfo=moment.tzinfo or UTC).timestamp() * 1000))
@@ -196,7 +196,7 @@ def parse_actor(document: Json, own_host: str, key_document: Json | None = None)
     avatar = _link(document.get("icon"))
     return Actor(
         account, f"{name}@{host}", plain(natural(document, "name"), DISPLAY_NAME_MAX, lines=False), bio,
-        avatar if host_of(avatar) != own_host else "", _time_ms(document.get("published")),
+        avatar if host_of(avatar) != own_host else "", time_ms(document.get("published")),
     )  # fmt: skip
 
 
@@ -259,7 +259,8 @@ def parse_note(document: Json, own_host: str) -> RemoteNote:
         for url in _references(document.get(name), "id")
     ]
     tags, rules = objects(document.get("tag")), first_object(document.get("interactionPolicy"))
-    published_ms = _time_ms(document.get("published"))
+    published_ms, is_public = time_ms(document.get("published")), not _PUBLIC.isdisjoint(audience)
+    edited_ms = time_ms(document.get("updated"))
     return RemoteNote(
         id=url,
         author=author,
@@ -269,15 +270,16 @@ def parse_note(document: Json, own_host: str) -> RemoteNote:
         location=plain(natural(first_object(document.get("location")), "name"), LOCATION_MAX, lines=False),
         files=files,
         is_sensitive=document.get("sensitive") is True or bool(warning),
-        is_public=not _PUBLIC.isdisjoint(audience),
+        is_public=is_public,
         audience=tuple(filter(origin_of, audience)),
         mentions=tuple(filter(None, (id_of(tag.get("href")) for tag in tags if "Mention" in types(tag)))),
         in_reply_to=id_of(document.get("inReplyTo")),
         replies=replies if same_origin(replies := id_of(document.get("replies")), url) else "",
         published_ms=published_ms,
-        updated_ms=max(published_ms, _time_ms(document.get("updated"))),
-        comments_off=document.get("commentsEnabled") is False or not _permits(rules.get("canReply")),
-        reposts_off=not _permits(rules.get("canAnnounce")),
+        updated_ms=max(published_ms, edited_ms and edited_ms + 1),  # some servers name only the second
+        comments_off=document.get("commentsEnabled") is False
+        or not _permits(rules.get("canReply"), audience),
+        reposts_off=not _permits(rules.get("canAnnounce"), audience),
     )
 
 
@@ -289,11 +291,11 @@ def _page(document: Json) -> str:
     return page if same_origin(page := _link(pages), id_of(document)) else id_of(document)
 
 
-def _permits(rule: Any) -> bool:
-    """Return whether everybody may do something without approval, which we cannot wait for."""
+def _permits(rule: Any, audience: list[str]) -> bool:
+    """Return whether all readers may do something without approval, which we cannot wait for."""
     granted = first_object(rule)
-    allowed = _references(granted.get("automaticApproval") or granted.get("always"), "id")
-    return not granted or not _PUBLIC.isdisjoint(allowed)
+    allowed = set(_references(granted.get("automaticApproval") or granted.get("always"), "id"))
+    return not granted or not _PUBLIC.isdisjoint(allowed) or (bool(audience) and allowed >= set(audience))
 
 
 def _files(attachments: list[Json], own_host: str) -> tuple[tuple[NewFile, ...], list[str]]:

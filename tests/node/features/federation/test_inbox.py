@@ -1,6 +1,6 @@
 """What activities of other servers change here."""
 
-from tests.node.features.federation.peers import PUBLIC, actor_of, note_of, now
+from tests.node.features.federation.peers import PUBLIC, actor_of, federating, note_of, now
 
 
 async def comments(user, post_id):
@@ -148,3 +148,60 @@ async def test_blocks_reports_and_moves(site):
     assert (await sam.local(ada))["followed_by_me"]
     await sam.send(node, "Move", sam.id, target=heir.id)
     assert not (await sam.local(ada))["followed_by_me"] and (await heir.local(ada))["requested_by_me"]
+
+
+async def test_edits_without_a_later_time_and_without_photos(site):
+    node, peer, _ = site
+    ada, sam = await node.sign_up("ada"), peer.actor("sam")
+    await sam.followed_by(ada)
+    note = sam.photo_note(published=now(-5))
+    await sam.send(node, "Create", note)
+    for edit in ({"content": "Same second", "updated": note["published"]}, {"content": "Undated"}):
+        await sam.send(node, "Update", {**note, **edit})
+        await sam.send(node, "Create", note)
+        assert [post["caption"] for post in await ada.feed()] == [edit["content"]]
+    await sam.send(node, "Update", {**note, "attachment": [], "updated": now(5)})
+    assert await ada.feed() == []
+
+
+async def test_a_post_for_followers_may_overtake_the_accept_and_no_stranger_deletes_it(site):
+    node, peer, other = site
+    ada, sam, eve = await node.sign_up("ada"), peer.actor("sam"), other.actor("eve")
+    await sam.send(node, "Update", sam.document)
+    await ada.call("POST", "/v1/follows", json={"followed_id": (await sam.local(ada))["id"]})
+    rules = {"canReply": {"automaticApproval": [sam.id, sam.followers]}}
+    note = sam.photo_note(to=sam.followers, cc=[], interactionPolicy=rules)
+    await sam.send(node, "Create", note)
+    await sam.send(node, "Accept", {"type": "Follow", "actor": actor_of(node, ada)})
+    del peer.pages[note["id"].removeprefix(peer.url)]  # hidden from all but followers
+    await eve.send(node, "Delete", note["id"], actor=sam.id)
+    (post,) = await ada.feed()
+    await sam.send(node, "Create", sam.note("More", inReplyTo=note["id"], to=sam.followers, cc=[]))
+    assert len(await comments(ada, post["id"])) == 1
+
+
+async def test_a_third_server_that_fails_delays_a_sender_only_for_a_while(site):
+    node, peer, other = site
+    ada, sam = await node.sign_up("ada"), peer.actor("sam")
+    await sam.followed_by(ada)
+    other.pages["/down"], url = (502, {}, b""), f"{other.url}/down"
+    for published, status in ((now(), 503), (now(-3600), 202)):
+        reply = sam.note(inReplyTo=url, cc=actor_of(node, ada), published=published)
+        for activity in (sam.activity("Announce", url, published=published), sam.activity("Create", reply)):
+            assert (await sam.post(node, activity)).status_code == status
+    assert len(await conversations(ada)) == 1
+
+
+async def test_tombstones_of_unknown_objects_are_bounded(tmp_path):
+    async with federating(tmp_path, "federation.objects_per_day=2") as (node, peer):
+        ada, sam = await node.sign_up("ada"), peer.actor("sam")
+        await sam.followed_by(ada)
+        notes = [sam.photo_note(str(number)) for number in range(3)]
+        for kind in ("Delete", "Create"):
+            for note in notes:
+                await sam.send(node, kind, note)
+        assert [post["caption"] for post in await ada.feed()] == ["2"]
+        await sam.send(node, "Delete", notes[2])
+        assert await ada.feed() == []
+        finger = await node.http.get("/.well-known/webfinger", params={"resource": "ü" * 400 + "@ü"})
+        assert finger.status_code == 404
