@@ -98,7 +98,7 @@ class Sent(msgspec.Struct, array_like=True, frozen=True):
     due_ms: int  # of its chore
 
 
-class ChoreKey(Key, kind=0x51):
+class ChoreKey(Key, kind=0x5E):
     partition: U16
     due_ms: U64
     subject: U64
