@@ -125,8 +125,8 @@ fuzz: $(STAMP)  ## images, the HTTP surface, links between nodes, and properties
 	$(BIN)/python -m tests.fuzz
 	$(BIN)/python -m pytest -m hypothesis --hypothesis-profile=random --numprocesses auto
 
-chaos: $(STAMP)  ## five nodes as processes, killed, frozen and cut under load; MINUTES=30
-	$(BIN)/python -m tests.chaos --minutes $(or $(MINUTES),30) $(CHAOS)
+chaos: $(STAMP) conda-programs  ## five nodes as processes, killed, frozen and cut under load; MINUTES=30
+	PATH="$$PATH:$(CURDIR)/$(PROGRAMS)/bin" $(BIN)/python -m tests.chaos --minutes $(or $(MINUTES),30) $(CHAOS)
 
 clean:  ## remove the environment, not the data
 	rm -rf $(VENV) $(LOWEST) $(PROGRAMS) build *.egg-info .test-data

@@ -1,7 +1,7 @@
 """`make chaos MINUTES=30`: runs five nodes under load, with one fault after another.
 
     python -m tests.chaos --minutes 30 --nodes 5 --seed 1 [--only kill_and_restart --only one_way]
-    [--distributed]
+    [--distributed] [--bucket]
 
 The cluster begins with one node and grows. After every tenth fault, the digests of all nodes are compared; at
 the end, all acknowledged writes and the feeds of every node are checked. The program prints how long writes
@@ -14,12 +14,14 @@ import sys
 import tempfile
 import time
 from collections import defaultdict
+from contextlib import nullcontext
 from itertools import groupby
 from pathlib import Path
 from random import Random
 
 import trio
 
+from bench.servers.garage import running_garage
 from tests.chaos import checks
 from tests.chaos.distributed import RowFaults
 from tests.chaos.faults import Faults, impact_table, mount_small, unmount
@@ -38,14 +40,14 @@ ROUND = (
 )
 
 
-async def run(arguments, folder):
+async def run(arguments, folder, flags):
     """Return the exit code."""
     rng = Random(arguments.seed)
     small = folder / "small"
     has_small = mount_small(small, SMALL_MIB)
     if not has_small:
         print("  no tmpfs can be mounted, so the full disk is not tested", flush=True)
-    cluster = Cluster(folder)
+    cluster = Cluster(folder, flags)
     clients = LoadClients(cluster, WRITERS, READERS, arguments.seed)
     faults = (RowFaults if arguments.distributed else Faults)(cluster, clients, rng)
     until = time.monotonic() + arguments.minutes * 60
@@ -66,6 +68,8 @@ async def run(arguments, folder):
                 clients.end()
             await cluster.healthy()
             await checks.everything(clients, cluster.up)
+            if flags:
+                print(await trio.to_thread.run_sync(cluster.up[0].command, "storage", "status"))
             nursery.cancel_scope.cancel()
     finally:
         for node in cluster.nodes.values():
@@ -134,13 +138,16 @@ def main():
     parser.add_argument("--seed", type=int, default=None)
     parser.add_argument("--only", action="append", choices=sorted({*ROUND, "full_disk"}))
     parser.add_argument("--distributed", action="store_true", help="nodes keep only their own partitions")
+    parser.add_argument("--bucket", action="store_true", help="photos move to Garage at once")
     arguments = parser.parse_args()
     if arguments.seed is None:
         arguments.seed = time.time_ns() % 10**6
     print(f"  seed {arguments.seed}", flush=True)
     folder = Path(tempfile.mkdtemp(prefix="heliograph-chaos-"))
     try:
-        code = trio.run(run, arguments, folder)
+        with running_garage(folder / "bucket") if arguments.bucket else nullcontext() as store:
+            flags = (*store.flags, "storage.bucket_after_days=0") if store else ()
+            code = trio.run(run, arguments, folder, flags)
     except BaseException:
         print(f"  the data and logs of the nodes are in {folder}")
         raise

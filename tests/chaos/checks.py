@@ -5,6 +5,7 @@ import json
 from collections import Counter
 
 import trio
+from blake3 import blake3
 
 PAGE = 100
 REST_TIMEOUT_S = 240.0  # for pending jobs, messages and work to finish
@@ -104,6 +105,10 @@ async def _posts(history, person, node):
         (p["id"], p["upload_status"], p["failure"]) for p in found if p["upload_status"] != "complete"
     ]:
         raise InvariantViolated(f"{where}: {len(open_)} posts are not complete: {open_[:5]}")
+    for url in {post["photo_url"] for post in found}:
+        file = await person.ask("GET", url, node=node)
+        if blake3(file.content).hexdigest() not in url:
+            raise InvariantViolated(f"{where}: {url} has status {file.status_code} and other bytes")
 
 
 async def _edges(clients, person, node):
