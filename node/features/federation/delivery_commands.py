@@ -85,7 +85,7 @@ class ServerStatus(msgspec.Struct, frozen=True, omit_defaults=True):
         return ServerStatus(delivered_ms, *failure, min(starts, default=0), received_ms)
 
 
-class SentKey(Key, kind=0x50):
+class SentKey(Key, kind=0x59):
     """Follows, and likes of comments, in the subject's partition. Their `Undo` must name their id."""
 
     partition: U16

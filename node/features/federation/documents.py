@@ -269,7 +269,7 @@ class Documents:
 
     def activity(self, kind: str, user: int, subject: Json | str, *unique: object) -> Json:
         """Return an activity of a local actor. It has the audience of an embedded note."""
-        audience = (
+        audience: Json = (
             {name: subject[name] for name in ("to", "cc", "published") if name in subject}
             if isinstance(subject, dict) and subject.get("type") == "Note"
             else {}

@@ -307,14 +307,14 @@ class Inbox:
         while True:
             await database.require_current(incoming.caller.home)
             with database.read() as rows:
-                edges = (
-                    *islice(FOLLOWERS.scan(rows, old.user), MOVED_AT_ONCE),
-                    *islice(FOLLOW_REQUESTS.scan(rows, old.user), MOVED_AT_ONCE),
-                )
-            if not edges:
+                viewers = [key.viewer for key, _ in islice(FOLLOWERS.scan(rows, old.user), MOVED_AT_ONCE)]
+                viewers += [
+                    key.viewer for key, _ in islice(FOLLOW_REQUESTS.scan(rows, old.user), MOVED_AT_ONCE)
+                ]
+            if not viewers:
                 return
-            for key, _ in edges:
-                await self._move_follower(Caller.on_behalf_of(self._node, key.viewer), old.user, new)
+            for viewer in viewers:
+                await self._move_follower(Caller.on_behalf_of(self._node, viewer), old.user, new)
 
     async def _move_follower(self, follower: Caller, old: int, new: int) -> None:
         try:

@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from datetime import timedelta
 from email.utils import formatdate, mktime_tz, parsedate_tz
 from functools import lru_cache
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 from urllib.parse import urlsplit
 
 import http_sf
@@ -196,10 +196,10 @@ def _matches_cavage(request: SignedRequest, key: Key) -> bool:
 # --- RFC 9421 ------------------------------------------------------------------------------------------
 def _check_rfc9421(request: SignedRequest, now_s: float) -> str:
     try:
-        inputs = http_sf.parse(request.headers["signature-input"].encode("latin-1"), tltype="dictionary")
+        inputs: Any = http_sf.parse(request.headers["signature-input"].encode("latin-1"), tltype="dictionary")
     except ValueError:
         raise BadSignature("Signature-Input is malformed") from None
-    if not isinstance(inputs, dict) or len(inputs) != 1:
+    if len(inputs) != 1:
         raise BadSignature("send exactly one signature")
     ((members, parameters),) = inputs.values()
     names = [name for name, _ in members] if isinstance(members, list) else []

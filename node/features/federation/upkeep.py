@@ -10,7 +10,8 @@ import trio
 from cluster.clock import now_ms
 from cluster.members.meta_rows import SettingKey
 from cluster.partition.keys import META_PARTITION
-from cluster.raft.ready import LeaderStatus, Role
+from cluster.raft.ready import LeaderStatus
+from cluster.raft.roles import Role
 from node.features.federation import policy
 from node.features.federation.addresses import origin_of
 from node.features.federation.object_commands import OBJECTS

@@ -68,6 +68,7 @@ def test_every_text_is_used():
     everything = "".join(path.read_text() for path in sources())
     put_together = (
         *(
+            *("federation_mode_", "federation_is_", "federation_level_", "federation_rejects_"),
             "did_",
             "state_",
             "theme_",

@@ -2,18 +2,18 @@
 
 import csv
 from collections.abc import Mapping
-from typing import Final
+from typing import Final, Protocol
 
 from cluster.clock import now_ms
 from node.features.federation import policy
 from node.features.federation.addresses import host_of
 from node.features.federation.admin.rule_lists import COMMENT_MAX, domain_of, read_list
 from node.features.federation.admin.views import RulesImported, RuleView, Servers, ServerView
+from node.features.federation.contacts import Contacts
 from node.features.federation.delivery.reads import deliveries_by_host
 from node.features.federation.remote_text import plain
 from node.features.federation.rows import REMOTE_ACCOUNTS, SERVER_RULES, ServerRule
-from node.features.federation.service import Federation
-from node.features.federation.upkeep import pages
+from node.features.federation.upkeep import Upkeep, pages
 from node.features.federation.upkeep_commands import RULES_AT_ONCE_MAX, SetServerRules
 from node.runtime.caller import Caller
 from node.runtime.node import Node
@@ -25,6 +25,14 @@ from node.social.records import COUNTS
 RULES_MAX: Final = 30_000  # the longest shared block lists have some thousands
 SERVERS_SHOWN_MAX: Final = 500
 SKIPPED_SHOWN_MAX: Final = 50
+
+
+class Federation(Protocol):
+    """What these actions need of the service."""
+
+    node: Node
+    upkeep: Upkeep
+    contacts: Contacts
 
 
 def checked_domain(text: str) -> str:

@@ -43,7 +43,7 @@ def read_list(text: str, level: str) -> tuple[dict[str, ServerRule], list[str]]:
     lines = text.splitlines(keepends=True)
     first = next(dropwhile(lambda line: not line.strip() or line.startswith(("# ", "sep=")), lines), "")
     reader = csv.reader(lines, delimiter=max(",;\t", key=first.count))
-    rules, skipped, columns = {}, [], list(_COLUMNS)
+    rules, skipped, columns = dict[str, ServerRule](), [], list(_COLUMNS)
     for cells in reader:
         names = [cell.strip().lstrip("#").lower() for cell in cells]
         if "domain" in names and not rules:
