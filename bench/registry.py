@@ -93,7 +93,8 @@ BENCHMARKS: Final = (
     Benchmark("topics", "bench.cases.topics", 600, needs_data=False),
     Benchmark("kafka", "bench.cases.kafka", 600, needs_data=False),
     Benchmark("live-events", "bench.cases.live_events", 600, needs_data=False),
-    Benchmark("federation-inbox", "bench.cases.federation_inbox", 300, needs_data=False),
+    Benchmark("federation-inbox", "bench.cases.federation.inbox", 300, needs_data=False),
+    Benchmark("federation-deliveries", "bench.cases.federation.deliveries", 300, needs_data=False),
     Benchmark("booking-rush", "bench.cases.booking_rush", 600, needs_data=False),
     Benchmark("million-followers", "bench.cases.million_followers", 1200, needs_data=False),
 )

@@ -93,7 +93,7 @@ class GuardedClient:
         the functions, to connect to nothing but their own servers."""
         self._connections_max = connections_max
         self._network = _CheckedNetwork(frozenset(map(str.lower, allowed_hosts)), resolve, connect)
-        self._create_tls = create_tls or (lambda: httpx.create_ssl_context())
+        self._create_tls = create_tls or default_tls
         self._pool: httpcore.AsyncConnectionPool | None = None
 
     async def call(
@@ -304,6 +304,11 @@ class _CheckedNetwork:
 
     async def sleep(self, seconds: float) -> None:
         await trio.sleep(seconds)
+
+
+def default_tls() -> ssl.SSLContext:
+    """Load the certificates of the usual authorities. Several clients may share the result."""
+    return httpx.create_ssl_context()
 
 
 def is_public(address: str) -> bool:

@@ -10,12 +10,21 @@ from cluster.replication.waiters import Postponed
 from node.runtime.caller import Caller
 from node.runtime.logs import get_logger
 from node.runtime.problems import Problem
+from node.runtime.site_settings import OFF
+from node.social.keys import UserKey
 from node.social.photo_sizes import RemoteName
+from node.social.records import USERS
 from node.social.text_links import Mention, find_links
+from node.social.visibility import find_post, has_chosen_federation, is_remote
+from storage.ids import partition_of
 from storage.rows import Reader
 
 MENTIONS_RESOLVED_MAX: Final = 10  # of one text
 MENTIONS_TIMEOUT_S: Final = 5.0  # then the text is stored without the others
+OPT_IN: Final = (
+    "other servers do not know your account: opt in at /settings/federation, "
+    "or set federates with PATCH /v1/users/me/federation"
+)
 
 log = get_logger("federation")
 
@@ -84,3 +93,19 @@ async def resolve_mentions(caller: Caller, text: str | None) -> None:
         async with trio.open_nursery() as nursery:
             for handle in handles:
                 nursery.start_soon(resolve, handle)
+
+
+def require_opt_in(caller: Caller, *, user: int = 0, post: int = 0) -> None:
+    """Raise Problem `conflict` if the user, or the post's author, is on another server, which would never
+    learn what the caller does."""
+    node, site = caller.node, caller.node.site.view()
+    if site.federation == OFF or partition_of(user or post) >= node.partitions:
+        return
+    with node.database.read() as rows:
+        own = USERS.get(rows, UserKey(caller.user))
+        if own is None or is_remote(own) or has_chosen_federation(own, site.federation_since_ms):
+            return
+        shown = find_post(rows, post, caller.user) if post else None
+        other = USERS.get(rows, UserKey(shown.author if shown else user))
+    if other is not None and other.state == "active" and is_remote(other):
+        raise Problem("conflict", OPT_IN)

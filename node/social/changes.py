@@ -209,7 +209,7 @@ class ForServers(msgspec.Struct, array_like=True, frozen=True, tag=1960):
     kind: str  # `federation/delivery/activities.py` has them all
     user: int  # the local account that acts
     other: int = 0  # an account, a post or a comment
-    number: int = 0  # by kind: the version of a like, repost or block, a further id, or a flag
+    number: int = 0  # by kind: what tells a like, repost or block from earlier ones, a further id, or a flag
     text: str = ""  # of a report
 
 

@@ -49,6 +49,12 @@ def is_remote(user: User) -> bool:
     return user.more is not None and bool(user.more.actor)
 
 
+def has_chosen_federation(user: User, since_ms: int) -> bool:
+    """Return whether the account takes part, on a site that first federated at that time."""
+    choice = user.more.federates if user.more else None
+    return user.created_ms >= since_ms if choice is None else choice
+
+
 def is_known_abroad(user: User | None) -> bool:
     """Return whether this is a local account that other servers may have seen."""
     return user is not None and user.more is not None and bool(user.more.federates)

@@ -13,10 +13,10 @@ from cluster.partition.commands import Refused
 from node.features.follows import edges as follow_edges
 from node.features.messages import commands as conversations
 from node.social import changes
-from node.social.keys import BlockKey, BlockListKey, CountsKey
-from node.social.records import BLOCK_LIST, BLOCKS, COUNTS, Block, EdgeEnd
+from node.social.keys import BlockKey, BlockListKey, CountsKey, UserKey
+from node.social.records import BLOCK_LIST, BLOCKS, COUNTS, USERS, Block, EdgeEnd
 from node.social.state_machine import encode
-from node.social.visibility import may_federate, require_active_user
+from node.social.visibility import is_remote, require_active_user
 from storage.ids import partition_of
 
 
@@ -63,7 +63,7 @@ def block_user(apply: Apply, command: BlockUser) -> None:
     user, other = command.user, command.other
     if user == other:
         raise Refused("invalid_field", "one cannot block oneself")
-    account = require_active_user(apply, user)
+    require_active_user(apply, user)
     block = BLOCKS.get(apply, BlockKey(user, other)) or _NONE
     if block.by_user:
         return
@@ -76,13 +76,11 @@ def block_user(apply: Apply, command: BlockUser) -> None:
     apply.publish(changes.encode(changes.Restricted(user)))
     apply.send(partition_of(other), encode(Blocked(other, user)))
     conversations.tell_block(apply, user, other, blocks=True)
-    if may_federate(account):
-        changes.for_servers(apply, "block", user, other, version)
 
 
 def unblock_user(apply: Apply, command: UnblockUser) -> None:
     user, other = command.user, command.other
-    account = require_active_user(apply, user)
+    require_active_user(apply, user)
     block = BLOCKS.get(apply, BlockKey(user, other))
     if block is None or not block.by_user:
         return
@@ -91,8 +89,6 @@ def unblock_user(apply: Apply, command: UnblockUser) -> None:
     _count(apply, user, -1)
     apply.send(partition_of(other), encode(Unblocked(other, user)))
     conversations.tell_block(apply, user, other, blocks=False)
-    if may_federate(account):
-        changes.for_servers(apply, "unblock", user, other, block.version)
 
 
 def blocked(apply: Apply, source: int, message: Blocked) -> None:
@@ -103,6 +99,7 @@ def blocked(apply: Apply, source: int, message: Blocked) -> None:
     block = BLOCKS.get(apply, BlockKey(user, by)) or Block(False, False, apply.now)
     BLOCKS.put(apply, BlockKey(user, by), msgspec.structs.replace(block, by_other=True))
     follow_edges.withdraw(apply, user, by)
+    _tell_server(apply, "block", user, by, block)
     apply.publish(changes.encode(changes.Restricted(user)))
 
 
@@ -110,6 +107,14 @@ def unblocked(apply: Apply, source: int, message: Unblocked) -> None:
     block = BLOCKS.get(apply, BlockKey(message.user, message.by))
     if block is not None:
         _put(apply, message.user, message.by, msgspec.structs.replace(block, by_other=False))
+        _tell_server(apply, "unblock", message.user, message.by, block)
+
+
+def _tell_server(apply: Apply, kind: str, user: int, by: int, block: Block) -> None:
+    """Only the blocked user's partition knows whether the account is remote."""
+    account = USERS.get(apply, UserKey(user))
+    if account is not None and is_remote(account):
+        changes.for_servers(apply, kind, by, user, block.since_ms)
 
 
 def block_gone(apply: Apply, source: int, message: BlockGone) -> None:

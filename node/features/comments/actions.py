@@ -14,7 +14,7 @@ from node.features.posts.actions import mentioned
 from node.features.posts.comment_commands import COMMENT_MAX
 from node.runtime.caller import Caller
 from node.runtime.problems import Problem
-from node.runtime.remote_lookup import resolve_mentions
+from node.runtime.remote_lookup import require_opt_in, resolve_mentions
 from node.social.validation import is_blank
 from node.social.visibility import account_access
 from storage.ids import partition_of
@@ -30,6 +30,7 @@ async def like_comment(caller: Caller, comment_id: int, *, is_liked: bool) -> in
             _, _, comment = require_comment(rows, comment_id, caller.user)
             if not account_access(rows, comment.author, caller.user).account:
                 raise no_comment(comment_id)
+        require_opt_in(caller, user=comment.author)
     likes = await caller.do(partition, LikeComment(caller.user, comment_id, is_liked), int, grows=is_liked)
     await database.visible(partition)
     return likes

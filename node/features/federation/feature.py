@@ -4,6 +4,8 @@ from node.features.federation import api
 from node.features.federation.activation import Activation
 from node.features.federation.admin import api as admin_api
 from node.features.federation.admin import pages as admin_pages
+from node.features.federation.delivery import api as account_api
+from node.features.federation.delivery import pages as account_pages
 from node.features.federation.origins import Origins
 from node.features.installation import App, ReadApp
 
@@ -16,4 +18,5 @@ def install(app: App) -> None:
     activation = Activation(app)
     app.add(activation)
     app.serve(admin_api.routes, admin_pages.routes, api.routes)
+    app.serve(account_api.routes, account_pages.routes)
     app.run(activation.run)

@@ -9,7 +9,7 @@ from node.runtime.site_settings import ALLOW_LIST, MEMBERS, OFF, SiteView
 from node.social.audiences import EVERYONE, FOLLOWERS, audience_of
 from node.social.keys import SITE_PARTITION, UserKey
 from node.social.records import USERS, Post, User
-from node.social.visibility import is_closed, is_gone, is_remote, story_of
+from node.social.visibility import has_chosen_federation, is_closed, is_gone, is_remote, story_of
 from storage.rows import Reader
 
 ALLOW: Final = "allow"
@@ -45,8 +45,7 @@ def standing_of(rule: ServerRule) -> str:
 
 
 def has_opted_in(site: SiteView, account: User) -> bool:
-    choice = account.more.federates if account.more else None
-    return account.created_ms >= site.federation_since_ms if choice is None else choice
+    return has_chosen_federation(account, site.federation_since_ms)
 
 
 def federating(rows: Reader, site: SiteView, user: int) -> User | None:

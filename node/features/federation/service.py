@@ -6,6 +6,7 @@ from node.features.federation.actor_actions import Actors
 from node.features.federation.actor_keys import ActorKeys
 from node.features.federation.client import Client
 from node.features.federation.contacts import Contacts
+from node.features.federation.delivery.account_actions import Accounts
 from node.features.federation.delivery.streams import Deliveries
 from node.features.federation.inbox_actions import Inbox
 from node.features.federation.lookup_actions import Lookups
@@ -28,6 +29,7 @@ class Federation:
         self.notes = Notes(node, self.client, self.actors)
         self.inbox = Inbox(node, self.client, self.actors, self.notes, self.contacts)
         self.lookups = Lookups(node, self.client, self.actors, self.notes)
+        self.accounts = Accounts(node, self.keys, self.actors, self.lookups)
         self.deliveries = Deliveries(node, self.keys, self.contacts)
         self.serving = Serving(node, self.client, self.actors, self.keys)
         self.upkeep = Upkeep(node)

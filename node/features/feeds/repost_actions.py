@@ -4,6 +4,7 @@ from node.features.checks.publishing import use_allowance
 from node.features.feeds.repost_commands import Repost, UndoRepost, has_reposted, may_repost
 from node.runtime.caller import Caller
 from node.runtime.problems import Problem
+from node.runtime.remote_lookup import require_opt_in
 from node.social.keys import SITE_PARTITION
 from node.social.newcomers import POSTS
 from node.social.visibility import require_visible_post
@@ -22,6 +23,7 @@ async def repost(caller: Caller, post_id: int) -> None:
                 "forbidden", "only public posts of others can be reposted, if their authors allow it"
             )
         is_new = not has_reposted(rows, caller.user, post_id)
+    require_opt_in(caller, user=post.author)
     if is_new:
         await use_allowance(caller, POSTS)
     await caller.do(caller.home, Repost(caller.user, post_id), delivered_to=SITE_PARTITION)

@@ -12,6 +12,7 @@ from node.features.follows.mute_commands import MuteUser, UnmuteUser
 from node.features.follows.repeated_commands import NoteRequest
 from node.runtime.caller import Caller
 from node.runtime.problems import Problem
+from node.runtime.remote_lookup import require_opt_in
 from node.social import people, visibility
 from node.social.keys import CountsKey
 from node.social.newcomers import FOLLOWS
@@ -27,6 +28,7 @@ NEAR_LIMIT_FOLLOWS: Final = 500
 async def follow(caller: Caller, author: int) -> bool:
     """Follow an account. Return False if it is private, so that the follow is only requested."""
     database = caller.node.database
+    require_opt_in(caller, user=author)
     _check_follow_limit(caller, author)
     await use_allowance(caller, FOLLOWS)
     done = await database.do(

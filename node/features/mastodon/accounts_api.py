@@ -81,6 +81,7 @@ class NewReport(msgspec.Struct, frozen=True):
     status_ids: Annotated[tuple[Id, ...], Meta(max_length=REPORTED_MAX)] = ()
     comment: Annotated[str, Meta(max_length=findings.TEXT_MAX)] = ""
     category: str = "other"
+    forward: bool = False
 
 
 # --- one's own account ---------------------------------------------------------------------------------
@@ -251,7 +252,9 @@ async def report(node: Node, request: Request, caller: Caller, parameters: NewRe
     subjects = [(findings.COMMENT, on.comment) if on.comment else (findings.POST, on.post) for on in targets]
     category = CATEGORY_OF.get(parameters.category, "other")
     for kind, subject in subjects or [(findings.USER, parameters.account_id)]:
-        stored = await moderation.report(caller, kind, subject, category, parameters.comment)
+        stored = await moderation.report(
+            caller, kind, subject, category, parameters.comment, forward=parameters.forward
+        )
     return render(
         {
             "id": str(subject),
@@ -261,7 +264,7 @@ async def report(node: Node, request: Request, caller: Caller, parameters: NewRe
             if parameters.category in (*CATEGORY_OF, "violation")
             else "other",
             "comment": parameters.comment,
-            "forwarded": False,
+            "forwarded": parameters.forward and "@" in user.username,
             "created_at": rfc3339(stored.at_ms),
             "status_ids": [str(status_id) for status_id in parameters.status_ids],
             "rule_ids": [],

@@ -21,15 +21,18 @@ from node.features.messages.reads import check_room, find_conversation, is_membe
 from node.features.posts.switch_rows import switches_of
 from node.runtime.caller import Caller
 from node.runtime.problems import Problem
-from node.runtime.remote_lookup import resolve_mentions
+from node.runtime.remote_lookup import require_opt_in, resolve_mentions
+from node.runtime.site_settings import OFF
 from node.social import media, people
 from node.social.audiences import EVERYONE, FOLLOWERS, audience_of
 from node.social.conversation_rows import (
+    CONVERSATIONS,
     FOREVER_MS,
     MEMBERS_MAX,
     POST,
     TEXT_MAX,
     Attachment,
+    ConversationKey,
     find_member,
     pair_id,
 )
@@ -58,6 +61,7 @@ async def send_to_user(caller: Caller, user: int, content: Content) -> tuple[int
 async def send_message(caller: Caller, conversation_id: int, content: Content) -> int:
     """Send a message to a conversation, and return its id when it can be read."""
     _check_content(caller, content)
+    _require_opt_in(caller, conversation_id)
     if content.photos:
         _check_photos(caller, content.photos)
         await wait_for_media(caller.node, caller.user, content.photos)
@@ -72,6 +76,17 @@ async def send_message(caller: Caller, conversation_id: int, content: Content) -
     sent = await caller.do(home, command, Sent, delivered_to=caller.home if content.photos else None)
     await caller.node.database.require_visible(home)
     return sent.message
+
+
+def _require_opt_in(caller: Caller, conversation_id: int) -> None:
+    if caller.node.site.view().federation == OFF or partition_of(conversation_id) >= caller.node.partitions:
+        return
+    with caller.node.database.read() as rows:
+        conversation = CONVERSATIONS.get(rows, ConversationKey(conversation_id))
+    members = [member.user for member in conversation.members] if conversation else []
+    if len(members) == 2 and caller.user in members:
+        members.remove(caller.user)
+        require_opt_in(caller, user=members[0])
 
 
 def _check_content(caller: Caller, content: Content) -> None:
@@ -141,6 +156,7 @@ async def open_pair(caller: Caller, other: int) -> int:
     with caller.node.database.read() as rows:
         if is_member(rows, conversation_id, caller.user):
             return conversation_id
+    require_opt_in(caller, user=other)
     await _require_room(caller, [caller.user, other], is_group=False)
     command = OpenConversation(caller.user, other, _new_ms(caller))
     if not await _deliver(caller, command, conversation_id, int):

@@ -10,6 +10,7 @@ from node.features.moderation.message_report_commands import ReportMessage, is_r
 from node.features.moderation.notices import Notice
 from node.features.moderation.report_commands import (
     REPORTS,
+    ForwardReport,
     MakeReport,
     Report,
     ReportKey,
@@ -23,16 +24,27 @@ from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.social.conversation_rows import MESSAGES_SENT, MessageKey
 from node.social.findings import APPEAL, DECISION, MESSAGE, POST, REPORT, Finding
+from node.social.keys import UserKey
 from node.social.people import NOBODY
+from node.social.records import USERS
+from node.social.visibility import is_remote
 from storage.ids import partition_of
 from storage.rows import Reader
 
 
 async def report(
-    caller: Caller, kind: str, subject: int, category: str, text: str = "", conversation: int = 0
+    caller: Caller,
+    kind: str,
+    subject: int,
+    category: str,
+    text: str = "",
+    conversation: int = 0,
+    *,
+    forward: bool = False,
 ) -> Report:
     """Report a post, a comment, a user, an event, or a message of `conversation`, and return the report. A
-    second report of the same thing by the same user changes nothing."""
+    second report of the same thing by the same user changes nothing. With `forward`, the server of a remote
+    author gets it too, without the reporter's name."""
     database, user = caller.node.database, caller.user
     command: MakeReport | ReportMessage
     if kind == MESSAGE:
@@ -42,10 +54,14 @@ async def report(
         author = await _author(caller, kind, subject)
         command = MakeReport(user, kind, subject, category, text)
     with database.read() as rows:
-        if author is not None and not REPORTS.has(rows, ReportKey(user, subject)):
+        is_first = not REPORTS.has(rows, ReportKey(user, subject))
+        account = USERS.get(rows, UserKey(author)) if forward and author and is_first else None
+        if author is not None and is_first:
             check_room(rows, Finding(kind, subject, author, REPORT, category, by=user), now_ms())
     # The subject's partition checks the report again, and people often block or unfollow right afterwards.
     await caller.do(caller.home, command, delivered_to=ALL_DESTINATIONS)
+    if author and account is not None and is_remote(account):
+        await caller.do(caller.home, ForwardReport(user, author, subject, text or category))
     await database.require_visible(caller.home)
     with database.read() as rows:
         return dict(reports_of(rows, user))[subject]

@@ -93,6 +93,15 @@ class MakeReport(msgspec.Struct, array_like=True, frozen=True, tag=320):
     text: str
 
 
+class ForwardReport(msgspec.Struct, array_like=True, frozen=True, tag=1995):
+    """Sent to the reporter's partition: the server of a remote account gets the report, too."""
+
+    user: int
+    author: int
+    subject: int
+    text: str
+
+
 class Reported(msgspec.Struct, array_like=True, frozen=True, tag=320):
     """Sent to the partition of the subject."""
 
@@ -122,6 +131,12 @@ def make_report(apply: Apply, command: MakeReport) -> None:
     if record(apply, command.user, command.kind, command.subject, command.category, command.text):
         reported = Reported(command.user, command.kind, command.subject, command.category, command.text)
         apply.send(partition_of(command.subject), encode(reported))
+
+
+def forward_report(apply: Apply, command: ForwardReport) -> None:
+    check_text("text", command.text, TEXT_MAX)
+    if REPORTS.has(apply, ReportKey(command.user, command.subject)):
+        changes.for_servers(apply, "flag", command.user, command.author, command.subject, command.text)
 
 
 def record(apply: Apply, user: int, kind: str, subject: int, category: str, text: str) -> bool:
@@ -243,7 +258,7 @@ def clear(apply: Apply, user: int) -> None:
 
 
 _Functions = dict[type, Callable[..., Any]]
-COMMANDS: Final[_Functions] = {MakeReport: make_report}
+COMMANDS: Final[_Functions] = {MakeReport: make_report, ForwardReport: forward_report}
 MESSAGES: Final[_Functions] = {
     Reported: reported,
     ReportAnswered: report_answered,

@@ -39,6 +39,7 @@ class NewReport(Body, frozen=True):
     category: Category
     text: Annotated[str, Meta(max_length=report_commands.TEXT_MAX)] = ""  # for the moderators
     conversation_id: str | None = None  # of a message
+    forward: bool = False  # also to the server of a remote account, without your name
 
 
 class Reports(msgspec.Struct, frozen=True):
@@ -68,7 +69,9 @@ class NewAppeal(Body, frozen=True):
 async def report(caller: Caller, body: NewReport) -> Response:
     subject = checked_id("id", body.id)
     conversation = checked_id("conversation_id", body.conversation_id or "") if body.kind == MESSAGE else 0
-    stored = await actions.report(caller, body.kind, subject, body.category, body.text, conversation)
+    stored = await actions.report(
+        caller, body.kind, subject, body.category, body.text, conversation, forward=body.forward
+    )
     return render(view_report(subject, stored), 201)
 
 

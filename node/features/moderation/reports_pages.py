@@ -95,7 +95,9 @@ async def report(
     category, text = fields.get("category", ""), fields.get("text", "").replace("\r\n", "\n").strip()
     if category not in get_args(Category) or len(text) > report_commands.TEXT_MAX:
         return report_page(web, request, back, fields, t("report_choose"))
-    await actions.report(caller, kind, checked_id("id", subject), category, text, conversation)
+    await actions.report(
+        caller, kind, checked_id("id", subject), category, text, conversation, forward="forward" in fields
+    )
     return web.message(request, t("report_sent"), t("report_sent_more"), back=back, action=t("go_back"))
 
 

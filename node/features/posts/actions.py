@@ -22,7 +22,7 @@ from node.features.posts.preference_commands import Preferences, SetPreferences
 from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
-from node.runtime.remote_lookup import resolve_mentions
+from node.runtime.remote_lookup import require_opt_in, resolve_mentions
 from node.social.feature_levels import Level
 from node.social.findings import Review
 from node.social.hashtags import hashtags
@@ -153,6 +153,7 @@ async def _check_texts(
 async def like(caller: Caller, post: int, *, early: bool = False) -> Likes:
     """Like a post. `early` is that of `Database.do`."""
     caller.require_accepted_texts()
+    require_opt_in(caller, post=post)
     return await caller.do(
         partition_of(post), Like(caller.user, post), Likes, delivered_to=caller.home, early=early
     )
@@ -169,6 +170,7 @@ async def add_comment(
     """Comment on a post, or reply to its comment `reply_to`. `early` is that of `Database.do`."""
     if is_blank(text):
         raise Problem("invalid_field", f"text: empty, want 1 to {COMMENT_MAX} characters")
+    require_opt_in(caller, post=post)
     review = await before_publishing(caller, COMMENTS, text)
     await resolve_mentions(caller, text)
     command = AddComment(caller.user, post, text, review, reply_to, mentioned(caller.node, text))

@@ -63,6 +63,7 @@ export class Told extends Error {}
 export function problemText(error) {
   if (error instanceof Told) return error.message;
   if (error instanceof Unreachable) return t("no_network");
+  if (error.code === "conflict" && error.message.includes("/settings/federation")) return t("problem_opt_in");
   if (TEXTS[error.code]) return t(TEXTS[error.code]);
   if (error.code === "text_not_allowed") return error.message.includes(USUAL) ? t("text_not_allowed") : error.message;
   const [name] = error.message.split(/[:.[]/);

@@ -46,6 +46,7 @@ KEPT_AFTER_DELETION = {
         "FloodKey",
     ),  # belong to the site
     *("HoldKey", "HeldKey", "KeptKey", "KeptFileKey", "HoldUseKey"),  # kept until a legal hold ends
+    *("PositionKey", "ServerStatusKey", "SentKey", "ChoreKey"),  # of deliveries, which outlast an account
     *("KeptReportKey", "KeptEntryKey"),
 }
 

@@ -178,8 +178,8 @@ class Translation:
             case "unrepost":
                 return self._undo(self._repost(user, other, number))
             case "block" if self._federates(user):
-                block = BLOCKS.get(rows, BlockKey(user, other))
-                is_in_force = block is not None and block.by_user and block.version == number
+                block = BLOCKS.get(rows, BlockKey(other, user))
+                is_in_force = block is not None and block.by_other and block.since_ms == number
                 return self._to_account("Block", user, other, number) if is_in_force else None
             case "unblock" if self._federates(user):
                 return self._undo(self._to_account("Block", user, other, number))

@@ -10,7 +10,6 @@ from itertools import islice
 from typing import Final
 from urllib.parse import quote
 
-import httpx
 import trio
 
 from cluster.clock import now_ms, now_s
@@ -26,7 +25,13 @@ from node.features.federation.delivery.parcels import Parcel, Parcels
 from node.features.federation.delivery.schedule import Entry, Lane, Outcome, Schedule, Server, outcome_of
 from node.features.federation.delivery.statuses import Statuses
 from node.features.federation.signatures import sign
-from node.runtime.guarded_client import IDLE_CONNECTIONS_PART, GuardedClient, RequestFailed, UrlNotAllowed
+from node.runtime.guarded_client import (
+    IDLE_CONNECTIONS_PART,
+    GuardedClient,
+    RequestFailed,
+    UrlNotAllowed,
+    default_tls,
+)
 from node.runtime.logs import get_logger
 from node.runtime.node import Node
 from node.runtime.supervision import report
@@ -64,7 +69,7 @@ class Sender:
         self._retries = trio.CapacityLimiter(RETRIES_MAX)
         self._signing = trio.Lock()
         self._allowed = frozenset(map(str.lower, node.settings.outgoing.allowed_hosts))
-        self._tls: Callable[[], ssl.SSLContext] = cache(httpx.create_ssl_context)
+        self._tls: Callable[[], ssl.SSLContext] = cache(default_tls)
 
     async def start(self) -> None:
         """Load the certificates, once for all servers."""

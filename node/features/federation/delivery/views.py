@@ -1,0 +1,31 @@
+"""A user's choices about federation, as the API and the page show them."""
+
+import msgspec
+
+from node.features.federation import policy
+from node.features.federation.rows import local_actor
+from node.runtime.node import Node
+from node.social.keys import UserKey
+from node.social.records import USERS
+
+
+class OwnFederation(msgspec.Struct, frozen=True):
+    federates: bool
+    handle: str  # `name@host`
+    actor: str  # the id by which other servers know the account
+    aliases: tuple[str, ...]  # ids of the actors that may move to this one
+    moved_to: str | None
+
+
+def own_federation(node: Node, user: int) -> OwnFederation:
+    site = node.site.view()
+    with node.database.read() as rows:
+        account, actor = USERS.get(rows, UserKey(user)), local_actor(rows, user)
+    addresses = policy.addresses_of(site)
+    return OwnFederation(
+        account is not None and policy.has_opted_in(site, account),
+        f"{account.username if account else ''}@{addresses.host}",
+        addresses.actor(user),
+        actor.aliases,
+        actor.moved_to or None,
+    )
