@@ -18,6 +18,7 @@ from tests.node.features.federation.peers import (
     set_mode,
     site_flags,
 )
+from tests.node.features.federation.test_media import film
 from tests.node.node_fixture import PASSWORD, SETTLED_TIMEOUT_S, picture, running
 from tests.node.web.visitors import Visitor
 
@@ -130,6 +131,20 @@ async def test_a_new_audience_is_a_new_id_and_local_things_stay_here(site):
     assert (await node.http.get(again["attachment"][0]["url"])).status_code == 200
     await ada.call("DELETE", f"/v1/followers/{(await sam.local(ada))['id']}")
     assert (await peer.received("Reject"))["object"] == peer.activities("Accept")[0]["object"]
+
+
+@pytest.mark.slow
+async def test_a_video_is_sent_when_it_can_be_played(site):
+    node, peer, _ = site
+    (ada, _), data = await followed(node, peer), film()
+    promise = await ada.call(
+        "POST", "/v1/media/upload", json={"content_type": "video/mp4", "size": len(data)}
+    )
+    await node.http.put(promise["upload_url"], content=data)
+    await ada.call("POST", "/v1/posts", json={"media_ids": [promise["media_id"]]})
+    (file,) = (await peer.received("Create"))["object"]["attachment"]
+    assert not file["url"].endswith("/video.mp4")  # the name of one that has no size yet
+    assert (await node.http.get(file["url"])).headers["content-type"] == file["mediaType"] == "video/mp4"
 
 
 async def test_a_post_that_moderators_restore_has_a_new_id(site):
