@@ -112,25 +112,25 @@ class DerivedValues:
 class Recorder:
     """A Reader that notes on which rows the results of its reads depend."""
 
-    __slots__ = ("_rows", "is_unbounded", "keys")
+    __slots__ = ("is_unbounded", "keys", "rows")
 
     def __init__(self, rows: Reader) -> None:
-        self._rows = rows
+        self.rows = rows
         self.keys: list[bytes] = []  # and prefixes
         self.is_unbounded = False  # a scan went beyond one prefix
 
     def get(self, key: bytes) -> bytes | None:
         self.keys.append(key)
-        return self._rows.get(key)
+        return self.rows.get(key)
 
     def get_many(self, keys: Iterable[bytes]) -> dict[bytes, bytes]:
         keys = list(keys)
         self.keys += keys
-        return self._rows.get_many(keys)
+        return self.rows.get_many(keys)
 
     def scan(self, start: bytes, stop: bytes, *, reverse: bool = False) -> Iterator[tuple[bytes, bytes]]:
         prefix = start[:PREFIX_BYTES]
         self.keys.append(prefix)
         if len(prefix) < PREFIX_BYTES or not (stop.startswith(prefix) or stop <= after(prefix)):
             self.is_unbounded = True
-        return self._rows.scan(start, stop, reverse=reverse)
+        return self.rows.scan(start, stop, reverse=reverse)

@@ -125,13 +125,20 @@ class HotRows:
 class HotReader:
     """Serves bulk reads from the hot rows, and all others from the snapshot. For one synchronous block."""
 
-    __slots__ = ("_hot", "_rows", "get", "scan")
+    __slots__ = ("_hot", "get", "rows", "scan")
 
     def __init__(self, hot: HotRows, rows: Reader) -> None:
         self._hot = hot
-        self._rows = rows
+        self.rows = rows
         self.get = rows.get
         self.scan = rows.scan
 
     def get_many(self, keys: Iterable[bytes]) -> dict[bytes, bytes]:
-        return self._hot.get_many(self._rows, keys)
+        return self._hot.get_many(self.rows, keys)
+
+
+def source_of(rows: Reader) -> Reader:
+    """Return the snapshot behind any hot readers and recorders."""
+    while isinstance(rows, (HotReader, Recorder)):
+        rows = rows.rows
+    return rows

@@ -68,6 +68,7 @@ async def run(arguments, folder, flags):
                 clients.end()
             await cluster.healthy()
             await checks.everything(clients, cluster.up)
+            checks.no_failed_requests(cluster.up)
             if flags:
                 print(await trio.to_thread.run_sync(cluster.up[0].command, "storage", "status"))
             nursery.cancel_scope.cancel()

@@ -32,6 +32,13 @@ async def everything(clients, nodes):
     await digests_equal(nodes)
 
 
+def no_failed_requests(nodes):
+    """No handler has raised an unexpected error. Clients do not see those of reader processes."""
+    for node in nodes:
+        if lines := [line for line in node.process.words().splitlines() if "request_failed" in line]:
+            raise InvariantViolated(f"node {node.number}: {len(lines)} requests failed: {lines[0]}")
+
+
 async def _at_rest(nodes):
     """Wait until no node has pending work. A job whose node was killed waits until its claim expires."""
     deadline = trio.current_time() + REST_TIMEOUT_S

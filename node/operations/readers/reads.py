@@ -22,7 +22,7 @@ from node.operations.readers.messages import CatchUp, CaughtUp, Changed, ShowTok
 from node.operations.readers.shared_memory import SharedMemory
 from node.runtime.database import parse_token
 from node.runtime.derived_values import DerivedValues
-from node.runtime.hot_rows import HotReader, HotRows
+from node.runtime.hot_rows import HotReader, HotRows, source_of
 from node.runtime.settings import Feed
 from storage.rows import Reader
 from storage.shard import ReadOnlyShard, Snapshot
@@ -229,8 +229,11 @@ class ReaderFeeds(Feeds):
         return super().page(rows, viewer, published, limit, now_ms)
 
     def is_current(self, rows: Reader) -> bool:
-        assert isinstance(rows, Snapshot)
-        commits = rows.commits()
+        """Return whether the caches match these rows, which may wrap a snapshot."""
+        snapshot = source_of(rows)
+        if not isinstance(snapshot, Snapshot):
+            return False
+        commits = snapshot.commits()
         if commits != self._commits:
             self._receive_changes()  # they are usually sent at once
         return commits == self._commits

@@ -21,7 +21,7 @@ STARTED_TIMEOUT_S = 30.0  # a reader takes a second
 
 
 @pytest.fixture
-def readers(monkeypatch):
+def readers(monkeypatch, capfd):
     """The readers of the nodes that the test runs. They start at once, whatever the load is."""
     found = []
     monkeypatch.setattr(scaling, "BUSY", -1.0)
@@ -33,7 +33,9 @@ def readers(monkeypatch):
         begin(self, *arguments)
 
     monkeypatch.setattr(supervisor.Readers, "__init__", seen)
-    return found
+    yield found
+    # Clients do not notice a reader's bug, because the main process then answers.
+    assert not [line for line in "".join(capfd.readouterr()).splitlines() if "request_failed" in line]
 
 
 @asynccontextmanager
