@@ -10,13 +10,17 @@ commits are checked a few seconds later (`note`), and a snapshot, a new layout, 
 lead to a new check. So a round costs nothing on a node that has everything, however many blobs that are. To
 be safe, all partitions are checked every few hours.
 
+A blob may lose its last reference or move to a bucket at any time, and then the other nodes delete their
+files. So a blob that no node has counts only if current rows still need it, and missing blobs are counted
+again when their rows change.
+
 Repair does not look for files without references (garbage collection does) and reads no bytes
 (`cluster.blob_replication.scrub` does).
 """
 
 import math
 from collections import defaultdict
-from collections.abc import AsyncGenerator, Awaitable, Callable, Collection, Iterable
+from collections.abc import AsyncGenerator, Awaitable, Callable, Collection, Iterable, Sequence
 from contextlib import aclosing
 from typing import Final, Protocol
 
@@ -42,6 +46,7 @@ MISSING_INTERVAL_S: Final = 30.0  # while blobs are missing that no node could s
 PAUSE_SHARE: Final = 5.0  # … but at least this multiple of the last round's duration
 NOTED_DELAY_S: Final = 3.0  # because pending offers may still bring the blobs
 NOTED_MAX: Final = 100_000  # blobs, 10 MB; above it, a whole round starts instead
+WATCHED_MAX: Final = 400  # missing blobs of a partition: 10 MB in all; others wait for the next round
 GROUPS_KEPT_MAX: Final = 20  # of up to HASHES_MAX blobs: 5 MB
 POLL_INTERVAL_S: Final = 2.0  # between two checks whether this node owns more partitions than before
 ROWS_AT_ONCE: Final = 200  # about 1 ms of the event loop
@@ -78,18 +83,23 @@ class RepairStatistics(msgspec.Struct, frozen=True):
 class _Missing:
     """The blobs of a partition that this node lacks."""
 
-    __slots__ = ("absent", "absent_bytes", "blobs", "bytes", "is_counted", "lacking")
+    __slots__ = ("absent", "absent_bytes", "blobs", "bytes", "is_counted", "lacking", "watched")
 
     def __init__(self) -> None:
         self.blobs = self.bytes = 0
         self.lacking = 0  # of `blobs`, those with too few copies
         self.absent = self.absent_bytes = 0  # … and those that no reachable node has
         self.is_counted = False  # whether all are counted
+        self.watched: set[bytes] = set()  # of `blobs`, those whose changed rows start a round
 
-    def add(self, size: int, *, is_lacking: bool = False, sign: int = 1) -> None:
+    def add(self, blob: BlobReference, *, is_lacking: bool = False, sign: int = 1) -> None:
         self.blobs += sign
-        self.bytes += sign * size
+        self.bytes += sign * blob.size
         self.lacking += sign * is_lacking
+        if sign < 0:
+            self.watched.discard(blob.digest)
+        elif len(self.watched) < WATCHED_MAX:
+            self.watched.add(blob.digest)
 
 
 class _Moves:
@@ -119,10 +129,12 @@ class Repair:
         is_full: Callable[[], bool] = lambda: False,
         throttle: Throttle | None = None,
         batches: Batches | None = None,
+        catch_up: Callable[[Sequence[int]], Awaitable[bool]] | None = None,
     ) -> None:
         """`is_full` returns whether this node has no space; then it fetches nothing. Call `hurry` when there
-        is space again."""
+        is space again. `catch_up` waits a limited time until the rows of partitions are current."""
         self._is_full = is_full
+        self._catch_up = catch_up
         self._blobs = blobs
         self._fetching = fetching
         self._references = references
@@ -275,17 +287,22 @@ class Repair:
             is_certain = self._transfers.have_all_responded(
                 held, {self._references.home(blob.digest) for blob in references}
             )
+            unneeded = await self._unneeded(
+                [blob.digest for number, blob in enumerate(references) if not count_copies(number, held)]
+            )
             lacking: list[int] = []
             others: list[int] = []
             for number, blob in enumerate(references):
+                if blob.digest in unneeded:
+                    continue
                 partition = self._references.home(blob.digest)
                 is_lacking = count_copies(number, held) < self._fetching.copies_wanted(partition)
-                searched[partition].add(blob.size, is_lacking=is_lacking)
+                searched[partition].add(blob, is_lacking=is_lacking)
                 if is_certain and not count_copies(number, held):
                     searched[partition].absent += 1
                     searched[partition].absent_bytes += blob.size
                 (lacking if is_lacking else others).append(number)
-            self._missing += len(references)
+            self._missing += len(references) - len(unneeded)
             moves.add(*select(references, held, others))
             await self._transfers.fetch(
                 *select(references, held, lacking), lambda blob: self._note_fetched(blob, is_lacking=True)
@@ -295,6 +312,19 @@ class Repair:
         for counted in searched.values():
             counted.is_counted = True
         return moves
+
+    async def _unneeded(self, digests: Sequence[bytes]) -> set[bytes]:
+        """Return those of the blobs that need no file here according to the newest rows."""
+        partitions = sorted(set(map(self._references.home, digests)))
+        if partitions and self._catch_up is not None and not await self._catch_up(partitions):
+            # They are counted anyway, because an admin who recovers a lost majority needs the number.
+            log.info("repair_rows_unconfirmed", partitions=len(partitions))
+        unneeded: set[bytes] = set()
+        for start in range(0, len(digests), ROWS_AT_ONCE):
+            portion = digests[start : start + ROWS_AT_ONCE]
+            unneeded.update(digest for digest in portion if self._owned_reference(digest) is None)
+            await trio.lowlevel.checkpoint()
+        return unneeded
 
     async def _move(self, known: "_Moves") -> None:
         """Fetch the other missing blobs, until a new search is necessary."""
@@ -308,12 +338,12 @@ class Repair:
         left = defaultdict(_Missing, {partition: _Missing() for partition in partitions})
 
         def moved(blob: BlobReference) -> None:
-            left[self._references.home(blob.digest)].add(blob.size, sign=-1)
+            left[self._references.home(blob.digest)].add(blob, sign=-1)
             self._note_fetched(blob)
 
         async def move(references: list[BlobReference], held: Held) -> None:
             for blob in references:
-                left[self._references.home(blob.digest)].add(blob.size)
+                left[self._references.home(blob.digest)].add(blob)
             await self._transfers.fetch(references, held, moved)
             if self._noted_schedule.next_deadline() <= trio.current_time():
                 await self._fetch_noted()
@@ -333,11 +363,13 @@ class Repair:
         self._bytes += blob.size
         shortfall = self._found.get(self._references.home(blob.digest))
         if shortfall is not None and shortfall.blobs:
-            shortfall.add(blob.size, is_lacking=is_lacking, sign=-1)
+            shortfall.add(blob, is_lacking=is_lacking, sign=-1)
 
     async def _fetch_noted(self) -> None:
         noted, self._noted = self._noted, {}
         self._noted_schedule.started()
+        if any(not noted.keys().isdisjoint(shortfall.watched) for shortfall in self._found.values()):
+            self.hurry()
         if self._is_full():
             self._whole_at = -math.inf
             return

@@ -96,7 +96,16 @@ def make_blob_services(node: Node, reachability: Reachability) -> BlobServices:
         ),
         throttle=throttle,
         batches=batches,
-        repair=Repair(blobs, fetching, index, now_ms, disk_space.full, throttle, batches),
+        repair=Repair(
+            blobs,
+            fetching,
+            index,
+            now_ms,
+            disk_space.full,
+            throttle,
+            batches,
+            partial(database.catch_up, None),
+        ),
         scrub=Scrub(blobs, fetching, now_ms, secrets.token_bytes(DIGEST_BYTES), throttle),
         surplus=Surplus(
             me, blobs, CopiedBlobIndex(engine, database), owners, now_ms, disk_space.is_short, is_standby

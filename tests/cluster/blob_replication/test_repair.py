@@ -117,6 +117,41 @@ async def test_a_blob_is_not_lost_while_a_reachable_node_does_not_say_what_it_ha
         assert (c.repair.statistics().wanted, c.repair.statistics().absent) == (1, 1)
 
 
+async def test_a_blob_is_not_lost_if_only_old_rows_need_it(tmp_path):
+    async with cluster(tmp_path, "ab") as (_, b):
+        released, lost = b.rows.refer(b"deleted, or in a bucket"), b.rows.refer(b"lost")
+
+        async def catch_up(partitions):
+            assert set(partitions) == {b.rows.home(released), b.rows.home(lost)}
+            del b.rows.referred[released]
+            return True
+
+        b.repair._catch_up = catch_up
+        done = await b.repair.run_round()
+        assert (done.wanted, done.absent, done.absent_bytes) == (1, 1, len(b"lost"))
+
+
+@pytest.mark.parametrize("is_uploaded_again", [False, True])
+async def test_a_missing_blob_is_counted_again_when_its_rows_change(tmp_path, is_uploaded_again):
+    async with cluster(tmp_path, "ab") as (a, b), trio.open_nursery() as nursery:
+        b.repair._rounds.delay_s = b.repair._noted_schedule.delay_s = 0.01
+        digest = b.rows.refer(b"missing")
+        nursery.start_soon(b.repair.run)
+        with trio.fail_after(repair.MISSING_INTERVAL_S / 3):
+            while not b.repair.statistics().rounds:
+                await trio.sleep(0.005)
+            assert b.repair.statistics().absent == 1
+            if is_uploaded_again:
+                a.put(b"missing")
+            else:
+                del b.rows.referred[digest]
+            b.repair.note([digest])
+            while b.repair.statistics().wanted or b.repair.statistics().is_running:
+                await trio.sleep(0.005)
+        assert not b.repair.statistics().absent
+        nursery.cancel_scope.cancel()
+
+
 async def test_an_unreachable_node_does_not_delay_repair(tmp_path):
     async with cluster(tmp_path, "abc") as (a, b, c):
         held = fill([a], 10)
