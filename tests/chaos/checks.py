@@ -35,7 +35,8 @@ async def everything(clients, nodes):
 def no_failed_requests(nodes):
     """No handler has raised an unexpected error. Clients do not see those of reader processes."""
     for node in nodes:
-        if lines := [line for line in node.process.words().splitlines() if "request_failed" in line]:
+        log = node.process.log.read_text(errors="replace")  # of all its starts
+        if lines := [line for line in log.splitlines() if "request_failed" in line]:
             raise InvariantViolated(f"node {node.number}: {len(lines)} requests failed: {lines[0]}")
 
 
