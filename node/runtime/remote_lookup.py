@@ -44,6 +44,10 @@ class RemoteOrigins(ABC):
     def of_item(self, rows: Reader, item: int) -> Origin | None:
         """Return the origin of a post, comment or message."""
 
+    @abstractmethod
+    def successor(self, rows: Reader, user: int) -> str:
+        """Return the address of the account to which a local or remote one has moved, or ""."""
+
 
 class Resolved(NamedTuple):
     """At most one of the ids is not 0. The caller checks who may see it."""

@@ -49,6 +49,7 @@ from node.runtime.caller import is_moderator
 from node.runtime.node import ReadNode
 from node.runtime.problems import Problem
 from node.runtime.remote_lookup import RemoteOrigins
+from node.runtime.site_settings import OFF
 from node.social import people, visibility
 from node.social.conversation_rows import messaging_of
 from node.social.people import NOBODY, AvatarUrl, PeoplePage, UserView, rfc3339
@@ -179,13 +180,16 @@ def profile(node: ReadNode, web: Web, request: Request, rows: Reader, viewer: in
         is_limited = True
     base, words, html = web.base(request), web.words(request), node.get(PostHtml)
     origin = node.get(RemoteOrigins).of_user(rows, int(user.id)) if "@" in user.username else None
+    successor = (
+        "" if node.site.view().federation == OFF else node.get(RemoteOrigins).successor(rows, int(user.id))
+    )
     graph = OpenGraph(
         "profile", user.display_name or user.username, shortened(user.bio), f"{base}/@{user.username}",
         absolute(base, user.avatar_url),
     )  # fmt: skip
     return web.page(
         request, "profile.html", rows=rows, user=user, cursor=cursor, limited=is_limited,
-        pieces={"tiles": [html.tiles(raws, words)]}, has_tiles=bool(raws), origin=origin,
+        pieces={"tiles": [html.tiles(raws, words)]}, has_tiles=bool(raws), origin=origin, successor=successor,
         og=None if user.private or origin else graph,
         indexable=visibility.allows_indexing(rows, int(user.id)),
         download_posts_max=POSTS_MAX if may_download(rows, int(user.id), viewer) else -1,

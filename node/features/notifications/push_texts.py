@@ -47,7 +47,7 @@ def make_content(rows: Reader, user: int, news: News, words: Words, avatar_url: 
     person = short_users(rows, [news.by], avatar_url).get(news.by)
     if person is None:
         return None
-    name = person.display_name or person.username
+    name = person.username if "@" in person.username else person.display_name or person.username
     is_own = news.topic == SITE and news.kind not in OF_OTHERS
     title = _title(words, news, name, is_own=is_own)
     post = POSTS.get(rows, PostKey(news.post)) if news.post else None

@@ -5,7 +5,8 @@ import { avatar, h, icon, me } from "./dom.js";
 import { linked } from "./mentions.js";
 import { t } from "./words.js";
 
-export const nameOf = (user) => user.display_name || user.username;
+// People on other servers go by their handle, so that they cannot pass for members.
+export const nameOf = (user) => (user.username.includes("@") ? user.username : user.display_name || user.username);
 export const namesOf = (users) => users.map(nameOf).join(", ");
 const dayOf = (written) => written.slice(0, 10);
 

@@ -166,3 +166,16 @@ async def test_reader_processes_hand_over_what_must_be_fetched(tmp_path, readers
                 (post,) = (await client.get(f"/v1/users/{user['id']}/photos")).json()["photos"]
                 assert (await client.get(post["photo_url"])).status_code == 200
                 assert "Open the original" in (await client.get(f"/p/{post['id']}")).text
+
+
+async def test_a_sender_goes_by_the_handle_and_a_profile_names_its_successor(site):
+    node, peer, other = site
+    ada, sam = await node.sign_up("ada"), peer.actor("sam", name="Ada", movedTo=other.actor("sam").id)
+    await sam.send(node, "Create", sam.note("It is me", to=actor_of(node, ada), cc=None))
+    (request,) = (await ada.call("GET", "/v1/conversations?requests=true"))["conversations"]
+    async with Visitor(node) as browser:
+        await browser.sign_in("ada")
+        page = (await browser.get(f"/messages/{request['id']}")).text
+        assert f">{sam.handle}<" in page and ">Ada<" not in page
+        assert "has moved" in (await browser.get(f"/@{sam.handle}")).text
+        assert "has moved" not in (await browser.get("/@ada")).text
