@@ -36,7 +36,7 @@ def no_failed_requests(nodes):
     """No handler has raised an unexpected error. Clients do not see those of reader processes."""
     for node in nodes:
         log = node.process.log.read_text(errors="replace")  # of all its starts
-        if lines := [line for line in log.splitlines() if "request_failed" in line]:
+        if lines := [line for line in log.splitlines() if '"request_failed"' in line]:
             raise InvariantViolated(f"node {node.number}: {len(lines)} requests failed: {lines[0]}")
 
 

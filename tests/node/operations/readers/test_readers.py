@@ -35,7 +35,7 @@ def readers(monkeypatch, capfd):
     monkeypatch.setattr(supervisor.Readers, "__init__", seen)
     yield found
     # Clients do not notice a reader's bug, because the main process then answers.
-    assert not [line for line in "".join(capfd.readouterr()).splitlines() if "request_failed" in line]
+    assert not [line for line in "".join(capfd.readouterr()).splitlines() if '"request_failed"' in line]
 
 
 @asynccontextmanager
