@@ -504,13 +504,15 @@ class Outgoing(Struct, frozen=True, forbid_unknown_fields=True):
 class Federation(Struct, frozen=True, forbid_unknown_fields=True):
     """Limits for other servers. `heliograph site set --federation` turns federation on."""
 
-    activities_per_s: Annotated[int, _note("activities that one server may send to a node", ge=1)] = 300
+    activities_per_s: Annotated[
+        int, _note("activities per second that one server may send to a node", ge=1)
+    ] = 300
     accounts_per_hour: Annotated[int, _note("new accounts of one registered domain, per node", ge=1)] = 1000
     objects_per_day: Annotated[
         int, _note("new posts, comments and messages of one registered domain, per node", ge=1)
     ] = 20_000
     media_cache_bytes: Annotated[
-        int, _note("disk space of a node for the photos and videos of other servers", ge=1 << 20)
+        int, _note("bytes of a node's disk for the photos and videos of other servers", ge=1 << 20)
     ] = 1 << 30
     keep_days: Annotated[
         float,

@@ -187,7 +187,7 @@ export function commentView(comment, author) {
       h(
         "p",
         {},
-        h("a", { class: "by", href: href(`/@${comment.user.username}`), dir: "auto" }, nameOf(comment.user)),
+        h("a", { class: "by", href: href(`/@${comment.user.username}`), dir: "auto" }, (comment.user.username.includes("@") ? comment.user.username : nameOf(comment.user))),
         " ",
         h("span", { class: "text", dir: "auto" }, linked(comment.text)),
       ),

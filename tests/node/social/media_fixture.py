@@ -47,6 +47,13 @@ KEPT_AFTER_DELETION = {
     ),  # belong to the site
     *("HoldKey", "HeldKey", "KeptKey", "KeptFileKey", "HoldUseKey"),  # kept until a legal hold ends
     *("PositionKey", "ServerStatusKey", "SentKey", "ChoreKey"),  # of deliveries, which outlast an account
+    *(
+        "LocalActorKey",
+        "RemoteFollowerKey",
+        "DeletionsKey",
+        "ServerRuleKey",
+    ),  # the same; rules are the site's
+    *("KnownKey", "HandleKey", "RemoteAccountKey", "RemoteObjectKey"),  # of other servers; they expire
     *("KeptReportKey", "KeptEntryKey"),
 }
 

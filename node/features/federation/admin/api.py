@@ -31,7 +31,7 @@ class CheckQuery(Body, frozen=True):
     subject: Text = ""  # a username, a handle or a URL; empty: the site's own setup
 
 
-class ListQuery(Body, frozen=True):
+class RuleListQuery(Body, frozen=True):
     level: RuleLevel = "block"  # of lines without a severity
 
 
@@ -88,13 +88,13 @@ async def set_server_rule(caller: Caller, activation: Activation, body: RuleChan
     "PUT",
     f"{PATH}/rules",
     "Add the rules of a list: Mastodon's CSV, or one domain per line",
-    query=ListQuery,
+    query=RuleListQuery,
     upload="text/csv",
     answers={200: RulesImported},
     problems=("invalid_field", "conflict", "too_large"),
 )
 async def import_server_rules(
-    caller: Caller, activation: Activation, request: Request, query: ListQuery
+    caller: Caller, activation: Activation, request: Request, query: RuleListQuery
 ) -> Response:
     try:
         text = decode(await read_whole(request, LIST_BYTES_MAX))
