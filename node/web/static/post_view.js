@@ -6,7 +6,8 @@ import { linked } from "./mentions.js";
 import { albumText, lengthText, point, shot, tilePicture } from "./pictures.js";
 import { t } from "./words.js";
 
-const nameOf = (user) => user.display_name || user.username;
+// People on other servers go by their handle, so that they cannot pass for members.
+const nameOf = (user) => (!user.username.includes("@") && user.display_name) || user.username;
 const dayOf = (written) => written.slice(0, 10);
 
 function who(user, more = "", id = null) {
@@ -14,7 +15,7 @@ function who(user, more = "", id = null) {
     "a",
     { class: "who", id, href: href(`/@${user.username}`) },
     avatar(user),
-    h("span", { class: "names" }, h("strong", { dir: "auto" }, nameOf(user)), h("span", { class: "handle" }, `@${user.username}${more}`)),
+    h("span", { class: "names" }, h("strong", { dir: "auto" }, user.display_name || user.username), h("span", { class: "handle" }, `@${user.username}${more}`)),
   );
 }
 
@@ -187,7 +188,7 @@ export function commentView(comment, author) {
       h(
         "p",
         {},
-        h("a", { class: "by", href: href(`/@${comment.user.username}`), dir: "auto" }, (comment.user.username.includes("@") ? comment.user.username : nameOf(comment.user))),
+        h("a", { class: "by", href: href(`/@${comment.user.username}`), dir: "auto" }, nameOf(comment.user)),
         " ",
         h("span", { class: "text", dir: "auto" }, linked(comment.text)),
       ),
