@@ -66,6 +66,10 @@ def test_the_reference_is_current():
     assert outdated == [], "run `make reference`"
 
 
+def test_the_readme_and_the_benchmarks_stay_short():
+    assert (ROOT / "README.md").read_text().count("\n") <= 150
+
+
 def test_each_index_lists_its_pages():
     for index in ROOT.glob("docs/*/README.md"):
         pages = {page.name for page in index.parent.glob("*.md")} - {index.name}
@@ -73,15 +77,14 @@ def test_each_index_lists_its_pages():
 
 
 @needs_curl
-def test_the_session_of_the_readme(node, tmp_path):
-    section = (ROOT / "README.md").read_text().partition("## A session with curl")[2].partition("\n## ")[0]
-    fences = FENCE.findall(section)
+def test_the_first_steps(node, tmp_path):
+    fences = FENCE.findall((ROOT / "docs/developers/first-steps.md").read_text())
     blocks = [until_first_line(text) if kind == "python" else text for kind, text in fences if kind]
     printed = iter(run_shell(blocks, node, tmp_path))
     got = next(printed)
     for kind, text in [*fences[1:], ("sh", "")]:
         if kind:
-            assert got == "", "the README does not show what this prints"
+            assert got == "", "the page does not show what this prints"
             got = next(printed, "")
         else:
             assert plain(got) == plain(text)
