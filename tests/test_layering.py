@@ -174,8 +174,6 @@ CLOCKS = {"now", "utcnow", "today", "time", "time_ns", "monotonic", "perf_counte
 IMPURE_CALLS = {"open", "input", "print", "id", "hash", "__import__"}
 WEB = {"quart", "quart_trio", "hypercorn"}
 FILE_LINES_MAX = 700
-# Raft is one state machine, whose rules depend on each other: readers need them in one place.
-LONGER_FILES = {"cluster/raft/core.py": 1110}
 FORBIDDEN_NAMES = {"util", "utils", "helper", "helpers", "manager", "common", "misc", "base"}
 
 
@@ -405,8 +403,8 @@ def test_files_are_small_and_begin_with_a_docstring():
     wrong = []
     for path in SOURCES + sources("tests/**/*.py"):
         text = (ROOT / path).read_text()
-        if text.count("\n") > (limit := LONGER_FILES.get(path, FILE_LINES_MAX)):
-            wrong.append(f"{path}: over {limit} lines; split it by topic")
+        if text.count("\n") > FILE_LINES_MAX:
+            wrong.append(f"{path}: over {FILE_LINES_MAX} lines; split it by topic")
         if text.strip() and path in SOURCES and not ast.get_docstring(tree(path)):
             wrong.append(f"{path} has no docstring that says what it does and why")
         if Path(path).stem in FORBIDDEN_NAMES:
