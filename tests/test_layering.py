@@ -56,7 +56,7 @@ CLUSTER_MAY_IMPORT = {  # package or module of cluster/ → the others of cluste
         "snapshots",
     },
 }
-WITH_CYCLES = ("cluster/simulation/", "node/simulation/")  # packages not yet free of them
+WITH_CYCLES = ("cluster/simulation/",)  # packages not yet free of them
 CORES = (
     *(
         f"storage/{name}.py"

@@ -11,10 +11,10 @@ from cluster.simulation.linearizability import ILLEGAL, NEVER, Operation, is_lin
 from node.features.feeds.merge import Merge, Timelines, authors_in, pack_keys
 from node.features.moderation import case_commands, report_commands
 from node.operations.maintenance import check_rows
+from node.simulation.ledger import Ledger
 from node.simulation.message_invariants import messages
 from node.simulation.notification_traffic import check_notifications
 from node.simulation.story_traffic import check_stories
-from node.simulation.workload import Ledger
 from node.social.keys import (
     CommentKey,
     CountsKey,

@@ -3,7 +3,7 @@ and in one order for both; no acknowledged message is lost; and unread counts ar
 
 from collections.abc import Iterator
 
-from node.simulation.workload import Ledger
+from node.simulation.ledger import Ledger
 from node.social.conversation_rows import (
     CONVERSATIONS,
     MEMBERSHIPS,

@@ -5,7 +5,7 @@ and what must be true afterwards.
 """
 
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import msgspec
 
@@ -20,6 +20,8 @@ from node.features.accounts.push_subscription_commands import (
 from node.features.accounts.session_commands import OpenSession
 from node.features.notifications.read_mark_commands import ReadNotifications
 from node.features.posts import comment_commands
+from node.simulation.generator_client import Life
+from node.simulation.ledger import Ledger, Person, SocialUser
 from node.social.keys import CommentPostKey, CountsKey, CredentialKey
 from node.social.records import COMMENT_POSTS, COUNTS, CREDENTIALS, SESSIONS, Credential
 from node.social.session_details import PUSH_SUBSCRIPTIONS
@@ -27,10 +29,6 @@ from node.social.state_machine import encode
 from node.social.stored_notifications import READ_STATES, STORED_NOTIFICATIONS, ReadStateKey
 from storage.ids import partition_of
 from storage.rows import Reader
-
-if TYPE_CHECKING:
-    from node.simulation.generator_client import Life
-    from node.simulation.workload import Ledger, Person, _Life
 
 _decode_added = msgspec.msgpack.Decoder(comment_commands.Added).decode
 _decode_claimed = msgspec.msgpack.Decoder(bool).decode
@@ -40,7 +38,7 @@ FOREVER_MS: Final = 1 << 50
 PUSHED: Final = 2  # users with devices: few, so that several nodes try to send at the same time
 
 
-def notify_somebody(life: "_Life", me: "Person") -> "Life":
+def notify_somebody(life: SocialUser, me: Person) -> Life:
     random, ledger = life.random, life.ledger
     kind = random.random()
     if kind < 0.35 and ledger.posts:
@@ -56,7 +54,7 @@ def notify_somebody(life: "_Life", me: "Person") -> "Life":
         yield from _push(life, random.choice(list(ledger.people)[:PUSHED]))
 
 
-def _mention(life: "_Life", me: "Person") -> "Life":
+def _mention(life: SocialUser, me: Person) -> Life:
     ledger = life.ledger
     post, other = life.random.choice(list(ledger.posts)), life.random.choice(list(ledger.people))
     command = comment_commands.AddComment(me.user, post, "Look!", mentions=(other,))
@@ -72,7 +70,7 @@ def _mention(life: "_Life", me: "Person") -> "Life":
         yield life.write("delete comment", partition_of(comment), deletion, me.user)
 
 
-def _push(life: "_Life", user: int) -> "Life":
+def _push(life: SocialUser, user: int) -> Life:
     """Act as a node that believes to lead the user's partition: others may do the same."""
     home = partition_of(user)
     state = yield Read(home, lambda rows: _device(rows, user), f"device of {user}")
@@ -101,7 +99,7 @@ def _device(rows: Reader, user: int) -> Any:
     return next(iter((*devices, *sessions)), CREDENTIALS.get(rows, CredentialKey(user)))
 
 
-def check_notifications(ledger: "Ledger", rows: Reader) -> Iterator[tuple[str, str]]:
+def check_notifications(ledger: Ledger, rows: Reader) -> Iterator[tuple[str, str]]:
     """Check that each mention is notified once, and not after its comment was deleted; that nothing read
     becomes unread; and that only one node got each claim."""
     for claim, count in ledger.claims.items():
@@ -128,7 +126,7 @@ def check_notifications(ledger: "Ledger", rows: Reader) -> Iterator[tuple[str, s
     yield from _lost_mentions(ledger, rows)
 
 
-def _lost_mentions(ledger: "Ledger", rows: Reader) -> Iterator[tuple[str, str]]:
+def _lost_mentions(ledger: Ledger, rows: Reader) -> Iterator[tuple[str, str]]:
     for comment, (post, author, other) in ledger.mentions.items():
         people = (author, other, ledger.posts[post])
         if any(ledger.people[user].gone for user in people if user in ledger.people):

@@ -4,7 +4,7 @@
 """
 
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import msgspec
 
@@ -13,6 +13,8 @@ from cluster.simulation.linearizability import NEVER
 from cluster.simulation.traffic import Write
 from node.features.posts import commands as posts
 from node.features.stories import commands as stories
+from node.simulation.generator_client import Life
+from node.simulation.ledger import Ledger, Person, SocialUser
 from node.social.keys import CountsKey, PostKey
 from node.social.records import COUNTS, POSTS
 from node.social.state_machine import encode
@@ -20,17 +22,13 @@ from node.social.story_rows import STORY_MS, STORY_VIEWERS, STORY_VIEWS
 from storage.ids import partition_of
 from storage.rows import Reader
 
-if TYPE_CHECKING:
-    from node.simulation.generator_client import Life
-    from node.simulation.workload import Ledger, Person, _Life
-
 JUMP_MS: Final = STORY_MS + 3_600_000  # beyond the end of every story, whatever the clock of the node
 TRIES_MAX: Final = 5  # one command ends a limited number
 _decode_created = msgspec.msgpack.Decoder(posts.Created).decode
 _decode_count = msgspec.msgpack.Decoder(int).decode
 
 
-def tell_story(life: "_Life", me: "Person") -> "Life":
+def tell_story(life: SocialUser, me: Person) -> Life:
     random, ledger = life.random, life.ledger
     kind = random.random()
     if kind < 0.35 and me.media:
@@ -50,7 +48,7 @@ def tell_story(life: "_Life", me: "Person") -> "Life":
         yield from _end(life, partition_of(random.choice(list(ledger.stories))))
 
 
-def _end(life: "_Life", home: int) -> "Life":
+def _end(life: SocialUser, home: int) -> Life:
     """End the stories of a partition, as its leader does when their time is over."""
     ledger = life.ledger
     known = {story for story in ledger.stories if partition_of(story) == home}
@@ -65,7 +63,7 @@ def _end(life: "_Life", home: int) -> "Life":
             return
 
 
-def check_stories(ledger: "Ledger", rows: Reader) -> Iterator[tuple[str, str]]:
+def check_stories(ledger: Ledger, rows: Reader) -> Iterator[tuple[str, str]]:
     """Check that nothing is left of stories that are over, that all others exist, and that views are counted
     once."""
     for story, author in ledger.stories.items():

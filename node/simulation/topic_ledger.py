@@ -27,7 +27,7 @@ from node.features.topics.state.rows import (
     TopicKey,
     log_id,
 )
-from node.simulation.group_traffic import ENDED, GroupLedger
+from node.simulation.group_ledger import ENDED, GroupLedger
 from storage.rows import Reader
 
 SAME: Final = "all see the same records"

@@ -27,6 +27,8 @@ from node.features.posts import comment_commands, like_commands
 from node.features.state_machine import social_machine
 from node.simulation.blob_rules import SocialBlobRules
 from node.simulation.generator_client import UNSETTLED, GeneratorClient, Life, retry_scope
+from node.simulation.invariants import broken
+from node.simulation.ledger import Ledger, Person
 from node.simulation.notification_traffic import notify_somebody
 from node.simulation.story_traffic import tell_story
 from node.social import blob_references, media_jobs, people
@@ -58,42 +60,6 @@ _decode_added = _decode(comment_commands.Added).decode
 _decode_reserved = _decode(blob_references.Reserved).decode
 _decode_id = _decode(int).decode
 _decode_sent = _decode(conversations.Sent).decode
-
-
-class Person(msgspec.Struct):
-    """An account whose client knows that it exists."""
-
-    user: int
-    name: str
-    passing: bool  # it will be deleted
-    gone: bool = False  # or about to be
-    media: list[int] = []  # ready ones
-
-
-class Ledger:
-    """The responses that clients got. Only one client changes a pair (follow, like), one step after the
-    other, so that its last response is valid; None if it is uncertain."""
-
-    def __init__(self) -> None:
-        self.people: dict[int, Person] = {}
-        self.posts: dict[int, int] = {}  # post: author
-        self.comments: dict[int, tuple[int, int, str]] = {}  # comment: post, author, text
-        self.deleted: set[int] = set()  # posts and comments that may be deleted
-        self.follows: dict[tuple[int, int], bool | None] = {}  # (author, viewer)
-        self.likes: dict[tuple[int, int], bool | None] = {}  # (post, viewer)
-        self.names: dict[str, list[Operation]] = {}
-        self.profiles: dict[int, list[Operation]] = {}
-        self.photos: list[bytes] = []  # blobs of posts
-        self.talks: dict[int, tuple[int, int]] = {}  # conversation: the two people
-        self.messages: dict[int, tuple[int, int, str]] = {}  # message: conversation, sender, text
-        self.read: dict[tuple[int, int], int] = {}  # (conversation, user): the number of a message
-        self.stories: dict[int, int] = {}  # story: author
-        self.told: dict[int, int] = {}  # story: when it was sent
-        self.ended: set[int] = set()  # stories whose time is over
-        self.last_end: dict[int, int] = {}  # partition: when stories were last ended, or NEVER
-        self.mentions: dict[int, tuple[int, int, int]] = {}  # comment: post, author, who is mentioned
-        self.notified_up_to: dict[int, int] = {}  # user: the newest notification that was read
-        self.claims: dict[tuple[int, ...], int] = {}  # claim of a device: the nodes that got it
 
 
 class SocialApplication:
@@ -165,8 +131,6 @@ class SocialTraffic:
         self.clients: Sequence[Client] = [self._client(number) for number in range(clients)]
 
     def wrong(self, rows: Reader, partitions: int) -> Iterator[tuple[str, str]]:
-        from node.simulation.invariants import broken
-
         return broken(self.ledger, rows, partitions)
 
     def _client(self, number: int) -> Client:
