@@ -56,7 +56,6 @@ CLUSTER_MAY_IMPORT = {  # package or module of cluster/ → the others of cluste
         "snapshots",
     },
 }
-WITH_CYCLES = ("cluster/simulation/",)  # packages not yet free of them
 CORES = (
     *(
         f"storage/{name}.py"
@@ -285,7 +284,6 @@ def test_modules_do_not_import_each_other_in_a_circle():
     graph = {
         path: {found for module, _ in imports(path) if (found := module_path(module))} - {path}
         for path in SOURCES
-        if not path.startswith(WITH_CYCLES)
     }
     try:
         TopologicalSorter(graph).prepare()

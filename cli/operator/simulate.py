@@ -84,8 +84,9 @@ def _one(
 ) -> None:
     from cluster.simulation.build import PRODUCTION
     from cluster.simulation.history import Violation, insufficient_coverage
+    from cluster.simulation.options import Options
     from cluster.simulation.runner import nodes_of, replay
-    from cluster.simulation.world import Options, World
+    from cluster.simulation.world import World
     from node.simulation.workloads import BUILDS
     from node.simulation.workloads import WORKLOADS as APPLICATIONS
 
@@ -123,8 +124,8 @@ def _many(
 ) -> None:
     from cluster.simulation.build import PRODUCTION
     from cluster.simulation.history import History, insufficient_coverage
+    from cluster.simulation.options import Options
     from cluster.simulation.runner import replay, run_many
-    from cluster.simulation.world import Options
     from node.simulation.workloads import BUILDS
     from node.simulation.workloads import WORKLOADS as APPLICATIONS
 

@@ -12,9 +12,9 @@ from cluster.simulation.build import Build as Build
 from cluster.simulation.history import History as History
 from cluster.simulation.history import Violation as Violation
 from cluster.simulation.history import insufficient_coverage as insufficient_coverage
+from cluster.simulation.options import Options as Options
 from cluster.simulation.scheduler import Trace
 from cluster.simulation.traffic import Application as Application
-from cluster.simulation.world import Options as Options
 from cluster.simulation.world import World as World
 
 

@@ -9,20 +9,17 @@ blob again.
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from cluster.blob_replication.copies import Owners
 from cluster.partition.keys import META_PARTITION
 from cluster.simulation.blob_files import BlobFile
 from cluster.simulation.history import Violation
-
-if TYPE_CHECKING:
-    from cluster.simulation.node import Node
-    from cluster.simulation.world import World
+from cluster.simulation.interfaces import NodeView, WorldView
 
 
 class BlobInvariants:
-    def __init__(self, world: "World") -> None:
+    def __init__(self, world: WorldView) -> None:
         self._world = world
         self._owners: dict[int, dict[int, Owners]] = {}  # by version of the layout and partition
         self._acknowledged: dict[bytes, int] = {}  # blobs, with the version of the layout at that time
@@ -35,25 +32,25 @@ class BlobInvariants:
         if owners.version and owners.version not in self._owners:
             self._owners[owners.version] = {number: owners.of(number) for number in partitions}
 
-    def stored(self, node: "Node", digest: bytes) -> None:
+    def stored(self, node: NodeView, digest: bytes) -> None:
         if node in self._world.nodes:
             self._destroyed[digest].discard(node.id)
         else:  # a revoked node still runs, and others count its copy until they learn of that
             self._destroyed[digest].add(node.id)
 
-    def acknowledged(self, node: "Node", digest: bytes, owners: Owners) -> None:
+    def acknowledged(self, node: NodeView, digest: bytes, owners: Owners) -> None:
         """Check that there are enough copies when rows may refer to a blob."""
         self._world.history.blobs += 1
         self._acknowledged[digest] = owners.version
         self._check(digest, owners.version, owners, "enough copies", f"{node} acknowledges")
 
-    def deleted(self, node: "Node", digest: bytes, version: int) -> None:
+    def deleted(self, node: NodeView, digest: bytes, version: int) -> None:
         """Check that there are enough copies without the one that a node has deleted."""
         if self._is_referenced(digest):
             owners = node.service.blobs.owners.of(self._home(digest))
             self._check(digest, version, owners, "copies before deletion", f"{node} has deleted")
 
-    def left(self, node: "Node") -> None:
+    def left(self, node: NodeView) -> None:
         """Check that a node that has left the cluster because it was drained had nothing that is needed."""
         for digest in list(node.disk.blobs):
             if self._is_referenced(digest):
@@ -65,16 +62,16 @@ class BlobInvariants:
             if version and self._is_referenced(digest):
                 self._check(digest, version, None, "enough copies", "there is")
 
-    def served(self, node: "Node", digest: bytes, file: BlobFile) -> None:
+    def served(self, node: NodeView, digest: bytes, file: BlobFile) -> None:
         if not file.is_intact:
             raise Violation("verified blobs", f"{node} serves damaged bytes of blob {digest.hex()[:8]}")
 
     # --- injected faults -----------------------------------------------------------------------------------
-    def damage(self, node: "Node", digest: bytes) -> None:
+    def damage(self, node: NodeView, digest: bytes) -> None:
         self._destroyed[digest].add(node.id)
         node.disk.blobs.damage(digest)
 
-    def lost(self, node: "Node") -> None:
+    def lost(self, node: NodeView) -> None:
         """Note that a node has lost its disk, or was revoked while it ran."""
         for digest in node.disk.blobs:
             self._destroyed[digest].add(node.id)

@@ -8,7 +8,7 @@ step to the invariants.
 
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from cluster.blob_replication.copies import BlobReference, Copies, FetchTask, assign_fetches
 from cluster.blob_replication.surplus_rules import Copy
@@ -19,14 +19,11 @@ from cluster.peers.messages import ConfirmBlobs, Done, FetchBlob, HaveBlobs, Hel
 from cluster.raft.messages import Configuration
 from cluster.replication.applier import ApplyReport
 from cluster.simulation.blob_files import BlobFile
-from cluster.simulation.calls import Answer
+from cluster.simulation.interfaces import Answer, NodeView
 from cluster.simulation.rows import AllRows
 from cluster.simulation.scheduler import MS, SECOND
 from cluster.simulation.tasks import Tasks
 from storage.rows import Reader
-
-if TYPE_CHECKING:
-    from cluster.simulation.node import Node
 
 ROUND_MS: Final = (500, 2_000)  # between two rounds of each background task: minimum and maximum
 KEPT_US: Final = 2 * SECOND  # after it was written, a surplus copy is not deleted, unless the disk is full
@@ -41,7 +38,7 @@ PEER_ERRORS: Final = (PeerUnreachable, PeerSilent, PeerRefused)
 class EngineView:
     """What the rules need of `cluster.replication.engine.Engine`."""
 
-    def __init__(self, node: "Node") -> None:
+    def __init__(self, node: NodeView) -> None:
         self._node = node
         self.me = node.id
         self.holdings = node.holdings
@@ -65,7 +62,7 @@ class SimulatedBlobs:
 
     engine_view = EngineView
 
-    def __init__(self, node: "Node") -> None:
+    def __init__(self, node: NodeView) -> None:
         world = node.world
         self.files = node.disk.blobs
         self.engine = self.engine_view(node)

@@ -8,7 +8,7 @@ from collections import defaultdict, deque
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from itertools import chain
-from typing import TYPE_CHECKING, Any, Final, cast
+from typing import Any, Final, cast
 
 from cluster.partition.keys import HEADS_PARTITION, HeadKey
 from cluster.peers.messages import Notices
@@ -21,8 +21,8 @@ from cluster.row_cache.history import head_of
 from cluster.row_cache.reading import Moved, Reading
 from cluster.row_cache.snapshot import PartialSnapshot
 from cluster.simulation.blobs import PEER_ERRORS
-from cluster.simulation.calls import Answer, Done
-from cluster.simulation.row_invariants import Seen, seen_row
+from cluster.simulation.interfaces import Answer, Done
+from cluster.simulation.row_invariants import PartialNodeView, Seen, seen_row
 from cluster.simulation.rows import AllRows
 from cluster.simulation.scheduler import MS, SECOND
 from cluster.simulation.tasks import Tasks
@@ -30,9 +30,6 @@ from storage.keys import partition_range
 from storage.memory_rows import MemoryRows
 from storage.rows import Reader
 from storage.shard import Snapshot
-
-if TYPE_CHECKING:
-    from cluster.simulation.partial_nodes import PartialNode
 
 NOTICE_INTERVAL_US: Final = 50 * MS
 HEARTBEAT_EVERY: Final = 8  # notices
@@ -49,7 +46,7 @@ PAGE_READS: Final = 5
 class SimulatedHolder:
     """Answers fetches, and sends notices for the partitions that the node leads."""
 
-    def __init__(self, node: "PartialNode") -> None:
+    def __init__(self, node: PartialNodeView) -> None:
         self._node = node
         self._holdings = node.holdings
         self._tasks = Tasks(node)
@@ -131,7 +128,7 @@ class SimulatedHolder:
 class SimulatedCache:
     """Keeps the copies of absent partitions, and reads through them."""
 
-    def __init__(self, node: "PartialNode") -> None:
+    def __init__(self, node: PartialNodeView) -> None:
         self._node = node
         self._holdings = node.holdings
         self._tasks = Tasks(node)

@@ -1,28 +1,21 @@
 """Requests between simulated nodes. Each request gets one response or one error."""
 
-from collections.abc import Callable
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from cluster.simulation.forwarded_command import LinkLost, Unreachable
+from cluster.simulation.interfaces import Done, Failed, NodeView
 from cluster.simulation.scheduler import MS
-
-if TYPE_CHECKING:
-    from cluster.simulation.node import Node
 
 BREAK_MS: Final = (50, 900)  # until the caller notices that a request was lost
 CALL_TIMEOUT_MS: Final = 6_000
-
-Done = Callable[[Any], None]
-Failed = Callable[[Exception], None]
-Answer = Callable[[bool, Any], None]
 
 
 class Calls:
     """The requests that a node sends from one start until it stops. The method `Service.serve_…` of the peer
     answers them."""
 
-    def __init__(self, node: "Node") -> None:
+    def __init__(self, node: NodeView) -> None:
         self._node = node
         self._waiting: dict[int, tuple[int, Done, Failed]] = {}  # by number: peer, callbacks
         self._called = 0
@@ -57,7 +50,7 @@ class Calls:
         for number in [number for number, (to, _, _) in self._waiting.items() if to == peer]:
             self._broken(number)
 
-    def _on_peer(self, peer: "Node", number: int, life: int, what: str, arguments: tuple[Any, ...]) -> None:
+    def _on_peer(self, peer: NodeView, number: int, life: int, what: str, arguments: tuple[Any, ...]) -> None:
         if not peer.alive or not peer.service.membership.admits(self._node):
             self._answer_lost(life, number)
             return

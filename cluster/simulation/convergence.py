@@ -2,22 +2,18 @@
 equal."""
 
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
 
 from cluster.members.layout_rows import REMOVE
 from cluster.partition.keys import INBOX_CURSORS, META_PARTITION, OUTBOX_CURSORS, InboxCursorKey
 from cluster.simulation.history import Violation
+from cluster.simulation.interfaces import NodeView, WorldView
 from cluster.simulation.rows import AllRows
 from cluster.simulation.scheduler import SECOND
 from storage.rows import Reader
 
-if TYPE_CHECKING:
-    from cluster.simulation.node import Node
-    from cluster.simulation.world import World
-
 
 class Convergence:
-    def __init__(self, world: "World") -> None:
+    def __init__(self, world: WorldView) -> None:
         self._world = world
 
     def settle(self) -> None:
@@ -37,7 +33,7 @@ class Convergence:
         for checker, detail in self._world.traffic.wrong(rows, self._world.options.partitions):
             raise Violation(checker, detail)
 
-    def _holders(self, number: int) -> "list[Node]":
+    def _holders(self, number: int) -> "list[NodeView]":
         """Return the nodes that should have the partition."""
         return self._world.nodes
 

@@ -3,15 +3,12 @@ finds bugs that the others miss."""
 
 from collections.abc import Callable
 from functools import partial
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from cluster.raft.ready import ChangeRefused, NotLeader
+from cluster.simulation.interfaces import NodeView, WorldView
 from cluster.simulation.network import FAIR, WEATHERS
 from cluster.simulation.scheduler import MS, SECOND
-
-if TYPE_CHECKING:
-    from cluster.simulation.node import Node
-    from cluster.simulation.world import World
 
 _MIXED: Final = (
     *("kill", "kill", "kill", "kill_leader", "kill_leader", "kill_many"),
@@ -64,7 +61,7 @@ CALM_MS: Final = (2_000, 8_000)
 
 
 class Faults:
-    def __init__(self, world: "World") -> None:
+    def __init__(self, world: WorldView) -> None:
         self.world = world
         self.scheduler = world.scheduler
         drawn = DRAWN[self.scheduler.between(0, len(DRAWN) - 1)]
@@ -92,10 +89,10 @@ class Faults:
         if not self._ended:
             call()
 
-    def _living(self) -> "list[Node]":
+    def _living(self) -> "list[NodeView]":
         return [node for node in self.world.nodes if node.alive]
 
-    def _any(self) -> "Node":
+    def _any(self) -> NodeView:
         return self.scheduler.random.choice(self.world.nodes)
 
     # --- nodes ---------------------------------------------------------------------------------------------
@@ -149,11 +146,11 @@ class Faults:
         """Pause most faults for a while, so that longer operations can complete."""
         self._calm_until = self.scheduler.now + self.scheduler.between(*CALM_MS) * MS
 
-    def _kill(self, node: "Node") -> None:
+    def _kill(self, node: NodeView) -> None:
         self.world.kill(node)
         self._later(DOWN_MS, partial(self._start, node))
 
-    def _start(self, node: "Node") -> None:
+    def _start(self, node: NodeView) -> None:
         if not node.alive and node in self.world.nodes:
             node.start()
 
@@ -201,7 +198,7 @@ class Faults:
         self.scheduler.note(f"{node} has a full disk")
         self._later(CUT_MS, partial(self._good_disk, node))
 
-    def _good_disk(self, node: "Node") -> None:
+    def _good_disk(self, node: NodeView) -> None:
         node.disk_is_slow = False
         node.disk.journal.disk_full = False
 
@@ -271,7 +268,7 @@ class Faults:
                 target = self.scheduler.random.choice(node.groups.configuration(number).voters)
                 node.put(partial(self._transfer, node, number, target))
 
-    def _transfer(self, node: "Node", number: int, target: bytes) -> None:
+    def _transfer(self, node: NodeView, number: int, target: bytes) -> None:
         try:
             node.groups.transfer(number, target)
             self.world.history.transfers += 1

@@ -5,9 +5,8 @@ outcome. The states are those of `cluster.routing.forwarding_state`, which `clus
 in production.
 """
 
-from collections.abc import Callable
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from cluster.partition import commands
 from cluster.partition.apply import Applied
@@ -22,15 +21,10 @@ from cluster.routing.forwarding_state import (
     ForwardingState,
     State,
 )
+from cluster.simulation.interfaces import Done, Ended, Failed, ServiceView
 from cluster.simulation.scheduler import MS
 
-if TYPE_CHECKING:
-    from cluster.simulation.calls import Done, Failed
-    from cluster.simulation.service import Service
-
 SEEK_INTERVAL_MS: Final = 40  # between two checks whether there is a leader
-
-Ended = Callable[[State, Applied | None], None]
 
 
 class LinkLost(Exception):
@@ -59,7 +53,7 @@ def event_of(error: Exception) -> Event:
 
 
 class ForwardedCommand:
-    def __init__(self, service: "Service", partition: int, command: Execute, ended: Ended) -> None:
+    def __init__(self, service: ServiceView, partition: int, command: Execute, ended: Ended) -> None:
         """`ended` is called once, with the final state and the result, if there is one."""
         self.progress = ForwardingState()
         self._service = service
@@ -123,7 +117,7 @@ class ForwardedCommand:
             service.node.world.history.forwarded += 1
             self._forward(leader, term, done, failed)
 
-    def _forward(self, leader: bytes, term: int, done: "Done", failed: "Failed") -> None:
+    def _forward(self, leader: bytes, term: int, done: Done, failed: Failed) -> None:
         self._service.calls.call(leader, "propose", (self._partition, term, self._data), done, failed)
 
     def _done(self, attempt: int, applied: Applied) -> None:

@@ -8,7 +8,7 @@ synced, and synced records survive a crash.
 
 from collections import defaultdict
 from collections.abc import Iterable
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from cluster.partition import commands
 from cluster.partition.apply import Applied
@@ -18,11 +18,8 @@ from cluster.raft.messages import Configuration, decode_configuration, is_config
 from cluster.raft.roles import Role
 from cluster.replication.multiraft import Committed, LeaderChange
 from cluster.simulation.history import Violation
+from cluster.simulation.interfaces import NodeView, WorldView
 from storage.entries import Entry, HardState, Record, Truncation
-
-if TYPE_CHECKING:
-    from cluster.simulation.node import Node
-    from cluster.simulation.world import World
 
 COMPLETENESS_ENTRIES: Final = 200  # newest committed entries that a new leader's log is checked for
 
@@ -48,7 +45,7 @@ class _Synced:
 
 
 class Invariants:
-    def __init__(self, world: "World") -> None:
+    def __init__(self, world: WorldView) -> None:
         self._world = world
         self.applied_by_all: dict[int, list[tuple[int, bytes, Applied | None]]] = defaultdict(list)
         self._committed_in: dict[int, list[int]] = defaultdict(list)
@@ -64,7 +61,7 @@ class Invariants:
 
     # --- the state machine ---------------------------------------------------------------------------------
     def applied(
-        self, node: "Node", partition: int, index: int, term: int, entry: bytes, applied: Applied | None
+        self, node: NodeView, partition: int, index: int, term: int, entry: bytes, applied: Applied | None
     ) -> None:
         if node.is_copy:
             return
@@ -128,7 +125,7 @@ class Invariants:
             raise Violation("exactly once", again)
 
     # --- elections -----------------------------------------------------------------------------------------
-    def leader_changed(self, node: "Node", change: LeaderChange) -> None:
+    def leader_changed(self, node: NodeView, change: LeaderChange) -> None:
         """Check a new leader, after its hard state is synced. Before that, no other node can know it."""
         partition, status = change.partition, change.status
         if status.role is not Role.LEADER or node.is_copy:
@@ -147,7 +144,7 @@ class Invariants:
                 raise Violation("leader completeness", f"{node} leads {partition} without entry {index}")
 
     # --- the journal ---------------------------------------------------------------------------------------
-    def synced(self, node: "Node", records: list[Record]) -> None:
+    def synced(self, node: NodeView, records: list[Record]) -> None:
         if node.is_copy:
             return
         kept = self._synced[node.number]
@@ -159,18 +156,18 @@ class Invariants:
                 self._check_match(node, record)
             mine.add(record)
 
-    def _check_vote(self, node: "Node", kept: _Synced, state: HardState) -> None:
+    def _check_vote(self, node: NodeView, kept: _Synced, state: HardState) -> None:
         term, vote = kept.vote
         if state.term < term or (state.term == term and vote and state.vote != vote):
             where = f"group {state.partition}, term {state.term}"
             raise Violation("votes", f"{node}, {where}: it was in term {term} and had voted already")
 
-    def _check_match(self, node: "Node", entry: Entry) -> None:
+    def _check_match(self, node: NodeView, entry: Entry) -> None:
         key = (entry.partition, entry.index, entry.term)
         if self._entries.setdefault(key, entry.command) != entry.command:
             raise Violation("log matching", f"{node} has another entry {key}")
 
-    def recovered(self, node: "Node", records: list[Record]) -> None:
+    def recovered(self, node: NodeView, records: list[Record]) -> None:
         """Check that a restarted node has all synced records. It may also have the first records of an
         unfinished write, even a truncation without the entries that replace the old ones. This is safe: a
         truncation removes only entries that conflict with a leader's log, so none of them is committed."""
@@ -188,14 +185,14 @@ class Invariants:
         self._synced[node.number] = synced
 
     # --- identities --------------------------------------------------------------------------------------
-    def heard(self, node: "Node", sender: "Node") -> None:
+    def heard(self, node: NodeView, sender: NodeView) -> None:
         """Check that no node accepts a node that runs on a copied disk. Such a node starts only after all
         members know a later start of the original."""
         if sender.is_copy:
             raise Violation("one identity per disk", f"{node} listens to {sender}, a copy of another's disk")
 
     # --- responses to clients -------------------------------------------------------------------------------
-    def committed(self, node: "Node", runs: Iterable[Committed]) -> None:
+    def committed(self, node: NodeView, runs: Iterable[Committed]) -> None:
         """Record which voters a leader counted to commit entries: those of the newest configuration in its
         log, even if that configuration is not committed (§4.1 of Ongaro's dissertation).
 
@@ -223,7 +220,7 @@ class Invariants:
         on = sorted(self._world.name(id_) for id_ in durable)
         raise Violation("durable before answered", f"{partition}:{index} is synced on {on}, voters {tried}")
 
-    def _has(self, node: "Node", partition: int, index: int, term: int) -> bool:
+    def _has(self, node: NodeView, partition: int, index: int, term: int) -> bool:
         kept = self._synced[node.number][partition].terms.get(index)
         return kept == term or index <= self._world.applied_on_disk(node, partition)
 

@@ -5,7 +5,7 @@ A node that is removed gives its data away first, and then leaves the cluster by
 """
 
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from cluster.members import layout_rows, meta, meta_rows
 from cluster.members.layout_commands import LAYOUT_LEVEL, ApplyLayout, DiscardStaged, StageRole
@@ -13,11 +13,8 @@ from cluster.members.layout_rows import DRAIN, REMOVE, StagedRole
 from cluster.members.next_layout import NoNodeStays, next_layout
 from cluster.partition.commands import Accepted, Outcome
 from cluster.partition.keys import META_PARTITION
+from cluster.simulation.interfaces import NodeView, WorldView
 from cluster.simulation.scheduler import MS, SECOND
-
-if TYPE_CHECKING:
-    from cluster.simulation.node import Node
-    from cluster.simulation.world import World
 
 LAYOUT_TRIES: Final = 10
 QUIET_US: Final = 3 * SECOND  # without operations, at the beginning
@@ -29,7 +26,7 @@ JOIN_TIMEOUT_US: Final = 20 * SECOND  # then a node is not replaced
 class LayoutOperations:
     """`every_ms`: the average time between two operations; 0: there are none."""
 
-    def __init__(self, world: "World", every_ms: int) -> None:
+    def __init__(self, world: WorldView, every_ms: int) -> None:
         self._world = world
         self._scheduler = world.scheduler
         self._every_ms = every_ms
@@ -47,7 +44,7 @@ class LayoutOperations:
         delay = int(self._scheduler.random.expovariate(1 / self._every_ms) * MS)
         self._scheduler.after(delay, self._next)
 
-    def _any(self) -> "Node":
+    def _any(self) -> NodeView:
         return self._scheduler.random.choice(self._world.nodes)
 
     # --- operations ------------------------------------------------------------------------------------
@@ -61,7 +58,7 @@ class LayoutOperations:
         )
         self._stage(self._any(), change)
 
-    def join(self) -> "Node | None":
+    def join(self) -> NodeView | None:
         """Add a node, which gets data with the next layout."""
         world = self._world
         if len(world.nodes) + len(world.joining) >= world.options.nodes + MORE_NODES_MAX:
@@ -81,19 +78,19 @@ class LayoutOperations:
         if new is not None:
             self._replace(self._any(), new, self._scheduler.now + JOIN_TIMEOUT_US)
 
-    def _replace(self, old: "Node", new: "Node", deadline: int) -> None:
+    def _replace(self, old: NodeView, new: NodeView, deadline: int) -> None:
         if new in self._world.nodes:
             self._stage(old, StagedRole(leaving=REMOVE, successor=new.id))
         elif self._scheduler.now < deadline:
             self._scheduler.after(SECOND, self._replace, old, new, deadline)
 
     # --- commands --------------------------------------------------------------------------------------
-    def _stage(self, node: "Node", change: StagedRole) -> None:
+    def _stage(self, node: NodeView, change: StagedRole) -> None:
         self._scheduler.note(f"{node} gets the role {change}")
         stage = partial(self._world.operators.decide, StageRole(node.id, change), lambda _: self._apply())
         self._world.operators.decide(meta.RaiseLevel(LAYOUT_LEVEL), lambda _: stage())
 
-    def _planner(self, running: "list[Node]") -> "Node":
+    def _planner(self, running: "list[NodeView]") -> NodeView:
         """Return the member that computes the next layout."""
         return self._scheduler.random.choice(running)
 
@@ -118,13 +115,13 @@ class LayoutOperations:
             self._scheduler.after(200 * MS, self._apply, tries)
 
     # --- departure -------------------------------------------------------------------------------------
-    def dismiss(self, node: "Node") -> None:
+    def dismiss(self, node: NodeView) -> None:
         """Let a node leave that has given its data away."""
         if node.id not in self._dismissed and node in self._world.nodes:
             self._dismissed.add(node.id)
             self._world.operators.decide(meta.Revoke(node.id), lambda _: self._left(node))
 
-    def _left(self, node: "Node") -> None:
+    def _left(self, node: NodeView) -> None:
         self._dismissed.discard(node.id)
         world = self._world
         if node in world.nodes:

@@ -7,7 +7,7 @@ how the groups that the node leads get the members and leaders of the layout.
 
 from collections.abc import Callable
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from cluster.members import meta, meta_rows
 from cluster.members.failure_detector import ClockChanged, Event
@@ -24,10 +24,8 @@ from cluster.peers.messages import decode_frame
 from cluster.raft.ready import ChangeRefused, NotLeader, Overfull, Promote
 from cluster.replication.relays import RELAY_LEVEL
 from cluster.routing.forwarding_state import State
+from cluster.simulation.interfaces import NodeView
 from cluster.simulation.scheduler import MS
-
-if TYPE_CHECKING:
-    from cluster.simulation.node import Node
 
 REGISTER_RETRY_DELAY_MS: Final = 500
 
@@ -35,7 +33,7 @@ REGISTER_RETRY_DELAY_MS: Final = 500
 class SimulatedMembership:
     """The membership of a node from one start to its end."""
 
-    def __init__(self, node: "Node", first_peers: tuple[bytes, ...]) -> None:
+    def __init__(self, node: NodeView, first_peers: tuple[bytes, ...]) -> None:
         self.registered = False
         self._node = node
         self._first_peers = first_peers  # the members that a new node learned at its admission
@@ -90,7 +88,7 @@ class SimulatedMembership:
         peers |= {peer for peer in self._unknown if peer not in former and peer not in members}
         self._node.put(partial(self._node.replicator.set_peers, sorted(peers)))
 
-    def admits(self, sender: "Node") -> bool:
+    def admits(self, sender: NodeView) -> bool:
         """Return whether this node accepts links from `sender`, as the handshake decides in production. A
         sender that the rows do not contain is new. It must be accepted too, because it may lead the meta
         group. Then this node gets the missing rows only from it."""

@@ -7,7 +7,7 @@ loop, and `cluster.simulation.shard` the apply threads.
 
 from collections import deque
 from collections.abc import Callable, Iterator
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from cluster.partition.apply import Partition
 from cluster.partition.keys import GROUPS, HEADS, HEADS_PARTITION, META_PARTITION
@@ -17,14 +17,12 @@ from cluster.replication.holdings import Holdings
 from cluster.replication.multiraft import TICK_MS, Committed
 from cluster.replication.replicator import Frame, RaftReport, Replicator, Request
 from cluster.simulation.disk import SHARDS, Disk
+from cluster.simulation.interfaces import NodeView, ShardView, WorldView
 from cluster.simulation.scheduler import EPOCH_MS, MS
 from cluster.simulation.shard import SimulatedShard
 from cluster.snapshots.installing import install_steps
 from storage.entries import JournalFull, Record
 from storage.journal import JournalFailed
-
-if TYPE_CHECKING:
-    from cluster.simulation.world import World
 
 SYNC_US: Final = (300, 2_500)  # duration of a sync on a healthy disk
 SLOW_SYNC_MS: Final = (20, 250)
@@ -66,8 +64,8 @@ class CheckedReplicator(Replicator):
             node.world.invariants.leader_changed(node, change)
 
 
-class Node:
-    def __init__(self, world: "World", number: int, disk: Disk, *, is_copy: bool = False) -> None:
+class Node(NodeView):
+    def __init__(self, world: WorldView, number: int, disk: Disk, *, is_copy: bool = False) -> None:
         self.world = world
         self.is_copy = is_copy  # it runs on a copy of another node's disk, so no node may accept it
         self.first_peers: tuple[bytes, ...] = ()  # the members that it learned at its admission
@@ -76,7 +74,6 @@ class Node:
         self.disk = disk
         self.id = disk.identity
         self.alive = False
-        self.is_expelled = False
         self.life = 0  # number of starts and kills; events scheduled before the last one are dropped
         self.clock_rate = 1.0
         self.clock_off_ms = 0
@@ -128,7 +125,7 @@ class Node:
             )
             for number, rows in enumerate(disk.shards)
         ]
-        self.replicator = CheckedReplicator(self)
+        self.replicator: Replicator = CheckedReplicator(self)
         self.service = build.service(self, self.first_peers)
         self.scheduler.note(f"{self} starts, boot {self.boot}")
         self.service.start()
@@ -151,7 +148,6 @@ class Node:
     def expel(self, code: str) -> None:
         """Stop the node forever, because it is not a member of the cluster."""
         self.scheduler.note(f"{self} is expelled: {code}")
-        self.is_expelled = True
         self.scheduler.after(0, self._end, self.life)
 
     def _end(self, life: int) -> None:
@@ -179,7 +175,7 @@ class Node:
     def partition(self, number: int) -> Partition:
         return self.shards[number % SHARDS].partitions[number]
 
-    def shard(self, number: int) -> SimulatedShard:
+    def shard(self, number: int) -> ShardView:
         return self.shards[number % SHARDS]
 
     # --- the Raft thread -----------------------------------------------------------------------------------
@@ -188,7 +184,7 @@ class Node:
         self._requests.append(request)
         self._run()
 
-    def frame(self, sender: "Node", life: int, data: bytes) -> None:
+    def frame(self, sender: NodeView, life: int, data: bytes) -> None:
         if not self.alive or sender.life != life or not self.service.membership.admits(sender):
             return
         self.world.invariants.heard(self, sender)

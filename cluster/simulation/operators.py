@@ -4,20 +4,16 @@ Each action is a command to the meta group. It is sent through any running membe
 result.
 """
 
-from collections.abc import Callable
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from cluster.members import meta, meta_rows
 from cluster.partition.apply import Applied
 from cluster.partition.commands import Declined, Outcome
 from cluster.partition.keys import META_PARTITION
 from cluster.routing.forwarding_state import State
+from cluster.simulation.interfaces import Decided, NodeView, WorldView
 from cluster.simulation.scheduler import EPOCH_MS, MS, SECOND
-
-if TYPE_CHECKING:
-    from cluster.simulation.node import Node
-    from cluster.simulation.world import World
 
 RETRY_DELAY_MS: Final = (100, 500)
 INVITATION_TTL_MS: Final = 24 * 3600 * 1000
@@ -25,11 +21,9 @@ COPY_LIVES_MS: Final = 2_500
 # Rejections of a retry which show that an earlier attempt has succeeded.
 DONE: Final = ("invitation_used", "unknown_node", "conflict")
 
-Decided = Callable[[Outcome], None]
-
 
 class Operators:
-    def __init__(self, world: "World") -> None:
+    def __init__(self, world: WorldView) -> None:
         self.world = world
         self.scheduler = world.scheduler
         self.busy = False  # they replace or copy one node at a time
@@ -58,7 +52,7 @@ class Operators:
         self.scheduler.after(self.scheduler.between(*RETRY_DELAY_MS) * MS, self.decide, command, decided)
 
     # --- joining -------------------------------------------------------------------------------------------
-    def found(self, node: "Node") -> None:
+    def found(self, node: NodeView) -> None:
         command = meta.FoundCluster(self.world.cluster_id, b"ca", b"key", node.id, f"n{node.number}:1", "")
         self.decide(command, self._founded)
 
@@ -73,7 +67,7 @@ class Operators:
         for node in self.world.joining:
             self.scheduler.after(self.scheduler.between(0, 1_500) * MS, self.admit, node)
 
-    def admit(self, node: "Node") -> None:
+    def admit(self, node: NodeView) -> None:
         """Create an invitation, admit the node with it, then start the node."""
         invitation, secret = self.scheduler.draw_bytes(16), self.scheduler.draw_bytes(32)
         expires = EPOCH_MS + self.scheduler.now // MS + INVITATION_TTL_MS
@@ -81,7 +75,7 @@ class Operators:
         admit = meta.Admit(invitation, secret, node.id, f"n{node.number}:1", "")
         self.decide(invite, lambda _: self.decide(admit, partial(self._admitted, node)))
 
-    def _admitted(self, node: "Node", outcome: Outcome) -> None:
+    def _admitted(self, node: NodeView, outcome: Outcome) -> None:
         if isinstance(outcome, Declined) and outcome.code not in DONE:
             self.scheduler.after(200 * MS, self.admit, node)
             return
@@ -123,7 +117,7 @@ class Operators:
                 return False
         return True
 
-    def replace(self, node: "Node", *, kill: bool) -> None:
+    def replace(self, node: NodeView, *, kill: bool) -> None:
         """Replace a node by one with a new identity. The old one loses its disk, or is revoked while it
         runs."""
         self.busy = True
@@ -138,19 +132,19 @@ class Operators:
         self.scheduler.note(f"{node} is {'lost' if kill else 'removed'}")
         self.decide(meta.Revoke(node.id), lambda _: self._revoked(node))
 
-    def _revoked(self, node: "Node") -> None:
+    def _revoked(self, node: NodeView) -> None:
         self.scheduler.after(COPY_LIVES_MS * MS, self._end, node)  # if it does not learn that it was revoked
         new = self.world.new_node()
         self.world.joining.append(new)
         self.scheduler.after(self.scheduler.between(0, 2_000) * MS, self.admit, new)
         self.busy = False
 
-    def _end(self, node: "Node") -> None:
+    def _end(self, node: NodeView) -> None:
         if node.alive:
             node.expel("revoked")
 
     # --- restored copies -----------------------------------------------------------------------------------
-    def copy(self, node: "Node") -> None:
+    def copy(self, node: NodeView) -> None:
         """Copy the directory of a running node. The copy is started after the next start of the original."""
         self.busy = True
         disk = node.disk.copied()
@@ -159,11 +153,11 @@ class Operators:
         self.scheduler.after(self.scheduler.between(50, 500) * MS, self._restart, node)
         self.scheduler.after(SECOND, self._restore, node, disk, 0)
 
-    def _restart(self, node: "Node") -> None:
+    def _restart(self, node: NodeView) -> None:
         if not node.alive and node in self.world.nodes:
             node.start()
 
-    def _restore(self, node: "Node", disk: "object", tries: int) -> None:
+    def _restore(self, node: NodeView, disk: "object", tries: int) -> None:
         """Start the copy when all members know the later start of the original. Before that, they cannot tell
         the two apart."""
         world = self.world
@@ -182,7 +176,7 @@ class Operators:
             twin.start()
             self.scheduler.after(COPY_LIVES_MS * MS, self._end_copy, twin)
 
-    def _end_copy(self, twin: "Node") -> None:
+    def _end_copy(self, twin: NodeView) -> None:
         self.busy = False
         if twin.alive:
             twin.kill()

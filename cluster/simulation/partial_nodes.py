@@ -7,7 +7,7 @@
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final, cast
+from typing import Any, Final, cast
 
 from cluster.members import meta
 from cluster.members.layout_commands import ROWS_LEVEL, StageRows
@@ -27,9 +27,9 @@ from cluster.routing.forwarding_state import Event, State
 from cluster.simulation.blobs import EngineView, SimulatedBlobs
 from cluster.simulation.build import Build
 from cluster.simulation.cached_rows import SimulatedCache, SimulatedHolder
-from cluster.simulation.calls import Answer, Done, Failed
 from cluster.simulation.convergence import Convergence
 from cluster.simulation.forwarded_command import SEEK_INTERVAL_MS, ForwardedCommand, LinkLost, event_of
+from cluster.simulation.interfaces import Answer, Done, Failed, NodeView, WorldView
 from cluster.simulation.layout_operations import LayoutOperations
 from cluster.simulation.node import Node
 from cluster.simulation.replicas import SimulatedReplicas
@@ -40,9 +40,6 @@ from cluster.simulation.service import Service
 from cluster.simulation.tasks import Tasks
 from storage.keys import partition_range
 from storage.rows import Reader
-
-if TYPE_CHECKING:
-    from cluster.simulation.world import World
 
 FIRST_SWITCH_US: Final = 2 * SECOND
 LASTS_MS: Final = {DISTRIBUTED: (4_000, 16_000), EVERYWHERE: (300, 4_000)}  # minimum and maximum
@@ -115,16 +112,16 @@ class PartialService(Service):
         if partition not in self.node.holdings.absent:  # otherwise the read times out
             super().reached(partition, index, call)
 
-    def serve_rows(self, sender: Node, wanted: Wanted, answer: Answer) -> None:
+    def serve_rows(self, sender: NodeView, wanted: Wanted, answer: Answer) -> None:
         Tasks(self.node).start(self.holder.serve(wanted, answer))
 
-    def serve_notices(self, sender: Node, message: Notices, answer: Answer) -> None:
+    def serve_notices(self, sender: NodeView, message: Notices, answer: Answer) -> None:
         self.cache.receive(sender.id, message)
         answer(True, None)
 
     # --- commands of nodes without a replica ---------------------------------------------------------------
     def serve_lane(
-        self, sender: Node, lane: int, partition: int, term: int, data: bytes, answer: Answer
+        self, sender: NodeView, lane: int, partition: int, term: int, data: bytes, answer: Answer
     ) -> None:
         scheduler = self.node.scheduler
         if (sender.id, lane) in self._closed:
@@ -136,7 +133,7 @@ class PartialService(Service):
         else:
             self.serve_propose(sender, partition, term, data, answer)
 
-    def serve_outcome(self, sender: Node, request: FindOutcome, answer: Answer) -> None:
+    def serve_outcome(self, sender: NodeView, request: FindOutcome, answer: Answer) -> None:
         """Answer with the result of the command, `Event.LOST` or `Event.UNKNOWN`."""
         self._closed.add((sender.id, request.lane))
         term = max(self.status(request.partition).term, request.term)
@@ -157,7 +154,7 @@ class PartialService(Service):
         )
 
     # --- replicas ------------------------------------------------------------------------------------------
-    def serve_reports(self, sender: Node, request: ReportGroups, answer: Answer) -> None:
+    def serve_reports(self, sender: NodeView, request: ReportGroups, answer: Answer) -> None:
         answer(True, self._replicas.reports(request))
 
     def offer_snapshot(self, number: int, need: NeedSnapshot) -> None:
@@ -165,7 +162,7 @@ class PartialService(Service):
             super().offer_snapshot(number, need)
 
     def serve_snapshot(
-        self, sender: Node, number: int, term: int, pieces: list[bytes], answer: Answer
+        self, sender: NodeView, number: int, term: int, pieces: list[bytes], answer: Answer
     ) -> None:
         node = self.node
         was_dropped = number in node.groups.dropped and node.groups.dropped[number].last > 0
@@ -268,11 +265,11 @@ class PartialBlobs(SimulatedBlobs):
 class RowOperations(LayoutOperations):
     """Admins who also switch between distributed rows and rows everywhere."""
 
-    def __init__(self, world: "World", every_ms: int) -> None:
+    def __init__(self, world: WorldView, every_ms: int) -> None:
         super().__init__(world, every_ms)
         self._scheduler.after(FIRST_SWITCH_US, self._switch, DISTRIBUTED)
 
-    def _planner(self, running: list[Node]) -> Node:
+    def _planner(self, running: list[NodeView]) -> NodeView:
         """A member that lags would often miss the staged switch."""
         return max(running, key=lambda node: node.shard(META_PARTITION).committed[META_PARTITION])
 
@@ -296,7 +293,7 @@ class RowConvergence(Convergence):
     """In the end, the nodes of the layout read a partition from their shards, and no other has a row of
     it."""
 
-    def _holders(self, number: int) -> list[Node]:
+    def _holders(self, number: int) -> list[NodeView]:
         nodes = self._world.nodes
         layout = nodes[0].service.membership.layout
         return [node for node in nodes if not layout.is_distributed or node.id in layout.of(number).members]

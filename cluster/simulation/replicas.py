@@ -6,7 +6,7 @@
 
 from collections import Counter
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from cluster.members.holding import HoldingRules, Replica
 from cluster.members.layout import ON_EVERY_NODE
@@ -18,12 +18,10 @@ from cluster.replication.applier import Installation, find_members
 from cluster.replication.holdings import Leader
 from cluster.row_cache.history import head_of
 from cluster.simulation.blobs import PEER_ERRORS
+from cluster.simulation.row_invariants import PartialNodeView
 from cluster.simulation.scheduler import MS, SECOND
 from cluster.simulation.tasks import Tasks, perform
 from cluster.snapshots.installing import drop_steps
-
-if TYPE_CHECKING:
-    from cluster.simulation.partial_nodes import PartialNode
 
 INTERVAL_US: Final = 300 * MS  # between two rounds
 REPORT_TIMEOUT_US: Final = SECOND
@@ -34,7 +32,7 @@ POLL_US: Final = 20 * MS
 class SimulatedReplicas:
     """The replicas of a node from one start until it stops."""
 
-    def __init__(self, node: "PartialNode") -> None:
+    def __init__(self, node: PartialNodeView) -> None:
         self._node = node
         self._holdings = node.holdings
         self._tasks = Tasks(node)

@@ -5,7 +5,7 @@ The reference is a replay of the committed log, which keeps every version of eve
 
 from bisect import bisect_right
 from collections.abc import Iterable, Iterator
-from typing import TYPE_CHECKING
+from typing import Protocol
 
 from sortedcontainers import SortedDict
 
@@ -13,15 +13,12 @@ from cluster.partition.apply import Partition
 from cluster.peers.row_messages import Rows
 from cluster.row_cache.copies import Copy
 from cluster.simulation.history import Violation
+from cluster.simulation.interfaces import NodeView, WorldView
 from cluster.simulation.invariants import Invariants
 from cluster.snapshots.installing import dropped_replicas
 from storage.entries import Record
 from storage.memory_rows import MemoryRows
 from storage.rows import Overlay
-
-if TYPE_CHECKING:
-    from cluster.simulation.node import Node
-    from cluster.simulation.world import World
 
 Seen = tuple[bytes, bytes, Rows]  # all rows from the first key up to the second
 
@@ -62,7 +59,7 @@ class Replay:
 
 
 class RowInvariants(Invariants):
-    def __init__(self, world: "World") -> None:
+    def __init__(self, world: WorldView) -> None:
         super().__init__(world)
         self._machine = world.application.machine()
         self._replays: dict[int, Replay] = {}
@@ -78,16 +75,18 @@ class RowInvariants(Invariants):
         return replay
 
     # --- the cache -----------------------------------------------------------------------------------------
-    def cached(self, node: "Node", partition: int, copy: Copy) -> None:
+    def cached(self, node: NodeView, partition: int, copy: Copy) -> None:
         rows = [seen_row(key, value) for key, (value, _) in copy.rows.items()]
         pieces = [(piece.start, piece.stop, piece.rows) for piece in copy.pieces()]
         self._compare("exact copies", node, partition, copy.index, rows + pieces)
 
-    def read(self, node: "Node", partition: int, index: int, seen: Iterable[Seen]) -> None:
+    def read(self, node: NodeView, partition: int, index: int, seen: Iterable[Seen]) -> None:
         """Check all that one reading has returned."""
         self._compare("one moment", node, partition, index, seen)
 
-    def _compare(self, checker: str, node: "Node", partition: int, index: int, seen: Iterable[Seen]) -> None:
+    def _compare(
+        self, checker: str, node: NodeView, partition: int, index: int, seen: Iterable[Seen]
+    ) -> None:
         replay = self.replay(partition)
         for start, stop, rows in seen:
             if list(replay.between(start, stop, index)) != rows:
@@ -95,18 +94,27 @@ class RowInvariants(Invariants):
                 raise Violation(checker, f"{node} has other rows {where} than {partition}:{index}")
 
     # --- dropped replicas ----------------------------------------------------------------------------------
-    def dropping(self, node: "Node", partition: int) -> None:
+    def dropping(self, node: NodeView, partition: int) -> None:
         """Keep what the node had synced, because a client may still get the result of such an entry."""
         terms = self._synced[node.number][partition].terms
         self._once_synced.update((node.number, partition, *entry) for entry in terms.items())
 
-    def _has(self, node: "Node", partition: int, index: int, term: int) -> bool:
+    def _has(self, node: NodeView, partition: int, index: int, term: int) -> bool:
         was_synced = (node.number, partition, index, term) in self._once_synced
         return was_synced or super()._has(node, partition, index, term)
 
-    def recovered(self, node: "Node", records: list[Record]) -> None:
+    def recovered(self, node: NodeView, records: list[Record]) -> None:
         """A dropped replica may forget its entries, but not its term."""
         for shard in node.disk.shards:
             for partition in dropped_replicas(shard):
                 self._synced[node.number][partition].terms.clear()
         super().recovered(node, records)
+
+
+class PartialNodeView(NodeView, Protocol):
+    """Implemented in `cluster.simulation.partial_nodes`."""
+
+    @property
+    def invariants(self) -> RowInvariants: ...
+    def held_index(self, partition: int) -> int: ...
+    def peers(self) -> list[bytes]: ...

@@ -1,9 +1,11 @@
 """The rows of all shards of a simulated node."""
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import AbstractContextManager, nullcontext
 
 from cluster.simulation.disk import SHARDS
-from storage.rows import Reader
+from storage.memory_rows import MemoryRows
+from storage.rows import Overlay, Reader
 
 
 class RoutedRows:
@@ -26,3 +28,22 @@ class RoutedRows:
 class AllRows(RoutedRows):
     def __init__(self, shards: Sequence[Reader]) -> None:
         super().__init__(lambda partition: shards[partition % SHARDS])
+
+
+class MemoryStore:
+    """Transactions over rows in memory."""
+
+    last_commit = 0  # nobody compares it with snapshots
+
+    def __init__(self, rows: MemoryRows) -> None:
+        self._rows = rows
+
+    def begin(self) -> MemoryRows:
+        return self._rows
+
+    def commit(self, rows: Overlay) -> None:
+        rows.flush()
+        self._rows.commit()
+
+    def reading(self) -> AbstractContextManager[Reader]:
+        return nullcontext(self._rows)

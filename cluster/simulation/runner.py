@@ -11,8 +11,9 @@ import msgspec
 from cluster.replication.log_recovery import LogGap
 from cluster.simulation.build import PRODUCTION, Build
 from cluster.simulation.history import History, Violation
+from cluster.simulation.options import Options
 from cluster.simulation.traffic import Application
-from cluster.simulation.world import Options, World
+from cluster.simulation.world import World
 from storage.journal import JournalFailed
 
 SIZES: Final = (5, 3, 5, 4, 5, 3, 5, 6)  # nodes, by seed …

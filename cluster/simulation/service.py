@@ -7,7 +7,7 @@ The background tasks of leaders are in `cluster.replication.leader_tasks`, and t
 
 from collections.abc import Callable
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from cluster.partition import commands
 from cluster.partition.apply import Applied
@@ -21,14 +21,12 @@ from cluster.replication.leader_tasks import ContinueTask, DeliverTask, LeaderTa
 from cluster.replication.multiraft import LATER, LeaderChange, MultiRaft
 from cluster.replication.replicator import RaftReport
 from cluster.replication.waiters import OutcomeTracker, StorageFull, translated
-from cluster.simulation.calls import Answer, Calls, Done, Failed
-from cluster.simulation.forwarded_command import Ended, Unreachable
+from cluster.simulation.calls import Calls
+from cluster.simulation.forwarded_command import Unreachable
+from cluster.simulation.interfaces import Answer, Done, Ended, Failed, NodeView, ServiceView
 from cluster.simulation.scheduler import MS
 from cluster.snapshots.installing import MemoryState
 from storage.rows import Reader
-
-if TYPE_CHECKING:
-    from cluster.simulation.node import Node
 
 READ_TIMEOUT_MS: Final = 3_000
 SNAPSHOT_MS: Final = (5, 120)
@@ -36,10 +34,10 @@ SNAPSHOT_PAUSE_MS: Final = 300  # after a failure, before Raft may request the n
 NO_LEADER: Final = LeaderStatus(Role.FOLLOWER, 0, None)
 
 
-class Service:
+class Service(ServiceView):
     """The event loop of a node, from one start until the node stops."""
 
-    def __init__(self, node: "Node", first_peers: tuple[bytes, ...]) -> None:
+    def __init__(self, node: NodeView, first_peers: tuple[bytes, ...]) -> None:
         self.node = node
         self.world = node.world
         self.leader_tasks = LeaderTasks()
@@ -256,16 +254,16 @@ class Service:
         if peer is not None:
             self.world.network.send(node.number, peer.number, peer.frame, node, node.life, data)
 
-    def serve_propose(self, sender: "Node", partition: int, term: int, data: bytes, answer: Answer) -> None:
+    def serve_propose(self, sender: NodeView, partition: int, term: int, data: bytes, answer: Answer) -> None:
         self.accept(partition, term, data, partial(answer, True), partial(answer, False))
 
-    def serve_read_index(self, sender: "Node", partition: int, answer: Answer) -> None:
+    def serve_read_index(self, sender: NodeView, partition: int, answer: Answer) -> None:
         self.read_index(partition, partial(answer, True), partial(answer, False))
 
-    def serve_blobs(self, sender: "Node", request: Any, answer: Answer) -> None:
+    def serve_blobs(self, sender: NodeView, request: Any, answer: Answer) -> None:
         self.blobs.serve(sender.id, request, answer)
 
-    def serve_announcement(self, sender: "Node", answer: Answer) -> None:
+    def serve_announcement(self, sender: NodeView, answer: Answer) -> None:
         self.membership.announced(sender.id)
         answer(True, None)
 
@@ -286,7 +284,7 @@ class Service:
         self.calls.call(need.node, "snapshot", (number, need.term, pieces), sent, failed)
 
     def serve_snapshot(
-        self, sender: "Node", number: int, term: int, pieces: list[bytes], answer: Answer
+        self, sender: NodeView, number: int, term: int, pieces: list[bytes], answer: Answer
     ) -> None:
         node = self.node
         spooled = MemoryState(node.scheduler.draw_bytes(8).hex(), number, pieces)

@@ -1,17 +1,14 @@
 """Simulated clients. Each sends one request at a time to any node, and retries as real clients do."""
 
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from cluster.partition.apply import Applied
 from cluster.partition.commands import FEATURE_LEVEL, Declined, Execute
 from cluster.routing.forwarding_state import State
+from cluster.simulation.interfaces import NodeView, WorldView
 from cluster.simulation.scheduler import MS
 from cluster.simulation.traffic import Client, Download, Read, Step, Upload, Write
-
-if TYPE_CHECKING:
-    from cluster.simulation.node import Node
-    from cluster.simulation.world import World
 
 RETRY_DELAY_MS: Final = (50, 400)
 HOP_US: Final = (100, 2_000)  # between a client and a node
@@ -21,7 +18,7 @@ RESPONSE_TIMEOUT_MS: Final = 12_000
 class Session:
     """The requests of one client. `number` counts its attempts; responses to earlier attempts are ignored."""
 
-    def __init__(self, world: "World", client: Client, pause_ms: int) -> None:
+    def __init__(self, world: WorldView, client: Client, pause_ms: int) -> None:
         self.world = world
         self.scheduler = world.scheduler
         self.client = client
@@ -30,7 +27,7 @@ class Session:
         self._number = 0
         self._step: Step | None = None
         self._id = b""
-        self._node: Node | None = None
+        self._node: NodeView | None = None
         self._life = 0
         self.scheduler.after(self.scheduler.between(0, 2 * pause_ms) * MS, self._next)
 
@@ -72,7 +69,7 @@ class Session:
     def _hop(self) -> int:
         return self.scheduler.between(*HOP_US)
 
-    def node_died(self, node: "Node") -> None:
+    def node_died(self, node: NodeView) -> None:
         if node is self._node and not self.idle:
             self.scheduler.after(self._hop(), self._broken, self._number)
 
@@ -86,7 +83,7 @@ class Session:
         elif self._step is not None:
             self._again()
 
-    def _arrive(self, node: "Node", life: int, number: int) -> None:
+    def _arrive(self, node: NodeView, life: int, number: int) -> None:
         step = self._step
         if not node.alive or node.life != life or number != self._number or step is None:
             return
@@ -111,7 +108,7 @@ class Session:
         ended = partial(self._reply, node, life, number, self._ended)
         node.service.execute(step.partition, command, ended)
 
-    def _reply(self, node: "Node", life: int, number: int, take: Any, *arguments: Any) -> None:
+    def _reply(self, node: NodeView, life: int, number: int, take: Any, *arguments: Any) -> None:
         if node.life == life:
             self.scheduler.after(self._hop(), self._take, number, take, arguments)
 

@@ -1,46 +1,25 @@
 """A shard of a simulated node: runs `cluster.replication.applier` in virtual time, over rows in memory."""
 
-from contextlib import AbstractContextManager, nullcontext
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from cluster.partition.apply import Applied, Partition
 from cluster.replication.applier import Applier, ApplySettings, Installation
 from cluster.replication.multiraft import Committed
+from cluster.simulation.interfaces import NodeView
+from cluster.simulation.rows import MemoryStore
 from cluster.simulation.scheduler import MS
 from storage.memory_rows import MemoryRows
-from storage.rows import Overlay, Reader
-
-if TYPE_CHECKING:
-    from cluster.simulation.node import Node
+from storage.rows import Overlay
 
 APPLY_US: Final = (50, 800)  # from the commit of an entry until it is applied: minimum and maximum
 SETTINGS: Final = ApplySettings(early_results_from=2)  # batches are small, and both orders must occur
-
-
-class MemoryStore:
-    """Transactions over rows in memory."""
-
-    last_commit = 0  # nobody compares it with snapshots
-
-    def __init__(self, rows: MemoryRows) -> None:
-        self._rows = rows
-
-    def begin(self) -> MemoryRows:
-        return self._rows
-
-    def commit(self, rows: Overlay) -> None:
-        rows.flush()
-        self._rows.commit()
-
-    def reading(self) -> AbstractContextManager[Reader]:
-        return nullcontext(self._rows)
 
 
 class CheckedApplier(Applier):
     """Reports each applied entry to the invariants."""
 
     def __init__(
-        self, node: "Node", number: int, store: MemoryStore, partitions: dict[int, Partition]
+        self, node: NodeView, number: int, store: MemoryStore, partitions: dict[int, Partition]
     ) -> None:
         super().__init__(number, store, partitions, SETTINGS, node.post)
         self._node = node
@@ -54,7 +33,9 @@ class CheckedApplier(Applier):
 
 
 class SimulatedShard:
-    def __init__(self, node: "Node", number: int, rows: MemoryRows, partitions: dict[int, Partition]) -> None:
+    def __init__(
+        self, node: NodeView, number: int, rows: MemoryRows, partitions: dict[int, Partition]
+    ) -> None:
         self.rows = rows
         self._node = node
         self.store = MemoryStore(rows)

@@ -13,17 +13,14 @@ A coroutine can so run production code that awaits only its effects, such as
 from collections.abc import Callable, Coroutine, Generator, Sequence
 from functools import partial
 from types import coroutine
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from cluster.partition.apply import Applied
 from cluster.partition.commands import FEATURE_LEVEL, Execute
 from cluster.peers.errors import PeerSilent, PeerUnreachable
-from cluster.simulation.calls import Done, Failed
 from cluster.simulation.forwarded_command import LinkLost, Unreachable
+from cluster.simulation.interfaces import Done, Failed, NodeView
 from storage.rows import Reader
-
-if TYPE_CHECKING:
-    from cluster.simulation.node import Node
 
 Effect = Callable[[Done, Failed], None]  # calls one of the two once, later
 Task = Coroutine[Effect, Any, Any]
@@ -35,7 +32,7 @@ def perform(effect: Effect) -> Generator[Effect, Any, Any]:
 
 
 class Tasks:
-    def __init__(self, node: "Node") -> None:
+    def __init__(self, node: NodeView) -> None:
         self._node = node
 
     def start(self, task: Task, ended: Callable[[], None] | None = None) -> None:

@@ -4,12 +4,9 @@ all faults, and checks the result."""
 from collections.abc import Callable
 from typing import Any, Final
 
-import msgspec
-
 from cluster.members import meta_rows
 from cluster.members.layout import Layout
 from cluster.members.meta import MetaMachine
-from cluster.members.meta_rows import REPLICATION_FACTOR_DEFAULT
 from cluster.members.next_layout import present_layout
 from cluster.partition import commands
 from cluster.partition.apply import StateMachine
@@ -20,9 +17,10 @@ from cluster.simulation.build import PRODUCTION, Build
 from cluster.simulation.disk import SHARDS, Disk
 from cluster.simulation.faults import Faults
 from cluster.simulation.history import History
+from cluster.simulation.interfaces import NodeView, WorldView
 from cluster.simulation.network import FAIR, Network
-from cluster.simulation.node import Node
 from cluster.simulation.operators import Operators
+from cluster.simulation.options import Options
 from cluster.simulation.scheduler import MS, SECOND, Scheduler, Trace
 from cluster.simulation.sessions import Session
 from cluster.simulation.traffic import Application
@@ -31,19 +29,11 @@ from storage.rows import Reader
 DIGEST_MS: Final = 2_500
 
 
-class Options(msgspec.Struct, frozen=True):
-    nodes: int = 5  # 0: determined by the seed, for `cluster.simulation.runner`
-    seconds: int = 60  # with faults and traffic
-    settle_seconds: int = 60  # maximum time after the last fault until everything is idle
-    factor: int = REPLICATION_FACTOR_DEFAULT  # the cluster's setting `replication_factor`
-    partitions: int = 16
-    clients: int = 7
-    pause_ms: int = 800  # of a client between two requests, on average
-    operations_ms: int = 0  # between two operations of admins, on average; 0: none, except those of `faults`
-    faults: str = ""  # a key of `cluster.simulation.faults.PROFILES`; empty: determined by the seed
+class World(WorldView):
+    build: Build
+    operators: Operators
+    sessions: list[Session]
 
-
-class World:
     def __init__(
         self,
         seed: int,
@@ -68,10 +58,10 @@ class World:
         self._meta = MetaMachine()
         self._layouts: dict[Any, Layout] = {}
         self._numbers = 0
-        self._by_id: dict[bytes, Node] = {}
-        self.nodes: list[Node] = []  # members, as the operators see it
-        self.joining: list[Node] = []
-        self.lost: list[Node] = []
+        self._by_id: dict[bytes, NodeView] = {}
+        self.nodes: list[NodeView] = []  # members, as the operators see it
+        self.joining: list[NodeView] = []
+        self.lost: list[NodeView] = []
         founder = self.new_node(founder=True)
         self.founders = Configuration((founder.id,))
         self.add(founder)
@@ -86,29 +76,29 @@ class World:
         self.scheduler.after(DIGEST_MS * MS, self._digest)
 
     # --- nodes ---------------------------------------------------------------------------------------------
-    def new_node(self, *, founder: bool = False) -> Node:
+    def new_node(self, *, founder: bool = False) -> NodeView:
         disk = Disk(self.scheduler.draw_bytes(16), founder=founder)
         self._numbers += 1
         return self.build.node(self, self._numbers, disk)
 
-    def copy_of(self, node: Node, disk: Any) -> Node:
+    def copy_of(self, node: NodeView, disk: Any) -> NodeView:
         self._numbers += 1
         twin = self.build.node(self, self._numbers, disk, is_copy=True)
         twin.first_peers = node.first_peers
         return twin
 
-    def add(self, node: Node) -> None:
+    def add(self, node: NodeView) -> None:
         self.nodes.append(node)
         self._by_id[node.id] = node
 
-    def lose(self, node: Node) -> None:
+    def lose(self, node: NodeView) -> None:
         self.nodes.remove(node)
         self.lost.append(node)
 
-    def node(self, id_: bytes) -> Node | None:
+    def node(self, id_: bytes) -> NodeView | None:
         return self._by_id.get(id_)
 
-    def gossip_reaches(self, node: Node) -> Callable[[bytes], bool]:
+    def gossip_reaches(self, node: NodeView) -> Callable[[bytes], bool]:
         """Return a function that says whether `node` knows by gossip that another one is alive. Other nodes
         pass this on, so one connection is enough."""
         running = [other for other in self.nodes if other.alive and self.scheduler.now >= other.stalled_until]
@@ -125,7 +115,7 @@ class World:
         node = self._by_id.get(id_)
         return repr(node) if node is not None else id_.hex()[:8]
 
-    def machine(self, node: Node, partition: int) -> StateMachine:
+    def machine(self, node: NodeView, partition: int) -> StateMachine:
         machine: StateMachine = self._meta if partition == META_PARTITION else self._machine
         return self.build.machine(node, machine)
 
@@ -137,16 +127,16 @@ class World:
             self._layouts[key] = present_layout(state, self.options.partitions)
         return self._layouts[key]
 
-    def applied_on_disk(self, node: Node, partition: int) -> int:
+    def applied_on_disk(self, node: NodeView, partition: int) -> int:
         head = HEADS.get(node.disk.shards[partition % SHARDS], HeadKey(HEADS_PARTITION, partition))
         return head.applied if head is not None else 0
 
     # --- life ----------------------------------------------------------------------------------------------
-    def kill(self, node: Node) -> None:
+    def kill(self, node: NodeView) -> None:
         self.history.kills += 1
         node.kill()
 
-    def killed(self, node: Node) -> None:
+    def killed(self, node: NodeView) -> None:
         for session in self.sessions:
             session.node_died(node)
         for other in self.nodes:
@@ -156,18 +146,18 @@ class World:
         if self.is_ending and not node.is_copy:  # an injected disk error appeared only at this sync
             self.scheduler.after(SECOND, self._start_again, node)
 
-    def _start_again(self, node: Node) -> None:
+    def _start_again(self, node: NodeView) -> None:
         if not node.alive:
             node.start()
 
-    def _links_broke(self, node: Node, peer: Node, life: int) -> None:
+    def _links_broke(self, node: NodeView, peer: NodeView, life: int) -> None:
         node.service.calls.peer_lost(peer.number)
         if peer.life == life:
             node.service.membership.link_broke(peer.id)
         if peer.life == life and self.scheduler.chance(0.5):
             node.put(lambda: node.groups.silent(peer.id, is_lost=True))
 
-    def refused(self, node: Node, sender: Node, why: Declined) -> None:
+    def refused(self, node: NodeView, sender: NodeView, why: Declined) -> None:
         self.scheduler.note(f"{node} rejects {sender}: {why.code}")
         if sender.is_copy:
             self.history.copies_refused += 1

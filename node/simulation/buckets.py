@@ -8,19 +8,16 @@ settings want them, and nothing else is left in a bucket or on a disk.
 
 from collections.abc import Callable, Iterator
 from random import Random
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from cluster.blob_replication.copies import Owners
 from cluster.simulation.blob_invariants import BlobInvariants
+from cluster.simulation.interfaces import NodeView, WorldView
 from cluster.simulation.scheduler import MS, SECOND
 from cluster.simulation.tasks import Tasks
 from node.features.offload.rules import Entry, Policy
 from node.social.blob_references import blob_partition
 from node.social.records import BLOBS, LOOSE_OBJECTS, OBJECTS, BlobObject
-
-if TYPE_CHECKING:
-    from cluster.simulation.node import Node
-    from cluster.simulation.world import World
 
 # The settings that the operators give the nodes in a history, one after the other.
 POLICIES: Final = (
@@ -45,7 +42,7 @@ class BucketFailed(Exception):
 class Buckets:
     """All buckets of a history. A request takes effect even if its node is killed meanwhile."""
 
-    def __init__(self, world: "World", random: Random, on_deleted: Callable[[bytes], None]) -> None:
+    def __init__(self, world: WorldView, random: Random, on_deleted: Callable[[bytes], None]) -> None:
         self.objects: dict[Entry, bool] = {}  # whether it has the right bytes
         self._lost: set[Entry] = set()
         self._world = world
@@ -129,7 +126,7 @@ class _Rows(NamedTuple):
 
 
 class BucketInvariants(BlobInvariants):
-    def __init__(self, world: "World") -> None:
+    def __init__(self, world: WorldView) -> None:
         super().__init__(world)
         self.random = Random(world.scheduler.draw_bytes(8))
         self.policies = self.random.choice(POLICIES)
@@ -138,7 +135,7 @@ class BucketInvariants(BlobInvariants):
         # The newest rows that any node has had, because that node may be dead now.
         self._newest = [_Rows(0, {}, {}) for _ in range(world.options.partitions)]
 
-    def read_rows(self, node: "Node") -> None:
+    def read_rows(self, node: NodeView) -> None:
         """Remember those of the node's rows that are the newest."""
         for partition, known in enumerate(self._newest):
             shard = node.shard(partition)
@@ -157,7 +154,7 @@ class BucketInvariants(BlobInvariants):
         return self._newest[partition]
 
     # --- events ------------------------------------------------------------------------------------------
-    def acknowledged(self, node: "Node", digest: bytes, owners: Owners) -> None:
+    def acknowledged(self, node: NodeView, digest: bytes, owners: Owners) -> None:
         self._placed[digest] = owners
         super().acknowledged(node, digest, owners)
 

@@ -8,7 +8,7 @@ lead, because the rules must be safe with old rows.
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import AbstractContextManager, suppress
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final, cast
+from typing import Any, Final, cast
 
 import msgspec
 
@@ -22,6 +22,7 @@ from cluster.replication.applier import ApplyReport
 from cluster.simulation.blob_files import BlobFile
 from cluster.simulation.blobs import PEER_ERRORS, READ_US, SimulatedBlobs
 from cluster.simulation.build import Build
+from cluster.simulation.interfaces import NodeView
 from cluster.simulation.scheduler import SECOND
 from node.blobs.blob_index import CopiedBlobIndex
 from node.features.offload.commands import DoubtObjects
@@ -30,9 +31,6 @@ from node.simulation.buckets import BucketFailed, BucketInvariants
 from node.social.blob_references import object_of
 from node.social.state_machine import encode
 from storage.rows import Reader
-
-if TYPE_CHECKING:
-    from cluster.simulation.node import Node
 
 BATCH_MAX: Final = 3
 WITHOUT_BUCKET: Final = 0.1  # share of the starts with no bucket in the settings
@@ -44,7 +42,7 @@ COMPARES: Final = 0.4  # chance that a round lists a bucket
 class BucketEffects:
     """`node.features.offload.rules.Effects`. Commands and reads that fail raise PeerSilent."""
 
-    def __init__(self, node: "Node", blobs: "OffloadingBlobs", *, is_impatient: bool) -> None:
+    def __init__(self, node: NodeView, blobs: "OffloadingBlobs", *, is_impatient: bool) -> None:
         self._node = node
         self._history = node.world.history
         self._blobs = blobs
@@ -151,7 +149,7 @@ class OffloadingBlobs(SimulatedBlobs):
     offload_rules = OffloadRules
     offload_effects = BucketEffects
 
-    def __init__(self, node: "Node") -> None:
+    def __init__(self, node: NodeView) -> None:
         super().__init__(node)
         copied = CopiedBlobIndex(cast(Any, self.engine))
         self.surplus = self._world.build.surplus_rules(node.id, copied, self.owners, self)

@@ -10,7 +10,7 @@ import msgspec
 from cluster.blob_replication.copies import Copies
 from cluster.blob_replication.surplus_rules import SurplusRules
 from cluster.simulation.blobs import SimulatedBlobs
-from cluster.simulation.world import Options
+from cluster.simulation.options import Options
 from node.simulation.workload import PhotoApplication
 from tests.cluster.simulation.injected_bugs import injected_into
 

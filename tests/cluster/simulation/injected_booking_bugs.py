@@ -5,7 +5,7 @@ from unittest.mock import patch
 
 import msgspec
 
-from cluster.simulation.world import Options
+from cluster.simulation.options import Options
 from node.features.booking.booking_commands import AskForSeats, EndReservations, GiveSeats
 from node.features.booking.box_office import BoxOffice
 from node.features.booking.event_commands import AttendeeGone

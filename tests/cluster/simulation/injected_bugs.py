@@ -17,12 +17,13 @@ from cluster.raft.log import Log
 from cluster.raft.ready import Lost
 from cluster.replication.log_recovery import LogRecovery
 from cluster.replication.multiraft import MultiRaft
-from cluster.simulation.build import PRODUCTION, Build, whole_state
+from cluster.simulation.build import PRODUCTION, Build
+from cluster.simulation.cores import whole_state
 from cluster.simulation.forwarded_command import ForwardedCommand, LinkLost
 from cluster.simulation.membership import SimulatedMembership
 from cluster.simulation.node import Node
+from cluster.simulation.options import Options
 from cluster.simulation.service import Service
-from cluster.simulation.world import Options
 from cluster.snapshots import state_stream
 from cluster.snapshots.state_stream import End, Rows, StateCheck
 from node.simulation.workload import SocialApplication

@@ -4,7 +4,7 @@ from functools import partial
 
 import msgspec
 
-from cluster.simulation.world import Options
+from cluster.simulation.options import Options
 from node.features.accounts.push_subscription_commands import ClaimPush
 from node.features.notifications.read_mark_commands import ReadNotifications
 from node.simulation.workload import NotificationApplication

@@ -5,8 +5,8 @@ import msgspec
 from cluster.routing.forwarding_state import Event
 from cluster.row_cache.copies import Copies
 from cluster.row_cache.reading import Reading
+from cluster.simulation.options import Options
 from cluster.simulation.partial_nodes import WITH_PARTIAL_NODES, PartialService
-from cluster.simulation.world import Options
 from node.simulation.workload import SocialApplication
 from tests.cluster.simulation.injected_bugs import INJECTED_BUGS, InjectedBug
 

@@ -4,7 +4,7 @@ from functools import partial
 
 import msgspec
 
-from cluster.simulation.world import Options
+from cluster.simulation.options import Options
 from node.features.stories.commands import SeeStories
 from node.simulation.workload import StoryApplication
 from node.social.story_rows import STORY_VIEWS, ForgetViews, StoryViewKey

@@ -4,7 +4,7 @@ from functools import partial
 
 import msgspec
 
-from cluster.simulation.world import Options
+from cluster.simulation.options import Options
 from node.features.topics.batches import Stored, decode
 from node.features.topics.batches import encode as encode_batch
 from node.features.topics.state.groups import GROUP_MEMBERS, MembershipKey, RenewLease

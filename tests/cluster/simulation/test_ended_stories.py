@@ -3,8 +3,8 @@ stories that are over, and each view is counted once."""
 
 import pytest
 
+from cluster.simulation.options import Options
 from cluster.simulation.runner import run_many
-from cluster.simulation.world import Options
 from node.simulation.workload import StoryApplication
 from tests.proof_scale import share
 

@@ -9,8 +9,9 @@ from cluster.raft.messages import Configuration
 from cluster.raft.ready import ChangeRefused, Demote, Promote, Start
 from cluster.raft.roles import Role
 from cluster.replication.multiraft import ELECTION_TICKS, NODE_HEARTBEAT_TICKS, SILENT_TICKS, MultiRaft
+from cluster.simulation.build import PRODUCTION
+from cluster.simulation.options import Options
 from cluster.simulation.runner import run_one
-from cluster.simulation.world import PRODUCTION, Options
 from node.simulation.booking_workload import BookingApplication
 from node.simulation.workload import SocialApplication
 from tests.cluster.raft.replica_fixture import node

@@ -4,9 +4,9 @@ import msgspec
 import pytest
 
 from cluster.simulation.history import History
+from cluster.simulation.options import Options
 from cluster.simulation.partial_nodes import WITH_PARTIAL_NODES
 from cluster.simulation.runner import run_many, run_one
-from cluster.simulation.world import Options
 from node.simulation.workload import SocialApplication
 from tests.proof_scale import share
 

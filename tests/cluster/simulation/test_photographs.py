@@ -9,8 +9,8 @@ import pytest
 
 from cluster.simulation.build import PRODUCTION
 from cluster.simulation.history import History
+from cluster.simulation.options import Options
 from cluster.simulation.runner import run_many
-from cluster.simulation.world import Options
 from node.simulation.workload import PhotoApplication
 from tests.proof_scale import share
 

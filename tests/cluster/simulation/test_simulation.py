@@ -10,8 +10,9 @@ import sys
 import pytest
 
 from cluster.simulation.history import MINIMUM_PER_MINUTE, History, insufficient_coverage
+from cluster.simulation.options import Options
 from cluster.simulation.runner import replay, run_many
-from cluster.simulation.world import Options, World
+from cluster.simulation.world import World
 from node.simulation.workload import SocialApplication
 from tests.proof_scale import share
 
@@ -46,7 +47,7 @@ def test_all_invariants_hold_in_simulated_histories(tell):
 
 
 DIGEST = (
-    "from cluster.simulation.world import Options, World; "
+    "from cluster.simulation import Options, World; "
     "from node.simulation.workload import SocialApplication; "
     "world = World(7, SocialApplication(), Options(nodes=4, seconds=15)); world.run(); "
     "print(world.scheduler.digest())"

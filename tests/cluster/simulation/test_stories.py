@@ -17,8 +17,9 @@ At the end of each story, all faults end, and the invariants are checked.
 import pytest
 
 from cluster.simulation.convergence import Convergence
+from cluster.simulation.options import Options
 from cluster.simulation.scheduler import MS, SECOND
-from cluster.simulation.world import Options, World
+from cluster.simulation.world import World
 from node.simulation.workload import SocialApplication
 
 STORIES = {

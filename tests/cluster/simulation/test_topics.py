@@ -2,8 +2,8 @@
 
 import pytest
 
+from cluster.simulation.options import Options
 from cluster.simulation.runner import run_many
-from cluster.simulation.world import Options
 from node.simulation.topic_workload import TopicApplication
 from tests.proof_scale import share
 

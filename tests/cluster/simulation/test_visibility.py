@@ -9,8 +9,9 @@ from cluster.replication.applier import ApplySettings
 from cluster.replication.multiraft import HEARTBEAT_TICKS, TICK_MS
 from cluster.simulation import shard
 from cluster.simulation.network import Weather
+from cluster.simulation.options import Options
 from cluster.simulation.scheduler import MS, SECOND
-from cluster.simulation.world import Options, World
+from cluster.simulation.world import World
 from node.simulation.workload import SocialApplication
 
 PARTITIONS = 12
