@@ -90,7 +90,7 @@ def _staged(change: dict[str, Any]) -> str:
 def rows(where: str, target: Target, as_json: bool) -> None:
     """Stage whether every node keeps all rows, or only those of its own partitions.
 
-    Distributed rows let more nodes take more writes, but pages need more processor time.
+    Distributed rows need less disk space on each node, but pages need more processor time.
     """
     with admin(target) as client:
         client.post(f"{LAYOUT}/rows", type(None), {"rows": where})

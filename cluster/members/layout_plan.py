@@ -308,8 +308,8 @@ def _sentence(finding: Finding) -> str:
         case "rows_slower":
             return (
                 "distributed rows make this cluster slower: pages take two to three times the CPU time. "
-                f"That pays from about {finding.values['from']} commands a second, or if the rows outgrow a "
-                f"disk; the mean since the nodes started is {finding.values['now']}"
+                f"That pays if the rows outgrow a disk, and below {finding.values['from']} commands a second "
+                f"for no other reason; the mean since the nodes started is {finding.values['now']}"
             )
         case "lacks_space":
             received, free = (_size(finding.values[name]) for name in ("received", "free"))

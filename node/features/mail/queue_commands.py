@@ -29,7 +29,7 @@ TEXT_MAX: Final = 8000
 CLAIM_MS: Final = 300_000  # longer than sending takes (`node/features/mail/smtp.py`)
 RETRY_MS: Final = 60_000  # before the second attempt; doubles with each further one
 RETRY_MS_MAX: Final = 4 * 3_600_000
-ATTEMPTS_MAX: Final = 14  # within a day and a half: a mail server may be down over night
+ATTEMPTS_MAX: Final = 14  # within a day: a mail server may be down over night
 FAILED_MAX: Final = 20  # per partition, for the operator; the oldest are deleted
 REASON_MAX: Final = 300
 
