@@ -111,7 +111,8 @@ def rule(
         known = client.get(f"{PATH}/servers", dict, domain=domain)["servers"]
     accounts = sum(server["accounts"] for server in known)
     follows = sum(server["followers"] + server["followed"] for server in known)
-    text = f"Saved. This affects {accounts} known accounts and {follows} follows."
+    done = "Removed" if level == REMOVE else "Saved"
+    text = f"{done}. This affects {accounts} known accounts and {follows} follows."
     print_result({**body, "accounts": accounts, "follows": follows}, text, as_json)
 
 

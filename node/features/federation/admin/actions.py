@@ -56,15 +56,19 @@ async def rules(node: Node) -> tuple[RuleView, ...]:
 async def set_rule(
     caller: Caller, federation: Federation, domain: str, level: str, *, rejects_media: bool = False,
     rejects_reports: bool = False, comment: str = "",
-) -> None:  # fmt: skip
-    """An empty `level` removes the rule."""
+) -> bool:  # fmt: skip
+    """An empty `level` removes the rule. Returns False if there was none to remove."""
+    caller.require_admin()
     domain, comment = checked_domain(domain), plain(comment, COMMENT_MAX, lines=False)
+    if not level and all(rule.domain != domain for rule in await rules(caller.node)):
+        return False
     await _store(
         caller,
         federation,
         {domain: ServerRule(level, rejects_media, rejects_reports, comment) if level else None},
     )
     await caller.audit("set_server_rule", domain, level or "removed")
+    return True
 
 
 async def import_rules(caller: Caller, federation: Federation, text: str, level: str) -> RulesImported:

@@ -68,11 +68,11 @@ async def list_server_rules(node: Node, activation: Activation) -> Response:
     "Set or remove the rule for a domain",
     body=RuleChange,
     answers={204: None},
-    problems=("invalid_field", "conflict"),
+    problems=("invalid_field", "not_found", "conflict"),
 )
 async def set_server_rule(caller: Caller, activation: Activation, body: RuleChange) -> Response:
     federation = await activation.load()
-    await actions.set_rule(
+    is_done = await actions.set_rule(
         caller,
         federation,
         body.domain,
@@ -81,6 +81,8 @@ async def set_server_rule(caller: Caller, activation: Activation, body: RuleChan
         rejects_reports=body.rejects_reports,
         comment=body.comment,
     )
+    if not is_done:
+        raise Problem("not_found", f"there is no rule for {actions.checked_domain(body.domain)}")
     return empty()
 
 

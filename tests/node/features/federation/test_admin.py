@@ -39,6 +39,8 @@ async def test_a_block_hides_a_server_until_it_ends(site):
     assert (server["accounts"], server["followed"], server["level"]) == (1, 1, "allow")
     url = (await ada.feed())[0]["photo_url"]
 
+    missing = await node.admin.put(f"{PATH}/rule", json={"domain": peer.url, "level": None})
+    assert (missing.status_code, missing.json()["detail"]) == (404, f"there is no rule for {peer.host}")
     await set_rule(node, peer.url, "block")
     requests = len(peer.requests)
     await kim.send(node, "Announce", sam.photo_note()["id"])
