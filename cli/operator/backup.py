@@ -89,7 +89,7 @@ def _for_node(field: str, name: str, key_file: str | None, region: str | None) -
     """Return the fields of a request for a destination. The node may be unable to read the key's file."""
     from node.operations.backups.bucket_access import is_url
 
-    if not is_url(name):
+    if name and not is_url(name):
         return {field: str(Path(name).absolute())}
     access = _given_access(key_file, region)
     return {field: name, "key": access.key, "region": access.region}
@@ -118,7 +118,7 @@ def ask_passphrase(file: Any, *, confirm: bool) -> str:
 
 
 @backup.command("create")
-@click.argument("destination", type=click.Path())
+@click.argument("destination", type=click.Path(), default="")
 @key_options
 @passphrase_option
 @click.option(
@@ -134,7 +134,7 @@ def ask_passphrase(file: Any, *, confirm: bool) -> str:
 def create(
     target: Target, destination: str, passphrase_file: Any, wait: int, as_json: bool, **bucket: Any
 ) -> None:
-    """Back up a running node into the folder or bucket DESTINATION.
+    """Back up a running node into the folder or bucket DESTINATION. Default: its backup.destination.
 
     Everything is encrypted, and each blob is stored once for all backups. The first backup in DESTINATION
     sets its passphrase, which every restore needs; `heliograph backup passphrase` changes it.
@@ -143,8 +143,11 @@ def create(
     from node.operations.backups.bucket_access import SHARED_BUCKET
 
     with admin(target) as client:
+        if not destination and client.get("/v1/admin/backups/status", dict)["state"] == "off":
+            raise click.UsageError("name a DESTINATION, or set backup.destination")
         passphrase = ask_passphrase(passphrase_file, confirm=True)
         body = {**_for_node("destination", destination, **bucket), "passphrase": passphrase}
+        destination = destination or "backup.destination"  # for messages
         deadline = time.monotonic() + wait
         summary = _attempt(client, body)
         if isinstance(summary, BackupFailed) and summary.busy and wait:

@@ -59,7 +59,7 @@ class BucketKey(Body, frozen=True):
 
 
 class NewBackup(Body, frozen=True):
-    destination: str  # a folder on the node's machine, absolute, or a bucket's URL
+    destination: str  # a folder on the node's machine, absolute, or a bucket's URL; empty: backup.destination
     passphrase: str
     key: BucketKey | None = None  # of a bucket; this and the region default to the settings
     region: KeyPart = ""
@@ -100,7 +100,10 @@ async def metrics(node: Node) -> Response:
 async def make_backup(node: Node, body: NewBackup) -> Response:
     if len(body.passphrase) < PASSPHRASE_MIN:
         raise Problem("invalid_field", f"a passphrase has at least {PASSPHRASE_MIN} characters")
-    lines = backup_lines(node, body)
+    destination = body.destination or node.settings.backup.destination
+    if not destination:
+        raise Problem("invalid_field", "name a destination, or set backup.destination on this node")
+    lines = backup_lines(node, msgspec.structs.replace(body, destination=destination))
     return Response(200, lines, [("Content-Type", "application/x-ndjson")])
 
 

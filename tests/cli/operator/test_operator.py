@@ -331,6 +331,8 @@ def test_backup_check_compact_and_restore(tmp_path):
     phrase = ("--passphrase-file", secret)
     with node(data):
         result("account", "create", "ada", "--password-stdin", "--data", data, stdin=PASSWORD)
+        nowhere = heliograph("backup", "create", *phrase, "--data", data)
+        assert nowhere.returncode == 2 and "set backup.destination" in nowhere.stderr
         made = result("backup", "create", destination, *phrase, "--data", data)
         assert Path(made["path"]).parent == destination and made["missing_count"] == 0
         with (destination / "lock").open() as lock:

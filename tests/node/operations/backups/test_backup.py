@@ -451,3 +451,13 @@ def test_a_shard_with_an_unfinished_snapshot_is_not_backed_up(tmp_path):
                         check_intact([frozen])
                 else:
                     check_intact([frozen])
+
+
+async def test_a_backup_without_a_destination_goes_to_that_of_the_settings(tmp_path):
+    (tmp_path / "passphrase").write_text(PASSPHRASE)
+    flags = f"backup.destination={tmp_path / 'usual'}", f"backup.passphrase_file={tmp_path / 'passphrase'}"
+    async with running(tmp_path / "node", *flags) as node:
+        answer = await node.admin.post(
+            "/v1/admin/backups", json={"destination": "", "passphrase": PASSPHRASE}
+        )
+        assert str(tmp_path / "usual") in answer.text.splitlines()[-1]
