@@ -12,13 +12,13 @@ import msgspec
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
 from node.features.media.derived_commands import write_variants
-from node.social import findings
+from node.social import changes, findings
 from node.social import media as media_rows
 from node.social.findings import PictureChecks
-from node.social.keys import UploadExpiryKey
+from node.social.keys import PostKey, UploadExpiryKey
 from node.social.media import NO_MORE, READY, replace
-from node.social.records import UPLOAD_EXPIRIES, WHOLE, Media, PhotoEdit, UploadPromise, VariantPair
-from node.social.visibility import require_active_user
+from node.social.records import POSTS, UPLOAD_EXPIRIES, WHOLE, Media, PhotoEdit, UploadPromise, VariantPair
+from node.social.visibility import require_active_user, story_of
 from storage.rows import Reader
 
 ANGLE_MAX: Final = 450  # tenths of a degree
@@ -101,6 +101,10 @@ def edit_photo(apply: Apply, command: EditPhoto) -> None:
     )  # fmt: skip
     write_variants(apply, owner, command.media, medium, after)
     findings.processed(apply, owner, command.media, after, command.checks)
+    for post_id in after.posts:  # apps and other servers have copies of the picture
+        post = POSTS.get(apply, PostKey(post_id))
+        if post is not None and post.published and not post.deleting and story_of(post) is None:
+            changes.announce(apply, changes.Edited(owner, post_id))
 
 
 def discard_medium(apply: Apply, command: DiscardMedium) -> None:
