@@ -211,6 +211,7 @@ class ForServers(msgspec.Struct, array_like=True, frozen=True, tag=1960):
     other: int = 0  # an account, a post or a comment
     number: int = 0  # by kind: what tells a like, repost or block from earlier ones, a further id, or a flag
     text: str = ""  # of a report
+    reposters: tuple[int, ...] = ()  # of a withdrawn post, whose rows are about to end
 
 
 class Unknown(msgspec.Struct, frozen=True):
@@ -284,6 +285,9 @@ def announce(apply: Apply, change: Change) -> None:
         apply.publish(_encode(change))
 
 
-def for_servers(apply: Apply, kind: str, user: int, other: int = 0, number: int = 0, text: str = "") -> None:
+def for_servers(
+    apply: Apply, kind: str, user: int, other: int = 0, number: int = 0, text: str = "",
+    reposters: tuple[int, ...] = (),
+) -> None:  # fmt: skip
     if apply.level >= Level.STRICT:
-        apply.publish(_encode(ForServers(kind, user, other, number, text)))
+        apply.publish(_encode(ForServers(kind, user, other, number, text, reposters)))

@@ -26,6 +26,8 @@ from storage.rows import Reader
 NOBODY: Final = 0  # in place of a viewer's id
 # In place of a viewer's id: whoever has a guest link. Only what such a link shows is read for this viewer.
 GUESTS: Final = (1 << 63) - 2
+# In place of a viewer's id: other servers that got the files of a post for followers.
+SERVERS: Final = GUESTS - 1
 REMOVED: Final = "removed"  # `PostMore.hidden` of a post that will be deleted
 
 
@@ -108,8 +110,8 @@ def account_access(rows: Reader, owner: int, viewer: int) -> Access:
         return Access(account=True, posts=True)
     if hidden_between(rows, owner, viewer):
         return _HIDDEN
-    if viewer == GUESTS:
-        return Access(account=True, posts=not is_limited(user))
+    if viewer in (GUESTS, SERVERS):
+        return Access(account=True, posts=viewer == SERVERS or not is_limited(user))
     closed = is_closed(user)
     follows = closed and viewer != NOBODY and FOLLOWERS.has(rows, FollowerKey(owner, viewer))
     return Access(account=True, posts=not closed or follows)
@@ -200,7 +202,7 @@ def published_stories(
 
 def _is_open_story(post: Post, viewer: int, now_ms: int) -> bool:
     story = story_of(post)
-    if story is None or is_gone(post) or viewer in (NOBODY, GUESTS):
+    if story is None or is_gone(post) or viewer in (NOBODY, GUESTS, SERVERS):
         return False
     return bool((story.ends_ms > now_ms or story.highlights) and (post.published or post.author == viewer))
 
@@ -211,7 +213,7 @@ def audiences(rows: Reader, author: int, viewer: int) -> tuple[str, ...]:
     guest link counts as a follower."""
     if viewer == author:
         return AUDIENCES
-    if viewer == GUESTS:
+    if viewer in (GUESTS, SERVERS):
         return AUDIENCES[:2]
     if viewer == NOBODY or not FOLLOWERS.has(rows, FollowerKey(author, viewer)):
         return AUDIENCES[:1]

@@ -31,7 +31,7 @@ from node.social.publication import is_imported
 from node.social.records import COMMENT_POSTS, COMMENTS, POSTS, USERS, Post, PostMedia, ShownMore, User
 from node.social.records import FOLLOWERS as FOLLOWER_EDGES
 from node.social.text_links import Address, Mention, find_links
-from node.social.visibility import GUESTS, NOBODY, allows_indexing, find_post, is_gone
+from node.social.visibility import NOBODY, SERVERS, allows_indexing, find_post, is_gone, is_limited
 from storage.ids import time_of
 from storage.rows import Reader
 
@@ -166,7 +166,7 @@ class Documents:
             "summary": warning or None,
             "sensitive": bool(post.more and post.more.sensitive),
             "tag": self._only(text.tags, text.addressed, addressed),
-            "attachment": self._attachments(post_id, post, NOBODY if reach == EVERYONE else GUESTS),
+            "attachment": self._attachments(post_id, post, NOBODY if reach == EVERYONE else SERVERS),
             "replies": {
                 "id": f"{self.addresses.post(post_id)}/replies",
                 "type": "Collection",
@@ -186,12 +186,10 @@ class Documents:
         of = COMMENT_POSTS.get(rows, CommentPostKey(comment_id))
         comment = COMMENTS.get(rows, CommentKey(of.post, comment_id)) if of else None
         post = POSTS.get(rows, PostKey(of.post)) if of else None
-        if (
-            of is None
-            or comment is None
-            or post is None
-            or not policy.federating(rows, self.site, comment.author)
-        ):
+        author = policy.federating(rows, self.site, comment.author) if comment else None
+        if of is None or comment is None or post is None or author is None:
+            return None
+        if is_limited(author) and comment.author != post.author:  # more than its followers would read it
             return None
         remote = remote_account(rows, post.author)
         if remote is None:

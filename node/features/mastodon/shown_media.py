@@ -9,7 +9,7 @@ from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.social import media
 from node.social.records import PostMedia, ShownMore
-from node.social.visibility import GUESTS, NOBODY, account_access
+from node.social.visibility import NOBODY, SERVERS, account_access
 from storage.ids import partition_of
 
 
@@ -33,7 +33,7 @@ async def require_medium(node: Node, post_id: int, media_id: int, viewer: int) -
 
 def _find(node: Node, post_id: int, media_id: int, viewer: int) -> ShownMedium | None:
     with node.database.read() as rows:
-        if viewer not in (NOBODY, GUESTS) and not account_access(rows, viewer, viewer).account:
+        if viewer not in (NOBODY, SERVERS) and not account_access(rows, viewer, viewer).account:
             return None
         upload = media.get(rows, viewer, media_id) if post_id == NO_POST else None
         sent = upload.variants if upload is not None and media.message_of(upload) else ()

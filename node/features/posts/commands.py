@@ -22,7 +22,7 @@ from node.features.posts.choices import Choices, changed_more, new_more
 from node.features.posts.comment_commands import end_comments
 from node.features.posts.draft_commands import plan, planned
 from node.features.posts.like_commands import end_likes
-from node.features.posts.reposter_rows import forget_reposters
+from node.features.posts.reposter_rows import forget_reposters, reposters_of
 from node.features.posts.switch_rows import put_switches, switches_of
 from node.features.posts.warning_rows import covered, forget_cover
 from node.social import (
@@ -353,7 +353,8 @@ def withdraw_from_servers(apply: Apply, post_id: int, post: Post) -> None:
     was_shown = post.published or (post.more is not None and post.more.place)
     is_for_them = audience_of(post) in (EVERYONE, FOLLOWERS) and story_of(post) is None
     if was_shown and is_for_them and not switches_of(apply, post_id).stays_local:
-        changes.for_servers(apply, "withdraw", post.author, post_id, int(audience_of(post) == EVERYONE))
+        is_public, reposters = audience_of(post) == EVERYONE, reposters_of(apply, post_id).users
+        changes.for_servers(apply, "withdraw", post.author, post_id, int(is_public), reposters=reposters)
 
 
 def _shows(post: Post) -> tuple[str, ...]:

@@ -5,6 +5,7 @@ nothing. Ids follow from the record, which makes repeats harmless.
 """
 
 from bisect import bisect_left
+from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 import msgspec
@@ -34,8 +35,10 @@ from node.features.federation.rows import (
 )
 from node.features.feeds.repost_commands import reposts_of
 from node.features.posts.comment_mark_rows import COMMENT_LIKES, CommentLikeKey
+from node.features.posts.reposter_rows import reposters_of
 from node.features.posts.switch_rows import switches_of
 from node.runtime.node import Node
+from node.runtime.site_settings import MEMBERS
 from node.social import changes
 from node.social.audiences import EVERYONE, FOLLOWERS, audience_of
 from node.social.changes import Change, ForServers, Unknown
@@ -52,8 +55,9 @@ from node.social.keys import (
 from node.social.mentions import COMMENT_LINKS, CommentLinksKey
 from node.social.people import rfc3339
 from node.social.publication import is_imported
-from node.social.records import BLOCKS, COMMENTS, FOLLOW_REQUESTS, LIKES, POSTS, USERS
+from node.social.records import BLOCKS, COMMENTS, FOLLOW_REQUESTS, LIKES, POSTS, USERS, Post
 from node.social.records import FOLLOWERS as FOLLOWER_EDGES
+from node.social.visibility import hidden_between
 from storage.ids import partition_of, time_of
 from storage.rows import Reader
 
@@ -76,6 +80,13 @@ class Activity(NamedTuple):
     people: tuple[int, ...] = ()  # remote accounts
     circles: tuple[Circle, ...] = ()
     note: msgspec.Struct | None = None  # a command for the record's partition, before anything is sent
+
+
+def _also_to(activity: Activity, reposters: Sequence[int]) -> Activity:
+    """Add the servers that have a post through reposts: those of remote reposters, and of the followers of
+    local ones."""
+    circles = (Circle(user, FOLLOWING) for user in reposters)
+    return activity._replace(people=(*activity.people, *reposters), circles=(*activity.circles, *circles))
 
 
 def parties(rows: Reader, change: Change | Unknown) -> tuple[int, ...]:
@@ -125,8 +136,8 @@ class Translation:
             case changes.PostGone():
                 return self._hidden_post(change)
             case ForServers("withdraw", author, post, is_public):
-                return self._deletion(author, post, (Circle(author, ACQUAINTED if is_public else FORMER),))
-            case changes.Commented():
+                return self._post_deletion(author, post, change.reposters, is_public=bool(is_public))
+            case changes.Commented() if not self._was_imported(change):
                 return self._note("Create", change.comment, self._documents.comment(change.comment))
             case changes.CommentEdited():
                 return self._note("Update", change.comment, self._documents.comment(change.comment))
@@ -176,7 +187,7 @@ class Translation:
             case "repost" if (number, other) in reposts_of(rows, user):
                 return self._repost(user, other, number)
             case "unrepost":
-                return self._undo(self._repost(user, other, number))
+                return self._undo(self._repost(user, other, number, is_undone=True))
             case "block" if self._federates(user):
                 block = BLOCKS.get(rows, BlockKey(other, user))
                 is_in_force = block is not None and block.by_other and block.since_ms == number
@@ -202,10 +213,26 @@ class Translation:
         post = POSTS.get(self._rows, PostKey(post_id))
         if post is None or is_imported(post):
             return None
-        activity = self._note(kind, post_id, self._documents.post(post_id))
-        if activity is not None and is_being_encoded(post):
+        note = self._documents.post(post_id)
+        activity = self._note(kind, post_id, note)
+        if note is None or activity is None:
+            return None
+        if is_being_encoded(post):
             return Activity(post.author, {}, note=AwaitVideos(post_id))
+        if kind == "Update" and note.reach == EVERYONE:
+            users = reposters_of(self._rows, post_id).users
+            return _also_to(
+                activity, [one for one in users if not hidden_between(self._rows, post.author, one)]
+            )
         return activity
+
+    def _was_imported(self, commented: changes.Commented) -> bool:
+        """Comments that an archive brings along are older than the id of their post."""
+        post = POSTS.get(self._rows, PostKey(commented.post))
+        comment = COMMENTS.get(self._rows, CommentKey(commented.post, commented.comment))
+        if post is None or comment is None:
+            return False
+        return is_imported(post) and comment.created_ms <= time_of(commented.post)
 
     def _note(self, kind: str, item: int, note: Note | None) -> Activity | None:
         deletions = self._deletions(item)
@@ -247,10 +274,14 @@ class Translation:
                 return None
             if switches_of(self._rows, gone.post).stays_local:
                 return None
-        is_public = gone.audience == EVERYONE
-        return self._deletion(
-            gone.author, gone.post, (Circle(gone.author, ACQUAINTED if is_public else FORMER),)
-        )
+        reposters = reposters_of(self._rows, gone.post).users
+        return self._post_deletion(gone.author, gone.post, reposters, is_public=gone.audience == EVERYONE)
+
+    def _post_deletion(
+        self, author: int, post: int, reposters: Sequence[int], *, is_public: bool
+    ) -> Activity | None:
+        deletion = self._deletion(author, post, (Circle(author, ACQUAINTED if is_public else FORMER),))
+        return _also_to(deletion, reposters) if deletion and is_public else deletion
 
     def _withdrawn_comment(self, user: int, comment: int, post_id: int) -> Activity | None:
         post = POSTS.get(self._rows, PostKey(post_id))
@@ -344,12 +375,13 @@ class Translation:
         json = self._documents.activity("Like", user, origin.url, item, number)
         return Activity(user, {**json, "to": [self._documents.actor_id(author)]}, (author,))
 
-    def _repost(self, user: int, post_id: int, number: int) -> Activity | None:
+    def _repost(self, user: int, post_id: int, number: int, *, is_undone: bool = False) -> Activity | None:
         rows = self._rows
         account, post = policy.federating(rows, self._site, user), POSTS.get(rows, PostKey(post_id))
         if account is None or post is None:
             return None
-        if not remote_object(rows, post_id) and policy.reach_of(rows, self._site, post_id, post) != EVERYONE:
+        is_public = policy.reach_of(rows, self._site, post_id, post) == EVERYONE
+        if not (is_public or remote_object(rows, post_id) or (is_undone and self._was_public(post_id, post))):
             return None
         followers, author = self._addresses.followers(user), self._documents.actor_id(post.author)
         is_closed = policy.approves_followers(self._site, account)
@@ -360,6 +392,14 @@ class Translation:
             "cc": [url for url in (author, "" if is_closed else followers) if url],
         }
         return Activity(user, json, (post.author,), (Circle(user, READERS if is_closed else FOLLOWING),))
+
+    def _was_public(self, post_id: int, post: Post) -> bool:
+        """Return whether other servers could read a local post when it was reposted. They keep it if its
+        author becomes private, limited or suspended."""
+        author = USERS.get(self._rows, UserKey(post.author))
+        if author is None or self._site.readers == MEMBERS or switches_of(self._rows, post_id).stays_local:
+            return False
+        return policy.has_opted_in(self._site, author)
 
     def _undo(self, done: Activity | None) -> Activity | None:
         if done is None:
