@@ -11,6 +11,7 @@ import msgspec
 from blake3 import blake3
 
 from node.features.messages.reads import kept_messages
+from node.features.posts import views as post_views
 from node.features.posts.choices import ALL_RIGHTS_RESERVED
 from node.features.posts.draft_commands import drafts
 from node.features.posts.reads import visible_users
@@ -40,25 +41,7 @@ POSTS_PER_DOCUMENT: Final = 500
 COMMENTS_MAX: Final = 1000
 NAMES_AT_ONCE: Final = 200  # authors of comments that are read together
 PREVIEWED: Final = frozenset(kind.mime for kind in (HEIC, JXL, *RAW_TYPES))
-EXTENSIONS: Final = {
-    "image/jpeg": "jpg",
-    "image/png": "png",
-    "image/webp": "webp",
-    "image/avif": "avif",
-    "image/gif": "gif",
-    "image/heic": "heic",
-    **{kind.mime: kind.extension for kind in (JXL, *RAW_TYPES)},
-    "video/mp4": "mp4",
-    "video/quicktime": "mov",
-    "video/x-matroska": "mkv",
-    "video/webm": "webm",
-    "video/x-msvideo": "avi",
-    "video/3gpp": "3gp",
-    "video/mp2t": "mts",
-    "video/mpeg": "mpg",
-    "video/x-ms-wmv": "wmv",
-    "video/x-flv": "flv",
-}
+EXTENSIONS: Final = {**post_views.EXTENSIONS, "image/jpeg": "jpg"}
 
 
 class CaptionFile(msgspec.Struct, frozen=True):
