@@ -30,12 +30,11 @@ from node.features.moderation.case_commands import (
 from node.features.moderation.decision_messages import SetLimited
 from node.social.feature_levels import Level
 from node.social.findings import CATEGORIES, FLOOD
-from node.social.keys import SITE_PARTITION
 from node.social.state_machine import encode
 from storage.ids import partition_of, time_of
 from storage.keys import U16, U64, Key
 from storage.records import Codec
-from storage.rows import PRESENT, Present, Reader, Table
+from storage.rows import PRESENT, Present, Table
 
 NETWORK: Final = "network"
 INVITED: Final = "invited"
@@ -185,11 +184,6 @@ def make_group(apply: Apply, command: MakeGroup) -> int:
         CASE_MEMBERS.put(apply, CaseMemberKey(case_id, account), PRESENT)
     case_commands.put(apply, case_id, case, case_commands.replace(case, members=case.members + len(new)))
     return case_id
-
-
-def recent_sign_ups(rows: Reader) -> int:
-    """Return the number of sign-ups without an invitation that are remembered."""
-    return sum(1 for _ in RECENT_SIGN_UPS.scan(rows, SITE_PARTITION))
 
 
 _Functions = dict[type, Callable[..., Any]]

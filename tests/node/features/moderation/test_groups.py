@@ -161,7 +161,7 @@ def test_a_busy_evening_is_no_flood():
         join(network, f"user{number}", number)
         network.now += 2 * WINDOW_MS // MOST
     assert cases.queue(network.rows, OPEN, None, 10) == []
-    assert groups.recent_sign_ups(network.rows) <= MOST
+    assert len(list(groups.RECENT_SIGN_UPS.scan(network.rows, SITE_PARTITION))) <= MOST
 
 
 def test_the_next_flood_has_a_case_of_its_own():
