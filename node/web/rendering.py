@@ -19,8 +19,8 @@ from node.runtime.byte_cache import ByteCache
 from node.social.audiences import BY_NAME
 from node.web.assets import Assets
 from node.web.i18n import Catalogue, Words
+from node.web.linked_text import linked
 from node.web.packing import Piece
-from node.web.text_links import linked
 
 _NODE: Final = Path(__file__).parents[1]
 FOLDERS: Final = (_NODE / "web" / "templates", *sorted(_NODE.glob("*/*/templates")))

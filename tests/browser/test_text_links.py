@@ -3,7 +3,7 @@
 import re
 
 from node.social.hashtags import hashtags
-from node.web.text_links import linked
+from node.web.linked_text import linked
 from tests.node.web.test_mentions import CASES, HOSTILE
 
 LINKED = """async ([module, texts]) => {

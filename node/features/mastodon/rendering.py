@@ -38,7 +38,7 @@ from node.http.request import Request
 from node.runtime.node import Node
 from node.runtime.remote_lookup import Origin, RemoteOrigins
 from node.social.audiences import audience_of
-from node.social.hashtags import Hashtag, find_hashtags
+from node.social.hashtags import Hashtag
 from node.social.keys import CommentKey, LikeKey, PostKey, UserKey
 from node.social.media import signed_until
 from node.social.mentions import COMMENT_LINKS, MENTIONS_MAX, REPLIES, CommentLinksKey, ReplyKey
@@ -47,8 +47,8 @@ from node.social.publication import is_imported
 from node.social.records import COMMENTS, POSTS, USERS, Comment, Post, ShownMore
 from node.social.text_links import Address, Mention, find_links
 from node.social.visibility import account_access, find_post, hidden_between, is_closed, is_public, is_remote
+from node.web.linked_text import REL, links_of
 from node.web.shell import Web
-from node.web.text_links import REL
 from storage.ids import time_of
 from storage.rows import Reader
 
@@ -138,12 +138,9 @@ class Rendering:
     # --- texts -----------------------------------------------------------------------------------------
     def html(self, text: str, hashtags: Collection[str] = ()) -> str:
         """Return a text as HTML, with links for its mentions, its addresses and these hashtags."""
-        links: list[Mention | Address | Hashtag] = list(find_links(text))
-        if hashtags:
-            links += [tag for tag in find_hashtags(text) if tag.name in hashtags]
         parts: list[str] = []
         end = 0
-        for link in sorted(links, key=lambda link: link.start):
+        for link in links_of(text, hashtags):
             parts += (
                 escape(text[end : link.start]),
                 self._anchor(link, escape(text[link.start + 1 : link.end])),

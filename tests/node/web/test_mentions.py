@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from node.social.hashtags import hashtags
-from node.web.text_links import linked
+from node.web.linked_text import linked
 from tests.node.web.visitors import Elements
 
 HOSTILE = '<script>alert(1)</script> @ada" onclick=x @b&c'

@@ -20,15 +20,20 @@ _ADDRESS: Final = Markup('<a class="mention" href="{}" dir="ltr" rel="{}">{}</a>
 REL: Final = "nofollow ugc noopener noreferrer"
 
 
-def linked(text: str, hashtags: Collection[str] = (), root: str = "") -> Markup:
-    """Return a text as HTML. Mentions and those of its `hashtags` lead to pages under the path `root`."""
-    parts: list[Markup] = []
-    end = 0
+def links_of(text: str, hashtags: Collection[str]) -> list[Mention | Address | Hashtag]:
+    """Return the mentions and addresses of a text, and those of its `hashtags`, in order."""
     links: list[Mention | Address | Hashtag] = list(find_links(text))
     if hashtags:
         links += [tag for tag in find_hashtags(text) if tag.name in hashtags]
         links.sort(key=lambda link: link.start)
-    for link in links:
+    return links
+
+
+def linked(text: str, hashtags: Collection[str] = (), root: str = "") -> Markup:
+    """Return a text as HTML. Mentions and those of its `hashtags` lead to pages under the path `root`."""
+    parts: list[Markup] = []
+    end = 0
+    for link in links_of(text, hashtags):
         parts.append(Markup.escape(text[end : link.start]))
         if isinstance(link, Hashtag):
             parts.append(_HASHTAG.format(root, quote(link.name, safe=""), text[link.start : link.end]))
