@@ -91,7 +91,7 @@ def test_handlers_views_and_reads_send_no_commands():
     wrong = [
         f"{path}:{node.lineno}: calls {node.attr}; move this to an action"
         for path in NODE
-        if has_role(path, "api", "pages", "views", "reads") and "/readers/" not in path
+        if has_role(path, "api", "pages", "views", "reads")
         for node in nodes(path)
         if isinstance(node, ast.Attribute) and node.attr in SENDING
     ]

@@ -28,7 +28,10 @@ def record(network, stream, *subjects, address="192.0.2.7"):
     network.run_in(SITE_PARTITION, RecordEvents(events))
 
 
-def subjects(network, streams=STREAMS.values(), after=None, limit=100):
+ALL_STREAMS = STREAMS.values()
+
+
+def subjects(network, streams=ALL_STREAMS, after=None, limit=100):
     found, last = audit.entries(network.rows, streams, after, limit)
     return [entry.subject for _, entry in found], last
 
