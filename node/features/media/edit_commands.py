@@ -17,6 +17,7 @@ from node.social import media as media_rows
 from node.social.findings import PictureChecks
 from node.social.keys import PostKey, UploadExpiryKey
 from node.social.media import NO_MORE, READY, replace
+from node.social.mentions import PEOPLE_TAGS, PeopleTagsKey, PersonTag
 from node.social.records import POSTS, UPLOAD_EXPIRIES, WHOLE, Media, PhotoEdit, UploadPromise, VariantPair
 from node.social.visibility import require_active_user, story_of
 from storage.rows import Reader
@@ -101,10 +102,26 @@ def edit_photo(apply: Apply, command: EditPhoto) -> None:
     )  # fmt: skip
     write_variants(apply, owner, command.media, medium, after)
     findings.processed(apply, owner, command.media, after, command.checks)
-    for post_id in after.posts:  # apps and other servers have copies of the picture
+    before = media_rows.edit_of(medium) or PhotoEdit()
+    for post_id in after.posts:
+        if people := PEOPLE_TAGS.get(apply, PeopleTagsKey(post_id)):
+            tags = (_moved(tag, before, edit) if tag.media == command.media else tag for tag in people.tags)
+            PEOPLE_TAGS.put(apply, PeopleTagsKey(post_id), replace(people, tags=tuple(tags)))
         post = POSTS.get(apply, PostKey(post_id))
         if post is not None and post.published and not post.deleting and story_of(post) is None:
-            changes.announce(apply, changes.Edited(owner, post_id))
+            changes.announce(apply, changes.Edited(owner, post_id))  # apps and other servers have copies
+
+
+def _moved(tag: PersonTag, before: PhotoEdit, after: PhotoEdit) -> PersonTag:
+    """Return the tag on the same spot of the photo, or at the nearest edge. Straightening is left out,
+    because sines may differ between machines."""
+    left, top, width, height = before.crop
+    x, y = left + tag.x * width // 100, top + tag.y * height // 100
+    for _ in range((after.turns - before.turns) % 4):
+        x, y = WHOLE - y, x
+    left, top, width, height = after.crop
+    x, y = (200 * (x - left) + width) // (2 * width), (200 * (y - top) + height) // (2 * height)
+    return replace(tag, x=min(max(x, 0), 100), y=min(max(y, 0), 100))
 
 
 def discard_medium(apply: Apply, command: DiscardMedium) -> None:

@@ -6,6 +6,10 @@ import pytest
 import trio
 from trio_websocket import ConnectionClosed, open_websocket_url
 
+from node.features.media.edit_commands import EditPhoto
+from node.features.people_tags.commands import TagPeople
+from node.social.mentions import PEOPLE_TAGS, PeopleTagsKey, PersonTag
+from node.social.records import PhotoEdit
 from tests.node.features.archives.test_api import made, opened, quick  # noqa: F401  (a fixture)
 from tests.node.features.crossings.steps import (
     admin,
@@ -65,6 +69,20 @@ async def test_decisions_about_a_member_and_their_posts(node):
     await node.settled()
     assert await traces(ada) == await traces(fan) == set()
     assert (await ada.call("GET", f"/api/v1/statuses/{post['id']}"))["reblogs_count"] == 0
+
+
+def test_tags_stay_on_their_people_when_a_photo_is_edited(network, ann, bob):
+    post = network.post(ann)
+    medium = network.row(post).media[0]
+    network.run(ann, TagPeople(ann, post, (PersonTag(bob, medium.media, 10, 20),)))
+    for edit, place in (
+        (PhotoEdit(crop=(0, 0, 5000, 4000)), (20, 50)), (PhotoEdit(turns=1), (80, 10)),
+        (PhotoEdit(), (10, 20)),
+        (PhotoEdit(crop=(5000, 0, 5000, 10_000)), (0, 20)),
+    ):  # fmt: skip
+        network.run(ann, EditPhoto(ann, medium.media, edit, None, 3, 4, "", medium.variants, None))
+        (moved,) = PEOPLE_TAGS.get(network.rows, PeopleTagsKey(post)).tags
+        assert (moved.x, moved.y) == place
 
 
 async def test_a_full_quota_stops_albums_and_apps_but_no_crop(tmp_path):
