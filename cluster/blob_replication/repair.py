@@ -429,6 +429,9 @@ class Repair:
         """Yield referenced blobs without a file, in portions. Small partitions are checked together."""
         portion: list[BlobReference] = []
         for partition in partitions:
+            if not self._fetching.owns(partition):  # any more; reading its rows from other nodes is slow
+                self._found.pop(partition, None)
+                continue
             beyond = b""
             while references := self._referenced(partition, beyond):
                 beyond = references[-1].digest

@@ -269,3 +269,18 @@ async def test_one_round_restores_a_node_that_lost_its_blobs(tmp_path):
             await b.repair.run_round()
             nursery.cancel_scope.cancel()
         assert {digest: b.read(digest) for digest in held} == held
+
+
+async def test_a_round_skips_partitions_that_the_node_has_lost_meanwhile(tmp_path, monkeypatch):
+    async with cluster(tmp_path, "ab") as (_, b):
+        read = []
+
+        def referenced(partition, beyond, limit):
+            read.append(partition)
+            monkeypatch.setattr(b.repair._fetching, "owns", lambda other: other == partition)
+            return []
+
+        monkeypatch.setattr(b.rows, "referenced", referenced)
+        assert b.rows.partitions > 1
+        done = await b.repair.run_round()
+        assert len(read) == 1 and not done.is_unchecked
