@@ -12,6 +12,7 @@ from collections import Counter
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
+from functools import partial
 from typing import Final, NamedTuple
 
 import msgspec
@@ -26,6 +27,8 @@ from bench.servers.cli_node import ROOT, CliNode
 
 # By the number of nodes: the share of rows and entries, CPU time of a write, and of a feed page.
 GOALS: Final = {6: (0.56, 0.65, 3.0), 12: (0.29, 0.4, 3.5)}
+ATTEMPTS_MAX: Final = 5
+RETRY_S: Final = 2.0  # as an overloaded node asks
 CLIENTS: Final = 48
 FLAGS: Final = ("http.processes=1", "media.workers=1")
 AFTER_KILL_S: Final = 3.0
@@ -122,6 +125,18 @@ def _costs(
     return Costs(row_share, entries, write_s / len(nodes), page_s - write_s / 20, rounds)
 
 
+def _until_accepted(request: Callable[[int], None], number: int) -> None:
+    """Many nodes on few cores reject a request now and then, which costs them little."""
+    for _ in range(ATTEMPTS_MAX - 1):
+        try:
+            return request(number)
+        except RuntimeError as error:
+            if "more requests than it can answer" not in str(error):
+                raise
+        time.sleep(RETRY_S)
+    return request(number)
+
+
 def _during(
     nodes: Sequence[CliNode], request: Callable[[int], None], count: int
 ) -> tuple[float, Counter[str]]:
@@ -129,7 +144,7 @@ def _during(
     pids, before = [node.pid for node in nodes], _metrics(nodes)
     began_s = cpu_seconds(pids)
     with ThreadPoolExecutor(CLIENTS) as pool:
-        list(pool.map(request, range(count)))
+        list(pool.map(partial(_until_accepted, request), range(count)))
     return (cpu_seconds(pids) - began_s) / count, _metrics(nodes) - before
 
 
