@@ -68,6 +68,7 @@ def test_the_reference_is_current():
 
 def test_the_readme_and_the_benchmarks_stay_short():
     assert (ROOT / "README.md").read_text().count("\n") <= 150
+    assert len((ROOT / "docs/benchmarks.md").read_text().split()) <= 1500
 
 
 def test_each_index_lists_its_pages():
