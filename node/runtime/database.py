@@ -365,11 +365,13 @@ class Database:
                 return list(mailbox.newest_under_way(rows, self._partitions, destination))
 
         messages = await self.whole(under_way)
-        with trio.move_on_after(VISIBLE_TIMEOUT_S):
+        with trio.move_on_after(VISIBLE_TIMEOUT_S) as waiting:
             for message in messages:
                 await self.router.wait_for(message)
-            return
-        raise Behind(destination)
+        if waiting.cancelled_caught:
+            raise Behind(destination)
+        # A message that has left its outbox here may not have arrived in this node's copy of the destination.
+        await self.require_current(destination)
 
     def is_current(self, partitions: Sequence[int] | None = None) -> bool:
         """Return whether this node receives changes of these partitions (None: of all) without delay. Sends
