@@ -42,6 +42,8 @@ class NodeProcess:
         own = ("http.processes=1", *NO_LIMITS_FOR_NEW_ACCOUNTS) if root == ROOT else ()
         sets = [word for flag in (*EASY, *own, *flags) for word in ("--set", flag)]
         argv = argv or [sys.executable, "-m", "tests.crash.heliograph"]
+        # Reader processes ignore the working directory, and would import the installed version.
+        tree = {} if root == ROOT else {"PYTHONPATH": os.fspath(root)}
         address = ["--http", "127.0.0.1:0", "--admin", "127.0.0.1:0"]
         with open(self.log, "ab") as log_file:
             self._read_from = log_file.tell()
@@ -50,7 +52,7 @@ class NodeProcess:
                 stderr=log_file,
                 stdout=log_file,
                 cwd=root,
-                env={**os.environ, **(env or {})},
+                env={**os.environ, **tree, **(env or {})},
             )
         if spawned is not None:
             spawned(self.process)
