@@ -1,11 +1,9 @@
 """Installs the routes for other servers, and starts the tasks of federation when it is turned on."""
 
-from node.features.federation import api
+from node.features.federation import account_api, account_pages, api
 from node.features.federation.activation import Activation
 from node.features.federation.admin import api as admin_api
 from node.features.federation.admin import pages as admin_pages
-from node.features.federation.delivery import api as account_api
-from node.features.federation.delivery import pages as account_pages
 from node.features.federation.origins import Origins
 from node.features.installation import App, ReadApp
 

@@ -2,11 +2,11 @@
 
 import trio
 
+from node.features.federation.account_actions import Accounts
 from node.features.federation.actor_actions import Actors
 from node.features.federation.actor_keys import ActorKeys
 from node.features.federation.client import Client
 from node.features.federation.contacts import Contacts
-from node.features.federation.delivery.account_actions import Accounts
 from node.features.federation.delivery.streams import Deliveries
 from node.features.federation.inbox_actions import Inbox
 from node.features.federation.lookup_actions import Lookups

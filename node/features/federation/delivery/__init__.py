@@ -1,1 +1,1 @@
-"""Everything that is sent to other servers, and what users decide about it."""
+"""Everything that is sent to other servers."""

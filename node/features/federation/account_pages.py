@@ -4,8 +4,8 @@ from typing import Final
 
 from cluster.partition.commands import Refused
 from node.features.federation.account_commands import ALIASES_MAX, WITHDRAWN_MAX
+from node.features.federation.account_views import own_federation
 from node.features.federation.activation import Activation
-from node.features.federation.delivery.views import own_federation
 from node.http.request import Request, Response
 from node.http.request_checks import WEB
 from node.http.routes import Routes

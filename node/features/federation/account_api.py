@@ -5,9 +5,9 @@ from typing import Annotated, Final
 from msgspec import Meta
 
 from node.features.federation.account_commands import ALIASES_MAX
+from node.features.federation.account_views import OwnFederation, own_federation
 from node.features.federation.activation import Activation
 from node.features.federation.addresses import URL_MAX
-from node.features.federation.delivery.views import OwnFederation, own_federation
 from node.http.problems import Body
 from node.http.request import Response, render
 from node.http.routes import Routes
