@@ -60,7 +60,7 @@ AGAINST_PARTS: Final = (
 
 # In this order, because benchmarks that add to the data must come after those that only read it.
 BENCHMARKS: Final = (
-    Benchmark(DATA, "bench.cases.bench_data", 1800, needs_data=False),
+    Benchmark(DATA, "bench.content.bench_data", 1800, needs_data=False),
     Benchmark("feeds-in-process", "bench.cases.feeds_in_process", 300),
     Benchmark("ranked-feed", "bench.cases.ranked_feed", 300),
     Benchmark("data-size", "bench.cases.data_size", 300),

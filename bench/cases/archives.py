@@ -18,7 +18,7 @@ from typing import Final
 
 import msgspec
 
-from bench.cases import bench_data
+from bench.content import bench_data
 from bench.content.api_content import call
 from bench.content.pictures import photograph_of
 from bench.measure import PeakMemory, cpu_seconds, percentile, with_children

@@ -14,9 +14,9 @@ from typing import Any, Final
 import msgspec
 import trio
 
-from bench.cases.bench_data import DataGenerator, Manifest, Member, Scale
 from bench.clients import rush_load
 from bench.clients.rush_load import Rush
+from bench.content.bench_data import DataGenerator, Manifest, Member, Scale
 from bench.content.bulk import Bulk, open_directory, open_engine
 from bench.measure import cpu_seconds, percentile
 from bench.registry import Run

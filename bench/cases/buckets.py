@@ -18,10 +18,10 @@ from bench.cases.archives import Feeds
 from bench.cases.serve_media import download
 from bench.clients.load import Load, request
 from bench.clients.load import run as run_load
-from bench.clients.open_load import multipart, variant_paths
+from bench.clients.open_load import variant_paths
 from bench.content import api_content
 from bench.content.api_content import call, wait_until
-from bench.content.pictures import numbered, photograph, photograph_of
+from bench.content.pictures import multipart, numbered, photograph, photograph_of
 from bench.machine import SERVER_CORE
 from bench.measure import PeakMemory, cpu_seconds, resident_bytes
 from bench.registry import Run

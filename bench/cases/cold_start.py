@@ -13,7 +13,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
 
-from bench.cases import bench_data
+from bench.content import bench_data
 from bench.measure import drop_page_cache, resident_bytes
 from bench.registry import Run
 from bench.results import Row, at_most

@@ -15,8 +15,8 @@ from typing import Final
 
 import trio
 
-from bench.cases import bench_data
-from bench.cases.bench_data import Member
+from bench.content import bench_data
+from bench.content.bench_data import Member
 from bench.registry import Run
 from bench.results import Row, at_least
 from bench.servers.in_process import copy_data, services_of

@@ -13,10 +13,10 @@ from typing import Any, Final
 
 import msgspec
 
-from bench.cases import bench_data
-from bench.cases.bench_data import Manifest
 from bench.clients.load import Load, request
 from bench.clients.load import run as run_load
+from bench.content import bench_data
+from bench.content.bench_data import Manifest
 from bench.machine import CLIENT_CORE, SERVER_CORE
 from bench.measure import cpu_seconds, with_children
 from bench.registry import Run

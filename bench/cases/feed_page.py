@@ -7,10 +7,10 @@ measured too, and the home timeline for apps.
 import statistics
 from typing import Final, NamedTuple
 
-from bench.cases import bench_data
 from bench.cases.feed_http import CONNECTIONS, READERS
 from bench.clients.load import Load, request
 from bench.clients.load import run as run_load
+from bench.content import bench_data
 from bench.machine import SERVER_CORE
 from bench.measure import cpu_seconds
 from bench.registry import Run

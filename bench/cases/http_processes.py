@@ -13,9 +13,9 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from bench.cases import bench_data
 from bench.clients.load import Protocol, request
 from bench.comparison import alternate_loads, describe
+from bench.content import bench_data
 from bench.registry import Run
 from bench.results import Row, at_least
 from bench.servers import cli_node, single_node

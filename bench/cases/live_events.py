@@ -20,10 +20,10 @@ from typing import Final
 import msgspec
 import trio
 
-from bench.cases import bench_data
-from bench.cases.bench_data import Manifest, Scale
 from bench.clients import load
 from bench.clients.load import Load, request
+from bench.content import bench_data
+from bench.content.bench_data import Manifest, Scale
 from bench.machine import CLIENT_CORE
 from bench.measure import cpu_seconds, percentile, resident_bytes
 from bench.registry import Run

@@ -10,9 +10,10 @@ from typing import Any, Final
 import msgspec
 import trio
 
-from bench.cases import bench_data, failover
-from bench.cases.bench_data import Scale
+from bench.cases import failover
 from bench.cases.replication import CONCURRENCY, WARM_S
+from bench.content import bench_data
+from bench.content.bench_data import Scale
 from bench.measure import cpu_seconds, percentile
 from bench.registry import Run
 from bench.results import Row, at_most

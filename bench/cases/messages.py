@@ -13,9 +13,9 @@ from typing import Final
 
 import trio
 
-from bench.cases.bench_data import Member
 from bench.clients.load import Load, request
 from bench.clients.load import run as run_load
+from bench.content.bench_data import Member
 from bench.machine import SERVER_CORE
 from bench.measure import percentile
 from bench.registry import Run

@@ -16,7 +16,7 @@ from typing import Final
 import msgspec
 import trio
 
-from bench.cases.bench_data import DataGenerator, Scale
+from bench.content.bench_data import DataGenerator, Scale
 from bench.content.bulk import Bulk, open_directory, open_engine
 from bench.measure import written_bytes
 from bench.registry import Run

@@ -7,9 +7,9 @@ node is measured.
 
 from typing import Final
 
-from bench.cases import bench_data
 from bench.clients import open_load
 from bench.clients.open_load import Author, Mix, Mixed
+from bench.content import bench_data
 from bench.content.pictures import photograph_of
 from bench.measure import resident_bytes
 from bench.registry import Run

@@ -13,7 +13,7 @@ from typing import Final
 
 import trio
 
-from bench.cases import bench_data
+from bench.content import bench_data
 from bench.content.bulk import open_directory, open_engine
 from bench.measure import percentile
 from bench.registry import Run

@@ -10,10 +10,10 @@ from typing import Any, Final
 
 import msgspec
 
+from bench.cases import full_cluster
 from bench.measure import percentile
 from bench.registry import Run
 from bench.results import Row, at_least, at_most
-from bench.servers import full_cluster
 from bench.servers.minimal_cluster import minimal_cluster
 from bench.servers.worker_process import Process
 

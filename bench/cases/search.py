@@ -16,8 +16,8 @@ from typing import Final
 
 import trio
 
-from bench.cases import bench_data
-from bench.cases.bench_data import Manifest, Scale
+from bench.content import bench_data
+from bench.content.bench_data import Manifest, Scale
 from bench.measure import percentile
 from bench.registry import Run
 from bench.results import Row, at_most

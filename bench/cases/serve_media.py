@@ -12,12 +12,12 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any, Final
 
-from bench.cases import bench_data
-from bench.cases.bench_data import Manifest
 from bench.clients.load import Load, request
 from bench.clients.load import run as run_load
-from bench.clients.open_load import BOUNDARY, multipart, path_of, variant_paths
-from bench.content.pictures import photograph_of
+from bench.clients.open_load import path_of, variant_paths
+from bench.content import bench_data
+from bench.content.bench_data import Manifest
+from bench.content.pictures import BOUNDARY, multipart, photograph_of
 from bench.machine import SERVER_CORE
 from bench.registry import Run
 from bench.results import Row, at_most, skipped

@@ -20,8 +20,9 @@ from urllib.parse import quote
 import msgspec
 import trio
 
-from bench.cases import bench_data, search
-from bench.cases.bench_data import Member, Scale
+from bench.cases import search
+from bench.content import bench_data
+from bench.content.bench_data import Member, Scale
 from bench.measure import cpu_seconds, drop_page_cache, folder_bytes, percentile
 from bench.registry import Run
 from bench.results import Row, at_most

@@ -14,15 +14,15 @@ from typing import Any, Final
 import msgspec
 import trio
 
-from bench.cases import bench_data
-from bench.cases.bench_data import Scale
-from bench.cases.topic_commands import BATCH_RECORDS, RECORD_BYTES, event_batches
+from bench.content import bench_data
+from bench.content.bench_data import Scale
 from bench.measure import alternating, percentile
 from bench.registry import Run
 from bench.results import Row, at_least, at_most, skipped
 from bench.servers import baselines, redis_streams
 from bench.servers.baselines import NotInstalled, Server
 from bench.servers.cluster import Cluster, running_cluster
+from bench.servers.topic_commands import BATCH_RECORDS, RECORD_BYTES, event_batches
 from bench.servers.worker_process import call_all
 
 NODES: Final = 3

@@ -13,10 +13,10 @@ import threading
 from pathlib import Path
 from typing import Final
 
-from bench.cases import bench_data
 from bench.clients import upload_load
 from bench.clients.open_load import path_of
 from bench.clients.upload_load import Uploads
+from bench.content import bench_data
 from bench.measure import resident_bytes
 from bench.registry import Run
 from bench.results import Row, at_least, at_most

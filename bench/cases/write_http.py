@@ -13,12 +13,12 @@ from typing import Final
 
 import msgspec
 
-from bench.cases import bench_data
-from bench.cases.bench_data import WORDS, Manifest
 from bench.cases.feed_http import READERS, start_pair
 from bench.clients.load import request
 from bench.comparison import Contender, Cost, costs
+from bench.content import bench_data
 from bench.content.api_content import call
+from bench.content.bench_data import WORDS, Manifest
 from bench.machine import SERVER_CORE
 from bench.registry import Run
 from bench.results import Row, at_least, skipped

@@ -18,7 +18,7 @@ import msgspec
 import trio
 
 from bench.clients.load import request
-from bench.content.pictures import unlike
+from bench.content.pictures import BOUNDARY, multipart, unlike
 from bench.machine import CLIENT_CORE, pin
 from bench.measure import percentile
 from node.social.records import VARIANTS
@@ -32,7 +32,6 @@ VISIBLE_TIMEOUT_S: Final = 30.0
 RESPONSE_TIMEOUT_S: Final = 60.0
 RECEIVE_BYTES: Final = 256 << 10
 SEED: Final = 7
-BOUNDARY: Final = "bench-boundary-7MA4YWxk"
 
 
 class Author(msgspec.Struct, frozen=True):
@@ -219,16 +218,6 @@ class _Client:
         else:
             self._idle.append(stream)
         return int(head[9:12]), b"".join(pieces)
-
-
-def multipart(photo: bytes, caption: str) -> bytes:
-    """Return the form for POST /v1/photos."""
-    head = (
-        f'--{BOUNDARY}\r\ncontent-disposition: form-data; name="caption"\r\n\r\n{caption}\r\n'
-        f'--{BOUNDARY}\r\ncontent-disposition: form-data; name="photo"; filename="bench.jpg"\r\n'
-        "content-type: image/jpeg\r\n\r\n"
-    )
-    return b"".join((head.encode(), photo, f"\r\n--{BOUNDARY}--\r\n".encode()))
 
 
 def variant_paths(post: dict[str, Any]) -> list[str]:

@@ -9,9 +9,8 @@ from typing import Any, Final, TypeVar
 
 import msgspec
 
-from bench.cases.bench_data import WORDS
-from bench.clients.open_load import BOUNDARY, multipart
-from bench.content.pictures import photograph_of, unlike
+from bench.content.bench_data import WORDS
+from bench.content.pictures import BOUNDARY, multipart, photograph_of, unlike
 
 USERS: Final = 40
 FOLLOWS: Final = 30  # by each user

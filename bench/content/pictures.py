@@ -11,6 +11,7 @@ OCTAVES: Final = ((8, 90), (40, 60), (200, 30), (1000, 18))  # (cells along the 
 GRAIN: Final = 9.0  # standard deviation of the finest noise; the maximum brightness is 255
 QUALITY: Final = 90
 SEGMENT_BYTES_MAX: Final = 65_533  # of a JPEG comment, including two bytes for its length (ITU T.81 §B.2.4.5)
+BOUNDARY: Final = "bench-boundary-7MA4YWxk"  # of the form with which a photo is uploaded
 _START: Final = b"\xff\xd8"
 
 
@@ -77,3 +78,13 @@ def _filled(jpeg: bytes, size_bytes: int) -> bytes:
         segments += b"\xff\xfe" + length.to_bytes(2, "big") + b"-" * (length - 2)
         missing -= 2 + length
     return _START + segments + jpeg[2:]
+
+
+def multipart(photo: bytes, caption: str) -> bytes:
+    """Return the form for POST /v1/photos."""
+    head = (
+        f'--{BOUNDARY}\r\ncontent-disposition: form-data; name="caption"\r\n\r\n{caption}\r\n'
+        f'--{BOUNDARY}\r\ncontent-disposition: form-data; name="photo"; filename="bench.jpg"\r\n'
+        "content-type: image/jpeg\r\n\r\n"
+    )
+    return b"".join((head.encode(), photo, f"\r\n--{BOUNDARY}--\r\n".encode()))

@@ -17,9 +17,9 @@ from typing import Any, Final
 import msgspec
 import trio
 
-from bench.cases.bench_data import Manifest, Member, blob_content, blob_hashes
-from bench.cases.topic_commands import TopicCommands
+from bench.content.bench_data import Manifest, Member, blob_content, blob_hashes
 from bench.servers.single_node import UNLIMITED
+from bench.servers.topic_commands import TopicCommands
 from bench.servers.worker_process import measure_loop_delays, respond, serve_calls
 from cluster.clock import now_ms
 from cluster.partition.commands import FEATURE_LEVEL, Accepted, Execute

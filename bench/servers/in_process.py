@@ -10,7 +10,7 @@ from pathlib import Path
 
 import trio
 
-from bench.cases.bench_data import node_folder
+from bench.content.bench_data import node_folder
 from bench.registry import Run
 from node.app import GC_THRESHOLDS, SWITCH_INTERVAL_S, open_node
 from node.runtime.logs import set_up

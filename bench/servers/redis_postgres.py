@@ -30,7 +30,7 @@ import redis.asyncio
 import uvicorn
 import uvloop
 
-from bench.cases.bench_data import Manifest
+from bench.content.bench_data import Manifest
 from bench.servers.server_process import report_port
 from node.app import GC_THRESHOLDS
 from node.features.posts.comment_commands import COMMENT_MAX

@@ -16,7 +16,7 @@ from typing import Final
 import msgspec
 import trio
 
-from bench.cases.bench_data import Member, node_id_of
+from bench.content.bench_data import Member, node_id_of
 from bench.servers.server_process import ServerProcess, report_port, run_server, wait_for_end_of_input
 from node.app import GC_THRESHOLDS, SWITCH_INTERVAL_S, open_node
 from node.features.imports import imported_media

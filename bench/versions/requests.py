@@ -8,10 +8,10 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from bench.cases.bench_data import WORDS
 from bench.clients.load import request
 from bench.comparison import Contender, compare, compare_cpu
 from bench.content.api_content import Content, call
+from bench.content.bench_data import WORDS
 from bench.machine import SERVER_CORE
 from bench.results import Row, at_least
 from bench.versions.pair import OTHER, Pair

@@ -27,6 +27,7 @@ INDENT: Final = "  "  # before each further line of a message
 EMOJI_FIRST: Final = 0x1F000
 EMOJI_END: Final = 0xE0000
 PIPED_WIDTH: Final = 1000  # columns without a terminal: lines are not folded
+WATCH_INTERVAL_S: Final = 2.0  # between two requests of --watch
 
 F = TypeVar("F", bound=Callable[..., Any])
 
@@ -49,6 +50,11 @@ def fail(message: str, code: int = FAILED) -> NoReturn:
 def json_option(command: F) -> F:
     """`--json`, as the parameter `as_json`."""
     return click.option("--json", "as_json", is_flag=True, help="Print JSON to standard output.")(command)
+
+
+def watch_option(command: F) -> F:
+    """`--watch`, as the parameter `watch`."""
+    return click.option("--watch", is_flag=True, help="Refresh every two seconds until Ctrl-C.")(command)
 
 
 def print_json(value: Any) -> None:

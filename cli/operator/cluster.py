@@ -16,6 +16,7 @@ from cli.client.api_client import is_loopback
 from cli.client.node_names import ID_SHOWN, PATH, node_named
 from cli.client.output import (
     FAILED,
+    WATCH_INTERVAL_S,
     Failure,
     called,
     fail,
@@ -27,6 +28,7 @@ from cli.client.output import (
     printable,
     progress,
     size,
+    watch_option,
 )
 from cli.operator.backup import passphrase_option
 from cli.operator.layout import COMMANDS
@@ -35,7 +37,6 @@ from cli.operator.standby import promote, set_passphrase, standby_passphrase
 from cli.operator.stopped_node import stopped_node
 from cluster.status import name_partitions
 
-WATCH_INTERVAL_S: Final = 2.0  # between two requests of --watch
 HOURS: Final = 24.0
 DIFFERENT_SHOWN: Final = 20
 REFUSED_SHOWN: Final = 10
@@ -55,11 +56,6 @@ def cluster() -> None:
 
 for command in (*COMMANDS, rebalance, promote, standby_passphrase):
     cluster.add_command(command)
-
-
-def watch_option(command: Any) -> Any:
-    """`--watch`, as the parameter `watch`."""
-    return click.option("--watch", is_flag=True, help="Refresh every two seconds until Ctrl-C.")(command)
 
 
 def _shown(

@@ -8,8 +8,16 @@ import click
 
 from cli.client.admin_client import Target, admin, target_options
 from cli.client.api_client import ApiClient, api_command
-from cli.client.output import FAILED, Failure, json_option, note, print_json, print_table
-from cli.operator.cluster import WATCH_INTERVAL_S, watch_option
+from cli.client.output import (
+    FAILED,
+    WATCH_INTERVAL_S,
+    Failure,
+    json_option,
+    note,
+    print_json,
+    print_table,
+    watch_option,
+)
 
 HIDDEN: Final = "–"
 

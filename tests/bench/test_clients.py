@@ -12,8 +12,8 @@ import trio
 from PIL import Image
 
 from bench.clients.load import Load, request, run
-from bench.clients.open_load import CYCLE, multipart, path_of
-from bench.content.pictures import photograph_of, unlike
+from bench.clients.open_load import CYCLE, path_of
+from bench.content.pictures import multipart, photograph_of, unlike
 from bench.measure import percentile, resident_bytes, written_bytes
 
 

@@ -9,8 +9,9 @@ from typing import Any, Final
 import msgspec
 import trio
 
-from bench.cases import bench_data, failover, rebuild_node
-from bench.cases.bench_data import Manifest, Scale
+from bench.cases import failover, rebuild_node
+from bench.content import bench_data
+from bench.content.bench_data import Manifest, Scale
 from bench.measure import cpu_seconds, percentile, resident_bytes
 from bench.registry import Run
 from bench.results import Row, at_least, at_most
