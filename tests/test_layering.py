@@ -1,5 +1,5 @@
-"""Checks the architecture by reading the source: which package imports which, that no modules import each
-other in a circle, and that cores are pure.
+"""Checks the architecture by reading the source: which package imports which, that no modules or folders
+import each other in a circle, and that cores are pure.
 
     cli ▶ node ▶ cluster ▶ storage          bench ▶ all of them
 
@@ -8,10 +8,13 @@ threads or files, and import only other cores.
 """
 
 import ast
+import posixpath
 import subprocess
 import sys
+from collections import defaultdict
 from functools import cache
 from graphlib import CycleError, TopologicalSorter
+from itertools import pairwise
 from pathlib import Path
 
 import pytest
@@ -193,13 +196,28 @@ NOT_APPLIED = {
 
 
 @cache
+def source(path):
+    return (ROOT / path).read_text()
+
+
+@cache
 def tree(path):
-    return ast.parse((ROOT / path).read_text(), path)
+    return ast.parse(source(path), path)
 
 
 @cache
 def nodes(path):
     return list(ast.walk(tree(path)))
+
+
+@cache
+def statements(path):
+    """Return the statements at any depth. Skipping expressions makes it much faster than `nodes`."""
+    reached = list(tree(path).body)
+    for statement in reached:
+        for block in ("body", "orelse", "finalbody", "handlers", "cases"):
+            reached += getattr(statement, block, ())
+    return reached
 
 
 @cache
@@ -214,7 +232,7 @@ def _imports(path):
     `from package import name` counts as `package.name` if that is one of the project's modules.
     """
     here = path.removesuffix(".py").split("/")
-    for node in nodes(path):
+    for node in statements(path):
         if isinstance(node, ast.Import):
             for alias in node.names:
                 yield alias.name, node.lineno
@@ -279,16 +297,46 @@ def test_packages_of_the_cluster_import_only_those_below_them():
     assert not wrong, named(wrong)
 
 
-def test_modules_do_not_import_each_other_in_a_circle():
+def import_cycles(pairs):
+    """Return a cycle for each folder that has one, as the pairs (importer, imported file) that form it.
+
+    The members of a folder are its modules and its subfolders, each with all that it contains. An import
+    counts in the deepest folder that contains both files. So every cycle of modules is found, too.
+    """
+    folders = defaultdict(lambda: defaultdict(dict))  # folder → member → imported member → a pair
+    for pair in pairs:
+        folder = posixpath.commonpath(pair)
+        importer, imported = (path.removeprefix(f"{folder}/").partition("/")[0] for path in pair)
+        if importer != imported:
+            folders[folder][importer][imported] = pair
+    cycles = []
+    for members in folders.values():
+        try:
+            TopologicalSorter(members).prepare()
+        except CycleError as error:
+            cycles.append([members[one][other] for one, other in pairwise(reversed(error.args[1]))])
+    return cycles
+
+
+def test_modules_and_folders_do_not_import_each_other_in_a_circle():
     """Imports inside functions and for type checking count too."""
-    graph = {
-        path: {found for module, _ in imports(path) if (found := module_path(module))} - {path}
-        for path in SOURCES
-    }
-    try:
-        TopologicalSorter(graph).prepare()
-    except CycleError as error:
-        pytest.fail(" → ".join(reversed(error.args[1])))
+    pairs = {(path, module_path(module)) for path in SOURCES for module, _ in imports(path)}
+    cycles = import_cycles(sorted(pair for pair in pairs if pair[1]))
+    assert not cycles, named("; ".join(map(" imports ".join, cycle)) for cycle in cycles)
+
+
+@pytest.mark.parametrize(
+    "circle",
+    [
+        [("a/one.py", "a/two.py"), ("a/two.py", "a/one.py")],
+        [("a/one.py", "a/b/two.py"), ("a/b/three.py", "a/one.py")],
+        [("a/b/c/one.py", "a/b/d/two.py"), ("a/b/d/e/three.py", "a/b/c/four.py")],
+        [("a/one.py", "b/two.py"), ("b/three.py", "c/four.py"), ("c/five.py", "a/six.py")],
+    ],
+)
+def test_a_circle_is_found_at_any_depth(circle):
+    assert [sorted(cycle) for cycle in import_cycles(circle)] == [sorted(circle)]
+    assert import_cycles(circle[1:]) == []
 
 
 def test_storage_does_not_use_the_network():
@@ -400,7 +448,7 @@ def test_importing_the_cores_loads_no_impure_modules():
 def test_files_are_small_and_begin_with_a_docstring():
     wrong = []
     for path in SOURCES + sources("tests/**/*.py"):
-        text = (ROOT / path).read_text()
+        text = source(path)
         if text.count("\n") > FILE_LINES_MAX:
             wrong.append(f"{path}: over {FILE_LINES_MAX} lines; split it by topic")
         if text.strip() and path in SOURCES and not ast.get_docstring(tree(path)):
@@ -420,7 +468,7 @@ def test_no_caller_ignores_that_the_node_may_lag():
     wrong = [
         f"{path}:{node.lineno}: ignores the result of {call.func.attr}"
         for path in SOURCES
-        for node in nodes(path)
+        for node in statements(path)
         if isinstance(node, ast.Expr | ast.Assign) and isinstance(node.value, ast.Await)
         if isinstance(node, ast.Expr) or ast.unparse(node.targets[0]) == "_"
         if isinstance(call := node.value.value, ast.Call) and isinstance(call.func, ast.Attribute)

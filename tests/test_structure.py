@@ -7,7 +7,18 @@ from functools import cache
 from pathlib import PurePath
 
 from node.features import FEATURES
-from tests.test_layering import ROOT, SOURCES, imports, module_path, named, nodes, sources, tree, with_imports
+from tests.test_layering import (
+    ROOT,
+    SOURCES,
+    imports,
+    module_path,
+    named,
+    nodes,
+    source,
+    sources,
+    tree,
+    with_imports,
+)
 
 # A package imports only those before it. Modules that lie next to packages are named where they belong.
 ORDER = (
@@ -75,7 +86,7 @@ def test_the_names_of_files_tell_where_routes_commands_and_tables_are():
     """The state machine finds commands and tables by these names."""
     wrong = []
     for path in sources("node/features/**/*.py", "node/operations/**/*.py"):
-        text, is_state = (ROOT / path).read_text(), "/state/" in path
+        text, is_state = source(path), "/state/" in path
         if bool(re.search(r"(?m)^\w+ = \w*Routes\(", text)) != has_role(path, "api", "pages"):
             wrong.append(f"{path}: routes belong in api.py or pages.py, and nothing else has these names")
         if re.search(r"(?m)^(COMMANDS|MESSAGES|WORK)\b", text) and not (
@@ -99,7 +110,7 @@ def test_handlers_views_and_reads_send_no_commands():
 
 
 def test_handlers_use_no_tables():
-    declarations = (re.findall(r"(?m)^(\w+)\b.* = Table\(", (ROOT / path).read_text()) for path in SOURCES)
+    declarations = (re.findall(r"(?m)^(\w+)\b.* = Table\(", source(path)) for path in SOURCES)
     tables = {name for names in declarations for name in names}
     wrong = [
         f"{path}:{node.lineno}: uses {name}; move this to a read"
