@@ -1,5 +1,6 @@
 """The OpenAPI document of the routes, and `/docs`, the page to browse it."""
 
+from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 from types import UnionType
@@ -40,12 +41,20 @@ PUBLISHED_NAMES: Final = {
     "TransferResult": "Transferred",
     "UnreachableNode": "Unheard",
 }
+# If classes share a name, msgspec adds their modules. Generated clients know these four by such names.
+PUBLISHED_WITH_MODULES: Final = (
+    "cluster.members.layout_plan.Finding",
+    "node.features.imports.api.ImportResult",
+    "node.features.sign_up.list_views.ImportResult",
+    "node.operations.maintenance.diagnosis.Finding",
+)
 
 
 def document(
     routes: Iterable[Route], *, version: str, title: str = "Heliograph", root: str = ""
 ) -> dict[str, Any]:
-    """Return the OpenAPI 3.1 document of the routes; `root` is the path under which they are served."""
+    """Return the OpenAPI 3.1 document of the routes; `root` is the path under which they are served. Raises
+    TypeError if two types or two handlers share a name."""
     routes = list(routes)
     types = [
         kind
@@ -54,6 +63,7 @@ def document(
         for kind in _types_of(answer)
     ]
     schemas, components = msgspec.json.schema_components(types, ref_template=REFERENCES)
+    _require_unique_names(routes, components)
     by_type = {id(kind): schema for kind, schema in zip(types, schemas, strict=True)}
     paths: dict[str, dict[str, Any]] = {}
     for route in routes:
@@ -77,6 +87,16 @@ def document(
             components[published] = {**components.pop(name), "title": published}
             _replace_references(result, REFERENCES.format(name=name), REFERENCES.format(name=published))
     return result
+
+
+def _require_unique_names(routes: Iterable[Route], schemas: Iterable[str]) -> None:
+    """With a shared name, one schema or operation would replace another, here or in a generated client."""
+    names = ["Problem", *(PUBLISHED_NAMES.get(name, name) for name in schemas)]
+    shared = [name for name in names if "." in name and name not in PUBLISHED_WITH_MODULES]
+    names += [route.name for route in routes]
+    shared += [name for name, count in Counter(names).items() if count > 1]
+    if shared:
+        raise TypeError(f"several types or handlers are called {', '.join(shared)}; rename the new ones")
 
 
 def _replace_references(node: Any, old: str, new: str) -> None:

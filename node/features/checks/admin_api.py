@@ -7,7 +7,7 @@ from msgspec import Meta
 
 from node.features.checks import actions, forbidden_word_commands, hash_list_commands
 from node.features.checks.forbidden_word_commands import NewWord
-from node.features.checks.hash_files import Problem as LineProblem
+from node.features.checks.hash_files import LineProblem
 from node.features.checks.hash_list_commands import HashListInfo
 from node.features.checks.picture_lists import FILE_BYTES_MAX
 from node.features.checks.site_checks import SiteChecks

@@ -63,7 +63,7 @@ _NO: Final = ("false", "no", "n", "0")
 _JSON_ERRORS: Final = (msgspec.DecodeError, RecursionError)
 
 
-class Problem(msgspec.Struct, frozen=True):
+class LineProblem(msgspec.Struct, frozen=True):
     line: int  # or the number of the record, in a JSON document
     reason: str
 
@@ -74,7 +74,7 @@ class HashList:
     def __init__(self, kind: str = "") -> None:
         self._kind = kind
         self._found: dict[str, set[bytes]] = {name: set() for name in KINDS}
-        self.problems: list[Problem] = []
+        self.problems: list[LineProblem] = []
         self.wrong = 0  # lines with a problem
         self.withdrawn = 0  # entries
 
@@ -94,7 +94,7 @@ class HashList:
     def _report(self, line: int, reason: str) -> None:
         self.wrong += 1
         if len(self.problems) < PROBLEMS_MAX:
-            self.problems.append(Problem(line, reason))
+            self.problems.append(LineProblem(line, reason))
 
     def _add(self, kind: str, digits: str) -> str:
         """Add a hash. Returns what is wrong with it."""

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import msgspec
 
-from node.features.checks.hash_files import Problem
+from node.features.checks.hash_files import LineProblem
 from node.images.hash_index import KINDS
 from node.images.jobs import WorkerJob
 
@@ -20,7 +20,7 @@ class CheckFile(msgspec.Struct, frozen=True):
 
 class HashesRead(msgspec.Struct, frozen=True, tag="hashes", tag_field="of"):
     digests: tuple[CheckFile, ...]  # of each kind, sorted and joined
-    problems: tuple[Problem, ...]
+    problems: tuple[LineProblem, ...]
     wrong: int  # lines with a problem, also those that are not described
     withdrawn: int
 

@@ -6,7 +6,7 @@ from typing import Final
 
 from blake3 import blake3
 
-from node.features.checks.hash_files import HashList, Problem
+from node.features.checks.hash_files import HashList, LineProblem
 from node.features.checks.jobs import CheckFile, HashesIndexed, HashesRead, IndexHashes, ReadHashes
 from node.images.hash_index import KINDS, build
 from node.runtime.text_encodings import read_text
@@ -21,9 +21,9 @@ def read_hashes(job: ReadHashes) -> HashesRead:
     try:  # The letters of file names in an older character set do not matter.
         text = read_text(data).text if b"\0" in data else data.decode("utf-8-sig", "replace")
     except NotText as error:
-        return HashesRead(_write_kinds(job, {}), (Problem(1, str(error)),), 1, 0)
+        return HashesRead(_write_kinds(job, {}), (LineProblem(1, str(error)),), 1, 0)
     hash_list.read(text)
-    problems = tuple(Problem(problem.line, problem.reason[:REASON_MAX]) for problem in hash_list.problems)
+    problems = tuple(LineProblem(problem.line, problem.reason[:REASON_MAX]) for problem in hash_list.problems)
     return HashesRead(_write_kinds(job, hash_list.digests()), problems, hash_list.wrong, hash_list.withdrawn)
 
 

@@ -70,7 +70,7 @@ def message(node: ReadNode, rows: Reader, viewer: int, conversation_id: int, mes
     "POST", "/v1/conversations/<id:conversation_id>/read", "Mark messages as read", body=ReadUpTo,
     answers={204: None}, problems=("not_found",), limit="reads", idempotent_by_key=True,
 )  # fmt: skip
-async def mark_read(caller: Caller, body: ReadUpTo, conversation_id: int) -> Response:
+async def mark_conversation_read(caller: Caller, body: ReadUpTo, conversation_id: int) -> Response:
     up_to = checked_id("message_id", body.message_id) if body.message_id else 0
     await actions.mark_read(caller, conversation_id, up_to)
     return empty()

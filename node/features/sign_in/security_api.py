@@ -171,7 +171,7 @@ def show_sessions(request: Request, rows: Reader) -> Response:
 @routes.add(
     "DELETE", "/v1/sessions/<id:session_id>", "End one of your sessions", answers={204: None},
 )  # fmt: skip
-async def end_session(caller: Caller, sessions: Sessions, session_id: int) -> Response:
+async def end_listed_session(caller: Caller, sessions: Sessions, session_id: int) -> Response:
     await sessions.end(caller, caller.user, session_id)
     return empty()
 

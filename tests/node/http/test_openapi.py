@@ -5,8 +5,9 @@ from typing import Annotated
 
 import httpx
 import pytest
-from msgspec import Meta, Struct
+from msgspec import Meta, Struct, defstruct
 
+from node.http.app_paths import APP_TAG, SERVER_TAG
 from node.http.openapi import STATIC, docs, document
 from node.http.problems import Body
 from node.http.request import Request, render
@@ -14,6 +15,7 @@ from node.http.routes import Routes, bind
 from node.runtime.problems import Problem
 from node.server.application import make_application
 from node.server.endpoints import check_nothing
+from tests.node.all_routes import API
 from tests.node.server.servers import make_settings, running_server
 
 
@@ -137,6 +139,32 @@ def test_only_published_problem_codes_can_be_declared():
 
 def test_an_application_without_routes_has_a_valid_document():
     assert document([], version="0")["paths"] == {}
+
+
+def test_the_types_and_handlers_of_the_api_have_names_of_their_own():
+    described = [routes for routes in API if routes.tag not in (APP_TAG, SERVER_TAG)]
+    api = document([route for routes in described for route, _ in routes.handlers], version="0")
+    assert api["components"]["schemas"]["LineProblem"]["required"] == ["line", "reason"]
+
+
+@pytest.mark.parametrize(
+    ("names", "shared"),
+    [(["Problem"], "Problem"), (["Note", "Note"], "Note"), (["StartResult", "Started"], "Started")],
+)
+def test_types_that_would_share_a_schema_name_are_rejected(names, shared):
+    fields = [(f"field_{n}", defstruct(name, [], module=f"module_{n}")) for n, name in enumerate(names)]
+    routes = Routes("notes")
+    routes.add("GET", "/v1/notes", "Notes", answers={200: defstruct("Notes", fields)})(make_app)
+    with pytest.raises(TypeError, match=shared):
+        document([route for route, _ in routes.handlers], version="0")
+
+
+def test_handlers_that_would_share_an_operation_id_are_rejected():
+    routes = Routes("notes")
+    for path in ("/v1/notes", "/v1/pads"):
+        routes.add("GET", path, "A list")(make_app)
+    with pytest.raises(TypeError, match="make_app"):
+        document([route for route, _ in routes.handlers], version="0")
 
 
 async def test_a_handler_can_be_called_without_a_server():
