@@ -91,6 +91,8 @@ async def resolve_current(
         with suppress(Problem):
             return resolve(node, name, request.query)
         await trio.sleep(PUBLISHED_INTERVAL_S)
+    # Under load, a message leaves the queue before its effect is committed.
+    await node.database.visible(blob_references.blob_partition(digest))
     return resolve(node, name, request.query)
 
 

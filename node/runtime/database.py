@@ -357,8 +357,8 @@ class Database:
             raise Behind(min(unconfirmed))
 
     async def require_delivered(self, destination: int) -> None:
-        """Wait until reads show the effects of all messages to `destination` that they show as sent,
-        whichever node delivers them. Raises Behind after VISIBLE_TIMEOUT_S."""
+        """Wait until reads and caches show the effects of all messages to `destination` that reads show as
+        sent, whichever node delivers them. Raises Behind after VISIBLE_TIMEOUT_S."""
 
         def under_way() -> list[MessageId]:
             with self.read() as rows:
@@ -368,9 +368,11 @@ class Database:
         with trio.move_on_after(VISIBLE_TIMEOUT_S) as waiting:
             for message in messages:
                 await self.router.wait_for(message)
+            if self.is_single_node:  # there, `require_current` waits only for results that were returned
+                await self.router.reached(destination, self.router.newest_index(destination))
         if waiting.cancelled_caught:
             raise Behind(destination)
-        # A message that has left its outbox here may not have arrived in this node's copy of the destination.
+        # Snapshots show that a message has arrived before caches learn of its commit.
         await self.require_current(destination)
 
     def is_current(self, partitions: Sequence[int] | None = None) -> bool:
