@@ -54,19 +54,35 @@ reaction news    x        x      .       x      x       x    .     x      x
 conversations    x        x      x       x      x       x    x     x      x
 group members    x        x      x       x      x       x    x     x      x
 group messages   x        x      x       x      x       x    x     x      x
+# Lists of the whole site suggest posts, so they leave out muted people. Followers keep private and limited
+# accounts in them, because they may see those posts anyway.
 site feed        x        .      .       x      x       x    .     x      .
 place            x        .      .       x      x       x    .     x      .
+# These three show what a visitor sees, whoever asks, because feed readers and crawlers pass on what they
+# fetch. So they also show muted people and both sides of a block (`FOR_VISITORS`). Hiding them from a reader
+# who is signed in would protect nobody: signing out, or a feed reader, would show them again.
 atom feed        x        .      .       x      .       .    x     .      .
 sitemap people   x        .      .       x      .       .    x     x      x
 sitemap posts    x        .      .       x      .       .    x     .      .
+# Muting hides what comes unasked. A profile's tab is opened on purpose, like the grid.
 tagged posts     x        .      .       x      x       x    x     x      .
+# A tag is the author's statement of who is in the photo, like a name in the caption, so muting does not hide
+# it. It shows only the name of a private account, whose owner can remove it or ask to approve tags first.
+# A limit takes an account out of all that strangers see of other people's posts.
 tags of post     x        x      .       x      x       x    x     x      x
+# By who reposts. A repost reaches the feeds of followers only, and shows only a public post.
 reposts          .        .      .       x      x       x    .     x      x
+# The list suggests, so it leaves out muted people, whose albums still open. An album for "everyone" is for
+# those who see its owner's posts, and never widens the audience of a photo from a post.
 albums           x        .      .       x      x       x    .     x      x
 album            x        .      .       x      x       x    x     x      x
 album photos     x        .      .       x      x       x    x     x      .
+# The same for events. One tells where its organiser will be and when, so "everyone" means followers if the
+# account is private, and a limited account must not reach strangers with events instead of posts.
 events           x        .      .       x      x       x    .     x      x
 event            x        .      .       x      x       x    x     x      x
+event page       x        .      .       x      x       x    x     x      x
+event calendar   x        .      .       x      x       x    x     x      x
 app home         .        .      .       x      x       x    .     x      .
 app public       x        .      .       x      .       .    .     .      .
 app tag          x        .      .       x      .       .    .     .      .
@@ -77,6 +93,7 @@ app status       x        .      .       x      x       x    x     x      .
 app history      x        .      .       x      x       x    x     x      .
 app statuses     x        .      .       x      x       x    x     x      .
 """
+FOR_VISITORS = ("atom feed", "sitemap people", "sitemap posts")
 UNREAD = 9  # conversations: those above with each of them but muted, and the group
 
 
@@ -88,7 +105,15 @@ def table(text):
             name for name, mark in zip(names.split(), line[width:].split(), strict=True) if mark == "x"
         }
         for line in lines
+        if not line.startswith("#")
     }
+
+
+async def for_each(names, act):
+    """People act at the same time, because each of them mostly waits for messages between partitions."""
+    async with trio.open_nursery() as nursery:
+        for name in names:
+            nursery.start_soon(act, name)
 
 
 class Cast:
@@ -106,7 +131,9 @@ class Cast:
         body = {"media_id": self.own["media"][0]["id"]}
         self.own_story = (await vic.call("POST", "/v1/stories", json=body))["id"]
         await vic.follow(friend)
-        for number, (name, one) in enumerate(self.people.items()):
+
+        async def take_part(name):
+            one, number = self.people[name], RELATIONS.index(name)
             await vic.follow(one)
             await one.follow(vic)
             texts = {"caption": f"quokka-{name} #wombat @vic", "location": f"Billabong-{name}"}
@@ -121,21 +148,29 @@ class Cast:
             await one.call("PUT", f"/v1/stories/{self.own_story}/reaction", json=reaction)
             await one.call("POST", f"/v1/users/{vic.id}/messages", json={"text": f"hello-{name}"})
             await vic.call("PUT", f"/v1/posts/{post['id']}/save", json={})
+
+        await for_each(self.people, take_part)
         members = [friend.id, *(one.id for one in self.people.values())]
         group = await vic.call("POST", "/v1/conversations", json={"user_ids": members, "name": "all"})
         self.group = f"/v1/conversations/{group['id']}"
         await self.node.settled()
-        for name, one in self.people.items():
+
+        async def write(name):
+            one = self.people[name]
             await one.call("POST", f"{self.group}/messages", json={"text": f"group-{name}"})
             body = {"title": "Best", "story_ids": [self.stories[name]]}
             await one.call("POST", "/v1/highlights", json=body)
+
+        await for_each(self.people, write)
 
     async def share(self):
         """Everybody is tagged, tags the friend, reposts, and makes an album and an event."""
         outsider = await self.node.sign_up("outsider")
         starts = (datetime.now(UTC) + timedelta(days=1)).isoformat()
         await self.tag(self.friend, self.other, self.people.values())
-        for number, (name, one) in enumerate(self.people.items()):
+
+        async def contribute(name):
+            one, number = self.people[name], RELATIONS.index(name)
             await self.tag(one, self.posts[name], [self.friend])
             await one.call(
                 "PUT", f"/v1/posts/{(await outsider.post_photo(picture((number, 6, 6))))['id']}/repost"
@@ -145,6 +180,8 @@ class Cast:
             await one.call("POST", f"{path}/photos", json={"post_ids": [self.posts[name]["id"]]})
             event = {"title": f"walk-{name}", "starts_at": starts, "seats": 2}
             self.events[name] = (await one.call("POST", "/v1/booking/events", json=event))["id"]
+
+        await for_each(self.people, contribute)
 
     async def tag(self, author, post, people):
         tags = [{"user_id": one.id, "media_id": post["media"][0]["id"]} for one in people]
@@ -266,6 +303,8 @@ class Cast:
             "album": self.albums[name],
             "album photos": f"{self.albums[name]}/photos",
             "event": f"/v1/booking/events/{self.events[name]}",
+            "event page": f"/events/{self.events[name]}",
+            "event calendar": f"/v1/booking/events/{self.events[name]}/calendar",
         }.items():
             answer = await self.vic.ask("GET", path)
             is_empty = answer.content in (b"[]", b'{"highlights":[]}', b'{"photos":[],"next_cursor":null}')
@@ -291,8 +330,8 @@ async def check_matrix(node):
         async for row, is_seen in cast.pages(name):
             found.setdefault(row, set()).update({name} if is_seen else ())
     expected = table(SEEN)
-    for row in ("atom feed", "sitemap people", "sitemap posts"):
-        expected[row] |= {"blocked", "blocking"}  # it is the same for all readers, signed in or not
+    for row in FOR_VISITORS:
+        expected[row] |= {"blocked", "blocking"}
     wrong = {row: (names ^ expected[row]) for row, names in found.items() if names != expected[row]}
     assert not wrong and found.keys() == expected.keys()
     assert (await cast.vic.call("GET", "/v1/conversations"))["unread"] == UNREAD
