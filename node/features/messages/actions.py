@@ -211,7 +211,6 @@ async def add_members(caller: Caller, conversation_id: int, others: Sequence[int
     )
     if not await _deliver(caller, command, conversation_id):
         raise Problem("unavailable", "the members are being added; try again in a moment")
-    await database.require_visible(partition_of(conversation_id))
     with database.read() as rows:
         group = find_conversation(rows, conversation_id, caller.user).conversation
     if len(group.members) == MEMBERS_MAX and not all(find_member(group, other) for other in new):
@@ -229,12 +228,13 @@ async def remove_member(caller: Caller, conversation_id: int, user: int) -> None
 async def _deliver(
     caller: Caller, command: OpenConversation | AddMembers, conversation_id: int, result: type | None = None
 ) -> bool:
-    """Execute a command in the caller's partition, and return whether it has reached the conversation."""
+    """Execute a command in the caller's partition, and return whether reads of the conversation show it."""
     executed = await caller.node.database.do(
         caller.home, command, result, by=caller.user, retry=caller.retry,
         delivered_to=partition_of(conversation_id),
     )  # fmt: skip
     caller.wrote(executed.token)
+    await caller.node.database.require_visible(partition_of(conversation_id))
     return not executed.undelivered
 
 

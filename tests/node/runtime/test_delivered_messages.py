@@ -13,6 +13,7 @@ from node.runtime.database import Database
 from tests.cluster import single_engine
 from tests.cluster.bank_machine import BalanceKey, balance, encode
 from tests.cluster.cluster_fixture import SHARDS, WITHIN_S, formed
+from tests.node.features.federation.peers import federating
 from tests.node.node_fixture import picture, running
 
 SOURCE, DESTINATION = 5, 2  # in different shards
@@ -26,6 +27,11 @@ COMMITS_ON_DEMAND = ApplySettings(early_results_from=1, commit_delay_ms=NEVER_MS
 def patience(monkeypatch):
     for name in ("CATCH_UP_TIMEOUT_S", "CURRENT_TIMEOUT_S", "VISIBLE_TIMEOUT_S"):
         monkeypatch.setattr(f"node.runtime.database.{name}", WITHIN_S)
+
+
+@pytest.fixture
+def commits_on_demand(monkeypatch):
+    monkeypatch.setattr("node.engine_start.ApplySettings", lambda *_: COMMITS_ON_DEMAND)
 
 
 @asynccontextmanager
@@ -81,8 +87,8 @@ async def test_caches_learn_of_a_delivery_that_snapshots_show_already(tmp_path, 
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("commits_on_demand")
 async def test_a_new_photo_is_served_while_its_publication_waits_for_a_commit(tmp_path, monkeypatch):
-    monkeypatch.setattr("node.engine_start.ApplySettings", lambda *_: COMMITS_ON_DEMAND)
     monkeypatch.setattr("node.http.media_files.PUBLISHED_WITHIN_S", WITHIN_S)
     async with running(tmp_path / "node") as node:
         ada = await node.sign_up("ada")
@@ -90,3 +96,14 @@ async def test_a_new_photo_is_served_while_its_publication_waits_for_a_commit(tm
         await node.settled()
         post = await ada.call("POST", "/v1/posts", json={"media_ids": [medium]})
         assert (await node.http.get(post["photo_url"])).status_code == 200
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("commits_on_demand")
+async def test_a_first_message_is_checked_against_its_new_conversation(tmp_path):
+    async with federating(tmp_path) as (node, peer):
+        ada = await node.sign_up("ada")
+        remote = await peer.actor("sam").followed_by(ada)
+        post = await ada.post_photo(local_only="true")
+        sent = await ada.ask("POST", f"/v1/users/{remote}/messages", json={"post_id": post["id"]})
+        assert sent.status_code == 422 and "on another server" in sent.json()["detail"]
