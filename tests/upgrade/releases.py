@@ -1,15 +1,18 @@
-"""The source trees of released versions, unpacked from this repository's history."""
+"""The released versions, and their source trees from this repository's history."""
 
 import io
 import subprocess
 import tarfile
+from pathlib import Path
 
 import pytest
 
 from tests.crash.node_process import ROOT
 
-FIRST_RELEASE = "0eb86d6"  # feature level 1, data format 1
-SECOND_RELEASE = "310c4d2"  # feature level 8, data format 1 with more tables
+FIRST_RELEASE = "0eb86d6"  # data format 1
+SECOND_RELEASE = "310c4d2"  # data format 1 with more tables
+THIRD_RELEASE = "31237fda"  # version 1.0: distributed rows, buckets, federation
+LEVELS = {FIRST_RELEASE: 1, SECOND_RELEASE: 8, THIRD_RELEASE: 9}  # the feature level of each release
 
 
 def unpacked(release, folder):
@@ -19,4 +22,21 @@ def unpacked(release, folder):
         pytest.skip(f"the history of this checkout does not reach back to {release}")
     with tarfile.open(fileobj=io.BytesIO(archive.stdout)) as tree:
         tree.extractall(folder, filter="data")
-    return folder
+    return folder.resolve()
+
+
+def require_tree(node, root):
+    """Fail unless the node, its workers and its readers search `root` before the installed version."""
+    tasks = Path(f"/proc/{node.process.pid}/task")
+    children = [pid for task in tasks.iterdir() for pid in _of_process(task / "children").split()]
+    for pid in (node.process.pid, *children):
+        if variables := _of_process(Path(f"/proc/{pid}/environ")):
+            assert f"PYTHONPATH={root}" in variables.split("\0"), _of_process(Path(f"/proc/{pid}/cmdline"))
+
+
+def _of_process(path):
+    """Read a file of /proc. It is empty if its thread or process has just ended."""
+    try:
+        return path.read_text(errors="replace")
+    except (FileNotFoundError, ProcessLookupError):
+        return ""
