@@ -1,10 +1,10 @@
 """What clients, scripts, operators and dashboards may rely on, read from a running program from outside.
 
-    python -m tests.upgrade.interfaces 0eb86d6 > tests/fixtures/interfaces-1.txt
+    python -m tests.upgrade.interfaces > tests/fixtures/interfaces-1.txt
 
-writes that of a release, a line each: routes with their fields, schemas and problem codes, commands with
-their options, settings, and metrics with their labels. `test_interfaces.py` looks for each line in the
-current program.
+writes that of all releases together, a line each: routes with their fields, schemas and problem codes,
+commands with their options, settings, and metrics with their labels. `test_interfaces.py` looks for each line
+in the current program.
 """
 
 import json
@@ -16,10 +16,12 @@ from pathlib import Path
 
 import httpx
 
-from tests.crash.node_process import ROOT, NodeProcess
-from tests.upgrade.releases import unpacked
+from tests.crash.node_process import NodeProcess
+from tests.upgrade.releases import LEVELS, unpacked
 
 REFERENCE = "#/components/schemas/"
+# Two releases described this list of texts and numbers with the schema of errors, whose fields it never had.
+MISDESCRIBED = re.compile(r"route POST /v1/admin/hash-lists answers 200 problems\[\]\.")
 
 
 def interfaces(root, folder):
@@ -54,7 +56,8 @@ def routes(document):
                         for field in fields(content.get("schema", {}), schemas):
                             yield f"{name} answers {status} {field}"
     for schema in schemas:
-        yield f"schema {schema}"
+        if "." not in schema:  # otherwise the name contains a Python module, which is internal
+            yield f"schema {schema}"
     for code in schemas["Problem"]["properties"]["code"]["enum"]:
         yield f"problem {code}"
 
@@ -112,9 +115,18 @@ def metrics(page):
         if sample := re.match(r"([a-z_]+)(?:\{(.*)\})? ", line):
             labels = re.findall(r'(\w+)="', sample[2] or "")
             yield f"metric {sample[1]} {' '.join(sorted(labels))}".strip()
+        elif declared := re.match(r"# TYPE (\w+) (\w+)", line):  # also of metrics without a sample yet
+            yield f"metric {declared[1]} is a {declared[2]}"
+
+
+def released():
+    """The lines of all releases."""
+    lines = set()
+    for release in LEVELS:
+        with tempfile.TemporaryDirectory() as folder:
+            lines |= interfaces(unpacked(release, Path(folder, "release")), Path(folder))
+    return {line for line in lines if not MISDESCRIBED.match(line)}
 
 
 if __name__ == "__main__":
-    with tempfile.TemporaryDirectory() as folder:
-        release = unpacked(sys.argv[1], Path(folder, "release")) if len(sys.argv) > 1 else ROOT
-        print(*sorted(interfaces(release, Path(folder))), sep="\n")
+    print(*sorted(released()), sep="\n")

@@ -1,4 +1,4 @@
-"""Everything that the first release offered is still there."""
+"""Everything that any release offered is still there."""
 
 from tests.crash.node_process import ROOT
 from tests.upgrade.interfaces import interfaces
