@@ -18,6 +18,16 @@ FINGERPRINT_BYTES: Final = 16
 VALID_KEY: Final = re.compile(f"[!-~]{{1,{KEY_CHARACTERS_MAX}}}")  # visible ASCII characters
 
 
+def checked_key(request: Request) -> str | None:
+    """Return the request's key, or None. Raises Problem malformed_request."""
+    key = request.header("idempotency-key")
+    if key is not None and not VALID_KEY.fullmatch(key):
+        raise Problem(
+            "malformed_request", f"Idempotency-Key: 1 to {KEY_CHARACTERS_MAX} visible ASCII characters"
+        )
+    return key
+
+
 class IdempotencyKeys:
     """The keys of requests that are running on this listener."""
 
@@ -32,13 +42,9 @@ class IdempotencyKeys:
         two requests the same one. Raises Problem malformed_request, and request_in_progress while the first
         request with this key is running.
         """
-        key = request.header("idempotency-key")
+        key = checked_key(request)
         if key is None:
             return _Once(self._running, None)
-        if not VALID_KEY.fullmatch(key):
-            raise Problem(
-                "malformed_request", f"Idempotency-Key: 1 to {KEY_CHARACTERS_MAX} visible ASCII characters"
-            )
         sender = str(request.viewer) if scope is None else scope
         place = "\0".join((request.method, request.path, sender, key))
         base = blake3(place.encode(), key=self._secret).digest()

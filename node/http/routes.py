@@ -37,7 +37,7 @@ import msgspec
 from node.http.bodies import VISITOR_BYTES_MAX, LargeBody, read_json
 from node.http.callers import caller_of
 from node.http.conditions import SAFE, precondition_status
-from node.http.idempotency import IdempotencyKeys
+from node.http.idempotency import IdempotencyKeys, checked_key
 from node.http.pagination import Page
 from node.http.problems import of_validation
 from node.http.request import Request, Response
@@ -164,6 +164,8 @@ def bind(route: Route, handler: Callable[..., Any], given: Mapping[type, Any]) -
     async def answer(request: Request) -> Response:
         if request.method not in SAFE:
             check_if_match(request)
+        if route.idempotent_by_key and keys is None:  # the handler reads the key later, or needs none
+            checked_key(request)
         if route.before is not None:
             await route.before(given[ReadNode], request)
         arguments = {**fixed, **request.parameters}

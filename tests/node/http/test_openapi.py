@@ -70,6 +70,9 @@ async def test_a_route_is_checked_before_its_handler_runs():
         assert (made.status_code, made.json()) == (201, {"id": "5", "text": "a"})
         assert made.headers["RateLimit-Remaining"] == "5"
         assert [route.limit for route in checked] == ["writes", "writes"]
+        headers = {"Authorization": "x", "Idempotency-Key": "two words"}
+        refused = await client.post("/v1/pads/5/notes", json={"text": "a"}, headers=headers)
+        assert (refused.status_code, refused.json()["code"]) == (400, "malformed_request")
         assert len((await client.get("/v1/notes?limit=3")).json()) == 3
         refused = {"limit=0": "invalid_field", "limit=x": "invalid_field", "lmit=1": "unknown_field"}
         for query, code in {**refused, "cursor=%00": "invalid_field"}.items():
