@@ -42,7 +42,7 @@ class LifecycleRequest(Body, frozen=True):
 
 @routes.add(
     "GET", "/v1/admin/storage", "Where the site's files are, and how the bucket does",
-    query=StorageQuery, answers={200: StorageStatus},
+    query=StorageQuery, answers={200: StorageStatus}, problems=("conflict",),
 )  # fmt: skip
 async def storage_status(node: Node, query: StorageQuery) -> Response:
     from node.features.offload.object_format import PREFIXES

@@ -219,6 +219,8 @@ async def test_the_openapi_document_describes_the_routes(node):
             for reading in operation["responses"].values():
                 for kind in reading.get("content", {}):
                     assert kind in MEDIA_TYPES, kind
+    without_bucket = await node.admin.get("/v1/admin/storage?classes=true")
+    assert str(without_bucket.status_code) in api["paths"]["/v1/admin/storage"]["get"]["responses"]
     docs = await node.http.get("/docs")
     assert docs.status_code == 200 and "://" not in docs.text
     for name in ("docs.js", "docs.css"):
