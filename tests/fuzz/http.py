@@ -9,16 +9,16 @@ import sys
 import tempfile
 from pathlib import Path
 
+import pytest
 import trio
 
 from tests.node.node_fixture import picture, running
 
 EXAMPLES = 30  # maximum for each operation and phase
 REQUEST_S = 70  # requests for records can wait for a minute
-# These operations would end the session or delete the account that the others need, or have the node call
-# addresses that schemathesis invents.
-LEFT_OUT = r"/v1/admin/accounts/.*/(suspend|delete|password|role)$|/v1/webhooks"
-LEFT_OUT_TOO = "end_session"
+# These operations would end the session or delete the account that the others need.
+LEFT_OUT = r"/v1/admin/accounts/.*/(suspend|delete|password|role)$"
+LEFT_OUT_TOO = ("end_session", "end_listed_session")
 # Valid data may be refused with a documented status, for example if users follow themselves.
 CHECKS_LEFT_OUT = ("positive_data_acceptance",)
 CHEAP = ("accounts.argon2_memory_kib=64", "accounts.argon2_passes=1", "accounts.argon2_lanes=1")
@@ -27,7 +27,14 @@ CHEAP = ("accounts.argon2_memory_kib=64", "accounts.argon2_passes=1", "accounts.
 def main(seconds: float, seed: int) -> int:
     """Fuzz for `seconds`. Return 0 without a failure, and the exit code of schemathesis otherwise."""
     print(f"http: seed {seed}, {seconds:g} s", flush=True)
-    return trio.run(_run, seconds, seed)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("node.runtime.guarded_client._resolve", _resolve_nothing)
+        return trio.run(_run, seconds, seed)
+
+
+async def _resolve_nothing(host, port):
+    """Keeps imports, webhooks, notifications and federation from calling hosts that schemathesis invents."""
+    raise OSError("the fuzzed node reaches no other host")
 
 
 async def _run(seconds, seed):
@@ -51,16 +58,18 @@ async def _run(seconds, seed):
 def _command(node, user, seconds, seed):
     return [
         str(Path(sys.executable).with_name("schemathesis")),
+        f"--config-file={Path(__file__).with_name('schemathesis.toml')}",
         "run",
         f"{node.url}/openapi.json",
         f"--header=Authorization: Bearer {user.access_token}",
+        "--header=Tus-Resumable: 1.0.0",  # without it, resumable uploads reject every request
         f"--seed={seed}",
         f"--max-time={max(1, round(seconds))}",
         f"--max-examples={EXAMPLES}",
         f"--request-timeout={REQUEST_S}",
         f"--exclude-checks={','.join(CHECKS_LEFT_OUT)}",
         f"--exclude-path-regex={LEFT_OUT}",
-        f"--exclude-operation-id={LEFT_OUT_TOO}",
+        *(f"--exclude-operation-id={name}" for name in LEFT_OUT_TOO),
         "--generation-database=none",
         "--continue-on-failure",
         "--suppress-health-check=all",
