@@ -1,15 +1,24 @@
-"""Makes the small data directory of a data format that `test_stored_data.py` opens in every later version.
+"""Makes the small data directory of a release, which `test_stored_data.py` opens in every later version.
 
     python -m tests.upgrade.make_data 0eb86d6 tests/fixtures/format-1
     python -m tests.upgrade.make_data 310c4d2 tests/fixtures/format-1-level-8
+    python -m tests.upgrade.make_data 31237fda tests/fixtures/format-1-level-9
 
-Runs that release, lets a few people use it, and kills it, so that the journal holds commands that the shards
-lack. Writes `data.tar.xz`, `backup.tar.xz` and `seen.json`: what each person was shown.
-Releases with API keys also write `issued.json`: secrets that must keep working.
+Runs that release, lets a few people use it, and kills it.
+
+| file            | contents                                                             | from    |
+|-----------------|----------------------------------------------------------------------|---------|
+| `data.tar.xz`   | the data directory                                                   | level 1 |
+| `backup.tar.xz` | a backup before the last writes; from level 9 with its `seen.json`   | level 1 |
+| `seen.json`     | what each person was shown                                           | level 1 |
+| `issued.json`   | secrets, ids and hashes that must stay valid                         | level 8 |
+| `bucket.tar.xz` | the bucket's objects, which are the only copies of the earlier blobs | level 9 |
+| `archive.zip`   | the archive of one person                                            | level 9 |
 """
 
 import json
 import re
+import signal
 import sys
 import tarfile
 import tempfile
@@ -18,11 +27,18 @@ from random import Random
 from urllib.parse import urlsplit
 
 import httpx
+from blake3 import blake3
 
 from tests.chaos.processes import heliograph
 from tests.crash.load_clients import photograph
 from tests.crash.node_process import NodeProcess
-from tests.upgrade.releases import FIRST_RELEASE, unpacked
+from tests.node.features.federation.peers import ACTIVITY
+from tests.node.features.oauth.apps import CALLBACK, answer_in, fields_of
+from tests.node.node_fixture import NO_LIMITS_FOR_NEW_ACCOUNTS
+from tests.node.web.visitors import HTML, csrf_of
+from tests.upgrade.other_servers import SITE_URL, eventually, other_servers
+from tests.upgrade.releases import LEVELS, require_tree, unpacked
+from tests.upgrade.surroundings import environment
 
 PASSWORDS = {
     "ada": "correct horse battery",
@@ -55,7 +71,8 @@ class Person:
         promised = self.do(
             "POST", "/v1/media/upload", json={"content_type": "image/jpeg", "size": len(picture)}
         )
-        self.do("PUT", promised["upload_url"], content=picture, headers={"Content-Type": "image/jpeg"})
+        path = promised["upload_url"].removeprefix(SITE_URL)
+        self.do("PUT", path, content=picture, headers={"Content-Type": "image/jpeg"})
         return promised["media_id"]
 
     def post(self, seed, caption):
@@ -108,6 +125,84 @@ def use_later_features(people):
     }
 
 
+def use_albums_and_tags(node, people, posts):
+    """Make a shared album, reposts and tags. Returns the paths that show them."""
+    ada, bruno, clara = people
+    album = "/v1/albums/" + ada.do("POST", "/v1/albums", json={"title": "Harbour", "text": "All year"})["id"]
+    ada.do("PUT", f"{album}/contributors/{bruno.id}")
+    ada.do("POST", f"{album}/photos", json={"post_ids": [posts[0]]})
+    files = {"photo": ("a.jpg", picture(11), "image/jpeg")}
+    bruno.do("POST", f"{album}/uploads", files=files, data={"alt": "A crane"})
+    ada.do("PUT", f"/v1/posts/{posts[2]}/repost")
+    clara.do("PUT", "/v1/users/me/tag-settings", json={"approve_first": True})
+    medium = ada.do("GET", f"/v1/posts/{posts[0]}")["media"][0]["id"]
+    tags = [{"user_id": one.id, "media_id": medium, "x": x, "y": 40} for one, x in ((bruno, 20), (clara, 70))]
+    ada.do("PUT", f"/v1/posts/{posts[0]}/people", json={"people": tags})  # clara's tag keeps waiting
+    bruno.do("POST", "/v1/tags/dusk/follow")
+    node.settle()
+    return [
+        *("/v1/albums", album, f"{album}/photos", f"/v1/users/{ada.id}/albums"),
+        *(f"/v1/posts/{post}/repost" for post in posts),
+        *(f"/v1/posts/{posts[0]}/people", f"/v1/users/{bruno.id}/tagged"),
+        *("/v1/users/me/tag-requests", "/v1/users/me/tag-settings", "/v1/tags", "/v1/tags/dusk/posts"),
+    ]
+
+
+def authorize_app(node, name):
+    """Register an app, let the person consent in a browser, and return the app's credentials and token."""
+    scope = "read write"
+    with httpx.Client(base_url=node.url, trust_env=False, timeout=60) as browser:
+        form = {"client_name": "Darkroom", "redirect_uris": CALLBACK, "scopes": scope}
+        registered = browser.post("/api/v1/apps", data=form).json()
+        app = {field: registered[field] for field in ("client_id", "client_secret")}
+        csrf = csrf_of(browser.get("/sign-in", headers=HTML).text, "/sign-in")
+        browser.post("/sign-in", data={"csrf": csrf, "username": name, "password": PASSWORDS[name]})
+        query = {"client_id": app["client_id"], "response_type": "code", "redirect_uri": CALLBACK}
+        consent = browser.get("/oauth/authorize", params={**query, "scope": scope}, headers=HTML)
+        code = answer_in(browser.post("/oauth/authorize", data=fields_of(consent)))["code"]
+        browser.cookies.clear()
+        grant = {"grant_type": "authorization_code", "redirect_uri": CALLBACK, "code": code}
+        return {**app, "token": browser.post("/oauth/token", data=app | grant).json()["access_token"]}
+
+
+def use_federation(node, peer, ada, post):
+    """Let ada and a remote account follow each other, and react to each other's posts. Returns the paths that
+    show it, and the hashes of the remote photos."""
+    sam, actor = peer.actor("sam", summary="<p>Bridges, mostly</p>"), f"{SITE_URL}/ap/users/{ada.id}"
+
+    def send(kind, subject):
+        body = json.dumps(sam.activity(kind, subject)).encode()
+        headers = {**sam.headers(f"{SITE_URL}/ap/inbox", body), **ACTIVITY}
+        inbox = f"{node.url}/ap/inbox"
+        answer = httpx.post(inbox, content=body, headers=headers, trust_env=False, timeout=60)
+        assert answer.status_code == 202, answer.text
+        node.settle()
+
+    ada.do("PATCH", "/v1/users/me/federation", json={"federates": True})
+    send("Follow", actor)
+    eventually(lambda: peer.activities("Accept"))
+    remote = ada.do("GET", f"/v1/users/by-name/{sam.handle}")["id"]
+    ada.do("POST", "/v1/follows", json={"followed_id": remote})
+    send("Accept", eventually(lambda: peer.activities("Follow"))[0])
+    send("Create", sam.note("<p>A bridge, far away</p>", attachment=[peer.photo(picture(12))]))
+    send("Like", f"{SITE_URL}/ap/posts/{post}")
+    (note,) = ada.do("GET", f"/v1/users/{remote}/photos")["photos"]
+    ada.do("POST", f"/v1/posts/{note['id']}/like")
+    eventually(lambda: peer.activities("Like"))
+    paths = [
+        *(f"/v1/users/{remote}{part}" for part in ("", "/photos", "/followers")),
+        *(f"/v1/users/by-name/{sam.handle}", f"/v1/users/{ada.id}/following", f"/v1/posts/{note['id']}"),
+        *("/v1/users/me/federation", f"/ap/users/{ada.id}", f"/ap/posts/{post}"),
+    ]
+    return paths, {address: hash_of(ada, address) for address in sorted(photos_in(json.dumps(note)))}
+
+
+def download_archive(person):
+    path = "/v1/archives/" + person.do("POST", "/v1/archives", json={})["id"]
+    eventually(lambda: person.do("GET", path)["state"] == "ready")
+    return person.client.get(f"{path}/file").raise_for_status().content
+
+
 def addresses(people, posts):
     """What each person looks at."""
     users = (f"/v1/users/{one.id}{part}" for one in people for part in ("", "/photos", "/followers"))
@@ -115,43 +210,123 @@ def addresses(people, posts):
     return ("/v1/users/me", "/v1/feed", "/v1/notifications", "/v1/follow-requests", *users, *parts)
 
 
-def seen(person, path):
+def view(person, path):
+    return person.client.get(path, headers={"Accept": ACTIVITY["Content-Type"]} if "/ap/" in path else {})
+
+
+def lasting(answer):
     """The answer without what expires: `[status, body]`."""
-    answer = person.client.get(path)
     return [answer.status_code, json.loads(re.sub(r"\?(viewer|expires)=[^\"]*", "", answer.text))]
 
 
-def pack(folder, archive):
-    """Write the files of `folder` to a small tar archive."""
+def photos_in(text):
+    """The addresses of the stored files in an answer, without those that are made on request."""
+    return set(re.findall(r'(/media/[0-9a-f]{64}[^"]+)"', text))
+
+
+def hash_of(person, address):
+    return blake3(person.client.get(address).raise_for_status().content).hexdigest()
+
+
+def seen_by(people, paths):
+    return {one.name: {path: lasting(view(one, path)) for path in paths} for one in people}
+
+
+def blob_files(data):
+    return list((data / "blobs").glob("*/*/*"))
+
+
+def back_up(node, root, folder):
+    (folder / "passphrase").write_text(PASSPHRASE)
+    words = ("--passphrase-file", folder / "passphrase", "--data", node.data)
+    heliograph("backup", "create", folder / "backup", *words, root=root)
+
+
+def read_shards(node):
+    """Return the files of the shards, as a kill at this moment would leave them."""
+    node.process.send_signal(signal.SIGSTOP)
+    eventually(lambda: ") T " in Path(f"/proc/{node.process.pid}/stat").read_text())
+    shards = {path: path.read_bytes() for path in node.data.glob("shards/*/data.mdb")}
+    node.process.send_signal(signal.SIGCONT)
+    return shards
+
+
+def make_early_site(root, level, folder, out):
+    with NodeProcess(folder / "data", *FLAGS, root=root) as node:
+        people, posts = use(node)
+        require_tree(node, root)
+        if level >= 8:
+            write_json(out / "issued.json", use_later_features(people))
+        back_up(node, root, folder)
+        people[1].do("POST", f"/v1/posts/{posts[0]}/comments", json={"text": "After the backup."})
+        write_json(out / "seen.json", seen_by(people, addresses(people, posts)))
+
+
+def make_site(root, servers, folder, out):
+    """The blobs of the node's first run move to the bucket, and those of its second run stay on the disk."""
+    data = folder / "data"
+    flags = (*FLAGS, *servers.flags, *NO_LIMITS_FOR_NEW_ACCOUNTS, "http.processes=1", "storage.cache_bytes=1")
+    options = {"root": root, "env": environment(servers.ports)}
+    with NodeProcess(data, *flags, "storage.bucket_after_days=0", **options) as node:
+        people, posts = use(node)
+        require_tree(node, root)
+        paths = use_albums_and_tags(node, people, posts)
+        eventually(lambda: not blob_files(data))
+        assert node.stop() == 0
+    with NodeProcess(data, *flags, **options) as node:
+        ada, bruno, clara = people = [Person(node.url, name) for name in PASSWORDS]
+        issued = {**use_later_features(people), "oauth": authorize_app(node, "ada")}
+        posts.append(bruno.post(13, "Still on the disk"))
+        node.settle()
+        heliograph("site", "set", "--federation", "open", "--data", data, root=root)
+        remote_paths, issued["remote_photos"] = use_federation(node, servers.peer, ada, posts[0])
+        (out / "archive.zip").write_bytes(download_archive(bruno))
+        everything = (*addresses(people, posts), *paths, *remote_paths)
+        back_up(node, root, folder)
+        write_json(folder / "backup" / "seen.json", seen_by(people, everything))
+        shards = read_shards(node)
+        bruno.do("POST", f"/v1/posts/{posts[0]}/comments", json={"text": "After the backup."})
+        ada.do("PATCH", paths[1], json={"title": "Harbour lights"})
+        bruno.do("PUT", f"/v1/posts/{posts[0]}/repost")
+        clara.do("POST", f"/v1/posts/{posts[3]}/like")
+        node.settle()
+        write_json(out / "seen.json", seen_by(people, everything))
+    # A kill seldom falls between the journal and the shards, so the shards are set back by the last writes.
+    for path, content in shards.items():
+        path.write_bytes(content)
+    write_json(out / "issued.json", issued)
+    for listed in servers.bucket.list():
+        (path := folder / "bucket" / listed.name).parent.mkdir(parents=True, exist_ok=True)
+        path.write_bytes(servers.bucket.get(listed.name, listed.size))
+    pack(folder / "bucket", out)
+
+
+def write_json(path, value):
+    path.write_text(json.dumps(value, indent=1, ensure_ascii=False) + "\n")
+
+
+def pack(folder, out):
+    """Write the files of `folder` to a small tar archive of its name in `out`."""
 
     def kept(member):
         return None if Path(member.name).name in LEFT_OUT else member
 
-    with tarfile.open(archive, "w:xz", preset=9) as tar:
+    with tarfile.open(out / f"{folder.name}.tar.xz", "w:xz", preset=9) as tar:
         tar.add(folder, folder.name, filter=kept)
 
 
 def main(release, out):
     out.mkdir(parents=True, exist_ok=True)
-    with tempfile.TemporaryDirectory() as folder:
-        root, data, backup = (
-            unpacked(release, Path(folder, "release")),
-            Path(folder, "data"),
-            Path(folder, "backup"),
-        )
-        with NodeProcess(data, *FLAGS, root=root) as node:
-            people, posts = use(node)
-            if release != FIRST_RELEASE:
-                (out / "issued.json").write_text(json.dumps(use_later_features(people), indent=1) + "\n")
-            Path(folder, "passphrase").write_text(PASSPHRASE)
-            words = ("--passphrase-file", f"{folder}/passphrase", "--data", data)
-            heliograph("backup", "create", backup, *words, root=root)
-            people[1].do("POST", f"/v1/posts/{posts[0]}/comments", json={"text": "After the backup."})
-            shown = {one.name: {path: seen(one, path) for path in addresses(people, posts)} for one in people}
-            node.kill()
-        pack(data, out / "data.tar.xz")
-        pack(backup, out / "backup.tar.xz")
-    (out / "seen.json").write_text(json.dumps(shown, indent=1, ensure_ascii=False) + "\n")
+    with tempfile.TemporaryDirectory() as name:
+        folder = Path(name)
+        root = unpacked(release, folder / "release")
+        if LEVELS[release] < 9:
+            make_early_site(root, LEVELS[release], folder, out)
+        else:
+            with other_servers(folder / "servers") as servers:
+                make_site(root, servers, folder, out)
+        pack(folder / "data", out)
+        pack(folder / "backup", out)
 
 
 if __name__ == "__main__":

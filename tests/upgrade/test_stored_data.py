@@ -1,30 +1,82 @@
-"""Data and backups of every format open in this version, complete. See `make_data.py` for their content."""
+"""The data, backups, buckets and archives of every release open in this version, complete.
+
+See `make_data.py` for their content. The clock of each node is set relative to the time at which its data was
+made, so that no result depends on today's date.
+"""
 
 import json
-import re
 import tarfile
-from functools import partial
+import time
+import zipfile
+from base64 import b32decode
+from calendar import timegm
+from contextlib import contextmanager
 
 import pytest
-from blake3 import blake3
 
+from node.features.federation import signatures
+from node.features.sign_in.totp import STEP_S, code_at
 from tests.chaos.processes import heliograph
+from tests.cli.live import Person as Terminal
 from tests.crash.node_process import ROOT, NodeProcess
-from tests.node.features.sign_in.test_second_factors_api import PATH, App
-from tests.upgrade.make_data import FLAGS, PASSPHRASE, PASSWORDS, Person, seen
+from tests.node.features.oauth.apps import bearer
+from tests.upgrade.make_data import (
+    FLAGS,
+    PASSPHRASE,
+    PASSWORDS,
+    Person,
+    blob_files,
+    hash_of,
+    lasting,
+    photos_in,
+    view,
+)
+from tests.upgrade.other_servers import SITE_FLAGS, SITE_URL, eventually, other_servers
+from tests.upgrade.surroundings import environment
 
-FORMATS = sorted((ROOT / "tests" / "fixtures").glob("format-*"))
+FIXTURES = ROOT / "tests" / "fixtures"
+LEVEL_1, LEVEL_8, LEVEL_9 = "format-1", "format-1-level-8", "format-1-level-9"
+SOON_S = 60  # nothing has expired by then
+YEARS_S = 3 * 365 * 86400
 
 
-@pytest.fixture(params=FORMATS, ids=lambda folder: folder.name)
-def stored(request, tmp_path):
-    """A folder with `data`, `backup` and `seen.json` of one format."""
-    for name in ("data", "backup"):
-        with tarfile.open(request.param / f"{name}.tar.xz") as archive:
-            archive.extractall(tmp_path, filter="data")
-    (tmp_path / "passphrase").write_text(PASSPHRASE)
-    (tmp_path / "seen.json").write_bytes((request.param / "seen.json").read_bytes())
-    return tmp_path
+class StoredSite:
+    """The files of one release, unpacked into `folder`, at `later_s` after they were made."""
+
+    def __init__(self, name, folder, later_s=SOON_S):
+        self.source, self.folder, self.data = FIXTURES / name, folder, folder / "data"
+        self.seen = json.loads((self.source / "seen.json").read_text())
+        issued = self.source / "issued.json"
+        self.issued = json.loads(issued.read_text()) if issued.exists() else {}
+        self.shift_s = int(self.unpack("data") + later_s - time.time())
+
+    def unpack(self, part):
+        """Returns the time of its newest file."""
+        with tarfile.open(self.source / f"{part}.tar.xz") as archive:
+            archive.extractall(self.folder, filter="data")
+            return max(member.mtime for member in archive)
+
+    def run(self, *flags, ports=None):
+        return NodeProcess(self.data, *FLAGS, *flags, env=environment(ports, self.shift_s))
+
+    @contextmanager
+    def run_with_servers(self):
+        """Yield the node, and the servers with the stored objects."""
+        self.unpack("bucket")
+        with other_servers(self.folder / "servers") as servers:
+            objects = self.folder / "bucket"
+            for path in filter(lambda path: path.is_file(), objects.rglob("*")):
+                servers.bucket.put(path.relative_to(objects).as_posix(), path.read_bytes())
+            with self.run(*servers.flags, ports=servers.ports) as node:
+                yield node, servers
+
+    def restore(self):
+        """Let `data` be a directory that is restored from the backup."""
+        self.unpack("backup")
+        self.data = self.folder / "restored"
+        (self.folder / "passphrase").write_text(PASSPHRASE)
+        words = ("--data", self.data, "--passphrase-file", self.folder / "passphrase")
+        heliograph("backup", "restore", self.folder / "backup", *words)
 
 
 def is_still_there(before, now):
@@ -38,29 +90,88 @@ def is_still_there(before, now):
     return before == now
 
 
-def test_everybody_sees_what_they_saw(stored):
-    before = json.loads((stored / "seen.json").read_text())
-    with NodeProcess(stored / "data", *FLAGS) as node:
-        people = {name: Person(node.url, name) for name in PASSWORDS}
-        for name, answers in before.items():
-            for path, answer in answers.items():
-                now = seen(people[name], path)
-                assert is_still_there(answer, now), f"{name} {path}:\n{answer}\n{now}"
-        feed = people["ada"].client.get("/v1/feed").text
-        addresses = set(re.findall(r'"(/media/[0-9a-f]{64}[^"]+)"', feed))  # without files made on request
-        assert len(addresses) > 20
-        for address in addresses:
-            picture = people["ada"].client.get(address)
-            assert blake3(picture.content).hexdigest() in address
-        people["bruno"].post(1, "Life goes on")
+def sign_in(node):
+    return [Person(node.url, name) for name in PASSWORDS]
+
+
+def check_views(people, seen, expired=()):
+    """Compare each answer with the recorded one. Returns the photos in them, each with one of its viewers."""
+    photos = {}
+    for person in people:
+        for path, before in seen[person.name].items():
+            if path in expired:
+                continue
+            answer = view(person, path)
+            assert is_still_there(before, lasting(answer)), f"{person.name} {path}:\n{before}\n{answer.text}"
+            photos |= {address.partition("?")[0]: (person, address) for address in photos_in(answer.text)}
+    assert len(photos) > 20
+    return photos
+
+
+def check_photos(photos, remote_hashes):
+    """The address of a local file contains the hash of its bytes."""
+    for path, (person, address) in photos.items():
+        assert hash_of(person, address) == remote_hashes.get(path, path.removeprefix("/media/")[:64]), path
+
+
+def check_secrets(site, node, ada):
+    """What the release has issued works, also after the keys are rotated."""
+    issued = site.issued
+    heliograph("keys", "rotate", "--data", node.data)
+    secret = b32decode(issued["app"]["secret"].replace(" ", ""))
+    code = code_at(secret, int(time.time() + site.shift_s) // STEP_S)
+    confirmation = {"setup": issued["app"]["setup"], "code": code}
+    ada.do("PUT", "/v1/users/me/security/authenticator-app", json=confirmation)
+    assert ada.client.get(issued["guest_link"]).status_code == 200
+    key = bearer(issued["api_key"])
+    assert ada.do("GET", "/v1/topics/tides", headers=key)["name"] == "tides"
+    messages = ada.do("GET", f"/v1/conversations/{issued['conversation']}/messages", headers=key)["messages"]
+    assert [message["text"] for message in messages] == ["Shall we meet at the pier?"]
+
+
+def check_app(app, ada):
+    """The token reads and writes as ada, and the app's secret is accepted."""
+    token = bearer(app["token"])
+    assert ada.do("GET", "/api/v1/apps/verify_credentials", headers=token)["name"] == "Darkroom"
+    assert ada.do("GET", "/api/v1/accounts/verify_credentials", headers=token)["id"] == ada.id
+    status = ada.do("GET", "/api/v1/timelines/home", headers=token)[-1]
+    assert ada.do("POST", f"/api/v1/statuses/{status['id']}/favourite", headers=token)["favourited"]
+    ada.do("POST", "/oauth/revoke", data=app)
+    assert ada.client.get("/api/v1/accounts/verify_credentials", headers=token).status_code == 401
+
+
+def check_delivery(site, peer, ada):
+    """A new post reaches the remote follower, under the id and the key that its server knows."""
+    _, actor = site.seen["ada"][f"/ap/users/{ada.id}"]
+    ada.post(14, "News for sam")
+    _, path, headers, body = eventually(lambda: [sent for sent in peer.requests if b"News for" in sent[3]])[0]
+    assert json.loads(body)["actor"] == actor["id"] == f"{SITE_URL}/ap/users/{ada.id}"
+    request = signatures.SignedRequest("POST", peer.url + path, headers, body)
+    assert signatures.matches(request, actor["publicKey"]["publicKeyPem"])
+
+
+def test_every_stored_site_is_opened_here():
+    assert {folder.name for folder in FIXTURES.glob("format-*")} == {LEVEL_1, LEVEL_8, LEVEL_9}
+
+
+@pytest.mark.parametrize("name", [LEVEL_1, LEVEL_8])
+def test_everybody_sees_what_they_saw_in_an_early_release(name, tmp_path):
+    site = StoredSite(name, tmp_path)
+    with site.run() as node:
+        ada, bruno, _ = people = sign_in(node)
+        check_photos(check_views(people, site.seen), {})
+        if site.issued:
+            check_secrets(site, node, ada)
+        bruno.post(1, "Life goes on")
         assert node.stop() == 0
-    heliograph("node", "check", "--data", stored / "data")
+    heliograph("node", "check", "--data", site.data)
 
 
-def test_a_backup_is_restored(stored):
-    restore = partial(heliograph, "backup", "restore", stored / "backup")
-    restore("--data", stored / "restored", "--passphrase-file", stored / "passphrase")
-    with NodeProcess(stored / "restored", *FLAGS) as node:
+@pytest.mark.parametrize("name", [LEVEL_1, LEVEL_8])
+def test_a_backup_of_an_early_release_is_restored(name, tmp_path):
+    site = StoredSite(name, tmp_path)
+    site.restore()
+    with site.run() as node:
         ada = Person(node.url, "ada")
         assert [post["caption"] for post in ada.do("GET", "/v1/feed")["posts"]] == [
             *("Three #album", "Only for friends #dusk", "Blue hour #dusk with @bruno")
@@ -69,18 +180,72 @@ def test_a_backup_is_restored(stored):
         assert post["comment_count"] == 2  # the third came after the backup
 
 
-def test_secrets_of_the_second_release_keep_working(tmp_path):
-    folder = ROOT / "tests" / "fixtures" / "format-1-level-8"
-    issued = json.loads((folder / "issued.json").read_text())
-    with tarfile.open(folder / "data.tar.xz") as archive:
-        archive.extractall(tmp_path, filter="data")
-    with NodeProcess(tmp_path / "data", *FLAGS) as node:
-        ada = Person(node.url, "ada")
-        heliograph("keys", "rotate", "--data", tmp_path / "data")
-        app = App(issued["app"])
-        ada.do("PUT", f"{PATH}/authenticator-app", json={"setup": app.setup, "code": app.code()})
-        assert ada.client.get(issued["guest_link"]).status_code == 200
-        ada.client.headers["Authorization"] = f"Bearer {issued['api_key']}"
-        assert ada.do("GET", "/v1/topics/tides")["name"] == "tides"
-        messages = ada.do("GET", f"/v1/conversations/{issued['conversation']}/messages")["messages"]
-        assert [message["text"] for message in messages] == ["Shall we meet at the pier?"]
+def test_a_site_with_albums_an_app_remote_accounts_and_a_bucket_opens(tmp_path):
+    site = StoredSite(LEVEL_9, tmp_path)
+    on_disk = {path.stem for path in blob_files(site.data)}
+    with site.run_with_servers() as (node, servers):
+        assert node.said("recovered")["entries"] > 0, "the journal is not ahead of the shards"
+        ada, _, _ = people = sign_in(node)
+        photos = check_views(people, site.seen)
+        check_photos(photos, site.issued["remote_photos"])
+        hashes = {path.removeprefix("/media/")[:64] for path in photos.keys() - site.issued["remote_photos"]}
+        assert hashes & on_disk and len(hashes - on_disk) > 20, "the photos are not in both places"
+        check_delivery(site, servers.peer, ada)
+        check_app(site.issued["oauth"], ada)
+        check_secrets(site, node, ada)
+        assert node.stop() == 0
+    heliograph("node", "check", "--data", site.data)
+
+
+@pytest.mark.slow
+def test_years_later_only_notifications_have_expired_and_the_bucket_is_complete(tmp_path):
+    site = StoredSite(LEVEL_9, tmp_path, YEARS_S)
+    with site.run_with_servers() as (node, _):
+        ada, _, _ = people = sign_in(node)
+        swept = json.loads(heliograph("storage", "sweep", "--json", "--data", site.data))
+        assert swept["listed"] > 40 and (swept["missing"], swept["foreign"]) == (0, 0), swept
+        check_photos(check_views(people, site.seen, {"/v1/notifications"}), site.issued["remote_photos"])
+        check_app(site.issued["oauth"], ada)
+
+
+@pytest.mark.slow
+def test_a_backup_of_a_site_with_a_bucket_is_restored_without_the_bucket(tmp_path):
+    site = StoredSite(LEVEL_9, tmp_path)
+    site.restore()
+    with site.run(*SITE_FLAGS) as node:
+        ada, _, _ = people = sign_in(node)
+        photos = check_views(people, json.loads((tmp_path / "backup" / "seen.json").read_text()))
+        # The photos of other servers are only cached, so no backup has them.
+        check_photos({path: photos[path] for path in photos.keys() - site.issued["remote_photos"]}, {})
+        check_app(site.issued["oauth"], ada)
+        assert node.stop() == 0
+    heliograph("node", "check", "--data", site.data)
+
+
+@pytest.mark.slow
+def test_an_archive_is_imported_into_a_new_site(tmp_path):
+    archive = FIXTURES / LEVEL_9 / "archive.zip"
+    with zipfile.ZipFile(archive) as files:
+        made_s = timegm(files.getinfo("heliograph.json").date_time)
+        expected = {
+            post["caption"]: [files.read(medium["file"]) for medium in post["media"]]
+            for post in json.loads(files.read("posts/0001.json"))["posts"]
+        }
+    assert {caption: len(originals) for caption, originals in expected.items()} == {
+        "Three #album": 3, "Still on the disk": 1, "": 1,
+    }  # fmt: skip
+    later = environment(shift_s=int(made_s + SOON_S - time.time()))
+    with NodeProcess(tmp_path / "data", *FLAGS, env=later) as node:
+        bruno, terminal = Person(node.url, "bruno", sign_up=True), Terminal(node.url, tmp_path / "home")
+        terminal.type("login", "bruno", "--password-stdin", stdin=PASSWORDS["bruno"] + "\n")
+        assert terminal.json("import", archive)["imported"] == len(expected)
+
+        def processed_posts():
+            posts = bruno.do("GET", f"/v1/users/{bruno.id}/photos")["photos"]
+            return all(post["upload_status"] == "complete" for post in posts) and posts
+
+        imported = {
+            post["caption"]: [bruno.client.get(one["urls"]["original"]).content for one in post["media"]]
+            for post in eventually(processed_posts)
+        }
+    assert imported == expected
