@@ -193,8 +193,6 @@ def test_a_site_with_albums_an_app_remote_accounts_and_a_bucket_opens(tmp_path):
         check_delivery(site, servers.peer, ada)
         check_app(site.issued["oauth"], ada)
         check_secrets(site, node, ada)
-        assert node.stop() == 0
-    heliograph("node", "check", "--data", site.data)
 
 
 @pytest.mark.slow
@@ -206,6 +204,8 @@ def test_years_later_only_notifications_have_expired_and_the_bucket_is_complete(
         assert swept["listed"] > 40 and (swept["missing"], swept["foreign"]) == (0, 0), swept
         check_photos(check_views(people, site.seen, {"/v1/notifications"}), site.issued["remote_photos"])
         check_app(site.issued["oauth"], ada)
+        assert node.stop() == 0
+    heliograph("node", "check", "--data", site.data)
 
 
 @pytest.mark.slow
