@@ -1,0 +1,1 @@
+"""Recorded logs that guard the apply functions of released versions. `record` says how to add some."""
