@@ -9,7 +9,7 @@ from node.features.federation.media_commands import MeasureMedium, NewFile
 from node.features.federation.object_commands import StorePost
 from node.features.federation.rows import POST, Mark, RemoteAccount, RemoteObject, known, remote_account
 from node.features.posts.choices import Choices
-from node.features.posts.switch_rows import Switches
+from node.features.posts.switch_rows import ALL_ON, Switches, switches_of
 from node.social.records import Video
 from tests.node.features.video.test_commands import SMALL
 from tests.node.social.social_fixture import refused
@@ -30,9 +30,9 @@ def eve(network):
     return store_actor(network)
 
 
-def store_post(network, author, *files):
+def store_post(network, author, *files, switches=ALL_ON):
     origin = RemoteObject(POST, "https://far.example/notes/1", NOTE, author, network.now)
-    command = StorePost(origin, "", "", (), files, network.now, False, Choices(), Switches(), None)
+    command = StorePost(origin, "", "", (), files, network.now, False, Choices(), switches, None)
     post = network.run(author, command)
     network.settle()
     return post
@@ -42,6 +42,12 @@ def test_an_actor_changes_its_handle_but_not_its_id(network, eve):
     assert store_actor(network, handle="eva@far.example") == eve
     refused("invalid_field", store_actor, network, actor="https://far.example/mallory")
     assert remote_account(network.rows, eve).handle == "eva@far.example"
+
+
+def test_a_remote_post_keeps_the_switches_of_its_last_version(network, eve):
+    for switches in (Switches(comments_off=True), Switches(reposts_off=True), ALL_ON):
+        post = store_post(network, eve, NewFile("https://far.example/1.jpg"), switches=switches)
+        assert switches_of(network.rows, post) == switches
 
 
 def test_each_download_of_a_remote_medium_is_measured_once(network, eve):
