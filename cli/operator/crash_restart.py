@@ -33,6 +33,7 @@ class Restarts:
     def __init__(self) -> None:
         self._left = int(os.environ.get(LEFT, RESTARTS_MAX))
         self._serves_since: float | None = None  # None before: a crash during the start would only repeat
+        self._is_stopping = False
         self._libc = ctypes.CDLL(None)
         self._handler = _handler_type(self._restart)
         for number in SIGNALS:
@@ -48,9 +49,13 @@ class Restarts:
         """Record that this start does not check the shards first. If it meets damage, another one helps."""
         self.serves()
 
+    def stops(self) -> None:
+        """Record that the operator has asked the node to stop. It is not restarted after that."""
+        self._is_stopping = True
+
     def take(self) -> bool:
         """Count a restart. Returns whether it is allowed."""
-        if self._serves_since is None:
+        if self._serves_since is None or self._is_stopping:
             return False
         if time.monotonic() - self._serves_since > STEADY_S:
             self._left = RESTARTS_MAX

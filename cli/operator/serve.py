@@ -113,6 +113,7 @@ async def _run_node(
                     if stop.is_set():
                         log.warning("stopping_at_once", signal=signal.Signals(number).name)
                         nursery.cancel_scope.cancel()
+                    restarts.stops()
                     stop.set()
 
             async def ended() -> None:

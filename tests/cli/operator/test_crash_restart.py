@@ -15,6 +15,8 @@ faulthandler.enable(open(os.devnull, "w"))
 print(os.getpid(), os.environ.get(LEFT, ""), flush=True)
 if sys.argv[1] != "early":
     restarts.serves()
+if sys.argv[1] == "stopping":
+    restarts.stops()
 if sys.argv[1] == "thread":
     thread = threading.Thread(target=ctypes.string_at, args=(8,))
     thread.start()
@@ -41,3 +43,7 @@ def test_a_crashed_program_is_restarted_a_few_times(where):
 def test_a_program_that_crashes_before_it_serves_is_not_restarted():
     assert run("early") == (-signal.SIGABRT, ("",))
     assert os.environ.get("_HELIOGRAPH_RESTARTS_LEFT") is None
+
+
+def test_a_program_that_crashes_while_it_stops_is_not_restarted():
+    assert run("stopping") == (-signal.SIGABRT, ("",))
