@@ -1,5 +1,6 @@
 """Finds the modules of all features by their role, so that no list has to name them."""
 
+from functools import cache
 from importlib import import_module
 from pathlib import Path
 from types import ModuleType
@@ -10,7 +11,8 @@ from node.features import FEATURES
 FOLDER: Final = Path(__file__).parent
 
 
-def modules_named(*patterns: str) -> list[ModuleType]:
+@cache
+def modules_named(*patterns: str) -> tuple[ModuleType, ...]:
     """Import the modules whose names match a pattern, such as `*_commands`, in the order of the features."""
     paths = (
         path
@@ -19,4 +21,4 @@ def modules_named(*patterns: str) -> list[ModuleType]:
         for path in sorted(FOLDER.glob(f"{feature}/{pattern}.py"))
     )
     names = (".".join(path.relative_to(FOLDER).with_suffix("").parts) for path in paths)
-    return [import_module(f"{__package__}.{name}") for name in names]
+    return tuple(import_module(f"{__package__}.{name}") for name in names)

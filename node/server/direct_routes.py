@@ -8,6 +8,7 @@ ASGI, but are routed here as well. The framework routes the rest: HEAD, OPTIONS,
 
 import re
 from collections.abc import AsyncIterable, Callable
+from functools import cache
 from time import perf_counter
 from typing import Any, Final
 
@@ -48,7 +49,6 @@ class Paths:
 
     def __init__(self) -> None:
         self._fixed: dict[str, Endpoint] = {}  # without parameters
-        self._patterns: list[str] = []
         self._named: dict[int, tuple[Endpoint, list[tuple[str, str]]]] = {}  # by group in the pattern
         self._groups = 1
         self._pattern: re.Pattern[str] | None = None  # of all paths with parameters; made when first needed
@@ -59,11 +59,6 @@ class Paths:
         if not names:
             self._fixed[route.path] = endpoint
             return
-        literals = PARAMETER.sub("\0", route.path).split("\0")
-        pattern = re.escape(literals[0])
-        for (converter, _), literal in zip(names, literals[1:], strict=True):
-            pattern += CONVERTERS[converter] + re.escape(literal)
-        self._patterns.append(f"({pattern})")
         self._named[self._groups] = endpoint, names
         self._groups += 1 + len(names)
         self._pattern = None
@@ -77,10 +72,10 @@ class Paths:
         recent = self._recent.get(path)
         if recent is not None:
             return recent
-        if not self._patterns or not ORDINARY.fullmatch(path):
+        if not self._named or not ORDINARY.fullmatch(path):
             return None
         if self._pattern is None:
-            self._pattern = re.compile("|".join(self._patterns))
+            self._pattern = re.compile("|".join(_pattern_of(e.route.path) for e, _ in self._named.values()))
         match = self._pattern.fullmatch(path)
         if match is None or match.lastindex is None:
             return None
@@ -96,6 +91,16 @@ class Paths:
                 self._recent.clear()
             self._recent[path] = matched
         return matched
+
+
+@cache
+def _pattern_of(path: str) -> str:
+    """Return a regular expression with one group for the whole path, and one for each parameter."""
+    first, *rest = PARAMETER.split(path)
+    pattern = re.escape(first)
+    for converter, literal in zip(rest[0::3], rest[2::3], strict=True):
+        pattern += CONVERTERS[converter or ""] + re.escape(literal)
+    return f"({pattern})"
 
 
 class DirectRoutes:
