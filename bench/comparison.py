@@ -141,8 +141,9 @@ def alternate_loads(
 ) -> list[tuple[Round, Round]]:
     """Let the load client use each of two nodes in turn. Returns the rounds."""
     rounds, seconds = run.size((5, 2.0), quick=(3, 1.5))
+    warm_s = run.size(WARM_S, quick=WARM_S)
     for node in nodes:
-        run_load(Load(node.port, requests(0), connections, WARM_S, protocol=protocol)).require()
+        run_load(Load(node.port, requests(0), connections, warm_s, protocol=protocol)).require()
     results = []
     for number in range(1, rounds + 1):
         sent = requests(number)

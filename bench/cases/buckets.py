@@ -65,7 +65,7 @@ def measure(run: Run) -> list[Row]:
 def _create(run: Run, data: Path) -> Site:
     blob = photograph_of(BLOB_BYTES, BLOB_SIZE)
     with cli_node.running(ROOT, data) as node, ThreadPoolExecutor(CLIENTS) as pool:
-        tokens = api_content.create(node.port).tokens
+        tokens = api_content.create(node.port, run.tiny).tokens
 
         def post(photo: bytes) -> list[str]:
             sent = call(node.port, "POST", "/v1/photos", tokens[0], multipart(photo, "moved"), form=True)

@@ -51,7 +51,7 @@ def measure(run: Run) -> list[Row]:
     try:
         with ExitStack() as stack:
             nodes = [stack.enter_context(cli_node.running(ROOT, folder / "0", flags=FLAGS))]
-            content = api_content.create(nodes[0].port)
+            content = api_content.create(nodes[0].port, run.tiny)
             nodes[0].command("cluster", "init")
             for size in (3, 6) if run.tiny else (3, 6, 12):
                 while len(nodes) < size:
@@ -87,6 +87,7 @@ def _distribute(nodes: Sequence[CliNode]) -> None:
     while (progress := nodes[0].command("cluster", "rebalance"))["rows_left"] or progress["votes_left"]:
         if time.monotonic() > deadline:
             raise RuntimeError(f"the rows have not moved: {progress}")
+        time.sleep(cli_node.STATUS_INTERVAL_S)
     cli_node.wait_until_healthy(nodes[0])
 
 
@@ -94,7 +95,7 @@ def _costs(
     run: Run, nodes: Sequence[CliNode], content: Content, all_rows: float, liked: set[tuple[str, str]]
 ) -> Costs:
     """`all_rows`: the number of all rows. `liked`: the token and the path of each like so far."""
-    writes, pages = run.size((20_000, 10_000), quick=(3000, 2000))
+    writes, pages = (150, 100) if run.tiny else run.size((20_000, 10_000), quick=(3000, 2000))
     chance = random.Random(len(nodes))
 
     def place(number: int) -> tuple[int, str]:

@@ -51,7 +51,7 @@ def measure(run: Run) -> list[Row]:
         paths = ("/v1/feed?limit=20", "/api/v1/timelines/home?limit=20")
         for path in paths:  # the first two pages of each reader take longer
             requests = [request("GET", path, [("authorization", f"Bearer {token}")]) for token in tokens]
-            run_load(Load(node.port, requests, CONNECTIONS, WARM_UP_S)).require()
+            run_load(Load(node.port, requests, CONNECTIONS, run.size(WARM_UP_S, quick=WARM_UP_S))).require()
         costs = [[rate(path, signed).cpu_us for path in paths] for _ in range(rounds)]
         ratio = statistics.median(timeline / feed for feed, timeline in costs)
         details = f"{costs[-1][1]:,.0f} µs for 20 statuses, {costs[-1][0]:,.0f} µs for 20 posts"

@@ -24,7 +24,8 @@ CONCURRENCY: Final = 256
 # Few users, because every node fetches nine blobs per user, and a medium can be in at most 100 posts.
 FULL: Final = Scale(600, likes_each=10, comments_each=10, eager=0)
 QUICK: Final = Scale(300, likes_each=5, comments_each=5, eager=0)
-WARM_POSTS: Final = 2000
+TINY: Final = Scale(60, follows=10, posts_each=2, likes_each=1, comments_each=1, eager=0)
+WARM_POSTS_MAX: Final = 2000
 SETTLE_S: Final = (
     3.0  # after this time, idle groups send no heartbeats, and repair has checked for missing blobs
 )
@@ -45,7 +46,8 @@ class IdleResult(msgspec.Struct, frozen=True):
 
 def rows_of(run: Run, folder: Path) -> list[Row]:
     folder.mkdir(parents=True)
-    manifest = trio.run(bench_data.generate, folder / "data", QUICK if run.quick else FULL)
+    scale = TINY if run.tiny else QUICK if run.quick else FULL
+    manifest = trio.run(bench_data.generate, folder / "data", scale)
     (folder / "manifest").write_bytes(msgspec.msgpack.encode(manifest))
     posts, rounds = run.size((10_000, 4), quick=(5000, 3))
     idle_s, kills, blobs = run.size((10.0, 9, 96), quick=(4.0, 3, 24))
@@ -92,7 +94,7 @@ def measure_posts(nodes: list[ClusterNode], cluster: Cluster | None, posts: int,
     """Measure several rounds, with the feeds of all users cached, and return the round with the median
     rate."""
     call_all([node.process for node in nodes], "fill_feed_caches")
-    _round(nodes, cluster, WARM_POSTS)
+    _round(nodes, cluster, min(posts, WARM_POSTS_MAX))
     by_rate = sorted(
         (_round(nodes, cluster, posts) for _ in range(rounds)), key=lambda measured: measured.rate
     )

@@ -34,6 +34,7 @@ from bench.servers.cluster import running_cluster
 READING: Final = Scale(600, follows=20, posts_each=5, likes_each=0, comments_each=0, eager=0)
 # Few users, because every node fetches nine blobs per user.
 LIKING: Final = Scale(200, follows=10, posts_each=5, likes_each=0, comments_each=0, eager=0)
+TINY: Final = Scale(40, follows=5, posts_each=5, likes_each=0, comments_each=0, eager=0)
 STREAMS: Final = 10_000
 APP_STREAMS: Final = 1000
 HANDSHAKE: Final = (
@@ -43,7 +44,6 @@ HANDSHAKE: Final = (
 READERS: Final = 1000  # connections that read feeds without a pause
 DESCRIPTORS: Final = STREAMS + 500
 NODES: Final = 3
-LISTENERS: Final = 100  # authors with a stream
 LIKES_PER_S: Final = 50
 LIKERS: Final = 8  # connections that send likes; the node starts so many requests at once
 READERS_PER_NODE: Final = 2  # enough to keep two cores busy
@@ -67,9 +67,9 @@ def measure(run: Run) -> list[Row]:
     folder = run.folder / "live-events"
     folder.mkdir(parents=True)
     try:
-        manifest = trio.run(bench_data.generate, folder / "alone", READING)
+        manifest = trio.run(bench_data.generate, folder / "alone", TINY if run.tiny else READING)
         idle = _idle_rows(run, folder / "alone", manifest)
-        return [*idle, _app_row(run.benchmark, folder / "alone", manifest), *_latency_rows(run, folder)]
+        return [*idle, _app_row(run, folder / "alone", manifest), *_latency_rows(run, folder)]
     finally:
         shutil.rmtree(folder)
 
@@ -77,35 +77,37 @@ def measure(run: Run) -> list[Row]:
 # --- idle streams --------------------------------------------------------------------------------------
 def _idle_rows(run: Run, data: Path, manifest: Manifest) -> list[Row]:
     seconds = run.size(10.0, quick=3.0)
+    count, readers = (STREAMS // 50, READERS // 50) if run.tiny else (STREAMS, READERS)
     resource.setrlimit(resource.RLIMIT_NOFILE, (DESCRIPTORS, resource.getrlimit(resource.RLIMIT_NOFILE)[1]))
     with single_node.running(data, flags=("http.processes=1",)) as node:
         tokens = single_node.tokens(data, manifest.members)
-        reads = Load(node.port, _feed_requests(tokens), READERS, seconds, warm_s=1.0, core=CLIENT_CORE)
+        reads = Load(node.port, _feed_requests(tokens), readers, seconds, warm_s=1.0, core=CLIENT_CORE)
         load.run(reads).require()
         alone, memory = _cost_of_a_page(node.pid, reads), resident_bytes(node.pid, data)
-        with _open_streams(node.port, tokens, STREAMS) as streams:
+        with _open_streams(node.port, tokens, count) as streams:
             together, grown = _cost_of_a_page(node.pid, reads), resident_bytes(node.pid, data)
             ended = sum(_has_ended(stream) for stream in streams)
     if ended:
-        raise RuntimeError(f"{ended} of {STREAMS} streams ended")
-    what = f"{STREAMS:,} idle event streams while {READERS:,} clients read"
+        raise RuntimeError(f"{ended} of {count} streams ended")
+    what = f"{count:,} idle event streams while {readers:,} clients read"
     return [
-        Row(run.benchmark, f"{what}: memory of each", "KB", (grown - memory) / STREAMS / 1000, at_most(20),
+        Row(run.benchmark, f"{what}: memory of each", "KB", (grown - memory) / count / 1000, at_most(20),
             f"the node: {grown / 1e6:.0f} MB, without them {memory / 1e6:.0f} MB"),
         Row(run.benchmark, "… processor time per feed page, compared with that without streams", "×",
             together / alone, at_most(1.2), f"{together * 1e6:.0f} and {alone * 1e6:.0f} µs"),
     ]  # fmt: skip
 
 
-def _app_row(benchmark: str, data: Path, manifest: Manifest) -> Row:
+def _app_row(run: Run, data: Path, manifest: Manifest) -> Row:
+    count = run.size(APP_STREAMS, quick=APP_STREAMS)
     with single_node.running(data, flags=("http.processes=1",)) as node:
         tokens = single_node.tokens(data, manifest.members)
         with _open_streams(node.port, tokens, len(tokens), _socket_request):  # fills the node's caches
             memory = resident_bytes(node.pid, data)
-            with _open_streams(node.port, tokens, APP_STREAMS, _socket_request):
+            with _open_streams(node.port, tokens, count, _socket_request):
                 grown = resident_bytes(node.pid, data)
-    what = f"{APP_STREAMS:,} idle WebSockets of apps, without TLS: memory of each"
-    return Row(benchmark, what, "KB", (grown - memory) / APP_STREAMS / 1000, at_most(30))
+    what = f"{count:,} idle WebSockets of apps, without TLS: memory of each"
+    return Row(run.benchmark, what, "KB", (grown - memory) / count / 1000, at_most(30))
 
 
 def _socket_request(token: str) -> bytes:
@@ -157,14 +159,15 @@ def _has_ended(stream: socket.socket) -> bool:
 
 # --- from one node to another --------------------------------------------------------------------------
 def _latency_rows(run: Run, folder: Path) -> list[Row]:
-    manifest = trio.run(bench_data.generate, folder / "data", LIKING)
+    manifest = trio.run(bench_data.generate, folder / "data", TINY if run.tiny else LIKING)
     (folder / "manifest").write_bytes(msgspec.msgpack.encode(manifest))
     seconds = run.size(30.0, quick=10.0)
-    authors = manifest.members[:LISTENERS]
+    half = len(manifest.members) // 2
+    authors = manifest.members[:half]  # each has a stream
     with running_cluster(folder, folder / "data", folder / "manifest", NODES) as cluster:
         tokens = single_node.tokens(folder / "data", manifest.members)
         token_of = {member.user: token for member, token in zip(manifest.members, tokens, strict=True)}
-        users = [member.user for member in manifest.members[LISTENERS:]]
+        users = [member.user for member in manifest.members[half:]]
         listening = {member.user for member in authors}
         posts = [str(post.post) for post in manifest.posts if post.author in listening]
         likes = [

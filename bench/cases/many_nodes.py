@@ -11,7 +11,8 @@ import msgspec
 import trio
 
 from bench.cases import failover
-from bench.cases.replication import CONCURRENCY, WARM_S
+from bench.cases.full_cluster import TINY
+from bench.cases.replication import CONCURRENCY, TINY_PARTITIONS, WARM_S
 from bench.content import bench_data
 from bench.content.bench_data import Scale
 from bench.measure import cpu_seconds, percentile
@@ -83,12 +84,13 @@ def _moved_share(nodes: int) -> float:
 def _relay_cost(run: Run, folder: Path) -> Row:
     """Compare the CPU time that the voters need for a command with and without nodes that do not vote."""
     seconds, rounds = run.size((5.0, 5), quick=(2.0, 3))
+    partitions = TINY_PARTITIONS if run.tiny else PARTITIONS
     costs: dict[int, list[float]] = {0: [], LEARNERS: []}
     for number in range(rounds):
         for learners, measured in costs.items():
-            with minimal_cluster(folder / f"{learners}-{number}", VOTERS, PARTITIONS, learners) as processes:
+            with minimal_cluster(folder / f"{learners}-{number}", VOTERS, partitions, learners) as processes:
                 voters = processes[:VOTERS]
-                _voters_cost(voters, WARM_S)
+                _voters_cost(voters, min(seconds, WARM_S))
                 measured.append(_voters_cost(voters, seconds))
             shutil.rmtree(folder / f"{learners}-{number}")
     without, with_learners = (percentile(measured, 50) for measured in costs.values())
@@ -108,7 +110,7 @@ def _voters_cost(voters: list[Any], seconds: float) -> float:
 # --- six complete nodes ------------------------------------------------------------------------------
 def _six_nodes(run: Run, folder: Path) -> list[Row]:
     folder.mkdir(parents=True)
-    manifest = trio.run(bench_data.generate, folder / "data", DATA)
+    manifest = trio.run(bench_data.generate, folder / "data", TINY if run.tiny else DATA)
     (folder / "manifest").write_bytes(msgspec.msgpack.encode(manifest))
     with running_cluster(folder, folder / "data", folder / "manifest", NODES, ZONES) as cluster:
         tokens = single_node.tokens(folder / "data", manifest.members)
@@ -150,7 +152,7 @@ def _visible(run: Run, cluster: Cluster) -> Row:
 
 def _stored(run: Run, cluster: Cluster) -> Row:
     """Apply a layout, and compare what each node stores with all photographs."""
-    count, size = BLOBS
+    count, size = run.size(BLOBS, quick=BLOBS)
     cluster.nodes[0].call("upload", count=count, size=size)
     cluster.nodes[0].call("apply_layout")
     cluster.has_layout = True

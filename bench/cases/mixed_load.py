@@ -48,7 +48,8 @@ def measure(run: Run) -> list[Row]:
         posts = [str(post.post) for post in manifest.posts[-LIKED_POSTS:]]
         highest_s, open_s = run.size((20.0, 90.0), quick=(8.0, 20.0))
         readers = tokens[:READERS]
-        warm = open_load.run(Mix(node.port, readers, posts, authors, [], photo, WARM_S, rate=0))
+        warm_s = run.size(WARM_S, quick=WARM_S)
+        warm = open_load.run(Mix(node.port, readers, posts, authors, [], photo, warm_s, rate=0))
         highest = open_load.run(
             Mix(node.port, readers, posts, authors, warm.variants, photo, highest_s, rate=0)
         )

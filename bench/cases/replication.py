@@ -19,6 +19,7 @@ from bench.servers.worker_process import Process
 
 NODES: Final = 3
 PARTITIONS: Final = 256  # the default of a cluster
+TINY_PARTITIONS: Final = 16
 CONCURRENCY: Final = 256
 WARM_S: Final = 2.0
 
@@ -43,12 +44,13 @@ def measure(run: Run) -> list[Row]:
 
 def _minimal(run: Run, folder: Path) -> list[Row]:
     seconds, rounds = run.size((6.0, 5), quick=(3.0, 3))
-    with minimal_cluster(folder / "one", 1, PARTITIONS) as processes:
-        measure_load(processes, CONCURRENCY, WARM_S)
+    partitions = TINY_PARTITIONS if run.tiny else PARTITIONS
+    with minimal_cluster(folder / "one", 1, partitions) as processes:
+        measure_load(processes, CONCURRENCY, min(seconds, WARM_S))
         alone = median(measure_load(processes, CONCURRENCY, seconds) for _ in range(rounds))
     shutil.rmtree(folder / "one")
-    with minimal_cluster(folder / "three", NODES, PARTITIONS) as processes:
-        measure_load(processes, CONCURRENCY, WARM_S)
+    with minimal_cluster(folder / "three", NODES, partitions) as processes:
+        measure_load(processes, CONCURRENCY, min(seconds, WARM_S))
         three_nodes = median(measure_load(processes, CONCURRENCY, seconds) for _ in range(rounds))
         leader = max(processes, key=lambda process: len(process.call("led_partitions")))
         one_at_a_time = measure_load([leader], 1, seconds)

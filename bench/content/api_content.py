@@ -52,8 +52,9 @@ def call(port: int, method: str, path: str, token: str = "", body: bytes = b"", 
     return msgspec.json.decode(content)
 
 
-def create(port: int) -> Content:
-    """Create the content, and wait until all feeds show it."""
+def create(port: int, tiny: bool = False) -> Content:
+    """Create the content, and wait until all feeds show it. `tiny`: with a tenth of the follows and likes."""
+    follows, likes = (FOLLOWS // 10, LIKES // 10) if tiny else (FOLLOWS, LIKES)
     randomness = random.Random(SEED)
     photo = photograph_of(PHOTO_BYTES, PHOTO_SIZE)
 
@@ -93,10 +94,10 @@ def create(port: int) -> Content:
         ]
         posts = [created for of_user in pool.map(post, users, captions) for created in of_user]
         followed = [
-            randomness.sample([other for other in users if other is not user], FOLLOWS) for user in users
+            randomness.sample([other for other in users if other is not user], follows) for user in users
         ]
         _run(pool.map(follow, users, followed))
-        _run(pool.map(like, users, [randomness.sample(posts, LIKES) for _ in users]))
+        _run(pool.map(like, users, [randomness.sample(posts, likes) for _ in users]))
         _run(pool.map(wait_for_feed, users))
     return Content([user.token for user in users], posts)
 

@@ -22,6 +22,7 @@ START_TIMEOUT_S: Final = 60.0
 STOP_TIMEOUT_S: Final = 60.0  # a node finishes requests and commits before it exits
 HEALTHY_TIMEOUT_S: Final = 120.0  # until all replicas of a new cluster are up to date
 POLL_INTERVAL_S: Final = 0.01
+STATUS_INTERVAL_S: Final = 0.5  # the status of a cluster costs all nodes a report
 OUTPUT_SHOWN: Final = 2000  # characters of a failed node's output
 FLAGS: Final = (
     *(f"limits.{name}_count=1000000000" for name in ("reads", "writes", "uploads", "sign_in", "sign_up")),
@@ -65,9 +66,10 @@ def running(
             stderr=output,
             cwd=tree,
             env=environment(tree),
-            preexec_fn=None if core is None else lambda: os.sched_setaffinity(0, {core}),
         )
     try:
+        if core is not None:
+            os.sched_setaffinity(process.pid, {core})
         port = _wait_until_serving(process, log)
         yield CliNode(tree, data, process.pid, port, time.monotonic() - began)
     finally:
@@ -103,7 +105,7 @@ def wait_until_healthy(node: CliNode) -> None:
     while not (status := node.command("cluster", "status"))["healthy"]:
         if time.monotonic() > deadline:
             raise RuntimeError(f"the cluster is not healthy after {HEALTHY_TIMEOUT_S:.0f} s: {status}")
-        time.sleep(POLL_INTERVAL_S)
+        time.sleep(STATUS_INTERVAL_S)
 
 
 def python_of(tree: Path) -> str:

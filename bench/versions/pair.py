@@ -73,8 +73,8 @@ def open_pair(run: Run) -> Iterator[Pair]:
     assert run.against is not None
     if not (run.against / "cli" / "main.py").is_file():  # Python would find this version instead
         raise FileNotFoundError(f"{run.against} is not a checkout of Heliograph")
-    folder = run.folder / "against"
-    kept = _load(folder, run.against) or _create(folder, run.against)
+    folder = run.folder / ("against-tiny" if run.tiny else "against")
+    kept = _load(folder, run.against) or _create(folder, run.against, run.tiny)
     scratch = folder / "scratch"
     shutil.rmtree(scratch, ignore_errors=True)
     scratch.mkdir()
@@ -90,12 +90,12 @@ def _load(folder: Path, tree: Path) -> Kept | None:
     return kept if kept.tree == str(tree) and time.time() - kept.created_at < CONTENT_AGE_MAX_S else None
 
 
-def _create(folder: Path, tree: Path) -> Kept:
+def _create(folder: Path, tree: Path, tiny: bool) -> Kept:
     shutil.rmtree(folder, ignore_errors=True)
     folder.mkdir()
     began = time.time()
     with cli_node.running(tree, folder / "node") as node:
-        content = api_content.create(node.port)
+        content = api_content.create(node.port, tiny)
         variant = publish(node.port, content.tokens[0], photograph(IMAGE_SIZE))["variant"]
     kept = Kept(str(tree), began, content, variant)
     (folder / "content.json").write_bytes(msgspec.json.encode(kept))

@@ -104,7 +104,7 @@ def measure(run: Run) -> list[Row]:
         with cli_node.running(cli_node.ROOT, data, SERVER_CORE, flags) as node:
             pin(CLIENT_CORE)
             node.command("site", "set", "--federation", "open")
-            content = api_content.create(node.port)
+            content = api_content.create(node.port, run.tiny)
             with closing(Batches(node.port, CONNECTIONS)) as batches:
                 _introduce(sender, batches, node.port, content)
                 return _rows(run, node, batches, sender.mixed(content.posts), content.tokens)
