@@ -24,9 +24,6 @@ from tests.node.images.sample_images import (
     sample,
 )
 
-# The worker suppresses this warning, but pytest enables it again.
-pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
-
 END = b"\xff\xd9"
 FORMS = {
     "baseline": {"quality": 90},

@@ -129,7 +129,8 @@ def change_settings(admin):
         with pytest.raises(KafkaException, match="want cleanup"):
             settings(**{name: value})
     old = ConfigResource(ConfigResource.Type.TOPIC, "short", {"cleanup.policy": "compact"})
-    next(iter(admin.alter_configs([old]).values())).result(WAIT_S)
+    with pytest.deprecated_call():
+        next(iter(admin.alter_configs([old]).values())).result(WAIT_S)
     assert settings() == {**before, "cleanup.policy": "compact"}  # the others have their defaults again
 
 
