@@ -1,8 +1,8 @@
-"""Starts the command and media workers by forking a process that has already imported them.
+"""Starts the command, media workers and benchmarks by forking a process that has already imported them.
 
-A node needs a second for its imports and a worker a fifth of one, and the quick tests start hundreds of them.
+A node needs a second for its imports and a worker a fifth of one, and the tests start a thousand of them.
 `subprocess.Popen` is used as always, and gets a real child of the test with its own pipes, environment and
-exit status. Proofs, and tests of how processes start, get new interpreters.
+exit status. Proofs at full size, and tests of how processes start, get new interpreters.
 
 The server forks twice and the process in between exits. The child then passes to the test process, which is a
 "subreaper" (prctl(2)) for that moment.
@@ -18,14 +18,25 @@ import socket
 import subprocess
 import sys
 import threading
+from functools import partial
 from pathlib import Path
+
+from tests import few_partitions
 
 ROOT = Path(__file__).parent.parent
 PR_SET_CHILD_SUBREAPER = 36  # linux/prctl.h
 START_TIMEOUT_S = 60
 REQUEST_BYTES_MAX = 1 << 17
+STARTS_PROCESSES = ("bench", "bench.registry")
 PRELOADED = {
-    "command": ("cli.main", "cli.operator.serve"),
+    "command": (
+        "cli.main",
+        "cli.operator.cluster",
+        "cli.operator.node",
+        "cli.operator.serve",
+        "tests.late",
+        "tests.quick",
+    ),
     "worker": (
         "node.worker",
         "node.images.variants",
@@ -74,6 +85,8 @@ def _server_kind(words):
             return "command"
         case [sys.executable, "-c", program, *_] if program.endswith("main(prog_name='heliograph')"):
             return "command"
+        case [sys.executable, "-m", module, *_] if module.partition(".")[0] == "bench":
+            return "command"
         case [sys.executable, "-s", "-P", "-m", "node.worker", *_]:
             return "worker"
     return None
@@ -85,14 +98,14 @@ def _server(kind, environment):
         ours, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
         ours.settimeout(START_TIMEOUT_S)
         with theirs:
-            words = [sys.executable, "-m", __name__, kind]
+            words = [sys.executable, "-m", "tests.forks", kind]
             _servers[kind] = ours, subprocess.Popen(words, stdin=theirs, cwd=ROOT, env=environment)
     return _servers[kind][0]
 
 
-def _serve():
+def _serve(connection):
     """Fork for each request. Returns only in a child, with its command line."""
-    connection, test = socket.socket(fileno=os.dup(0)), os.getppid()
+    test = os.getppid()
     while True:
         request, streams, _, _ = socket.recv_fds(connection, REQUEST_BYTES_MAX, 3)
         if not request:
@@ -114,7 +127,9 @@ def _serve():
     for number, stream in enumerate(streams):
         os.dup2(stream, number)
         os.close(stream)
-    sys.stdin, sys.stdout, sys.stderr = open(0), open(1, "w", 1), open(2, "w", 1, errors="backslashreplace")  # noqa: SIM115
+    reopen = partial(open, closefd=False)
+    sys.stdin, sys.stdout = reopen(0), reopen(1, "w", 1)
+    sys.stderr = reopen(2, "w", 1, errors="backslashreplace")
     os.chdir(cwd or ROOT)
     os.environ.clear()
     os.environ.update(environment)
@@ -123,13 +138,33 @@ def _serve():
     return words
 
 
+def _serve_benchmark(words):
+    """Give a benchmark a server for the processes that it starts. Returns a command line: `words` in the
+    benchmark, and their own in those processes."""
+    global is_on
+    ours, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
+    if os.fork() == 0:
+        ours.close()
+        return _serve(theirs)
+    theirs.close()
+    _servers["command"], is_on = (ours, None), True
+    install()
+    return words
+
+
 if __name__ == "__main__":
     gc.disable()
     for name in PRELOADED[sys.argv[1]]:
         importlib.import_module(name)
+    if sys.argv[1] == "command":
+        importlib.import_module("node.features.finding").modules_named("feature", "export")
+        sys.modules["tests.quick"].keep_workers_priority()
     gc.freeze()
     gc.enable()
-    sys.orig_argv = _serve()
+    sys.orig_argv = _serve(socket.socket(fileno=os.dup(0)))
+    while not is_on and sys.orig_argv[2] in STARTS_PROCESSES:
+        sys.orig_argv = _serve_benchmark(sys.orig_argv)
+    few_partitions.install()
     option, program, *sys.argv[1:] = (word for word in sys.orig_argv[1:] if word not in ("-s", "-P"))
     if option == "-c":
         exec(program, {"__name__": "__main__"})

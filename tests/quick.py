@@ -3,34 +3,57 @@
 Each node and each HTTP client of a test process would repeat some work, which is done only once here:
 compiling the templates and routes takes longer than the rest of a node's start, and reading the public
 certificate authorities takes longer than a request. The results depend only on the arguments. Passphrases are
-hashed at low cost, and worker processes do not give way to other tests.
+hashed at low cost, worker processes do not give way to other tests, and only proofs and browser tests sync
+their files.
 """
 
 import logging
 import os
 from functools import cache, partial, wraps
+from itertools import count
 from types import SimpleNamespace
 
 import httpx._transports.default as http_transport
+import lmdb
 import structlog
 import zxcvbn
+from cryptography.hazmat.primitives.asymmetric import rsa
 from jinja2 import Environment
 
 from node.features import installation
+from node.features.federation import actor_keys
 from node.http import routes
 from node.images import worker_pool as pool
 from node.images.worker_frames import Limits
 from node.operations.backups import seal
 from node.runtime.settings import Http
-from node.server import quart_adapter
+from node.server import listener_routes, quart_adapter
 from node.server.application import Application, make_application
+from node.server.endpoints import Endpoint
 from node.web import assets, i18n
+
+SYNCS = "SYNCS_IN_FORCE"  # in the environment, which the nodes that tests start inherit
+_rsa_keys = []
+_rsa_keys_used = count()
+
+
+def begin_test(*, syncs):
+    global _rsa_keys_used
+    os.environ[SYNCS] = "1" if syncs else ""
+    _rsa_keys_used = count()
+
+
+def install_in_node():
+    """Install what also helps a process with a single node."""
+    keep_workers_priority()
+    _bind_lazily()
+    _skip_syncs()
 
 
 def install():
+    install_in_node()
     structlog.configure(wrapper_class=structlog.make_filtering_bound_logger(logging.INFO))
     seal.SCRYPT_N = 1 << 10
-    pool.Limits = lambda **limits: Limits(**limits | {"nice": 0, "policy": os.SCHED_OTHER})
     assets._asset = cache(assets._asset)
     http_transport.create_ssl_context = cache(http_transport.create_ssl_context)
     Environment.compile = _once(Environment.compile, lambda _, *arguments: arguments)
@@ -39,7 +62,59 @@ def install():
     i18n.Catalogue.__init__ = lambda self, folder=i18n.FOLDER: setattr(self, "languages", languages(folder))
     zxcvbn.zxcvbn = _once(zxcvbn.zxcvbn, lambda password, names, **_: (password, *names))
     _share_url_maps()
+    _reuse_actor_keys()
     installation.Assets = _once(installation.Assets, lambda _: None)
+
+
+def _bind_lazily():
+    """Bind a route to its handler at its first request. A test uses few of the 900 routes, and
+    `NodeProcess` binds all."""
+
+    def endpoints_of(group, given, check, on_problem):
+        def lazy(route, handler):
+            bound = None
+
+            def answer(request):
+                nonlocal bound
+                bound = bound or group.answer(route, handler, given)
+                return bound(request)
+
+            return Endpoint(route, answer, check, on_problem)
+
+        return [lazy(route, handler) for route, handler in group.handlers]
+
+    listener_routes.endpoints_of = endpoints_of
+
+
+def _skip_syncs():
+    """Leave written data in the system's cache, if the test allows it. Only a power cut shows that."""
+
+    def syncs():
+        return bool(os.environ.get(SYNCS, True))
+
+    def skipped(sync):
+        return lambda file: sync(file) if syncs() else None
+
+    os.fsync, os.fdatasync = skipped(os.fsync), skipped(os.fdatasync)
+    open_environment = lmdb.open
+    lmdb.open = lambda *arguments, **options: open_environment(*arguments, sync=syncs(), **options)
+
+
+def _reuse_actor_keys():
+    """Give the actors of a test the keys of earlier tests, each its own. A new one takes 80 ms."""
+
+    def key(*arguments):
+        number = next(_rsa_keys_used)
+        while number >= len(_rsa_keys):
+            _rsa_keys.append(rsa.generate_private_key(*arguments))
+        return _rsa_keys[number]
+
+    actor_keys.rsa = SimpleNamespace(**vars(rsa) | {"generate_private_key": key})
+
+
+def keep_workers_priority():
+    """With their low priority, workers would get almost no time while other tests run."""
+    pool.Limits = lambda **limits: Limits(**limits | {"nice": 0, "policy": os.SCHED_OTHER})
 
 
 def _languages(initialise, folder):

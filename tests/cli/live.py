@@ -11,22 +11,24 @@ from click.testing import CliRunner
 
 from cli.main import main
 from tests.hangs import killed_if_late
-from tests.node.node_fixture import CHEAP_PASSWORDS, NO_LIMITS_FOR_NEW_ACCOUNTS
+from tests.node.node_fixture import CHEAP_PASSWORDS, NO_LIMITS_FOR_NEW_ACCOUNTS, PARTITIONS
 
 HELIOGRAPH = [sys.executable, "-m", "tests.cli.heliograph"]
 LIMITS = ("sign_up", "sign_in", "writes", "uploads", "reads")
 
 
 @contextmanager
-def running(data, *settings):
-    """Run a node on `data` with free ports, and yield its URL. The node is stopped with SIGTERM and must exit
-    with 0."""
+def running(data, *settings, is_small=True):
+    """Run a node on `data` with free ports, and yield its URL. A small node has few partitions and no reader
+    processes. It is stopped with SIGTERM and must exit with 0."""
     command = [*HELIOGRAPH, "node", "run", "--data", str(data)]
     command += ["--http", "127.0.0.1:0", "--admin", "127.0.0.1:0", "--set", "logs.format=json"]
     limits = (f"limits.{name}_count=100000" for name in LIMITS)
+    command += ["--set", "http.processes=1"] if is_small else []
     for setting in (*CHEAP_PASSWORDS, *limits, *NO_LIMITS_FOR_NEW_ACCOUNTS, *settings):
         command += ["--set", setting]
-    process = subprocess.Popen(command, stderr=subprocess.PIPE, text=True, env=environment())
+    variables = environment(FEW_PARTITIONS=str(PARTITIONS)) if is_small else environment()
+    process = subprocess.Popen(command, stderr=subprocess.PIPE, text=True, env=variables)
     try:
         yield url_of(process)
         process.send_signal(signal.SIGTERM)
