@@ -15,10 +15,10 @@ JPEG_QUALITY: Final = 88
 Colour = tuple[int, int, int]
 
 
-def landscape(seed: int) -> bytes:
+def landscape(seed: int, size: tuple[int, int] | None = None) -> bytes:
     """Draw a landscape as JPEG; the same seed gives the same picture."""
     rng = random.Random(seed)
-    width, height = SIZES[seed % len(SIZES)]
+    width, height = size or SIZES[seed % len(SIZES)]
     hue = rng.random()
     top, bottom = _colour(hue, 0.55, 0.45), _colour(hue + 0.08, 0.35, 0.98)
     picture = _gradient(width, height, top, bottom)

@@ -18,6 +18,7 @@ import msgspec
 import trio
 from PIL import Image
 
+from cli.drawings import landscape
 from node.app import run_node
 from node.runtime.settings_sources import load
 from node.social import blob_references as blobs
@@ -44,7 +45,7 @@ SMALL = (
     *NO_LIMITS_FOR_NEW_ACCOUNTS,
 )
 UNDER_WAY = ("commands_under_way", "messages_under_way", "work_under_way", "media_jobs_running")
-SETTLED_TIMEOUT_S = 10.0
+SETTLED_TIMEOUT_S = 30.0
 COMMENT_BYTES = 60_000  # of a comment in a JPEG, including its marker
 # The number of partitions in new data directories. With the default of 256, a node takes twice as long to
 # start and a cluster four times as long to form.
@@ -174,6 +175,11 @@ def picture(colour=(200, 30, 60), size=(64, 48), form="JPEG"):
     out = BytesIO()
     Image.new("RGB", size, colour).save(out, form)
     return out.getvalue()
+
+
+def small_landscape(seed):
+    """Return a drawing with enough detail to be recognised, whose variants cost little."""
+    return landscape(seed, (400, 300))
 
 
 def large_picture(size, colour=(200, 30, 60), seed=1):

@@ -4,8 +4,8 @@ import json
 
 import pytest
 
-from cli.drawings import landscape
 from tests.cli.live import Person, running
+from tests.node.node_fixture import small_landscape
 
 PASSWORD = "correct horse battery"
 LIST = "Klassenliste\n\nName;Vorname;Klasse\nMüller;Anna;7a\n;Ben;7b\n"
@@ -90,7 +90,7 @@ def test_the_site_has_texts_colours_and_a_logo(operator, data, tmp_path):
     made = operator.ask("site", "text", "terms", "--file", tmp_path / "terms.txt", "--important")
     assert operator.type("site", "text", "terms", "--data", data).stdout == "§ 1\nBe kind.\n"
     operator.type("site", "text", "privacy", "--data", data, code=3)
-    (tmp_path / "logo.jpg").write_bytes(landscape(1))
+    (tmp_path / "logo.jpg").write_bytes(small_landscape(1))
     operator.type("site", "logo", tmp_path / "logo.jpg", "--data", data)
     found = operator.ask("site", "show")
     assert (found["colours"], found["posts"], found["front_page"]) == ("wood", ["12", "13"], "chosen")

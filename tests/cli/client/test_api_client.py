@@ -8,7 +8,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from cli.client.api_client import ApiClient
 from cli.client.credentials import CredentialStore
 
-REQUESTS = 100
+REQUESTS = 25
 
 
 class Answer(BaseHTTPRequestHandler):

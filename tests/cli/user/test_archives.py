@@ -4,8 +4,8 @@ import zipfile
 
 import pytest
 
-from cli.drawings import landscape
 from tests.cli.live import Person, running
+from tests.node.node_fixture import small_landscape
 
 
 @pytest.fixture(scope="module")
@@ -21,7 +21,7 @@ def node(data):
 
 def test_an_account_is_exported_by_its_owner_and_by_an_admin(node, data, tmp_path):
     ada = Person(node, tmp_path / "ada").sign_up("ada")
-    photo = landscape(1)
+    photo = small_landscape(1)
     (tmp_path / "a.jpg").write_bytes(photo)
     ada.json("post", tmp_path / "a.jpg", "--caption", "First")
     made = ada.json("export", "--output", tmp_path / "own.zip")

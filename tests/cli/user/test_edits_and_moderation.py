@@ -7,11 +7,11 @@ from hashlib import sha256
 import httpx
 import pytest
 
-from cli.drawings import landscape
 from cli.user.reports import CATEGORIES
 from node.features.moderation.report_commands import USER_CATEGORIES
 from tests.cli.live import Person, running
 from tests.node.features.video.sample_videos import video
+from tests.node.node_fixture import small_landscape
 
 
 @pytest.fixture(scope="module")
@@ -31,7 +31,7 @@ def people(node, tmp_path, request):
     ada, ben = (
         Person(node, tmp_path / name).sign_up(f"{name}{len(request.node.name)}") for name in ("ada", "ben")
     )
-    (tmp_path / "a.jpg").write_bytes(landscape(1))
+    (tmp_path / "a.jpg").write_bytes(small_landscape(1))
     post = ada.json("post", tmp_path / "a.jpg", "--caption", "First")
     return ada, ben, post
 

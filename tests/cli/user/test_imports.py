@@ -10,10 +10,10 @@ from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
 
-from cli.drawings import landscape
 from cli.user import import_archive
 from tests.cli.live import Person, running
 from tests.node.features.video.sample_videos import video
+from tests.node.node_fixture import small_landscape
 
 PUBLIC = "https://www.w3.org/ns/activitystreams#Public"
 
@@ -35,7 +35,7 @@ def packed(path, files):
 def test_an_account_moves_to_another_installation(node, tmp_path):
     ada = Person(node, tmp_path / "ada").sign_up("ada")
     for number in range(3):
-        (tmp_path / f"{number}.jpg").write_bytes(landscape(number))
+        (tmp_path / f"{number}.jpg").write_bytes(small_landscape(number))
     ada.json(
         "post", tmp_path / "0.jpg", tmp_path / "1.jpg", "--caption", "Two\nhills", "--alt", "ä", "--alt", "b"
     )
@@ -79,7 +79,7 @@ def test_instagram_in_two_parts(node, tmp_path, monkeypatch):
         {"media": [{"uri": "media/posts/201901/x.jpg", "creation_timestamp": 1_546_300_800, "title": "x"}]},
         {"media": [{"uri": "media/posts/201901/y.jpg", "creation_timestamp": 1_546_300_900, "title": "bad"}]},
     ]
-    files = {one["uri"]: landscape(number) for number, one in enumerate(media)}
+    files = {one["uri"]: small_landscape(number) for number, one in enumerate(media)}
     # A second description of a post, whose labels are in a language that is not known.
     again = (
         {"label": "캡션", "value": "x"},
@@ -90,7 +90,8 @@ def test_instagram_in_two_parts(node, tmp_path, monkeypatch):
     first = packed(tmp_path / "1.zip", documents | {f"{activity}/posts_1.json": posts})
     second = packed(
         tmp_path / "2.zip",
-        files | {"../../media/posts/201901/x.jpg": landscape(50), "media/posts/201901/y.jpg": b"<html>"},
+        files
+        | {"../../media/posts/201901/x.jpg": small_landscape(50), "media/posts/201901/y.jpg": b"<html>"},
     )
     alone = bob.type("import", first, code=1)
     assert "4 items could not be imported" in alone.stderr
@@ -117,7 +118,7 @@ def test_instagram_in_html_and_with_subtitles(node, tmp_path):
     files = "".join(f'<img src="media/posts/202101/{name}">' for name in ("a.jpg", "b.mp4"))
     pages = {
         "your_instagram_activity\\media\\posts_1.html": box.format(files, "Jan 5, 2021 3:04 pm").encode(),
-        "media\\posts\\202101\\a.jpg": landscape(60),
+        "media\\posts\\202101\\a.jpg": small_landscape(60),
         "media\\posts\\202101\\b.mp4": clip,
     }
     assert fay.json("import", packed(tmp_path / "html.zip", pages))["imported"] == 1
@@ -180,7 +181,7 @@ def test_mastodon_as_tar(node, tmp_path):
     }
     archive = tmp_path / "archive.tar.gz"
     with tarfile.open(archive, "w:gz") as file:
-        for name, content in {**documents, path[1:]: landscape(3)}.items():
+        for name, content in {**documents, path[1:]: small_landscape(3)}.items():
             data = content if isinstance(content, bytes) else content.encode()
             info = tarfile.TarInfo(name)
             info.size = len(data)
@@ -193,7 +194,7 @@ def test_mastodon_as_tar(node, tmp_path):
 
 def test_pixelfed_photos_come_only_from_the_named_host(node, tmp_path):
     (tmp_path / "site").mkdir()
-    (tmp_path / "site/a.jpg").write_bytes(landscape(4))
+    (tmp_path / "site/a.jpg").write_bytes(small_landscape(4))
 
     class Quiet(SimpleHTTPRequestHandler):
         def log_message(self, *_words):

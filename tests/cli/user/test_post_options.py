@@ -2,8 +2,8 @@
 
 import pytest
 
-from cli.drawings import landscape
 from tests.cli.live import Person, running
+from tests.node.node_fixture import small_landscape
 
 
 @pytest.fixture(scope="module")
@@ -17,7 +17,7 @@ def ada(tmp_path_factory):
 def test_posts_can_be_drafted_changed_and_published(ada, tmp_path):
     files = [tmp_path / f"{number}.jpg" for number in range(3)]
     for number, file in enumerate(files):
-        file.write_bytes(landscape(number))
+        file.write_bytes(small_landscape(number))
     draft = ada.json(
         "post", *files[:2], "--draft", "--date", "1954", "--license", "cc-by-4.0", "--show", "iso"
     )

@@ -4,14 +4,14 @@ import zipfile
 
 import httpx
 
-from cli.drawings import landscape
 from tests.cli.live import Person, running
+from tests.node.node_fixture import small_landscape
 
 
 def test_a_post_is_shared_and_downloaded(tmp_path):
     with running(tmp_path / "data") as url:
         ada = Person(url, tmp_path / "ada").sign_up("ada")
-        photo = landscape(1)
+        photo = small_landscape(1)
         (tmp_path / "a.jpg").write_bytes(photo)
         post = ada.json("post", tmp_path / "a.jpg", "--caption", "At the lake")["id"]
         secret = ada.json("share", post, "--days", 7, "--password-stdin", stdin="open sesame\n")

@@ -18,9 +18,9 @@ import pytest
 from cli.client.api_client import ApiClient, post_id
 from cli.client.credentials import CredentialStore, StoredSession
 from cli.client.output import UNREACHABLE, Failure, called, message, printable
-from cli.drawings import landscape
 from cli.user import feed, posts
 from tests.cli.live import HELIOGRAPH, Person, environment, running
+from tests.node.node_fixture import small_landscape
 
 NAMES = count()
 PHOTO_BYTES_MAX = 1 << 20
@@ -48,7 +48,7 @@ def someone(node, tmp_path):
 @pytest.fixture(scope="module")
 def photo(tmp_path_factory):
     path = tmp_path_factory.mktemp("photos") / "a [red] photo.jpg"
-    path.write_bytes(landscape(1))
+    path.write_bytes(small_landscape(1))
     return path
 
 
@@ -321,7 +321,7 @@ def test_a_damaged_photo_is_reported(someone, tmp_path, photo):
 
 def test_a_photo_that_is_too_large_is_named(someone, tmp_path):
     large = tmp_path / "large.jpg"
-    large.write_bytes(landscape(1) + bytes(PHOTO_BYTES_MAX))
+    large.write_bytes(small_landscape(1) + bytes(PHOTO_BYTES_MAX))
     person = someone()
     assert "(too_large)" in person.type("post", large, code=1).stderr
     refused = person.type("post", large, large, code=1).stderr

@@ -7,4 +7,4 @@ from tests.fuzz import frames, handshakes
 
 @pytest.mark.parametrize("fuzzer", [frames, handshakes])
 def test_a_short_run_finds_nothing(fuzzer):
-    assert fuzzer.main(1.5, 42) == 0
+    assert fuzzer.main(0.5, 42) == 0

@@ -115,7 +115,7 @@ class Story:
     def __init__(self, text):
         lines = [line.split() for line in text.strip().splitlines()]
         nodes = int(lines.pop(0)[1]) if lines[0][0] == "nodes" else 3
-        options = Options(nodes=nodes, seconds=0, clients=8, pause_ms=150, faults="none")
+        options = Options(nodes=nodes, seconds=0, partitions=4, clients=8, pause_ms=300, faults="none")
         self.world = World(1, SocialApplication(), options)
         self.lines = lines
         self.leader = None

@@ -5,7 +5,7 @@ from datetime import UTC, datetime, timedelta
 
 import trio
 
-from tests.node.node_fixture import picture
+from tests.node.node_fixture import SETTLED_TIMEOUT_S, picture
 
 # What vic sees of people after these relations. Before, each of them did the same: posted, commented, liked,
 # wrote, reacted. vic follows all of them but the first three.
@@ -321,7 +321,7 @@ async def check_matrix(node):
     cast = Cast(node, await node.sign_up("vic"), await node.sign_up("friend_of_vic"), people)
     await cast.meet()
     await cast.share()
-    with trio.fail_after(10):  # until the index has followed
+    with trio.fail_after(SETTLED_TIMEOUT_S):  # until the index has followed
         while len((await cast.get("/v1/search", q="quokka", kind="posts"))["posts"]) < len(RELATIONS):
             await trio.sleep(0.05)
     await cast.part()

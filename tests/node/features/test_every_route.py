@@ -7,6 +7,7 @@ of functions between two turns of the loop, so the result does not depend on the
 import json
 import re
 import sys
+from functools import cache
 
 import msgspec.inspect as types
 import trio
@@ -75,6 +76,7 @@ class Work(trio.abc.Instrument):
                 sys.setprofile(None)
 
 
+@cache
 def text(length):
     return "".join(WORDS.format(number) for number in range(length // len(WORDS) + 1))[:length]
 

@@ -11,11 +11,10 @@ import pytest
 import trio
 from PIL import Image
 
-from cli.drawings import landscape
 from node.images.list_matching import perceptual_hashes
 from tests.node.cluster_fixture import running_cluster
 from tests.node.features.checks.onnx_model import colour_model
-from tests.node.node_fixture import picture, running
+from tests.node.node_fixture import picture, running, small_landscape
 
 HASHES, WORDS = "/v1/admin/hash-lists", "/v1/admin/forbidden-words"
 TIMEOUT_S = 60
@@ -52,7 +51,7 @@ async def import_list(node, text, **query):
 
 @pytest.mark.slow
 async def test_photos_on_a_list_wait_for_a_moderator(tmp_path):
-    photo, exact = landscape(1), picture((1, 2, 3))
+    photo, exact = small_landscape(1), picture((1, 2, 3))
     hashes = perceptual_hashes(Image.open(BytesIO(photo)))
     smaller = BytesIO()
     Image.open(BytesIO(photo)).resize((400, 300)).transpose(Image.Transpose.FLIP_LEFT_RIGHT).save(
@@ -65,7 +64,7 @@ async def test_photos_on_a_list_wait_for_a_moderator(tmp_path):
         assert made["list"]["hashes"] == {"pdq": 1, "md5": 1} and made["list"]["complete"]
         assert [one["line"] for one in made["problems"]] == [4]
         held = [await ann.post_photo(data) for data in (exact, smaller.getvalue())]
-        fine = await ann.post_photo(landscape(2))
+        fine = await ann.post_photo(small_landscape(2))
         assert [post["hidden"] for post in (*held, fine)] == ["review", "review", None]
         for post in held:
             assert (await bob.ask("GET", f"/v1/posts/{post['id']}")).status_code == 404
@@ -76,7 +75,7 @@ async def test_photos_on_a_list_wait_for_a_moderator(tmp_path):
         # A list is removed on all nodes, and photos are not compared with it any more.
         removed = await node.admin.post(f"{HASHES}/{made['list']['id']}/remove")
         assert removed.status_code == 204 and (await node.admin.get(HASHES)).json()["lists"] == []
-        assert (await ann.post_photo(landscape(1)))["hidden"] is None
+        assert (await ann.post_photo(small_landscape(1)))["hidden"] is None
 
 
 @pytest.mark.slow
@@ -84,7 +83,7 @@ async def test_moderators_decide_about_the_photo_of_a_guest(tmp_path):
     exact = picture((1, 2, 3))
     async with running(tmp_path / "node") as node:
         ann = await node.sign_up("ann")
-        post = await ann.post_photo(landscape(2))
+        post = await ann.post_photo(small_landscape(2))
         await import_list(node, f"type,value\nmd5,{md5(exact).hexdigest()}\n", category="child_safety")
         link = await ann.call("POST", "/v1/guest-links", json={"post_id": post["id"], "may_add": True})
         path = "/p/" + link["url"].partition("/p/")[2].partition("?")[0]

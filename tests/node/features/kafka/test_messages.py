@@ -9,6 +9,7 @@ import random
 import types
 import typing
 import uuid
+from functools import cache
 from io import BytesIO
 
 import msgspec
@@ -38,12 +39,13 @@ SERVED = [
     for api in APIS.values()
     for version in range(max(api.first, DROPPED.get(api.key, 0)), api.last + 1)
 ]
+type_hints = cache(typing.get_type_hints)
 
 
 def example(kind, rng):
     """A random value of one of kio's classes."""
     values = {}
-    hints = typing.get_type_hints(kind)
+    hints = type_hints(kind)
     for field in dataclasses.fields(kind):
         if "tag" not in field.metadata:  # such fields are optional, and never sent here
             values[field.name] = value_of(hints[field.name], field.metadata.get("kafka_type"), rng)

@@ -1,6 +1,7 @@
 """Makes short videos like those of phones and cameras, with PyAV."""
 
 from fractions import Fraction
+from functools import lru_cache
 
 import av
 from av.audio.frame import AudioFrame
@@ -8,10 +9,15 @@ from av.video.frame import VideoFrame
 from PIL import Image, ImageDraw
 
 
+@lru_cache(4)
+def gradient(size):
+    return Image.linear_gradient("L").resize(size).convert("RGB")
+
+
 def picture(size, number):
     """A picture whose upper left corner is red, with a mark that moves with the frames."""
     width, height = size
-    image = Image.linear_gradient("L").resize(size).convert("RGB")
+    image = gradient(size).copy()
     draw = ImageDraw.Draw(image)
     draw.rectangle((0, 0, width // 4, height // 4), fill=(220, 20, 20))
     at = number * 7 % (width - 12)
