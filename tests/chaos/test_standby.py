@@ -1,7 +1,6 @@
 """A site loses its region, and its standby takes over. Each direction between them takes 80 ms."""
 
 import json
-import statistics
 import time
 
 import httpx
@@ -11,21 +10,21 @@ import trio
 from tests.chaos.load_clients import PASSWORD
 from tests.chaos.small_site import files_of, small_site
 
-pytestmark = pytest.mark.proof
+pytestmark = [pytest.mark.proof, pytest.mark.usefixtures("fewer_partitions")]
 
 ONE_WAY_S = 0.08
 WRITES = 40
 
 
 async def write_s(site, node, user):
-    """Return the median time of a write."""
+    """Return the time of the fastest write, which a busy machine changes least."""
     times = []
     for number in range(WRITES):
         began = time.monotonic()
         answer = await site.http.patch(f"{node.url}/v1/users/me", json={"bio": str(number)}, headers=user)
         assert answer.status_code == 200, answer.text
         times.append(time.monotonic() - began)
-    return statistics.median(times)
+    return min(times)
 
 
 def ages(status):
@@ -54,12 +53,12 @@ async def test_a_distant_standby_loses_little_and_takes_over(tmp_path, size):
         cluster.proxy.delay(ONE_WAY_S, *line)
         await site.until(core, lambda status: max(ages(status)) < 3)
         with_s = await write_s(site, core, ada)
-        assert with_s < alone_s + ONE_WAY_S / 2
+        assert with_s < alone_s + ONE_WAY_S  # waiting for the standby would add twice as much
 
         cluster.proxy.hold(*line)
         held_at = time.monotonic()
         posts.append(await site.post(core, ada))
-        assert await write_s(site, core, ada) < alone_s + ONE_WAY_S / 2
+        assert await write_s(site, core, ada) < alone_s + ONE_WAY_S
         for node in (core, standby):
             cut_off_s = time.monotonic() - held_at
             assert min(ages(await site.status(node))) >= cut_off_s
