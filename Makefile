@@ -10,17 +10,19 @@ INSTALL = { test -x $(BIN)/uv || $(PIP) uv; } 2> /dev/null && $(BIN)/uv pip inst
 	--compile-bytecode --constraint requirements.lock --editable '.[$(1)]' 2> /dev/null || $(PIP) --editable '.[$(1)]'
 EXTRAS := video,jxl
 LOWEST := .venv-lowest
-# Programs for the proofs that come from conda-forge, and their folder.
+# Programs for the proofs, from Debian, conda-forge and npm, and the folder of the last two kinds.
+TEST_PACKAGES := kcat pebble btrfs-progs libimage-exiftool-perl redis-server nginx-light postgresql
+NPM_PROGRAMS := tus-js-client@4
 CONDA_PROGRAMS := docker-compose garage rclone
 PROGRAMS := .programs
 QUICK  := tests/storage tests/node/http tests/node/images tests/node/web tests/cli/operator/test_operator.py
-PYTEST := $(BIN)/python -m pytest --dist worksteal -rs
+PYTEST := $(BIN)/python -m pytest --dist worksteal -rfEs
 SUDO   := $(if $(filter 0,$(shell id -u)),,sudo)
 
 # A second node on this machine needs an admin listener of its own: a free port, which the commands find by its data.
 ADMIN_PORT := $(if $(filter-out 8000,$(PORT)),--admin 127.0.0.1:0)
 
-.PHONY: help install run demo test test-slow test-programs conda-programs proofs test-lowest test-web test-web-needs test-web-programs screenshots reference lint bench bench-needs simulate fuzz chaos clean
+.PHONY: help install run demo test test-slow test-programs conda-programs npm-programs proofs test-lowest test-web test-web-needs test-web-programs screenshots reference lint bench bench-needs simulate fuzz chaos clean
 help:
 	@sed -n 's/^\([a-z-]*\):.*## /  make \1	/p' $(MAKEFILE_LIST) | expand -t 20
 
@@ -53,19 +55,19 @@ lint: $(STAMP)  ## style and types
 	$(BIN)/mypy storage cluster node cli
 
 # Two tests per core, because quick tests wait half of their time for disks and other processes.
-test: $(STAMP)  ## the quick tests, within five minutes on two cores; PROOFS=part adds a part of the long proofs
-	PROOFS=$(PROOFS) $(PYTEST) --numprocesses $$((2 * $$(nproc))) $(if $(PROOFS),,-m 'not proof and not slow')
+test: $(STAMP)  ## the quick tests, within three minutes on two cores
+	$(PYTEST) --numprocesses $$((2 * $$(nproc))) -m 'not proof and not slow'
 
 test-slow: $(STAMP)  ## the tests that take a second or more each, most of them with a cluster
 	$(PYTEST) --numprocesses $$((2 * $$(nproc))) -m 'slow and not proof'
 
-# For the proofs: one of Kafka's clients, a CA, and what the benchmarks compare with. What cannot be installed is left out.
+# For the proofs: one of Kafka's clients, a CA, a file system with quotas, a reader of metadata, and what the benchmarks
+# compare with. What cannot be installed is left out.
 test-programs:
-	@PATH=$$PATH:/usr/sbin; command -v kcat > /dev/null && command -v redis-server > /dev/null && command -v nginx > /dev/null \
-		&& command -v pebble > /dev/null && test -d /usr/lib/postgresql \
-		|| { $(SUDO) apt-get update -q && $(SUDO) apt-get install -y -q \
-		--no-install-recommends kcat pebble redis-server nginx-light postgresql; } > /dev/null \
-		|| echo 'some proofs are left out; install the packages kcat, pebble, redis-server, nginx-light and postgresql'
+	@PATH=$$PATH:/usr/sbin:/sbin; for program in kcat pebble mkfs.btrfs exiftool redis-server nginx; do \
+		command -v $$program > /dev/null || missing=yes; done; test -z "$$missing" && test -d /usr/lib/postgresql \
+		|| { $(SUDO) apt-get update -q && $(SUDO) apt-get install -y -q --no-install-recommends $(TEST_PACKAGES); } > /dev/null \
+		|| echo 'some proofs are left out; install these packages: $(TEST_PACKAGES)'
 
 conda-programs:
 	@PATH=$$PATH:$(PROGRAMS)/bin; for program in $(CONDA_PROGRAMS); do command -v $$program > /dev/null || missing=yes; done; \
@@ -73,10 +75,14 @@ conda-programs:
 		--prefix $(CURDIR)/$(PROGRAMS) --override-channels --channel conda-forge $(CONDA_PROGRAMS); } > /dev/null \
 		|| echo 'some proofs are left out; install micromamba, or these programs: $(CONDA_PROGRAMS)'
 
+npm-programs: conda-programs
+	@test -d $(PROGRAMS)/npm/node_modules/tus-js-client || npm install --prefix $(PROGRAMS)/npm --no-audit --no-fund \
+		--ignore-scripts $(NPM_PROGRAMS) > /dev/null || echo 'one proof is left out; install npm'
+
 # One more than there are cores, because proofs wait for disks, elections and restarts most of the time. Each process
 # gets one proof at a time, the longest first (tests/proof_scale.py).
-proofs: $(STAMP) test-programs conda-programs bench-needs  ## the long proofs: kills, power cuts, simulated histories, a rolling upgrade; PROOFS=part for a small part
-	PATH="$$PATH:$(CURDIR)/$(PROGRAMS)/bin" PROOFS=$(PROOFS) \
+proofs: $(STAMP) test-programs npm-programs bench-needs  ## the long proofs: kills, power cuts, simulated histories, upgrades; PROOFS=small for their small form
+	PATH="$$PATH:$(CURDIR)/$(PROGRAMS)/bin" NODE_PATH=$(CURDIR)/$(PROGRAMS)/npm/node_modules PROOFS=$(PROOFS) \
 		$(PYTEST) --numprocesses $$(($$(nproc) + 1)) --dist load --maxschedchunk 1 -m proof
 
 # In an environment of its own: exactly the lower bounds of setup.cfg, which nobody else installs.
@@ -91,18 +97,15 @@ test-web-needs: $(STAMP) test-web-programs
 
 # A target of its own, because .ci/run installs them while other tests run.
 test-web-programs:
-	@PATH=$$PATH:/usr/sbin; command -v chromium > /dev/null && command -v nginx > /dev/null && command -v exiftool > /dev/null \
+	@PATH=$$PATH:/usr/sbin; command -v chromium > /dev/null && command -v chromium-headless-shell > /dev/null && command -v nginx > /dev/null \
 		&& command -v firefox-esr > /dev/null && ldconfig -p | grep -q libavcodec \
 		|| { $(SUDO) apt-get update -q && $(SUDO) apt-get install -y -q --no-install-recommends \
-		chromium firefox-esr libavcodec-extra fonts-noto-core nginx-light libimage-exiftool-perl; }
+		chromium chromium-headless-shell firefox-esr libavcodec-extra fonts-noto-core nginx-light; }
 
-# These also use exiftool, which may not be installed before.
-PRIVATE := tests/node/images/test_private_data.py tests/node/features/video/test_private_data.py
-
-# A browser on a busy machine may be late: what fails is tried again, and told as such.
-test-web: test-web-needs  ## the web app in Debian's Chromium; PHOTOS=dir for your own photographs, WEB=part for a sixth of it
-	WEB=$(WEB) HELIOGRAPH_BROWSER=$$(command -v chromium) HELIOGRAPH_PHOTOS=$(PHOTOS) $(BIN)/python -m pytest tests/browser $(PRIVATE) \
-		--numprocesses $$(($$(nproc) + 1)) --dist worksteal --reruns 2 --rerun-show-tracebacks
+# A test that fails is repeated once, and the summary names it.
+test-web: test-web-needs  ## the web app in Debian's Chromium; PHOTOS=dir for your own photographs
+	HELIOGRAPH_BROWSER=$$(command -v chromium) HELIOGRAPH_PHOTOS=$(PHOTOS) \
+		$(PYTEST) tests/browser --numprocesses $$(($$(nproc) + 1)) --reruns 1 --rerun-show-tracebacks
 
 screenshots: test-web-needs  ## the pictures in docs/web, taken anew
 	HELIOGRAPH_BROWSER=$$(command -v chromium) $(BIN)/python -m tests.browser.screenshots

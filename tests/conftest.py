@@ -22,7 +22,7 @@ from hypothesis.internal.conjecture import providers
 from node.app import GC_THRESHOLDS
 from node.runtime import supervision
 from tests import almost_nothing, forks, hangs, late, proof_scale, quick
-from tests.node.node_fixture import spread_blobs
+from tests.node.node_fixture import PARTITIONS, spread_blobs
 
 COUNTED = "counted"
 settings.register_profile("steady", derandomize=True, deadline=None, max_examples=50)
@@ -81,8 +81,6 @@ def pytest_configure(config):
         providers._get_local_constants = lambda: providers._local_constants
     if is_worker(config):
         return  # workers and the programs that tests start inherit the environment
-    if proof_scale.IS_PART:
-        proof_scale.part()
     # Programs that tests start would otherwise compile what they import, each anew.
     os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
     if config.getoption("numprocesses"):
@@ -96,8 +94,10 @@ def pytest_configure(config):
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_protocol(item):
     timeout_s = hangs.TEST_TIMEOUT_S
-    if item.get_closest_marker("proof") or "browser" in item.path.parts:
-        timeout_s = hangs.PART_OF_PROOF_TIMEOUT_S if proof_scale.IS_PART or os.environ.get("WEB") else 0
+    if item.get_closest_marker("proof"):
+        timeout_s = hangs.LONG_TEST_TIMEOUT_S if proof_scale.IS_SMALL else 0
+    elif "browser" in item.path.parts:
+        timeout_s = hangs.LONG_TEST_TIMEOUT_S
     elif item.config.getoption("hypothesis_profile") or item.config.getoption("usepdb"):
         timeout_s = 0
     with hangs.limited(item.nodeid, timeout_s, item.config.stash[TERMINAL]):
@@ -108,7 +108,9 @@ def pytest_runtest_protocol(item):
 def pytest_runtest_setup(item):
     is_quick = not item.get_closest_marker("proof") and "browser" not in item.path.parts
     late.switch(is_quick)
-    forks.is_on = is_quick and item.path.name not in OF_NEW_PROCESSES
+    quick.begin_test(syncs=not is_quick)
+    is_full_proof = item.get_closest_marker("proof") and not proof_scale.IS_SMALL
+    forks.is_on = not is_full_proof and item.path.name not in OF_NEW_PROCESSES
     spread_blobs()
 
 
@@ -131,15 +133,19 @@ def pytest_ignore_collect(collection_path, config):
 
 
 def pytest_collection_modifyitems(config, items):
-    proofs = [item for item in items if item.get_closest_marker("proof")]
-    chosen = proof_scale.in_order(proofs, lambda item: item.originalname)
-    left_out = set(proofs) - set(chosen)
-    config.hook.pytest_deselected(items=[item for item in proofs if item in left_out])
-    items[:] = chosen if has_only_proofs(config) else [item for item in items if item not in left_out]
+    if has_only_proofs(config):
+        items[:] = proof_scale.in_order(items)
 
 
-def pytest_collection_finish():
-    gc.freeze()  # otherwise each search for cycles visits all modules and tests again
+@pytest.hookimpl(wrapper=True)
+def pytest_collection():
+    """Modules and tests stay until the end, so searches for cycles need not visit them."""
+    gc.disable()
+    try:
+        return (yield)
+    finally:
+        gc.freeze()
+        gc.enable()
 
 
 def pytest_deselected(items):
@@ -169,6 +175,13 @@ def pytest_runtest_call():
 
 
 @pytest.fixture
+def fewer_partitions(monkeypatch):
+    """In the small form of a proof, nodes that run as processes have few partitions."""
+    if proof_scale.IS_SMALL:
+        monkeypatch.setenv("FEW_PARTITIONS", str(PARTITIONS))
+
+
+@pytest.fixture
 def tell(record_property):
     """Prints a line after the last test: `tell("50 kills, 8,545 deeds acknowledged")`."""
 
@@ -183,9 +196,9 @@ def pytest_terminal_summary(terminalreporter, config):
         for name, text in report.user_properties if report.when == "call" else ():
             if name == COUNTED:
                 terminalreporter.write_line(f"{report.nodeid.partition('::')[2]}: {text}")
-    if proof_scale.IS_PART:
-        terminalreporter.write_line(proof_scale.description())
-    elif left_out := config.stash[PROOFS_LEFT_OUT]:
+    for name in sorted({report.nodeid for report in terminalreporter.getreports("rerun")}):
+        terminalreporter.write_line(f"Failed and was repeated, which is a fault to fix: {name}", red=True)
+    if left_out := config.stash[PROOFS_LEFT_OUT]:
         terminalreporter.write_line(
             f"Not run: {left_out} long proofs, such as kills, power cuts and simulated histories "
             "(`make proofs`), the slow tests (`make test-slow`), and the browser tests (`make test-web`)."

@@ -15,7 +15,7 @@ from contextlib import contextmanager
 import trio
 
 TEST_TIMEOUT_S = 150  # the slowest test takes a fifth of this on a busy machine
-PART_OF_PROOF_TIMEOUT_S = 600
+LONG_TEST_TIMEOUT_S = 600  # a proof in its small form, or a test in a browser
 HANDLER_TIMEOUT_S = 10
 OUTPUT_TIMEOUT_S = 60  # until a program has printed what a test waits for
 

@@ -23,6 +23,7 @@ from tests.cli.live import environment
 from tests.cli.operator import systemctl
 from tests.cli.operator.test_setup import needs_root, server  # noqa: F401
 from tests.pebble import needs_pebble, running_pebble
+from tests.proof_scale import IS_SMALL
 from tests.test_docs import FENCE
 
 ROOT = Path(__file__).parents[1]
@@ -89,7 +90,7 @@ def on_terminal(script, folder, variables):
 @needs_root
 @needs_pebble
 @pytest.mark.proof
-@pytest.mark.parametrize("kind", ["wheel", "git"])
+@pytest.mark.parametrize("kind", ["git"] if IS_SMALL else ["wheel", "git"])  # from git, pip builds a wheel
 def test_the_guide_leads_to_a_public_site_within_five_minutes(kind, server, tmp_path):  # noqa: F811
     root, variables = server
     port, mail_port = free_port(), free_port()

@@ -36,3 +36,11 @@ def test_make_run_installs_no_tools_for_development():
 def test_make_test_needs_no_system_package_and_repeats_nothing():
     assert not re.search("sudo|apt-get|--reruns", commands("test"))
     assert "\nmake test\n" in (ROOT / ".ci" / "run").read_text()
+
+
+def test_every_commit_gets_all_checks_and_only_a_browser_test_is_repeated():
+    script = (ROOT / ".ci" / "run").read_text()
+    for line in (" lint test-slow ", "\nmake proofs PROOFS=small\n", "\nmake test-web\n"):
+        assert line in script
+    assert "--reruns" not in commands("test-slow") + commands("proofs")
+    assert "--reruns 1 " in commands("test-web")

@@ -5,15 +5,16 @@ the test that caused it.
 """
 
 import os
+import shutil
 import time
-from contextlib import contextmanager
-from pathlib import Path
+from contextlib import ExitStack, closing, contextmanager
+from functools import cache
 
 import pytest
 
-from tests.proof_scale import part_of_commit
-
 BROWSER = os.environ.get("HELIOGRAPH_BROWSER", "")
+# The same engine without windows and toolbars, in which a page costs a third of the time.
+SHELL = shutil.which("chromium-headless-shell") or BROWSER
 collect_ignore_glob = [] if BROWSER else ["test_*.py"]
 
 PHONE = {
@@ -33,37 +34,33 @@ EVENTS = "/v1/events"
 IDLE_MS = 500
 POLL_MS = 50
 IDLE_TIMEOUT_S = 30.0
-# With WEB=part, as in `.ci/run`, every sixth test of the browser runs. The commit decides which ones, and
-# `WEB_PART=0` (up to 5) chooses them.
-IS_PART = os.environ.get("WEB") == "part"
-PARTS = 6
-
-
-def pytest_collection_modifyitems(config, items):
-    if not IS_PART:
-        return
-    ours = [item for item in items if item.path.parent == Path(__file__).parent]
-    number = int(os.environ.get("WEB_PART") or part_of_commit(PARTS))
-    left_out = set(ours) - set(ours[number::PARTS])
-    config.hook.pytest_deselected(items=list(left_out))
-    items[:] = [item for item in items if item not in left_out]
 
 
 @pytest.fixture(scope="session")
-def chromium():
+def launch():
+    """Return a function that starts the browser at a path, once."""
     from playwright.sync_api import sync_playwright
 
-    with sync_playwright() as playwright:
-        browser = playwright.chromium.launch(executable_path=BROWSER, args=list(FLAGS))
-        yield browser
-        browser.close()
+    with sync_playwright() as playwright, ExitStack() as browsers:
+
+        @cache
+        def launched(path):
+            browser = playwright.chromium.launch(executable_path=path, args=list(FLAGS))
+            return browsers.enter_context(closing(browser))
+
+        yield launched
+
+
+@pytest.fixture
+def chromium(launch, request):
+    return launch(BROWSER if request.node.get_closest_marker("whole_browser") else SHELL)
 
 
 @pytest.fixture(scope="session")
 def url(tmp_path_factory):
     from tests.cli.live import running
 
-    with running(tmp_path_factory.mktemp("node") / "data") as url:
+    with running(tmp_path_factory.mktemp("node") / "data", is_small=False) as url:
         yield url
 
 

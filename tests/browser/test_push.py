@@ -24,6 +24,7 @@ def site(tmp_path, service):
         yield url
 
 
+@pytest.mark.whole_browser
 def test_notifications_appear_on_a_phone_until_they_are_read_on_the_desk(visit, site, service):
     people = Newcomers(site)
     ada, bob = people("ada"), people("bob", "Bob B.")
@@ -68,6 +69,7 @@ def test_notifications_appear_on_a_phone_until_they_are_read_on_the_desk(visit, 
         expect(page.get_by_text("This device gets no notifications.")).to_be_visible()
 
 
+@pytest.mark.whole_browser
 def test_a_subscription_that_the_browser_lost_is_renewed(visit, site, service):
     ada = Newcomers(site)("ada")
     with visit(PHONE, site) as phone:

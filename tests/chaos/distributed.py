@@ -7,22 +7,16 @@ import trio
 from tests.chaos.faults import Faults
 from tests.chaos.processes import Cluster
 from tests.chaos.small_site import node_id
+from tests.node.node_fixture import PARTITIONS
 
 TIMEOUT_S = 900  # for a whole test, which takes a few minutes on an idle machine
 MOVED_TIMEOUT_S = 180.0
-PARTITIONS = 16
-FEW_PARTITIONS = f"""
-from node.social import blob_references as blobs
-from storage.directory import DataDirectory
-DataDirectory.open.__func__.__kwdefaults__["partition_count"] = blobs.BLOB_PARTITIONS = {PARTITIONS}
-"""
 
 
 @asynccontextmanager
 async def small_cluster(folder, monkeypatch, *flags):
     """Yield a cluster without nodes. They will have few partitions, and none of their tasks may fail."""
-    (folder / "few.py").write_text(FEW_PARTITIONS)
-    monkeypatch.setenv("CRASH_PLANTED", str(folder / "few.py"))
+    monkeypatch.setenv("FEW_PARTITIONS", str(PARTITIONS))
     cluster = Cluster(folder, flags)
     with trio.fail_after(TIMEOUT_S):
         async with trio.open_nursery() as nursery:

@@ -14,6 +14,7 @@ import trio
 
 from tests.chaos.proxy import LinkProxy
 from tests.crash.node_process import ROOT, NodeProcess
+from tests.proof_scale import IS_SMALL
 
 HELIOGRAPH = [sys.executable, "-m", "tests.crash.heliograph"]
 REQUEST_TIMEOUT_S = 120.0  # timeout of the admin listener, which also computes digests of all data
@@ -79,7 +80,8 @@ class Node:
     def start(self, *words, flags=()):
         """Start the process. Blocking. Raises NodeEnded."""
         self.stopped = False
-        own = ("http.processes=2",) if self.root == ROOT else ()
+        has_reader = self.root == ROOT and (self.number == 1 or not IS_SMALL)
+        own = ("http.processes=2",) if has_reader else ()
         settings = (
             *(*QUICK, *own, f"cluster.advertise=127.0.0.1:{self.proxy_port}"),
             *(*self.settings, *flags),

@@ -6,7 +6,7 @@ import trio
 from tests.chaos.small_site import small_site
 from tests.node.web.visitors import Elements, Visitor
 
-pytestmark = pytest.mark.proof
+pytestmark = [pytest.mark.proof, pytest.mark.usefixtures("fewer_partitions")]
 
 ONE_WAY_S = 0.15
 STALE = "Heliograph-Stale"

@@ -18,9 +18,9 @@ from tests.chaos import checks
 from tests.chaos.faults import Faults, impact_table
 from tests.chaos.load_clients import LoadClients
 from tests.chaos.processes import Cluster
-from tests.proof_scale import IS_PART
+from tests.proof_scale import IS_SMALL
 
-pytestmark = pytest.mark.proof
+pytestmark = [pytest.mark.proof, pytest.mark.usefixtures("fewer_partitions")]
 
 TIMEOUT_S = 900  # for the whole test, which takes a few minutes on an idle machine
 MOVED_TIMEOUT_S = 180.0  # until all photographs are where the layout wants them
@@ -156,7 +156,7 @@ async def test_layouts_change_under_load_while_nodes_fail(tmp_path, tell):
                     people.start_soon(clients.live)
                     steps = ("first_layout", "two_nodes_join", "drain_and_kill", "weights", "lose_zone")
                     few = ("first_layout", "drain_and_kill")  # with four nodes
-                    for step in (*(few if IS_PART else steps), "edge_node"):
+                    for step in (*(few if IS_SMALL else steps), "edge_node"):
                         await faults.bring(step)
                     clients.end()
                 await cluster.healthy()

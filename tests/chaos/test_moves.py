@@ -10,7 +10,7 @@ from blake3 import blake3
 
 from tests.chaos.processes import Cluster
 from tests.crash.load_clients import photograph
-from tests.node.node_fixture import PASSWORD
+from tests.node.node_fixture import PARTITIONS, PASSWORD
 from tests.proof_scale import share
 
 pytestmark = pytest.mark.proof
@@ -19,12 +19,9 @@ KILLS = share(18)
 PHOTOS = 12
 COPIES = 2
 MOVED_S = 120.0  # until all photographs have moved, on a busy machine
-# Few partitions and short waits; a node may delete blobs at once.
+# Short waits: a node may delete blobs at once.
 QUICK = """
 from cluster.blob_replication import repair, surplus
-from node.social import blob_references as blobs
-from storage.directory import DataDirectory
-DataDirectory.open.__func__.__kwdefaults__["partition_count"] = blobs.BLOB_PARTITIONS = 16
 surplus.KEPT_S, surplus.START_DELAY_S, surplus.UNCONFIRMED_INTERVAL_S = 0.0, 0.2, 0.3
 repair.START_DELAY_S, repair.MISSING_INTERVAL_S = 0.1, 0.5
 """
@@ -103,6 +100,7 @@ async def moved(cluster, node):
 async def three_nodes(tmp_path, monkeypatch, rng):
     """Run three nodes, each of which stores two thirds of the photographs. Yields them with a `Watch`."""
     (tmp_path / "quick.py").write_text(QUICK)
+    monkeypatch.setenv("FEW_PARTITIONS", str(PARTITIONS))
     monkeypatch.setenv("CRASH_PLANTED", str(tmp_path / "quick.py"))
     async with trio.open_nursery() as nursery:
         cluster = Cluster(tmp_path)

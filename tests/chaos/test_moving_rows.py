@@ -10,11 +10,11 @@ from tests.chaos import checks
 from tests.chaos.distributed import RowFaults, holders, small_cluster
 from tests.chaos.faults import impact_table
 from tests.chaos.load_clients import LoadClients
-from tests.proof_scale import IS_PART
+from tests.proof_scale import IS_SMALL
 
 pytestmark = pytest.mark.proof
 
-STEPS = 1 if IS_PART else 2  # in each direction
+STEPS = 1 if IS_SMALL else 2  # in each direction
 AVAILABILITY_MIN = 0.85  # of the requests to running nodes
 
 

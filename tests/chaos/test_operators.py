@@ -5,51 +5,56 @@ import pytest
 from tests.chaos.processes import wipe
 from tests.chaos.small_site import files_of, node_id, small_site
 
-pytestmark = pytest.mark.proof
+pytestmark = [pytest.mark.proof, pytest.mark.usefixtures("fewer_partitions")]
 
 
 def is_cut(status):
     return any("they communicate through node" in word for word in status["words"])
 
 
-@pytest.mark.parametrize("fault", ["cut", "hold"])
-async def test_all_nodes_accept_writes_while_one_link_is_cut(tmp_path, fault):
-    async with small_site(tmp_path, 3) as site:
-        first, second, third = site.nodes
-        getattr(site.cluster.proxy, fault)((1, 2), (2, 1))
-        for node in site.nodes:
-            status = await site.until(node, lambda status: is_cut(status) and status["heard"] == 3)
-            assert not status["healthy"]
-        for node in site.nodes:
-            await site.until_it_knows_all_leaders(node)
-        for number in range(8):  # their partitions have all three leaders
-            node = (first, second)[number % 2]
-            post = await site.post(node, await site.sign_up(node, f"user{number}"))
-        answer = await site.http.get(f"{second.url}/v1/posts/{post['id']}")
-        assert answer.status_code == 200 and "Heliograph-Stale" not in answer.headers
-        code, output = await site.command(first, "cluster", "status")
-        assert code == 1 and f"through node {node_id(third)[:8]}" in output, output
-        site.cluster.proxy.heal()
-        await site.cluster.healthy()
+async def all_nodes_accept_writes_while_one_link_is_cut(site, fault):
+    first, second, third = site.nodes
+    getattr(site.cluster.proxy, fault)((1, 2), (2, 1))
+    for node in site.nodes:
+        status = await site.until(node, lambda status: is_cut(status) and status["heard"] == 3)
+        assert not status["healthy"]
+    for node in site.nodes:
+        await site.until_it_knows_all_leaders(node)
+    for number in range(8):  # their partitions have all three leaders
+        node = (first, second)[number % 2]
+        post = await site.post(node, await site.sign_up(node, f"{fault}{number}"))
+    answer = await site.http.get(f"{second.url}/v1/posts/{post['id']}")
+    assert answer.status_code == 200 and "Heliograph-Stale" not in answer.headers
+    code, output = await site.command(first, "cluster", "status")
+    assert code == 1 and f"through node {node_id(third)[:8]}" in output, output
+    site.cluster.proxy.heal()
+    await site.cluster.healthy()
 
 
-async def test_a_dead_node_is_replaced(tmp_path):
+async def a_dead_node_is_replaced(site):
+    first, second, dead = site.nodes
+    ada = await site.sign_up(first, "ada")
+    for _ in range(3):
+        await site.post(first, ada)
+    await site.apply_layout(first)
+    files = files_of(*site.nodes)
+    dead_id = node_id(dead)
+    dead.kill()
+    wipe(dead)
+    new = await site.cluster.join(first)
+    code, output = await site.command(first, "cluster", "replace", dead_id, node_id(new))
+    assert code == 0 and f"revoke {dead_id[:8]}" in output, output
+    await site.apply_layout(first)
+    await site.cluster.healthy()
+    assert (await site.status(second))["nodes"] == 3 and files_of(new) >= files
+
+
+async def test_a_cut_link_a_silent_link_and_a_dead_node(tmp_path):
+    """The steps share one cluster, because it takes as long to start as they do."""
     async with small_site(tmp_path, 3) as site:
-        first, second, dead = site.nodes
-        ada = await site.sign_up(first, "ada")
-        for _ in range(3):
-            await site.post(first, ada)
-        await site.apply_layout(first)
-        files = files_of(*site.nodes)
-        dead_id = node_id(dead)
-        dead.kill()
-        wipe(dead)
-        new = await site.cluster.join(first)
-        code, output = await site.command(first, "cluster", "replace", dead_id, node_id(new))
-        assert code == 0 and f"revoke {dead_id[:8]}" in output, output
-        await site.apply_layout(first)
-        await site.cluster.healthy()
-        assert (await site.status(second))["nodes"] == 3 and files_of(new) >= files
+        for fault in ("cut", "hold"):
+            await all_nodes_accept_writes_while_one_link_is_cut(site, fault)
+        await a_dead_node_is_replaced(site)
 
 
 async def test_a_drained_node_that_is_switched_off_is_no_problem(tmp_path):

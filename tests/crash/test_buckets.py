@@ -14,7 +14,6 @@ from tests.buckets import needs_garage, running_garage
 from tests.crash.node_process import NodeEnded, NodeProcess
 from tests.crash.test_large_photos import TIMEOUT_S, post
 from tests.node.node_fixture import PASSWORD, large_picture
-from tests.proof_scale import IS_PART, part
 
 pytestmark = [pytest.mark.proof, needs_garage]
 
@@ -92,7 +91,7 @@ def test_a_photo_survives_a_kill_at_each_step_of_a_move(tmp_path):
         assert node.stop() == 0
     with running_garage(tmp_path / "garage") as store:
         count = counts(store, data)[""]
-        for number in [part() % ROUNDS] if IS_PART else range(ROUNDS):
+        for number in range(ROUNDS):
             for old, new, steps in MOVES:
                 flags = flags_of(store, old, new)
                 shutil.rmtree(data / "cache")

@@ -195,8 +195,6 @@ def test_a_journal_without_checksums_is_detected(scratch, monkeypatch):
     for image in images(trace, Random(8), 4000, scratch, among=journal_writes(trace)):
         checked += 1
         whole = shutil.copytree(image.path, scratch / "whole")
-        check_image(whole, listener.record(image))
-        shutil.rmtree(whole)
         monkeypatch.setattr(segments, "crc32", lambda *data: _Agreeable(crc32(*data)))
         try:
             check_image(image.path, listener.record(image))
@@ -205,7 +203,9 @@ def test_a_journal_without_checksums_is_detected(scratch, monkeypatch):
         finally:
             monkeypatch.setattr(segments, "crc32", crc32)
         if found:
+            check_image(whole, listener.record(image))  # with checksums, the same image is harmless
             break
+        shutil.rmtree(whole)
     trace.close()
     print(f"{checked} images until a torn write passed for whole")
     assert found

@@ -98,7 +98,7 @@ async def test_a_full_map_has_the_effect_of_a_full_disk(tmp_path):
         async def comment(person, post):
             path = f"/v1/posts/{post.id}/comments"
             while not refused:
-                answer = await person.ask("POST", path, json={"text": "x" * 900})
+                answer = await person.ask("POST", path, json={"text": "\N{CAMERA}" * 900})
                 if answer.status_code == 507:
                     refused.append(answer)
                     return

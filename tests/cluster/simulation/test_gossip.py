@@ -8,7 +8,7 @@ import pytest
 from cluster.gossip.messages import State
 from cluster.simulation.gossip import GossipCluster
 from cluster.simulation.scheduler import MS, SECOND
-from tests.proof_scale import IS_PART
+from tests.proof_scale import IS_SMALL
 
 ALIVE, UNREACHABLE = State.ALIVE, State.UNREACHABLE
 BYTES_PER_SECOND_MAX = 100_000  # that a node sends, in a cluster of any size
@@ -84,7 +84,7 @@ def test_a_lost_zone_is_noticed():
 @pytest.mark.proof
 def test_many_nodes(tell):
     sent = {}
-    many = 200 if IS_PART else 1000
+    many = 200 if IS_SMALL else 1000
     for count in (64, many):
         cluster = GossipCluster(count, seed=1, loss=0.05)
         cluster.run(2 * SECOND)

@@ -21,7 +21,7 @@ from tests.crash.node_process import NodeEnded, NodeProcess
 from tests.node.features.certificates.test_files import until
 from tests.pebble import DOMAIN, needs_pebble, running_pebble
 
-pytestmark = [pytest.mark.proof, needs_pebble]
+pytestmark = [pytest.mark.proof, needs_pebble, pytest.mark.usefixtures("fewer_partitions")]
 ELSEWHERE = "127.0.0.9"
 
 

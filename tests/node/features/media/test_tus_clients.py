@@ -77,8 +77,10 @@ async def test_tuspy_continues_after_interruptions_and_at_another_node(tmp_path)
         await check_upload(session_at(ada, b), b.node, url, photo)
 
 
-@pytest.mark.skipif(not has_tus_js_client(), reason="tus-js-client is not installed")
+@pytest.mark.proof
 async def test_tus_js_client_uploads_parallel_parts(tmp_path):
+    if not has_tus_js_client():
+        pytest.skip("tus-js-client is not installed; `make proofs` installs it with npm")
     photo = large_picture(SIZE)
     path = tmp_path / "photo.jpg"
     path.write_bytes(photo)

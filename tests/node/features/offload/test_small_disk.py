@@ -16,7 +16,7 @@ from node.features.offload import mover
 from node.runtime import database
 from tests.buckets import needs_garage, running_garage, running_moto
 from tests.node.node_fixture import picture, running
-from tests.proof_scale import share
+from tests.proof_scale import IS_SMALL, share
 
 PHOTO_BYTES = 8_000_000
 CLIENTS = 4
@@ -42,7 +42,7 @@ async def test_a_full_node_asks_for_a_retry_only_while_it_frees_space(tmp_path, 
 @needs_garage
 def test_a_node_with_a_disk_of_2_gb_serves_10_gb_of_photos(tmp_path, request):
     request.addfinalizer(lambda: shutil.rmtree(tmp_path / "garage" / "data", ignore_errors=True))
-    quota, count = share(2 * 10**9), share(10 * 10**9 // PHOTO_BYTES)
+    quota, count = share(2 * 10**9), (4 * 10**8 if IS_SMALL else 10 * 10**9) // PHOTO_BYTES
     photo, data = photograph_of(PHOTO_BYTES, (320, 240)), tmp_path / "node"
     statuses = Counter()
     with (

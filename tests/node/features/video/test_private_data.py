@@ -1,7 +1,7 @@
 """Nothing that others can download has the place, the device or its owner.
 
 Everything that the API names for a post is downloaded, as players do, and searched for the private texts and
-numbers of the originals. If exiftool is installed, as by `make test-web`, it searches, too.
+numbers of the originals. If exiftool is installed, as by `.ci/run`, it searches, too.
 """
 
 import json
