@@ -93,14 +93,16 @@ def _server_kind(words):
 
 
 def _server(kind, environment):
-    """Return the connection to the server of this kind. It ends with the connection."""
-    if kind not in _servers:
+    """Return the connection to the server of this kind. It ends with the connection. All children of a
+    server have its seed of hashes, so another seed takes another server."""
+    key = kind, environment.get("PYTHONHASHSEED")
+    if key not in _servers:
         ours, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
         ours.settimeout(START_TIMEOUT_S)
         with theirs:
             words = [sys.executable, "-m", "tests.forks", kind]
-            _servers[kind] = ours, subprocess.Popen(words, stdin=theirs, cwd=ROOT, env=environment)
-    return _servers[kind][0]
+            _servers[key] = ours, subprocess.Popen(words, stdin=theirs, cwd=ROOT, env=environment)
+    return _servers[key][0]
 
 
 def _serve(connection):
@@ -147,7 +149,7 @@ def _serve_benchmark(words):
         ours.close()
         return _serve(theirs)
     theirs.close()
-    _servers["command"], is_on = (ours, None), True
+    _servers["command", os.environ.get("PYTHONHASHSEED")], is_on = (ours, None), True
     install()
     return words
 

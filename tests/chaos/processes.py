@@ -87,7 +87,11 @@ class Node:
             *(*self.settings, *flags),
         )
         words = ("--cluster", f"127.0.0.1:{self.port}", *words)
-        self.process = NodeProcess(self.data, *settings, words=words, spawned=self._spawned, root=self.root)
+        # Replicas must stay equal although their sets have different orders.
+        env = {"PYTHONHASHSEED": "2"} if self.number == 2 else {}
+        self.process = NodeProcess(
+            self.data, *settings, env=env, words=words, spawned=self._spawned, root=self.root
+        )
         return self.process
 
     def _spawned(self, running):
