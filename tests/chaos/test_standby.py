@@ -17,14 +17,14 @@ WRITES = 40
 
 
 async def write_s(site, node, user):
-    """Return the time of the fastest write, which a busy machine changes least."""
+    """Return the lower quartile of the times of writes, which a busy machine changes little."""
     times = []
     for number in range(WRITES):
         began = time.monotonic()
         answer = await site.http.patch(f"{node.url}/v1/users/me", json={"bio": str(number)}, headers=user)
         assert answer.status_code == 200, answer.text
         times.append(time.monotonic() - began)
-    return min(times)
+    return sorted(times)[WRITES // 4]
 
 
 def ages(status):

@@ -47,7 +47,6 @@ def main(seconds: float, seed: int) -> int:
 
 async def _run(seconds, chance):
     outcomes = Counter()
-    until = time.monotonic() + seconds
     with tempfile.TemporaryDirectory() as directory:
         async with trio.open_nursery() as nursery:
             network = Network(nursery)
@@ -59,6 +58,7 @@ async def _run(seconds, chance):
             a.links.connect_to({B: "b"})
             await a.connected(B)
             given, mine = credentials(directory, C), credentials(directory, B)
+            until = time.monotonic() + seconds
             while time.monotonic() < until:
                 lie = chance.choice((_before_tls, _to_acceptor, _to_acceptor, _to_acceptor, _to_dialler))
                 outcomes[await _tried(lie, chance, b, given, mine)] += 1
