@@ -154,6 +154,7 @@ def pytest_deselected(items):
 
 
 def pytest_sessionfinish(session):
+    gc.freeze()  # pytest would search for cycles five more times
     if is_worker(session.config):
         session.config.workeroutput["proofs_left_out"] = session.config.stash[PROOFS_LEFT_OUT]
 

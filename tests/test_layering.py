@@ -8,6 +8,7 @@ threads or files, and import only other cores.
 """
 
 import ast
+import gc
 import posixpath
 import subprocess
 import sys
@@ -198,6 +199,16 @@ NOT_APPLIED = {
 @cache
 def source(path):
     return (ROOT / path).read_text()
+
+
+@pytest.fixture(scope="module", autouse=True)
+def short_lived_trees():
+    """The trees have millions of objects and no cycles, and would slow down the garbage collector."""
+    gc.disable()
+    yield
+    for function in (tree, nodes, statements):
+        function.cache_clear()
+    gc.enable()
 
 
 @cache

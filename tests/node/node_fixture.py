@@ -46,6 +46,7 @@ SMALL = (
 )
 UNDER_WAY = ("commands_under_way", "messages_under_way", "work_under_way", "media_jobs_running")
 SETTLED_TIMEOUT_S = 30.0
+POLL_S = 0.03
 COMMENT_BYTES = 60_000  # of a comment in a JPEG, including its marker
 # The number of partitions in new data directories. With the default of 256, a node takes twice as long to
 # start and a cluster four times as long to form.
@@ -82,7 +83,7 @@ class Node:
                 found = (await self.admin.get("/v1/admin/status")).json()
                 if not any(found[name] for name in UNDER_WAY):
                     return
-                await trio.sleep(0.02)
+                await trio.sleep(POLL_S)
 
 
 class User:
@@ -115,7 +116,7 @@ class User:
                 assert post["upload_status"] != "failed", post["failure"]
                 if post["upload_status"] == "complete":
                     return post
-                await trio.sleep(0.02)
+                await trio.sleep(POLL_S)
 
     async def upload(self, data):
         """Upload a photo and return its id."""

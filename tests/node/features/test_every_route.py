@@ -12,6 +12,7 @@ from functools import cache
 import msgspec.inspect as types
 import trio
 
+from node.http.request_checks import WEB
 from node.http.routes import PARAMETER
 from tests.node.all_routes import API, WEB_APP
 from tests.node.node_fixture import PASSWORD, picture
@@ -177,10 +178,14 @@ async def test_no_route_fails_without_a_session_or_without_a_body(node):
     failed = []
     for route in sorted(ROUTES, key=lambda route: route.method == "DELETE"):
         for ask in (node.http.request, ada.ask)[: 1 if LEFT_OUT.search(route.path) else 2]:
-            for body in ({},) if route.method == "GET" else ({}, {"data": {"csrf": "x"}}, {"json": {}}):
-                if ask == node.http.request and re.search(ENDLESS, route.path):
-                    continue
-                if (await ask(route.method, path_of(route, ids), **body)).status_code == 500:
+            is_visitor = ask == node.http.request
+            if is_visitor and re.search(ENDLESS, route.path):
+                continue
+            is_rejected = is_visitor and route.sign_in == "required" and route.tag != WEB  # before its body
+            bodies = ({}, {"data": {"csrf": "x"}}, {"json": {}})
+            for body in bodies[: 1 if route.method == "GET" or is_rejected else None]:
+                answer = await ask(route.method, path_of(route, ids), **body)
+                if answer.status_code == 500:
                     failed.append(f"{route.method} {route.path}")
     assert failed == []
 

@@ -17,7 +17,7 @@ def until(condition, within_s=40):
     deadline = time.monotonic() + within_s
     while not condition():
         assert time.monotonic() < deadline
-        time.sleep(0.02)
+        time.sleep(0.1)
 
 
 def shows(port, cert):
