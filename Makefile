@@ -10,8 +10,9 @@ INSTALL = { test -x $(BIN)/uv || $(PIP) uv; } 2> /dev/null && $(BIN)/uv pip inst
 	--compile-bytecode --constraint requirements.lock --editable '.[$(1)]' 2> /dev/null || $(PIP) --editable '.[$(1)]'
 EXTRAS := video,jxl
 LOWEST := .venv-lowest
-# Programs for the proofs, from Debian, conda-forge and npm, and the folder of the last two kinds.
-TEST_PACKAGES := kcat pebble btrfs-progs libimage-exiftool-perl redis-server nginx-light postgresql
+# Programs for the proofs, from Debian (program:package), conda-forge and npm, and the folder of the last two kinds.
+TEST_PACKAGES := kcat:kcat pebble:pebble mkfs.btrfs:btrfs-progs exiftool:libimage-exiftool-perl curl:curl npm:npm \
+	systemd-sysusers:systemd redis-server:redis-server nginx:nginx-light pg_ctlcluster:postgresql
 NPM_PROGRAMS := tus-js-client@4
 CONDA_PROGRAMS := docker-compose garage rclone
 PROGRAMS := .programs
@@ -61,13 +62,12 @@ test: $(STAMP)  ## the quick tests, within three minutes on two cores
 test-slow: $(STAMP)  ## the tests that take a second or more each, most of them with a cluster
 	$(PYTEST) --numprocesses $$((2 * $$(nproc))) -m 'slow and not proof'
 
-# For the proofs: one of Kafka's clients, a CA, a file system with quotas, a reader of metadata, and what the benchmarks
-# compare with. What cannot be installed is left out.
+# What cannot be installed is left out, and the summary of the tests names what was skipped.
 test-programs:
-	@PATH=$$PATH:/usr/sbin:/sbin; for program in kcat pebble mkfs.btrfs exiftool redis-server nginx; do \
-		command -v $$program > /dev/null || missing=yes; done; test -z "$$missing" && test -d /usr/lib/postgresql \
-		|| { $(SUDO) apt-get update -q && $(SUDO) apt-get install -y -q --no-install-recommends $(TEST_PACKAGES); } > /dev/null \
-		|| echo 'some proofs are left out; install these packages: $(TEST_PACKAGES)'
+	@PATH=$$PATH:/usr/sbin:/sbin; for pair in $(TEST_PACKAGES); do \
+		command -v $${pair%:*} > /dev/null || missing="$$missing $${pair#*:}"; done; test -z "$$missing" \
+		|| { $(SUDO) apt-get update -q && $(SUDO) apt-get install -y -q --no-install-recommends $$missing; } > /dev/null \
+		|| echo "some tests are left out; install these packages:$$missing"
 
 conda-programs:
 	@PATH=$$PATH:$(PROGRAMS)/bin; for program in $(CONDA_PROGRAMS); do command -v $$program > /dev/null || missing=yes; done; \
