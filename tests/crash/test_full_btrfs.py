@@ -7,6 +7,7 @@ import time
 import pytest
 import trio
 
+from storage.space import disable_copy_on_write
 from tests.crash.disks import MIB, btrfs, fill
 from tests.crash.load_clients import LoadClients
 from tests.crash.node_process import NodeProcess
@@ -48,7 +49,10 @@ async def test_a_full_btrfs_refuses_writes_and_serves_reads_and_deletes_also_aft
         for _ in range(12):
             ada.pending = ada.post(None)
             await ada.carry_on()
+        # Otherwise the node may release its reserve before the ballast is complete, which then takes it too.
+        node.process.send_signal(signal.SIGSTOP)
         await trio.to_thread.run_sync(fill, disk / "ballast")
+        node.process.send_signal(signal.SIGCONT)
         await refused(ada)
         await deletes_and_reads_go_on(ada)
 
@@ -58,11 +62,14 @@ async def test_a_full_btrfs_refuses_writes_and_serves_reads_and_deletes_also_aft
 
     try:
         await clients.connected(node.url, use)
+        (mapped,) = (disk / "node").rglob("*-shm")  # a write to it would end in SIGBUS if it needed a block
+        with open(mapped, "rb") as file:
+            assert disable_copy_on_write(file.fileno()), "SQLite's shared memory is copied on write"
         for kill in (signal.SIGKILL, signal.SIGTERM):
             await trio.to_thread.run_sync(fill, disk / "ballast")
             assert node.process.poll() is None, node.words()[-2000:]
             node.process.send_signal(kill)
-            node.process.wait(30)
+            assert node.process.wait(30) in (0, 1, -signal.SIGKILL), node.words()[-2000:]
             await trio.to_thread.run_sync(fill, disk / "ballast")
             node = NodeProcess(disk / "node", *FLAGS, log=tmp_path / "node.log")
             await clients.connected(node.url, go_on)

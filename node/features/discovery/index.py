@@ -20,6 +20,7 @@ The index is a file under `cache/discovery`, and never part of a backup. It only
 is decided from the rows. To add tables, write a part (`index_part.py`) and list it in `index_parts.py`.
 """
 
+import os
 import sqlite3
 import threading
 import time
@@ -39,6 +40,7 @@ from node.features.discovery.index_part import Feature
 from node.runtime.logs import get_logger
 from node.social.changes import Liked, Unliked, decode
 from storage.shard import Shard, Snapshot
+from storage.space import disable_copy_on_write
 
 log = get_logger("discovery")
 
@@ -254,6 +256,10 @@ class DiscoveryIndex:
 
     def _work(self) -> None:
         self._folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+        # SQLite writes its `-shm` files through a memory map, and new files inherit this from their folder.
+        descriptor = os.open(self._folder, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+        disable_copy_on_write(descriptor)
+        os.close(descriptor)
         try:
             self._keep_current()
         finally:  # a wait for the event loop may be cancelled
