@@ -24,7 +24,7 @@ from storage.keys import KeyDamaged
 from storage.read_check import ShardDamaged as ShardDamaged  # imported by users of the shard
 from storage.read_check import check_absent, scan_checked
 from storage.records import RecordDamaged
-from storage.space import NO_SPACE, disable_copy_on_write, is_out_of_space
+from storage.space import JUST_RELEASED_BYTES, NO_SPACE, disable_copy_on_write, is_out_of_space, measure
 
 # Versions 0.9 and 1.0 cannot read each other's files; an environment stays with the version that made it.
 LMDB_ENGINE: Final = 0  # 0.9
@@ -94,6 +94,12 @@ def _is_no_space(error: lmdb.Error, path: Path) -> bool:
     if any(text.endswith(os.strerror(number)) for number in NO_SPACE):
         return True
     return text.endswith(os.strerror(errno.EIO)) and is_out_of_space(path)
+
+
+def _may_have_been_full(error: lmdb.Error, path: Path) -> bool:
+    """Return whether a commit may have ended in a short write although there is space now: the node releases
+    its reserve at the very moment when the disk is full."""
+    return str(error).endswith(os.strerror(errno.EIO)) and measure(path).free_bytes < JUST_RELEASED_BYTES
 
 
 def _make_lock_file(path: Path) -> None:
@@ -198,6 +204,7 @@ class Shard:
         self._environment.reader_check()  # frees slots of a process that was killed
         self._rows = self._environment.open_db(None)
         self.commits = 0
+        self.has_doubtful_failure = False  # since the last commit, one failed that may have lacked space
 
     def _check_length(self) -> None:
         """Raise ShardDamaged if the file is too short for the pages in use, because reading beyond its end
@@ -343,13 +350,17 @@ class WriteTransaction:
     def commit(self) -> None:
         """Raises ShardFull if there is no space; lmdb.Error for any other failure, after which the shard must
         stop."""
+        shard = self._shard
         try:
             self._transaction.commit()
         except lmdb.Error as error:
-            if _is_no_space(error, self._shard.path):
-                raise ShardFull(f"{self._shard.path}: {error}") from error
-            raise
-        self._shard.commits += 1
+            if not _is_no_space(error, shard.path):
+                if shard.has_doubtful_failure or not _may_have_been_full(error, shard.path):
+                    raise
+                shard.has_doubtful_failure = True  # a second one is taken for a failing disk
+            raise ShardFull(f"{shard.path}: {error}") from error
+        shard.has_doubtful_failure = False
+        shard.commits += 1
 
     def retry(self) -> "WriteTransaction":
         """Begin a new transaction with all rows of this one, whose commit raised ShardFull."""

@@ -26,6 +26,7 @@ RESUME_SHARE: Final = 0.02
 WARN_SHARE: Final = 0.1  # a warning starts when less than this share of a limit is left
 RESERVE_FILE_BYTES: Final = 256 << 20  # two journal segments and some large LMDB commits
 CRITICAL_BYTES: Final = 32 << 20  # with less free disk space than this, the reserve file is released
+JUST_RELEASED_BYTES: Final = RESERVE_FILE_BYTES + CRITICAL_BYTES  # the most that is free right after that
 INODES: Final = "inodes"  # the name of that limit
 INODES_KEPT: Final = 1000  # for journal segments, staged uploads and small files
 STARTS: Final = 3  # possible starts in a row, if other programs fill the disk again after each

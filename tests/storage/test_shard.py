@@ -343,3 +343,28 @@ def test_a_closed_snapshot_uses_no_reader_slot(shard):
             assert rows.get_many([b"\0x"]) == {}
             write(shard, {b"y": os.urandom(4)})
     assert shard.statistics().used_bytes < 1 << 20
+
+
+SHORT_WRITES = """
+import resource, sys
+from pathlib import Path
+from storage import shard as shards
+shards.JUST_RELEASED_BYTES, shards.is_out_of_space = int(sys.argv[2]), lambda _: False
+shard = shards.Shard(Path(sys.argv[1]), map_bytes=64 << 20)
+resource.setrlimit(resource.RLIMIT_FSIZE, (100_000, 100_000))
+for _ in range(2):
+    transaction = shard.begin()
+    transaction.write({b"key": bytes(200_000)})
+    try:
+        transaction.commit()
+    except Exception as error:
+        print(type(error).__name__)
+"""
+
+
+@pytest.mark.parametrize(("released", "errors"), [(1 << 62, "ShardFull Error"), (0, "Error Error")])
+def test_a_short_write_is_repeated_once_if_the_reserve_may_just_have_been_released(
+    tmp_path, released, errors
+):
+    command = [sys.executable, "-c", SHORT_WRITES, tmp_path / "shard", str(released)]
+    assert subprocess.check_output(command, text=True).split() == errors.split()
