@@ -65,7 +65,8 @@ class Restarts:
 
     def _restart(self, number: int) -> None:
         if not self.take():
-            self._libc.signal(number, 0)  # 0 is SIG_DFL: the signal is raised again and ends the process
+            self._libc.signal(number, 0)  # 0 is SIG_DFL, which ends the process
+            signal.raise_signal(number)  # one that `kill` sent would not come again
             return
         os.environ[LEFT] = str(self._left)
         signal.pthread_sigmask(signal.SIG_SETMASK, ())

@@ -2,10 +2,14 @@
 
 import os
 import signal
+import socket
 import subprocess
 import sys
+import time
 
 import pytest
+
+from tests.crash.node_process import NodeProcess
 
 PROGRAM = """
 import ctypes, faulthandler, os, sys, threading
@@ -15,8 +19,6 @@ faulthandler.enable(open(os.devnull, "w"))
 print(os.getpid(), os.environ.get(LEFT, ""), flush=True)
 if sys.argv[1] != "early":
     restarts.serves()
-if sys.argv[1] == "stopping":
-    restarts.stops()
 if sys.argv[1] == "thread":
     thread = threading.Thread(target=ctypes.string_at, args=(8,))
     thread.start()
@@ -45,5 +47,18 @@ def test_a_program_that_crashes_before_it_serves_is_not_restarted():
     assert os.environ.get("_HELIOGRAPH_RESTARTS_LEFT") is None
 
 
-def test_a_program_that_crashes_while_it_stops_is_not_restarted():
-    assert run("stopping") == (-signal.SIGABRT, ("",))
+@pytest.mark.slow
+def test_a_node_that_crashes_while_it_stops_is_not_restarted(tmp_path):
+    node = NodeProcess(tmp_path / "node", "http.graceful_s=60")
+    try:
+        with socket.create_connection(("127.0.0.1", int(node.url.rpartition(":")[2]))) as unfinished:
+            head = "POST /v1/users HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\n"
+            unfinished.sendall(f"{head}Content-Length: 9\r\nExpect: 100-continue\r\n\r\n".encode())
+            assert b" 100 " in unfinished.recv(1000)
+            node.process.send_signal(signal.SIGTERM)
+            while not node.said("stopping"):
+                time.sleep(0.01)
+            node.process.send_signal(signal.SIGABRT)
+            assert node.process.wait(30) == -signal.SIGABRT
+    finally:
+        node.kill()
