@@ -35,10 +35,12 @@ class Run(msgspec.Struct, frozen=True):
     tiny: bool = False  # only shows that the benchmark works; implies `quick`
     parts: tuple[str, ...] = ()  # of the comparison of versions; empty: all
 
-    def size(self, full: T, *, quick: T) -> T:
-        """Choose counts, or durations in seconds. A tiny run has a fifth of those of a quick one."""
+    def size(self, full: T, *, quick: T, tiny: T | None = None) -> T:
+        """Choose counts, or durations in seconds. By default a tiny run has a fifth of a quick one's."""
         if not self.tiny:
             return quick if self.quick else full
+        if tiny is not None:
+            return tiny
         if isinstance(quick, tuple):
             return tuple(self.size(value, quick=value) for value in quick)
         return max(1, quick // 5) if isinstance(quick, int) else quick / 5

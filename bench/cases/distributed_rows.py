@@ -95,7 +95,7 @@ def _costs(
     run: Run, nodes: Sequence[CliNode], content: Content, all_rows: float, liked: set[tuple[str, str]]
 ) -> Costs:
     """`all_rows`: the number of all rows. `liked`: the token and the path of each like so far."""
-    writes, pages = (150, 100) if run.tiny else run.size((20_000, 10_000), quick=(3000, 2000))
+    writes, pages = run.size((20_000, 10_000), quick=(3000, 2000), tiny=(150, 100))
     chance = random.Random(len(nodes))
 
     def place(number: int) -> tuple[int, str]:

@@ -46,7 +46,7 @@ class IdleResult(msgspec.Struct, frozen=True):
 
 def rows_of(run: Run, folder: Path) -> list[Row]:
     folder.mkdir(parents=True)
-    scale = TINY if run.tiny else QUICK if run.quick else FULL
+    scale = run.size(FULL, quick=QUICK, tiny=TINY)
     manifest = trio.run(bench_data.generate, folder / "data", scale)
     (folder / "manifest").write_bytes(msgspec.msgpack.encode(manifest))
     posts, rounds = run.size((10_000, 4), quick=(5000, 3))

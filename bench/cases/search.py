@@ -64,7 +64,7 @@ def frequencies(words: Sequence[str]) -> list[float]:
 
 
 def measure(run: Run) -> list[Row]:
-    scale = SCALE.tenth.tenth if run.tiny else SCALE.tenth if run.quick else SCALE
+    scale = run.size(SCALE, quick=SCALE.tenth, tiny=SCALE.tenth.tenth)
     folder, words = run.folder / "data-search", vocabulary()
     if folder.exists():
         shutil.rmtree(folder)

@@ -44,7 +44,7 @@ BUILD_CPU_S_MAX: Final = 137.0  # for a million posts
 
 
 def measure(run: Run) -> list[Row]:
-    scale = TINY if run.tiny else SCALE.tenth if run.quick else SCALE
+    scale = run.size(SCALE, quick=SCALE.tenth, tiny=TINY)
     scale = msgspec.structs.replace(scale, eager=0)
     folder, words = run.folder / f"data-small-box-{scale.users}", search.vocabulary()
     members, data = _ensure(folder, scale, words), folder / "node"
