@@ -3,8 +3,7 @@
 Each node and each HTTP client of a test process would repeat some work, which is done only once here:
 compiling the templates and routes takes longer than the rest of a node's start, and reading the public
 certificate authorities takes longer than a request. The results depend only on the arguments. Passphrases are
-hashed at low cost, worker processes do not give way to other tests, and only proofs and browser tests sync
-their files.
+hashed at low cost, and worker processes do not give way to other tests.
 """
 
 import logging
@@ -14,7 +13,6 @@ from itertools import count
 from types import SimpleNamespace
 
 import httpx._transports.default as http_transport
-import lmdb
 import structlog
 import zxcvbn
 from cryptography.hazmat.primitives.asymmetric import rsa
@@ -31,15 +29,14 @@ from node.server import listener_routes, quart_adapter
 from node.server.application import Application, make_application
 from node.server.endpoints import Endpoint
 from node.web import assets, i18n
+from tests import syncs
 
-SYNCS = "SYNCS_IN_FORCE"  # in the environment, which the nodes that tests start inherit
 _rsa_keys = []
 _rsa_keys_used = count()
 
 
-def begin_test(*, syncs):
+def begin_test():
     global _rsa_keys_used
-    os.environ[SYNCS] = "1" if syncs else ""
     _rsa_keys_used = count()
 
 
@@ -47,7 +44,7 @@ def install_in_node():
     """Install what also helps a process with a single node."""
     keep_workers_priority()
     _bind_lazily()
-    _skip_syncs()
+    syncs.install()
 
 
 def install():
@@ -84,20 +81,6 @@ def _bind_lazily():
         return [lazy(route, handler) for route, handler in group.handlers]
 
     listener_routes.endpoints_of = endpoints_of
-
-
-def _skip_syncs():
-    """Leave written data in the system's cache, if the test allows it. Only a power cut shows that."""
-
-    def syncs():
-        return bool(os.environ.get(SYNCS, True))
-
-    def skipped(sync):
-        return lambda file: sync(file) if syncs() else None
-
-    os.fsync, os.fdatasync = skipped(os.fsync), skipped(os.fdatasync)
-    open_environment = lmdb.open
-    lmdb.open = lambda *arguments, **options: open_environment(*arguments, sync=syncs(), **options)
 
 
 def _reuse_actor_keys():

@@ -4,7 +4,6 @@ import json
 import signal
 import socket
 import subprocess
-import sys
 import time
 
 import msgspec
@@ -14,16 +13,10 @@ from cli.operator.cluster import _not_compared, _show_status
 from cluster.partition.keys import META_PARTITION
 from cluster.routing.forwarding import Unavailable
 from cluster.status import NodeReport, picture
+from tests.cli.live import HELIOGRAPH
 from tests.cli.operator.test_operator import FREE, SMALL, environment, heliograph, result
-from tests.node.node_fixture import GROUPS, PARTITIONS, make_directory
+from tests.node.node_fixture import GROUPS, PARTITIONS
 
-# A cluster with fewer partitions than usual forms sooner.
-NODE = [
-    sys.executable,
-    "-c",
-    f"from node.social import blob_references as blobs; blobs.BLOB_PARTITIONS = {PARTITIONS}; "
-    "from cli.main import main; main(prog_name='heliograph')",
-]
 WELL_S = 60.0
 
 
@@ -36,11 +29,10 @@ def started(data, *words):
     """Start a node and wait until it serves requests. Its log is written to a file, because nobody reads a
     pipe."""
     log = data.with_suffix(".log")
-    if "--join" not in words:
-        make_directory(data, shards=2, partitions=PARTITIONS)
-    command = [*NODE, "node", "run", "--data", str(data), *FREE, *SMALL, *words]
+    command = [*HELIOGRAPH, "node", "run", "--data", str(data), *FREE, *SMALL, *words]
     with open(log, "w") as file:
-        process = subprocess.Popen(command, stderr=file, env=environment())
+        variables = environment() | {"FEW_PARTITIONS": str(PARTITIONS)}
+        process = subprocess.Popen(command, stderr=file, env=variables)
     deadline = time.monotonic() + WELL_S
     while '"serving"' not in log.read_text():
         assert process.poll() is None and time.monotonic() < deadline, log.read_text()
