@@ -15,13 +15,19 @@ THIRD_RELEASE = "31237fda"  # version 1.0: distributed rows, buckets, federation
 LEVELS = {FIRST_RELEASE: 1, SECOND_RELEASE: 8, THIRD_RELEASE: 9}  # the feature level of each release
 
 
+def extract(archive, folder):
+    """Extract one of our own tar files. Debian 12's Python has no filters, and later ones demand a choice."""
+    archive.extraction_filter = lambda member, _: member
+    archive.extractall(folder)
+
+
 def unpacked(release, folder):
     """Write the source tree of `release` to `folder` and return it. Skips where there is no history of it."""
     archive = subprocess.run(["git", "archive", release], cwd=ROOT, capture_output=True)
     if archive.returncode:
         pytest.skip(f"the history of this checkout does not reach back to {release}")
     with tarfile.open(fileobj=io.BytesIO(archive.stdout)) as tree:
-        tree.extractall(folder, filter="data")
+        extract(tree, folder)
     return folder.resolve()
 
 

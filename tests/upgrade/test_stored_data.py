@@ -32,6 +32,7 @@ from tests.upgrade.make_data import (
     view,
 )
 from tests.upgrade.other_servers import SITE_FLAGS, SITE_URL, eventually, other_servers
+from tests.upgrade.releases import extract
 from tests.upgrade.surroundings import environment
 
 FIXTURES = ROOT / "tests" / "fixtures"
@@ -53,7 +54,7 @@ class StoredSite:
     def unpack(self, part):
         """Returns the time of its newest file."""
         with tarfile.open(self.source / f"{part}.tar.xz") as archive:
-            archive.extractall(self.folder, filter="data")
+            extract(archive, self.folder)
             return max(member.mtime for member in archive)
 
     def run(self, *flags, ports=None):
