@@ -1,6 +1,8 @@
 # Everything a person types. `make` alone lists the targets.
 VENV   := .venv
-PYTHON ?= python3
+# Distributions build Python with profile-guided optimisation, which pyenv does not: theirs needs a tenth less time.
+FITS   := import ensurepip, sys; sys.exit(not (3, 11) <= sys.version_info < (3, 15))
+PYTHON ?= $(shell /usr/bin/python3 -c '$(FITS)' 2> /dev/null && echo /usr/bin/python3 || echo python3)
 BIN    := $(VENV)/bin
 STAMP  := $(VENV)/.installed
 TO_RUN := $(VENV)/.installed-to-run
@@ -17,13 +19,14 @@ NPM_PROGRAMS := tus-js-client@4
 CONDA_PROGRAMS := docker-compose garage rclone
 PROGRAMS := .programs
 QUICK  := tests/storage tests/node/http tests/node/images tests/node/web tests/cli/operator/test_operator.py
+SIMULATED := tests/cluster/simulation tests/cluster/raft
 PYTEST := $(BIN)/python -m pytest --dist worksteal -rfEs
 SUDO   := $(if $(filter 0,$(shell id -u)),,sudo)
 
 # A second node on this machine needs an admin listener of its own: a free port, which the commands find by its data.
 ADMIN_PORT := $(if $(filter-out 8000,$(PORT)),--admin 127.0.0.1:0)
 
-.PHONY: help install run demo test test-slow test-programs conda-programs npm-programs proofs test-lowest test-web test-web-needs test-web-programs screenshots reference lint bench bench-needs simulate fuzz chaos clean
+.PHONY: help install run demo test test-slow test-programs conda-programs npm-programs proofs proofs-real proofs-simulated test-lowest test-web test-web-needs test-web-programs screenshots reference lint bench bench-needs simulate fuzz chaos clean
 help:
 	@sed -n 's/^\([a-z-]*\):.*## /  make \1	/p' $(MAKEFILE_LIST) | expand -t 20
 
@@ -55,9 +58,9 @@ lint: $(STAMP)  ## style and types
 	$(BIN)/ruff check .
 	$(BIN)/mypy storage cluster node cli
 
-# Two tests per core, because quick tests wait half of their time for disks and other processes.
-test: $(STAMP)  ## the quick tests, within three minutes on two cores
-	$(PYTEST) --numprocesses $$((2 * $$(nproc))) -m 'not proof and not slow'
+# More than two tests per core, because quick tests wait half of their time for disks and other processes.
+test: $(STAMP)  ## the quick tests: about three minutes on two cores
+	$(PYTEST) --numprocesses $$((2 * $$(nproc) + 1)) -m 'not proof and not slow'
 
 test-slow: $(STAMP)  ## the tests that take a second or more each, most of them with a cluster
 	$(PYTEST) --numprocesses $$((2 * $$(nproc))) -m 'slow and not proof'
@@ -81,9 +84,14 @@ npm-programs: conda-programs
 
 # One more than there are cores, because proofs wait for disks, elections and restarts most of the time. Each process
 # gets one proof at a time, the longest first (tests/proof_scale.py).
-proofs: $(STAMP) test-programs npm-programs bench-needs  ## the long proofs: kills, power cuts, simulated histories, upgrades; PROOFS=small for their small form
+proofs-real: $(STAMP) test-programs npm-programs bench-needs
 	PATH="$$PATH:$(CURDIR)/$(PROGRAMS)/bin" NODE_PATH=$(CURDIR)/$(PROGRAMS)/npm/node_modules PROOFS=$(PROOFS) \
-		$(PYTEST) --numprocesses $$(($$(nproc) + 1)) --dist load --maxschedchunk 1 -m proof
+		$(PYTEST) --numprocesses $$(($$(nproc) + 1)) --dist load --maxschedchunk 1 -m proof $(addprefix --ignore ,$(SIMULATED))
+
+proofs-simulated: $(STAMP)
+	PROOFS=$(PROOFS) $(PYTEST) --numprocesses $$(nproc) -m proof $(SIMULATED)
+
+proofs: proofs-simulated proofs-real  ## the long proofs: kills, power cuts, simulated histories, upgrades; PROOFS=small for their small form
 
 # In an environment of its own: exactly the lower bounds of setup.cfg, which nobody else installs.
 test-lowest: ## the quick tests with the lowest versions that setup.cfg allows

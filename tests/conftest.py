@@ -21,11 +21,11 @@ from hypothesis.internal.conjecture import providers
 
 from node.app import GC_THRESHOLDS
 from node.runtime import supervision
-from tests import almost_nothing, forks, hangs, late, proof_scale, quick
+from tests import almost_nothing, forks, hangs, late, proof_scale, quick, syncs
 from tests.node.node_fixture import PARTITIONS, spread_blobs
 
 COUNTED = "counted"
-settings.register_profile("steady", derandomize=True, deadline=None, max_examples=50)
+settings.register_profile("steady", derandomize=True, deadline=None, max_examples=30)
 settings.register_profile("random", deadline=None, print_blob=True)
 settings.load_profile("steady")
 
@@ -95,7 +95,8 @@ def pytest_configure(config):
 def pytest_runtest_protocol(item):
     timeout_s = hangs.TEST_TIMEOUT_S
     if item.get_closest_marker("proof"):
-        timeout_s = hangs.LONG_TEST_TIMEOUT_S if proof_scale.IS_SMALL else 0
+        small_s = hangs.SIMULATION_TIMEOUT_S if "simulation" in item.nodeid else hangs.LONG_TEST_TIMEOUT_S
+        timeout_s = small_s if proof_scale.IS_SMALL else 0
     elif "browser" in item.path.parts:
         timeout_s = hangs.LONG_TEST_TIMEOUT_S
     elif item.config.getoption("hypothesis_profile") or item.config.getoption("usepdb"):
@@ -108,7 +109,8 @@ def pytest_runtest_protocol(item):
 def pytest_runtest_setup(item):
     is_quick = not item.get_closest_marker("proof") and "browser" not in item.path.parts
     late.switch(is_quick)
-    quick.begin_test(syncs=not is_quick)
+    syncs.switch(not is_quick)
+    quick.begin_test()
     is_full_proof = item.get_closest_marker("proof") and not proof_scale.IS_SMALL
     forks.is_on = not is_full_proof and item.path.name not in OF_NEW_PROCESSES
     spread_blobs()

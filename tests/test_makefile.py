@@ -40,7 +40,7 @@ def test_make_test_needs_no_system_package_and_repeats_nothing():
 
 def test_every_commit_gets_all_checks_and_only_a_browser_test_is_repeated():
     script = (ROOT / ".ci" / "run").read_text()
-    for line in (" lint test-slow ", "\nmake proofs PROOFS=small\n", "\nmake test-web\n"):
-        assert line in script
+    for target in ("lint test-slow", "proofs-real PROOFS=small", "proofs-simulated PROOFS=small", "test-web"):
+        assert re.search(f"^[^#]*make .*{target}", script, re.MULTILINE)
     assert "--reruns" not in commands("test-slow") + commands("proofs")
     assert "--reruns 1 " in commands("test-web")
