@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Final
 import msgspec
 
 from node.buckets.errors import BucketError
+from node.buckets.lifecycle_rules import Contents, dangers, read_rules
 
 if TYPE_CHECKING:
     from node.buckets.client import Bucket
@@ -36,8 +37,9 @@ class Checked(msgspec.Struct, frozen=True):
     versioning: str = "unknown"  # or "off", "enabled", "suspended"
 
 
-def check_bucket(setting: str, bucket: "Bucket", prefix: str = "") -> Checked:
-    """Write, read, list and delete an object below `prefix`, and ask for versioning. Blocks."""
+def check_bucket(setting: str, bucket: "Bucket", contents: Contents, prefix: str = "") -> Checked:
+    """Write, read, list and delete an object below `prefix`, and ask for versioning and for rules that
+    harm the contents. Blocks."""
     name, content = f"{prefix}{CHECKS}/{secrets.token_hex(16)}", secrets.token_bytes(OBJECT_BYTES)
     steps: list[Step] = []
     problems: list[str] = []
@@ -75,8 +77,18 @@ def check_bucket(setting: str, bucket: "Bucket", prefix: str = "") -> Checked:
             versioning = status if status in ("enabled", "suspended") else "off"
         except BucketError as error:
             warnings.append(f"it is unknown whether versioning keeps deleted photos: {error}")
+    warnings += harmful_rules(bucket, contents)
     if versioning in ("enabled", "suspended"):
         warnings.append(f"bucket {bucket.url}: versioning is {versioning}: {VERSIONING}")
     return Checked(
         setting, bucket.url, not problems, tuple(steps), tuple(problems), tuple(warnings), versioning
     )
+
+
+def harmful_rules(bucket: "Bucket", contents: Contents) -> list[str]:
+    """Blocks. Many servers have no rules, and many keys may not read them; then none are known."""
+    try:
+        rules = read_rules(bucket)
+    except BucketError:
+        return []
+    return [f"bucket {bucket.url}: {danger}" for danger in dangers(rules, bucket.prefix, contents)]

@@ -6,25 +6,26 @@ loop, because hashes and sockets release the interpreter's lock.
 """
 
 import hashlib
-import random
 import time
 from base64 import b64encode
 from collections import Counter
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import suppress
 from datetime import datetime
-from typing import Final, NamedTuple
+from functools import partial
+from typing import Any, Final, NamedTuple
 from urllib.parse import quote, unquote, urlsplit
 from xml.etree import ElementTree
 
 import urllib3
 
 from node.buckets.errors import PASSING, BucketError, of_response
+from node.buckets.retries import ATTEMPTS, Retries
 from node.buckets.signature import AccessKey, signed
+from node.runtime.guarded_client import retry_after_s
 from node.runtime.settings import SettingsError
 
 NAMESPACE: Final = "http://s3.amazonaws.com/doc/2006-03-01/"
-ATTEMPTS: Final = 4
-FIRST_DELAY_S: Final = 0.2  # at most, before the second attempt; doubles
 CONNECT_TIMEOUT_S: Final = 5.0
 SILENCE_TIMEOUT_S: Final = 15.0
 SLOW_BYTES_PER_S: Final = 64 << 10  # a slower response counts as a failure
@@ -33,7 +34,8 @@ READ_BYTES: Final = 1 << 20
 SEND_BYTES: Final = 128 << 10  # a socket's timeout limits a whole call, however much it sends
 DOCUMENT_BYTES_MAX: Final = 4 << 20  # of a listing or an error
 MESSAGE_LENGTH_MAX: Final = 200
-# With one of these labels after its first one, a host begins with the bucket's name (AWS, B2, Hetzner).
+# With one of these labels after its first one, a host probably begins with the bucket's name (AWS, B2,
+# Hetzner). Rows name buckets by the result, so it must not change.
 _ENDPOINT_LABELS: Final = ("s3", "fsn1", "nbg1", "hel1")
 
 
@@ -44,16 +46,27 @@ class Listed(NamedTuple):
     storage_class: str
 
 
+class Style(NamedTuple):
+    """One way to read a URL's path."""
+
+    path: str  # of the bucket; empty if its name is in the host
+    prefix: str  # of all names
+
+
 class Bucket:
     """`url` has the bucket's name in its host or as the first segment of its path. Further segments are a
-    prefix of all names. Raises SettingsError for another URL."""
+    prefix of all names. Raises SettingsError for another URL.
 
-    def __init__(self, url: str, region: str, key: AccessKey) -> None:
+    Objects have the same address in both styles. The first listing finds out which one the server uses."""
+
+    def __init__(self, url: str, region: str, key: AccessKey, retries: Retries | None = None) -> None:
         self.url = url.strip().rstrip("/")
         self.requests: Counter[str] = Counter()  # by method, including repeated ones
+        self.retries = retries or Retries()
         self._region = region
         self._key = key
-        self._host, self._path, self.prefix = split_url(self.url)
+        self._host, path, prefix = split_url(self.url)
+        self._styles = _styles(Style(path, prefix))  # those that are still possible, the likelier first
         self._pool = urllib3.connection_from_url(
             self.url,
             maxsize=CONNECTIONS_KEPT_MAX,
@@ -64,17 +77,22 @@ class Bucket:
     def close(self) -> None:
         self._pool.close()
 
-    def put(self, name: str, body: bytes) -> None:
-        self.request("PUT", name, body=body)
+    @property
+    def prefix(self) -> str:
+        """What the bucket's own names have before ours. Certain after a listing."""
+        return self._styles[0].prefix
+
+    def put(self, name: str, body: bytes, before: Callable[[], None] | None = None) -> None:
+        self.request("PUT", name, body=body, before=before)
 
     def get(self, name: str, bytes_max: int, *, attempts: int = ATTEMPTS) -> bytes:
         """The caller verifies the bytes. A longer object counts as damaged."""
         return self.request("GET", name, bytes_max=bytes_max, attempts=attempts).body
 
-    def delete(self, name: str) -> None:
+    def delete(self, name: str, before: Callable[[], None] | None = None) -> None:
         """Delete the object, if it exists."""
         try:
-            self.request("DELETE", name)
+            self.request("DELETE", name, before=before)
         except BucketError as error:
             if error.cause != "missing":
                 raise
@@ -88,12 +106,9 @@ class Bucket:
             if error.code != "RestoreAlreadyInProgress":
                 raise
 
-    def list(self, prefix: str = "", after: str = "") -> Iterator[Listed]:
-        """Yield the objects whose names begin with `prefix` and come after `after`, in order."""
-        query = {"list-type": "2", "prefix": self.prefix + prefix}
-        if after:
-            query["start-after"] = self.prefix + after
-        for page in self._pages(query):
+    def list(self, prefix: str = "") -> Iterator[Listed]:
+        """Yield the objects whose names begin with `prefix`, in any order."""
+        for page in self._pages(prefix, {}):
             try:
                 listed = [self._listed(entry) for entry in page.iterfind("{*}Contents")]
             except ValueError as error:
@@ -102,13 +117,13 @@ class Bucket:
 
     def children(self, prefix: str) -> Iterator[str]:
         """Yield the names that begin with `prefix`. Those with another slash end there, and come once."""
-        for page in self._pages({"list-type": "2", "prefix": self.prefix + prefix, "delimiter": "/"}):
+        for page in self._pages(prefix, {"delimiter": "/"}):
             for name in (*page.iterfind("{*}Contents/{*}Key"), *page.iterfind("{*}CommonPrefixes/{*}Prefix")):
                 yield (name.text or "").removeprefix(self.prefix)
 
-    def _pages(self, query: dict[str, str]) -> Iterator[ElementTree.Element]:
+    def _pages(self, prefix: str, query: dict[str, str]) -> Iterator[ElementTree.Element]:
         while True:
-            page = self.document(query, "ListBucketResult")
+            page = self._page(prefix, query)
             yield page
             if page.findtext("{*}IsTruncated") != "true":
                 return
@@ -116,6 +131,21 @@ class Bucket:
             if not token or token == query.get("continuation-token"):
                 raise BucketError(self.url, "damaged", "its listing does not continue")
             query["continuation-token"] = token
+
+    def _page(self, prefix: str, query: dict[str, str]) -> ElementTree.Element:
+        errors = []
+        for style in self._styles:
+            try:
+                full = {**query, "list-type": "2", "prefix": style.prefix + prefix}
+                page = self._document(style.path, full, "ListBucketResult")
+            except BucketError as error:
+                errors.append(error)
+                if error.cause in PASSING:
+                    raise
+            else:
+                self._styles = (style,)
+                return page
+        raise errors[0]
 
     def _listed(self, entry: ElementTree.Element) -> Listed:
         name, size, modified, storage_class = (
@@ -126,37 +156,48 @@ class Bucket:
 
     def document(self, query: Mapping[str, str], root: str) -> ElementTree.Element:
         """Return the XML with which the bucket itself answers this query. `root` names its outer element."""
-        element = _parsed(self.request("GET", None, query).body)
+        return self._document(self._own_path(), query, root)
+
+    def _document(self, path: str, query: Mapping[str, str], root: str) -> ElementTree.Element:
+        element = _parsed(self._request("GET", path or "/", query).body)
         if element is None or element.tag.rpartition("}")[2] != root:
             raise BucketError(self.url, "other", "it does not answer as S3 does; check its URL")
         return element
 
+    def _own_path(self) -> str:
+        if len(self._styles) > 1:
+            with suppress(BucketError):  # the caller's request reports it
+                self._page("", {"max-keys": "1"})
+        return self._styles[0].path
+
     def request(
+        self, method: str, name: str | None, query: Mapping[str, str] | None = None, **options: Any
+    ) -> "Answer":
+        """Send a request for an object, or with None for the bucket. Passing failures are retried."""
+        path, prefix = self._styles[0]
+        target = (self._own_path() or "/") if name is None else f"{path}/{quote(prefix + name)}"
+        return self._request(method, target, query, **options)
+
+    def _request(
         self,
         method: str,
-        name: str | None,
-        query: Mapping[str, str] | None = None,
+        target: str,
+        query: Mapping[str, str] | None,
         *,
         body: bytes = b"",
         bytes_max: int = DOCUMENT_BYTES_MAX,
         attempts: int = ATTEMPTS,
+        before: Callable[[], None] | None = None,
     ) -> "Answer":
-        """Send a request for an object, or with None for the bucket. Passing failures are retried."""
-        target = (self._path or "/") if name is None else f"{self._path}/{quote(self.prefix + name)}"
+        """`before` is called before each attempt, and may raise."""
         if query:
             target += "?" + "&".join(f"{key}={quote(value, safe='')}" for key, value in sorted(query.items()))
         headers = {"host": self._host, "x-amz-content-sha256": hashlib.sha256(body).hexdigest()}
         if body:
             headers["content-md5"] = b64encode(hashlib.md5(body, usedforsecurity=False).digest()).decode()
             headers["content-type"] = "application/octet-stream"
-        for attempt in range(attempts - 1):
-            try:
-                return self._send(method, target, headers, body, bytes_max)
-            except BucketError as error:
-                if error.cause not in PASSING:
-                    raise
-            time.sleep(random.uniform(0.5, 1) * FIRST_DELAY_S * 2**attempt)
-        return self._send(method, target, headers, body, bytes_max)
+        send = partial(self._send, method, target, headers, body, bytes_max)
+        return self.retries.run(method, send, attempts, before)
 
     def _send(
         self, method: str, target: str, headers: dict[str, str], body: bytes, bytes_max: int
@@ -180,7 +221,9 @@ class Bucket:
         # S3 can report an error with status 200.
         error_document = _parsed(data) if b"<Error" in data[:200] else None
         if response.status >= 300 or error_document is not None:
-            raise self._error(response.status, error_document)
+            failure = self._error(response.status, error_document)
+            failure.retry_after_s = retry_after_s(response.headers, time.time())
+            raise failure
         return Answer(response.status, response.headers, data)
 
     def _read(self, response: urllib3.BaseHTTPResponse, bytes_max: int) -> bytes:
@@ -235,6 +278,13 @@ def split_url(url: str) -> tuple[str, str, str]:
     )
     path = "" if is_in_host else "/" + quote(segments.pop(0))
     return parts.netloc.lower(), path, "".join(f"{segment}/" for segment in segments)
+
+
+def _styles(likely: Style) -> tuple[Style, ...]:
+    if likely.path:
+        return likely, Style("", f"{unquote(likely.path[1:])}/{likely.prefix}")
+    name, _, prefix = likely.prefix.partition("/")
+    return (likely, Style(f"/{quote(name)}", prefix)) if name else (likely,)
 
 
 def _parsed(data: bytes) -> ElementTree.Element | None:

@@ -36,6 +36,7 @@ class BucketError(Exception):
         super().__init__(f"bucket {url}: {reason}")
         self.cause = cause
         self.code = code  # of S3; empty without one
+        self.retry_after_s = 0.0  # that the bucket has asked for
 
 
 def of_response(url: str, status: int, code: str, message: str) -> BucketError:

@@ -15,6 +15,7 @@ import re
 import ssl
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterable, Mapping
 from contextlib import aclosing, asynccontextmanager, suppress
+from email.utils import parsedate_to_datetime
 from itertools import zip_longest
 from typing import TYPE_CHECKING, Final, NamedTuple, cast
 
@@ -309,6 +310,16 @@ class _CheckedNetwork:
 def default_tls() -> ssl.SSLContext:
     """Load the certificates of the usual authorities. Several clients may share the result."""
     return httpx.create_ssl_context()
+
+
+def retry_after_s(headers: Mapping[str, str], now_s: float) -> float:
+    """Return the time that a response's `Retry-After` asks for, in seconds or as a date; 0 without one."""
+    value = headers.get("retry-after", "").strip()
+    if value.isascii() and value.isdecimal():
+        return int(value[:12])
+    with suppress(ValueError, OverflowError):
+        return max(0.0, parsedate_to_datetime(value).timestamp() - now_s)
+    return 0
 
 
 def is_public(address: str) -> bool:

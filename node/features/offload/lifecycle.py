@@ -7,12 +7,11 @@ from xml.etree.ElementTree import Element, SubElement
 from cluster.partition.commands import Refused
 from node.buckets.client import NAMESPACE, Bucket
 from node.buckets.errors import BucketError
+from node.buckets.lifecycle_rules import INSTANT_CLASSES, PHOTOS, QUERY, ROOT, classes_of, dangers, read_rules
 from node.features.offload.object_format import PREFIXES
-from node.features.offload.tiers import INSTANT_CLASSES, Tiers, transitions
+from node.features.offload.tiers import Tiers, transitions
 from node.features.offload.views import Lifecycle, LifecycleStep
 
-QUERY: Final = {"lifecycle": ""}
-ROOT: Final = "LifecycleConfiguration"
 NO_CLASSES: Final = (
     "Some servers, such as Garage, have no storage classes: photos then stay in the standard class, and need "
     "no rules. Others have other names: give them with --warm-class and --archive-class"
@@ -21,18 +20,10 @@ NO_CLASSES: Final = (
 
 def lifecycle(bucket: Bucket, tiers: Tiers, after_days: float, *, applies: bool) -> Lifecycle:
     """Blocks. Raises Refused `conflict` if the server does not take the rules, else `unavailable`."""
-    ids = {f"heliograph {bucket.prefix}{prefix}" for prefix in PREFIXES.values()}
-    own, steps = [], []
-    for is_original, prefix in PREFIXES.items():
-        planned = [
-            LifecycleStep(bucket.prefix + prefix, *step, step.days + int(after_days))
-            for step in transitions(tiers, after_days, is_original=is_original)
-        ]
-        if planned:
-            own.append(_rule(planned, tiers.small_bytes))
-            steps += planned
     try:
-        before = _read(bucket)
+        before = read_rules(bucket)  # first, because only the bucket can tell its prefix
+        own, steps = _own_rules(bucket.prefix, tiers, after_days)
+        ids = {f"heliograph {bucket.prefix}{prefix}" for prefix in PREFIXES.values()}
         others = [rule for rule in before if rule.findtext("ID") not in ids]
         if applies:
             _apply(bucket, before, others + own)
@@ -40,13 +31,26 @@ def lifecycle(bucket: Bucket, tiers: Tiers, after_days: float, *, applies: bool)
         if error.cause == "other" or error.code == "NotImplemented":
             raise Refused("conflict", f"{error}. {NO_CLASSES}") from None
         raise Refused("unavailable", str(error)) from None
-    warnings = [warning for rule in others if (warning := _danger(rule, bucket.prefix))]
+    warnings = dangers(others, bucket.prefix, PHOTOS)
     if any(step.storage_class not in INSTANT_CLASSES for step in steps):
         warnings.append("originals may then need a restore, which takes hours and costs money")
     document = _document(others + own).decode()
     return Lifecycle(
         bucket.url, tuple(steps), tiers.small_bytes, len(others), applies, tuple(warnings), document
     )
+
+
+def _own_rules(root: str, tiers: Tiers, after_days: float) -> tuple[list[Element], list[LifecycleStep]]:
+    rules, steps = [], []
+    for is_original, prefix in PREFIXES.items():
+        planned = [
+            LifecycleStep(root + prefix, *step, step.days + int(after_days))
+            for step in transitions(tiers, after_days, is_original=is_original)
+        ]
+        if planned:
+            rules.append(_rule(planned, tiers.small_bytes))
+            steps += planned
+    return rules, steps
 
 
 def _rule(steps: list[LifecycleStep], small_bytes: int) -> Element:
@@ -64,21 +68,6 @@ def _rule(steps: list[LifecycleStep], small_bytes: int) -> Element:
         SubElement(transition, "Days").text = str(step.days)
         SubElement(transition, "StorageClass").text = step.storage_class
     return rule
-
-
-def _read(bucket: Bucket) -> list[Element]:
-    """Return the bucket's rules, without namespaces."""
-    try:
-        if not bucket.request("GET", None, QUERY).body:  # some servers say "none" this way
-            return []
-        document = bucket.document(QUERY, ROOT)
-    except BucketError as error:
-        if error.cause == "missing":
-            return []
-        raise
-    for element in document.iter():
-        element.tag = element.tag.rpartition("}")[2]
-    return document.findall("Rule")
 
 
 def _document(rules: list[Element]) -> bytes:
@@ -99,28 +88,7 @@ def _apply(bucket: Bucket, before: list[Element], rules: list[Element]) -> None:
     """A server without classes may accept the rules and drop their transitions. One that still shows the
     earlier rules has only not spread the new ones yet."""
     _write(bucket, rules)
-    stored = {rule.findtext("ID"): _classes(rule) for rule in _read(bucket)}
-    if any(_classes(rule) and stored.get(rule.findtext("ID")) == [] for rule in rules):
+    stored = {rule.findtext("ID"): classes_of(rule) for rule in read_rules(bucket)}
+    if any(classes_of(rule) and stored.get(rule.findtext("ID")) == [] for rule in rules):
         _write(bucket, before)
         raise BucketError(bucket.url, "other", "it ignores changes of class, so its rules stay as they were")
-
-
-def _classes(rule: Element) -> list[str]:
-    return [name.text or "" for name in rule.iterfind("Transition/StorageClass")]
-
-
-def _danger(rule: Element, root: str) -> str:
-    """Return what another rule would do to the site's objects, if that is harmful."""
-    prefix, name = rule.findtext(".//Prefix", ""), rule.findtext("ID", "")
-    covered = [
-        is_original
-        for is_original, own in PREFIXES.items()
-        if (root + own).startswith(prefix) or prefix.startswith(root + own)
-    ]
-    if not covered or rule.findtext("Status") != "Enabled" or rule.find(".//Tag") is not None:
-        return ""
-    if rule.findtext("Expiration/Days") or rule.findtext("Expiration/Date"):
-        return f"the bucket's rule {name!r} deletes photos; remove it"
-    if False in covered and set(_classes(rule)).difference(INSTANT_CLASSES):
-        return f"the bucket's rule {name!r} may archive what pages show; limit it to other prefixes"
-    return ""

@@ -4,8 +4,8 @@ from typing import Annotated, Final, NamedTuple
 
 import msgspec
 
-# Classes that are known to need no restore. Only these may get what pages show.
-INSTANT_CLASSES: Final = ("STANDARD_IA", "ONEZONE_IA", "GLACIER_IR", "NEARLINE", "COLDLINE")
+from node.buckets.lifecycle_rules import INSTANT_CLASSES
+
 # AWS accepts these only for objects of this age, and keeps objects in them for as long.
 SLOW_START_CLASSES: Final = ("STANDARD_IA", "ONEZONE_IA")
 SLOW_START_DAYS: Final = 30

@@ -4,16 +4,19 @@ from collections import Counter
 from collections.abc import Iterator, Mapping
 from typing import Final
 
+import trio
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 
 from cluster.clock import now_ms
 from cluster.status import NAME_LETTERS, BucketReport, NodeReport
 from node.features.offload.actions import Offloading
 from node.operations.backups.bucket_access import SHARED_BUCKET, shares_bucket
+from node.operations.backups.bucket_checks import check_rules
 from node.operations.maintenance.diagnosis import Finding, fine, problem
 from node.runtime.node import Node
 
 RECENT_MS: Final = 5 * 60 * 1000  # for which a failed request is a finding
+RULES_TIMEOUT_S: Final = 5.0
 
 
 def bucket_reports(reports: Mapping[str, NodeReport]) -> dict[str, BucketReport]:
@@ -51,9 +54,11 @@ def check_bucket(reports: Mapping[str, BucketReport], now: int) -> list[Finding]
     return found or [fine("bucket", f"no recent failures; {backlog} files wait to be moved")]
 
 
-def bucket_findings(node: Node, reports: Mapping[str, NodeReport], destination: str) -> list[Finding]:
-    """`destination`: of the automatic backups."""
-    found = check_bucket(bucket_reports(reports), now_ms())
+async def bucket_findings(node: Node, reports: Mapping[str, NodeReport]) -> list[Finding]:
+    found, destination = check_bucket(bucket_reports(reports), now_ms()), node.settings.backup.destination
+    with trio.move_on_after(RULES_TIMEOUT_S):  # a silent bucket is reported by what uses it
+        rules = await trio.to_thread.run_sync(check_rules, node.settings, abandon_on_cancel=True)
+        found += [problem("bucket", *warning.rsplit("; ", 1)) for warning in rules]
     if shares_bucket(destination, node.settings):
         found.append(problem("bucket", SHARED_BUCKET, "give backup.destination another bucket"))
     return found

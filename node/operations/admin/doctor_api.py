@@ -35,8 +35,9 @@ def connection(node: Node, request: Request) -> Response:
 )  # fmt: skip
 async def diagnose(node: Node) -> Response:
     settings, reports = node.settings, (await node.get(ClusterAdmin).overview()).reports
+    of_buckets = await bucket_findings(node, reports)
     with node.database.read() as rows:
-        findings = (*find_problems(node, rows), *bucket_findings(node, reports, settings.backup.destination))
+        findings = (*find_problems(node, rows), *of_buckets)
     return render(Diagnosis(findings, settings.http.public_url, settings.media.photo_bytes_max))
 
 

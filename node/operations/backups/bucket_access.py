@@ -1,17 +1,20 @@
 """Turns what an operator calls a destination into a location, and chooses the key for a bucket."""
 
 import re
+from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 from urllib.parse import urlsplit
 
+from node.buckets.retries import Retries
 from node.buckets.signature import AccessKey, read_key
 from node.operations.backups.backup_format import BACKUP_NAME, BackupError
 from node.operations.backups.locations import BucketPath, Location
 from node.runtime.settings import Settings, SettingsError
 
 DEFAULT_REGION: Final = "us-east-1"
+PROVIDERS: Final = (".amazonaws.com", ".backblazeb2.com", ".your-objectstorage.com")
 SHARED_BUCKET: Final = (
     "the backups are in the bucket that stores the site's photos, so they are no separate copy: "
     "both are lost together. Prefer a bucket of another account or provider"
@@ -46,9 +49,12 @@ def access_to(destination: str, settings: Settings, given: Access | None = None)
         raise BackupError(str(error)) from None
 
 
-def locate(destination: str, access: Access) -> Location:
+def locate(
+    destination: str, access: Access, is_abandoned: Callable[[], bool] | None = lambda: False
+) -> Location:
     """Return a folder, a bucket, or one backup in either. Sends no request. Raises BackupError, whose
-    message does not quote an invalid URL, because that may contain a key."""
+    message does not quote an invalid URL, because that may contain a key. `is_abandoned`: as for
+    `Retries`."""
     if not is_url(destination):
         return Path(destination)
     from node.buckets.client import Bucket, split_url  # most nodes never need an HTTP client
@@ -64,7 +70,7 @@ def locate(destination: str, access: Access) -> Location:
         raise BackupError(f"bucket {url}: there is no key; use --key-file, or set backup.bucket_key_file")
     if not re.fullmatch(r"[\w.-]*", access.region, re.ASCII):
         raise BackupError(f"bucket {url}: {access.region!r} is not the name of a region")
-    return BucketPath(Bucket(url, access.region or DEFAULT_REGION, access.key)) / name
+    return BucketPath(Bucket(url, access.region or DEFAULT_REGION, access.key, Retries(is_abandoned))) / name
 
 
 def shares_bucket(destination: str, settings: Settings) -> bool:
@@ -77,8 +83,11 @@ def shares_bucket(destination: str, settings: Settings) -> bool:
 
 
 def _bucket_of(url: str) -> tuple[str, str, str]:
-    """Return the scheme, the host and the path of a bucket. Raises SettingsError."""
+    """Return the scheme, the host and the path of a bucket. The first segment counts as its name, unless
+    the host is known to have it. Raises SettingsError."""
     from node.buckets.client import split_url
 
-    host, path, _ = split_url(url.strip())
+    host, path, prefix = split_url(url.strip())
+    if not path and prefix and not host.endswith(PROVIDERS):
+        path = "/" + prefix.partition("/")[0]
     return urlsplit(url.strip()).scheme, host, path

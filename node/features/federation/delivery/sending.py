@@ -3,8 +3,7 @@
 import ssl
 from collections import Counter
 from collections.abc import Callable, Iterable
-from contextlib import AsyncExitStack, suppress
-from email.utils import parsedate_to_datetime
+from contextlib import AsyncExitStack
 from functools import cache
 from itertools import islice
 from typing import Final
@@ -31,6 +30,7 @@ from node.runtime.guarded_client import (
     RequestFailed,
     UrlNotAllowed,
     default_tls,
+    retry_after_s,
 )
 from node.runtime.logs import get_logger
 from node.runtime.node import Node
@@ -205,15 +205,6 @@ class Sender:
                 return Outcome(0, str(error), is_temporary=isinstance(error, RequestFailed))
             if answer.status != 401 or "?" not in url:
                 break
-        outcome = outcome_of(answer.status, wait_ms(answer.headers.get("retry-after", ""), now_ms()))
+        outcome = outcome_of(answer.status, int(1000 * retry_after_s(answer.headers, now_ms() / 1000)))
         is_hopeless = answer.status == 401 and not parcel.is_signer_known
         return outcome._replace(is_temporary=False) if is_hopeless else outcome
-
-
-def wait_ms(retry_after: str, at_ms: int) -> int:
-    """Return the time that a `Retry-After` asks for, in seconds or as a date; 0 if it is neither."""
-    if retry_after.isascii() and retry_after.isdecimal():
-        return 1000 * int(retry_after[:12])
-    with suppress(ValueError, OverflowError):
-        return max(0, int(1000 * parsedate_to_datetime(retry_after).timestamp()) - at_ms)
-    return 0

@@ -9,10 +9,10 @@ from node.features.deletion.commands import DeleteAccount
 from node.features.federation import delivery_commands as deliveries
 from node.features.federation.actor_commands import StoreKey
 from node.features.federation.delivery.schedule import QUEUED_MAX, SUSPECT_MS, Entry, Schedule, outcome_of
-from node.features.federation.delivery.sending import wait_ms
 from node.features.federation.delivery_commands import NO_STATUS, Position, ServerStatus
 from node.features.federation.rows import DELETIONS, LocalActor, local_actor
 from node.features.follows.commands import Follow, Followed, Unfollow
+from node.runtime.guarded_client import retry_after_s
 from node.social import changes
 from node.social.validation import DAY_MS
 from storage.ids import partition_of
@@ -60,7 +60,7 @@ def test_a_sign_of_life_ends_a_pause_but_not_a_retry_after(asked_ms, pause_ms):
 
 def test_retry_after_is_seconds_or_a_date():
     texts = "120", "Thu, 01 Jan 1970 00:01:00 GMT", "soon", "", "-5"
-    assert [wait_ms(text, START) for text in texts] == [120_000, 59_000, 0, 0, 0]
+    assert [retry_after_s({"retry-after": text}, 1) for text in texts] == [120, 59, 0, 0, 0]
 
 
 @pytest.mark.parametrize(("offsets", "is_dropped"), [((1,), False), ((1, 2), True)])
