@@ -110,6 +110,7 @@ class NodeReport(msgspec.Struct, frozen=True):
     absent: tuple[int, ...] = ()  # partitions whose rows it reads from other nodes
     rows_left: int = 0  # partitions whose rows it has yet to receive or to delete
     row_bytes: int = 0
+    is_copied: bool = False  # its data directory is, and it has yet to decide whether the whole site is
 
 
 class Seen(msgspec.Struct, frozen=True):

@@ -216,6 +216,14 @@ groups:
           summary: "a program ({{ $labels.kind }}) is {{ $value }} records of a topic behind, and more each hour"
           what: "`heliograph topic lag` names it and its owner"
 
+      - alert: HeliographSiteIsCopy
+        expr: heliograph_site_is_copy == 1
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }}: the site counts as a copy, and sends no mail or other messages"
+          what: "`heliograph doctor` has the evidence; if there is no other original, run `heliograph node adopt`"
+
       - alert: HeliographBucketFailing
         expr: heliograph_bucket_failing == 1 or sum without (cause) (rate(heliograph_bucket_errors_total[5m])) > 0.1
         for: 10m

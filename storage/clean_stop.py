@@ -32,6 +32,16 @@ def is_marked(data: Path) -> bool:
     return bool(_marked_boot(data))
 
 
+def describes_other_files(data: Path) -> bool:
+    """Return whether there is a mark, and none of the shards' files is one that it describes."""
+    try:
+        _, *lines = (data / STOPPED).read_text(errors="replace").splitlines()
+    except (OSError, ValueError):
+        return False
+    inodes = {line.partition(" ")[0] for line in lines}
+    return bool(inodes) and inodes.isdisjoint(str(path.stat().st_ino) for path in data.glob(_SHARD_FILES))
+
+
 def take(directory: DataDirectory) -> bool:
     """Remove the mark. Returns whether the previous start left it, and the shards are unchanged since."""
     boot = _marked_boot(directory.path)

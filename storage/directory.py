@@ -8,6 +8,7 @@
     reserve*            space for deletes and for starts on a full disk, see storage/space.py
     journal.state       what the next start needs if the journal is damaged, see storage/journal_state.py
     crash               why damaged data ended the last run, see node/operations/maintenance/crash_log.py
+    origin.json         tells a copy of the directory from the original, see storage/origin.py
     stopped             the last run ended cleanly, see storage/clean_stop.py
     journal/ shards/    the write-ahead log, and the rows
     blobs/ quarantine/  blobs, and files whose bytes no longer match their hash
@@ -24,7 +25,8 @@ import fcntl
 import json
 import os
 import secrets
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from datetime import UTC, datetime
 from pathlib import Path
 from types import TracebackType
@@ -45,8 +47,9 @@ FOLDERS = ("journal", "shards", "blobs", "staging", "keys", "quarantine", "work"
 
 _IDENTITY, _BOOTS, _LOCK, _RESERVE, _NEW_SUFFIX = "node.json", "boots", "lock", "reserve", ".new"
 _CLUSTER, _FINGERPRINT, JOURNAL_STATE = "cluster.json", "secret.fingerprint", "journal.state"
+ORIGIN = "origin.json"
 # Files that are written under a new name and then renamed. After a crash, the new name may still exist.
-_REPLACED = (_IDENTITY, _BOOTS, _CLUSTER, _FINGERPRINT, JOURNAL_STATE)
+_REPLACED = (_IDENTITY, _BOOTS, _CLUSTER, _FINGERPRINT, JOURNAL_STATE, ORIGIN)
 _OURS = {
     *_REPLACED,
     *(name + _NEW_SUFFIX for name in _REPLACED),
@@ -54,7 +57,8 @@ _OURS = {
     *(path.name for path in kept_for_starts(Path(_RESERVE))),
     *FOLDERS,
 }
-_IGNORED = {"lost+found"}  # in the root of a new file system
+UNFINISHED_RESTORE = "unfinished-restore"  # a folder
+IGNORED = {"lost+found"}  # in the root of a new file system
 
 
 class DirectoryInUse(Exception):
@@ -123,8 +127,10 @@ class DataDirectory:
         """
         path = path.absolute()  # worker processes have another working directory
         path.mkdir(mode=0o700, parents=True, exist_ok=True)
-        foreign = sorted({entry.name for entry in os.scandir(path)} - _OURS - _IGNORED)
+        foreign = sorted({entry.name for entry in os.scandir(path)} - _OURS - IGNORED)
         if foreign and not (path / _IDENTITY).exists():
+            if UNFINISHED_RESTORE in foreign:
+                raise DirectoryForeign(f"the restore into {path} has not finished: repeat its command")
             raise DirectoryForeign(f"{path} is not a data directory: it contains {', '.join(foreign[:5])}")
         lock = _lock(path)
         try:
@@ -190,6 +196,21 @@ def check_file_system(path: Path) -> None:
 def has_identity(path: Path) -> bool:
     """Return whether there is a data directory at `path`. Takes no lock and changes nothing."""
     return (path / _IDENTITY).exists()
+
+
+def is_own(name: str) -> bool:
+    """Return whether a data directory has a file or folder with this name."""
+    return name in _OURS
+
+
+@contextmanager
+def locked(folder: Path) -> Iterator[None]:
+    """Keep other processes that lock this folder out of it. Raises DirectoryInUse."""
+    lock = _lock(folder)
+    try:
+        yield
+    finally:
+        os.close(lock)
 
 
 def cluster_file(path: Path) -> bytes:

@@ -1,4 +1,4 @@
-"""`heliograph node run|status|reindex|renew-certificate|check|compact|reset-boots|drop-journal`."""
+"""`heliograph node run|status|adopt|reindex|renew-certificate|check|compact|reset-boots|drop-journal`."""
 
 import gc
 import signal
@@ -11,7 +11,17 @@ from typing import Any, BinaryIO
 import click
 
 from cli.client.admin_client import Target, admin, data_option, target_options
-from cli.client.output import fail, json_option, note, print_fields, print_json, progress, size
+from cli.client.output import (
+    UNREACHABLE,
+    Failure,
+    fail,
+    json_option,
+    note,
+    print_fields,
+    print_json,
+    progress,
+    size,
+)
 from cli.client.secret_input import ask
 from cli.operator.stopped_node import stopped_node
 
@@ -159,6 +169,41 @@ def status(target: Target, as_json: bool) -> None:
     for name in ("disk_warning", "shard_damage"):
         state[name] = state[name] or "none"
     print_fields({name.replace("_", " "): value for name, value in state.items()})
+
+
+@node.command("adopt")
+@target_options
+@json_option
+def adopt(target: Target, as_json: bool) -> None:
+    """Let a copied, moved or restored site take the place of the original.
+
+    Until then it sends no mail, push messages, webhooks or activities, and prunes only the backups that it
+    has made itself. The original must never run again. The node may be running or stopped.
+    """
+    keeps_objects = False
+    try:
+        with admin(target) as client:
+            keeps_objects = client.post("/v1/admin/adopt", dict)["keeps_objects"]
+    except Failure as failure:
+        if failure.exit_code != UNREACHABLE or target.admin or not (target.data / "node.json").exists():
+            raise
+        _adopt_at_next_start(target.data)
+    if as_json:
+        print_json({"adopted": True})
+    else:
+        note("this site is the original from now on")
+    if keeps_objects:
+        note("it deletes no earlier objects from its bucket until `heliograph storage sweep --adopt`")
+
+
+def _adopt_at_next_start(data: Path) -> None:
+    from msgspec.structs import replace
+
+    from storage import origin
+    from storage.directory import DataDirectory
+
+    with stopped_node(), DataDirectory.open(data, now=0, boot=False):
+        origin.save(data, replace(origin.load(data), pending=origin.ADOPTED))
 
 
 @node.command("reindex")

@@ -48,7 +48,8 @@ def check(target: Target, file: Path | None, flags: tuple[str, ...], as_json: bo
     """Write, read, list and delete a small object in each bucket.
 
     The running node checks the buckets of its settings. With --config or --set, no node is needed. Warns of
-    versioning, which keeps deleted photos. Exits with 1 if a step fails.
+    versioning, which keeps deleted photos, and of lifecycle rules that delete or archive them. Exits with 1
+    if a step fails.
     """
     from node.buckets.check import Checked
     from node.operations.backups.bucket_checks import check_buckets
@@ -86,7 +87,8 @@ def check(target: Target, file: Path | None, flags: tuple[str, ...], as_json: bo
 @click.option(
     "--adopt",
     is_flag=True,
-    help="Also delete unused objects from before a restore or a recovery. The original site must be gone.",
+    help="Do what `node adopt` does, and also delete unused objects from before a copy, a restore or a "
+    "recovery. The original site must be gone.",
 )
 @target_options
 @json_option
@@ -101,7 +103,7 @@ def sweep(target: Target, adopt: bool, as_json: bool) -> None:
     else:
         print_fields(swept)
     if swept["kept"]:
-        note("unused objects from before a restore are kept. If the original site is gone, add --adopt")
+        note("this copied or restored site keeps the original's objects. If that is gone, add --adopt")
     if swept["missing"]:
         fail("objects are missing. Copies on nodes replace them; restore the rest from a backup")
 

@@ -1,9 +1,9 @@
 """Records which objects in a bucket belong to this site; pure.
 
-A restore or a recovery makes rows that may be older than the bucket, and the original site may still run. So
-each object's name contains a *lineage*, a random number, and a site deletes only objects of lineages that it
-owns. A restored site inherits all earlier ones: it reads their objects, but owns them only after an admin has
-adopted them. Each lineage is a setting of the meta group, whose value is its state.
+A copy, a restore or a recovery makes rows that may be older than the bucket, and the original site may still
+run. So each object's name contains a *lineage*, a random number, and a site deletes only objects of lineages
+that it owns. A restored site inherits all earlier ones: it reads their objects, but owns them only after an
+admin has adopted them. Each lineage is a setting of the meta group, whose value is its state.
 """
 
 from typing import Final, NamedTuple

@@ -3,6 +3,7 @@
 from typing import Final
 
 FEATURES: Final = (
+    "copies",
     "mail",
     "checks",
     "follows",

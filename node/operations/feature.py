@@ -6,6 +6,7 @@ from cluster.blob_replication.transfers import Transfers
 from node.blobs.blob_index import blobs_of
 from node.blobs.services import BlobServices
 from node.features.backup_schedule.commands import ScheduleKey
+from node.features.copies.state import Copies
 from node.features.installation import App, Attached
 from node.features.offload.actions import Offloading
 from node.membership.copy_restorer import CopyRestorer
@@ -20,6 +21,7 @@ from node.membership.standby_mirror import StandbyMirror
 from node.operations.admin import (
     cluster_api,
     cluster_pages,
+    copy_verdict,
     dead_letters_api,
     doctor_api,
     health_api,
@@ -80,6 +82,7 @@ def install(app: App, listening: PeerListener | None, start_check: StartCheck) -
             *(engine, storing, blobs, blob_cache, disk_space, shard_watch, comparison, departure),
             keeper,
             lambda: node.get(Offloading).report(),
+            node.get(Copies),
         ),
         {REPAIR: storing.repair.run_round, SCRUB: storing.scrub.run_round},
         shard_watch,
@@ -113,6 +116,7 @@ def install(app: App, listening: PeerListener | None, start_check: StartCheck) -
     app.starts[:0] = snapshot_sender.run, cluster_admin.run, member.run  # features need their peers
     app.tasks += rebalancer.run, copy_restorer.run, reachability.run, shard_watch.run, comparison.run
     app.tasks.append(partial(departure.run, member.leave, router.confirm_everywhere))
+    app.run(copy_verdict.decide, node)
     backups = BackupRunner(node)
     engine.on_rows(backups.rows_changed, ScheduleKey.KIND)
     app.run(backups.run)

@@ -3,6 +3,7 @@
 from prometheus_client import Counter
 
 from node.features.cdn.commands import UseCdn, renewal_ms
+from node.features.copies.state import Copies
 from node.features.installation import App
 
 
@@ -15,4 +16,4 @@ def install(app: App) -> None:
         from node.features.cdn.purger import Purger  # other nodes need not load an HTTP client
 
         app.when_due(renewal_ms, UseCdn(), every_s=0.1, event="cdn_noted")
-        app.run(Purger(app.node, purges).run, app.partitions)
+        app.run(app.node.get(Copies).while_original, Purger(app.node, purges).run, app.partitions)

@@ -1,5 +1,6 @@
 """Installs the mailer and the task that sends mails."""
 
+from node.features.copies.state import Copies
 from node.features.installation import App
 from node.features.mail.mailer import Mailer
 from node.features.mail.sender import Sender
@@ -12,5 +13,6 @@ def install(app: App) -> None:
     )
     sender = Sender(mailer, node.database, app.partitions, node.directory.keys)
     app.add(mailer, sender)
-    app.run(sender.run)
-    app.run(sender.keep_authorized)
+    if node.settings.mail.host:
+        app.run(node.get(Copies).while_original, sender.run)
+        app.run(node.get(Copies).while_original, sender.keep_authorized)  # a provider may replace the token

@@ -1,5 +1,6 @@
 """Installs the routes, pages and live events of notifications, and the sender of push messages."""
 
+from node.features.copies.state import Copies
 from node.features.installation import App, ReadApp
 from node.features.live_events.service import LiveEvents
 from node.features.mail.mailer import Mailer
@@ -26,6 +27,6 @@ def install(app: App) -> None:
     node.engine.on_rows(push.rows_changed, USER_ROWS)
     node.engine.on_changes(push.changed)
     node.database.holdings.change_listeners.append(push.changed)
-    app.run(push.run)
+    app.run(node.get(Copies).while_original, push.run)
     app.closers.append(push.aclose)
     app.serve(pages.routes, push_api.routes)

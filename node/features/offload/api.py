@@ -12,14 +12,14 @@ routes = AdminRoutes("storage")
 
 
 class SweepRequest(Body, frozen=True):
-    adopt: bool = False  # also delete unused objects from before a restore or a recovery, from now on
+    adopt: bool = False  # also delete unused objects from before a copy, a restore or a recovery, from now on
 
 
 class SweptObjects(msgspec.Struct, frozen=True):
     listed: int
     deleted: int
     missing: int
-    kept: int  # unused, but from before a restore or a recovery
+    kept: int  # unused, but from before a copy, a restore or a recovery
     foreign: int  # of a restored copy of this site
 
 

@@ -19,6 +19,7 @@ from cluster.partition.keys import META_PARTITION
 from node.blobs.services import BlobServices
 from node.buckets.errors import BucketError
 from node.features.offload.commands import BATCH_MAX
+from node.features.offload.ownership import Ownership
 from node.features.offload.rules import Entry, Release
 from node.runtime.logs import get_logger
 from node.runtime.node import Node
@@ -177,7 +178,10 @@ class NodeEffects:
             self._paused_until = now + self._pause_s
 
     async def delete(self, objects: Sequence[Entry]) -> Sequence[Entry]:
-        deleted = await self._each(objects, self._store.delete)
+        if not await self._node.get(Ownership).confirm():
+            return ()
+        owned = self.lineages().owned  # none, if the site has just turned out to be a copy
+        deleted = await self._each([it for it in objects if it[1].lineage in owned], self._store.delete)
         self.deleted += len(deleted)
         return deleted
 

@@ -24,6 +24,7 @@ def install(app: App) -> None:
         return
     from node.features.offload.effects import NodeEffects
     from node.features.offload.mover import Mover
+    from node.features.offload.ownership import Ownership
     from node.features.offload.releaser import Releaser
     from node.features.offload.restorer import Restorer
     from node.features.offload.rules import OffloadRules, Policy
@@ -41,6 +42,8 @@ def install(app: App) -> None:
     app.run(releaser.check_all)
     if store is None:
         return
+    ownership = Ownership(node, store, rules)
+    app.add(ownership)
     mover = offloading.mover = Mover(node, store, effects, rules)
     node.get(BlobServices).fetching.buckets = store
     node.engine.on_rows(mover.rows_changed, BlobKey.KIND, ObjectKey.KIND, LooseObjectKey.KIND)
@@ -48,6 +51,6 @@ def install(app: App) -> None:
     node.database.router.is_freeing_space = mover.is_freeing_space
     offloading.restorer = Restorer(node.database, store)
     app.lead(offloading.restorer)
-    for task in (offloading.sample_backlog, mover.run, mover.list_weekly, mover.watch):
+    for task in (ownership.run, offloading.sample_backlog, mover.run, mover.list_weekly, mover.watch):
         app.run(task)
     app.closers.append(store.close)

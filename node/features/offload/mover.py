@@ -21,11 +21,13 @@ from cluster.partition.commands import Refused
 from cluster.partition.keys import META_PARTITION
 from cluster.replication.waiters import Postponed
 from node.blobs.services import BlobServices
+from node.features.copies.state import Copies
 from node.features.notifications.admin_alerts import AdminAlerts
 from node.features.offload import reads
 from node.features.offload.commands import DoubtObjects
 from node.features.offload.effects import NodeEffects
 from node.features.offload.object_format import PREFIXES
+from node.features.offload.ownership import Ownership
 from node.features.offload.rules import RETRY_MS, ROWS_AT_ONCE, Entry, Move, OffloadRules, Swept
 from node.features.offload.store import ObjectStore
 from node.runtime.activity import sleep_until_next
@@ -44,6 +46,7 @@ NOTED_MAX: Final = 400  # blobs of a partition; above it, all its blobs are read
 SCAN_GAP_MS_MAX: Final = 6 * 3600 * 1000  # a blob moves late by this, or by a tenth of its age, at most
 LOST_MAX: Final = 1000  # objects that readers have missed, and that are not in doubt yet
 FREEING_S: Final = 15.0  # a full disk from which nothing has left for so long stays full
+VERDICT_TIMEOUT_S: Final = 10.0
 ALERT_AFTER_S: Final = 30.0
 ALERT_INTERVAL_S: Final = 5.0
 LISTED: Final = "bucket_listed"  # a setting of the meta group: the lineage at the last listing
@@ -196,7 +199,8 @@ class Mover:
             self._freeing_until = trio.current_time() + FREEING_S
 
     def _is_possible(self) -> bool:
-        return self._node.database.ready and self._node.database.level >= Level.STRICT
+        database = self._node.database
+        return database.ready and database.level >= Level.STRICT and self._node.get(Copies).is_decided
 
     def _choose_partitions(self) -> None:
         is_pressed = bool(self.store.policy.bucket) and self._effects.is_pressed()
@@ -305,10 +309,18 @@ class Mover:
     async def sweep(self, *, adopts: bool = False) -> Swept:
         """Collect deleted blobs without the usual delay, delete their objects, and compare the buckets with
         the rows. Raises Refused `unavailable` if a bucket fails, and the router's errors."""
+        copies = self._node.get(Copies)
+        with trio.move_on_after(VERDICT_TIMEOUT_S):
+            while copies.origin.pending:
+                await copies.changed.wait()
         if adopts:
+            await copies.adopt()
             await self._effects.require_current(META_PARTITION)
             for lineage in self._effects.lineages().inherited:
                 await self._effects.set(lineages.setting(lineage), lineages.ADOPTED)
+        if not await self._node.get(Ownership).confirm(renews=True):
+            reason = self.store.last_error or "too few nodes are reachable"
+            raise Refused("unavailable", f"it is unknown whether the bucket belongs to this site: {reason}")
         before = self._effects.deleted
         for _ in range(2):  # a large blob, and then its parts
             for partition in self._partitions:
@@ -374,8 +386,8 @@ class Mover:
                 since = math.inf
             if known := self._effects.lineages().inherited:
                 detail = (
-                    "This site was restored or recovered, so it deletes no earlier objects from its bucket. "
-                    "If the original site no longer runs, use `heliograph storage sweep --adopt`"
+                    "This site was copied, restored or recovered, so it deletes no earlier objects from its "
+                    "bucket. If the original site no longer runs, use `heliograph storage sweep --adopt`"
                 )
                 await self._alert(detail, f"inherited {max(known)}")
 

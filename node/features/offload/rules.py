@@ -295,6 +295,28 @@ class OffloadRules:
             await self._effects.rest()
         return True
 
+    async def has_strangers(self, bucket: int, partition: int) -> bool | None:
+        """Return whether the bucket has objects of this site's lineages that no row names; None if the
+        listing fails. An object that is deleted meanwhile loses its row afterwards, so a second listing lacks
+        it."""
+        strangers: set[Entry] | None = None
+        for _ in range(2):
+            listed = await self._effects.listing(bucket, partition)
+            if listed is None:
+                return None
+            await self._effects.require_current(partition)
+            suspects, strangers = [it for it in listed if strangers is None or it in strangers], set()
+            for entries in _portions(suspects):
+                with self._effects.read() as rows:
+                    owned = lineages.read(rows).owned
+                    strangers.update(
+                        it for it in entries if it[1].lineage in owned and not _has_row(rows, *it)
+                    )
+                await self._effects.rest()
+            if not strangers:
+                return False
+        return True
+
     def _unknown(
         self, partition: int, entries: Sequence[Entry], swept: Swept
     ) -> tuple[list[Entry], list[Entry]]:
@@ -342,6 +364,15 @@ class OffloadRules:
                 return
             beyond = page[-1][0]
             yield page
+
+
+def _has_row(rows: Reader, digest: bytes, stored: BucketObject) -> bool:
+    row, key = (
+        object_of(rows, digest),
+        LooseObjectKey(blob_partition(digest), digest, stored.lineage, stored.number),
+    )
+    is_named = row is not None and (row.object.lineage, row.object.number) == (stored.lineage, stored.number)
+    return is_named or LOOSE_OBJECTS.get(rows, key) is not None
 
 
 def _portions(objects: Sequence[Entry]) -> list[Objects]:

@@ -17,6 +17,7 @@ from cluster.clock import now_ms
 from node.blobs.blob_index import blob_rows
 from node.buckets.client import Bucket, split_url
 from node.buckets.errors import BucketError
+from node.buckets.retries import patiently
 from node.buckets.signature import read_key
 from node.features.offload.object_format import OVERHEAD_BYTES, ObjectFormat
 from node.features.offload.rules import Entry, Policy
@@ -79,6 +80,7 @@ class ObjectStore:
         self.errors: Counter[str] = Counter()  # by cause
         self.last_error: BucketError | None = None
         self.last_error_ms = 0
+        self.uploads = 0
         self._database = database
         self._urgent, self._background = Slots(), Slots()
         self._threads = trio.CapacityLimiter(THREADS_MAX)
@@ -134,7 +136,7 @@ class ObjectStore:
             raise BucketError(self.buckets[bucket].url, avoided[1].cause, str(avoided[1]).partition(": ")[2])
         timeout_s = READ_TIMEOUT_S + entry[1].size / SLOW_BYTES_PER_S if is_urgent else float("inf")
         with trio.move_on_after(timeout_s):
-            return await self._call(bucket, lambda: use(self._get(bucket, *entry)))
+            return await self.call(bucket, lambda: use(self._get(bucket, *entry)))
         error = BucketError(
             self.buckets[bucket].url, "slow", f"it has not sent an object in {timeout_s:.0f} s"
         )
@@ -161,7 +163,8 @@ class ObjectStore:
             self._get(stored.bucket, digest, stored)
 
         async with self._background.of(stored.size):
-            await self._call(stored.bucket, write)
+            await self.call(stored.bucket, write)
+        self.uploads += 1
 
     async def restore(self, digest: bytes) -> bool:
         """Return whether the blob can be read. If not, have its object restored, unless that has begun."""
@@ -184,12 +187,12 @@ class ObjectStore:
             return True
 
         async with self._background.of(row.object.size):
-            return await self._call(number, restore)
+            return await self.call(number, restore)
 
     async def delete(self, digest: bytes, stored: BucketObject) -> None:
         bucket = self.buckets[stored.bucket]
         async with self._background.of(0):
-            await self._call(stored.bucket, lambda: bucket.delete(self.format.name(digest, stored)))
+            await self.call(stored.bucket, lambda: bucket.delete(self.format.name(digest, stored)))
 
     async def listing(self, bucket: int, partition: int) -> list[Entry]:
         def entries() -> list[Entry]:
@@ -200,9 +203,10 @@ class ObjectStore:
                 if (parsed := self.format.parse(listed.name))
             ]
 
-        return await self._call(bucket, entries)
+        return await patiently(lambda: self.call(bucket, entries))
 
-    async def _call(self, bucket: int, request: Callable[[], T]) -> T:
+    async def call(self, bucket: int, request: Callable[[], T]) -> T:
+        """Run a request in a thread, and note its failure."""
         try:
             result = await trio.to_thread.run_sync(request, limiter=self._threads, abandon_on_cancel=True)
         except BucketError as error:

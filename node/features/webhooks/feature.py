@@ -1,5 +1,6 @@
 """Installs the routes and pages of webhooks, and the task that delivers their records."""
 
+from node.features.copies.state import Copies
 from node.features.installation import App
 from node.features.mail.mailer import Mailer
 from node.features.topics.service import Topics
@@ -22,6 +23,6 @@ def install(app: App) -> None:
     node.engine.on_installed(runner.installed)
     node.database.holdings.change_listeners.append(runner.changed)
     node.database.holdings.reset_listeners.append(runner.installed)
-    app.run(runner.run)
+    app.run(node.get(Copies).while_original, runner.run)
     app.closers.append(sender.aclose)
     app.serve(api.routes, pages.routes)

@@ -8,6 +8,7 @@ from typing import Final
 from urllib.parse import urlsplit
 
 from cluster.clock import now_ms
+from node.features.copies.state import ADVICE, PAUSED, Copies
 from node.features.discovery.index import DiscoveryIndex
 from node.features.mail.sender import Sender
 from node.features.sign_up.invitations import SiteInvitations, setup_url
@@ -56,6 +57,8 @@ def find_problems(node: Node, rows: Reader) -> tuple[Finding, ...]:
         diagnosis.check_videos(is_supported=not video_support.missing()),
         *check_standbys(node),
     ]
+    if evidence := node.get(Copies).evidence:
+        results.insert(0, diagnosis.problem("copy", f"this site is a copy: {evidence}. {PAUSED}", ADVICE))
     if http.tls_cert:
         host = urlsplit(http.public_url).hostname or ""
         try:

@@ -8,6 +8,7 @@ import msgspec
 from cluster.replication.engine import Engine
 from cluster.status import BucketReport, CacheReport, NodeReport
 from node.blobs.services import BlobServices
+from node.features.copies.state import Copies
 from node.membership.departure import Departure
 from node.membership.replica_keeper import ReplicaKeeper
 from node.operations.maintenance.replica_comparison import ReplicaComparison
@@ -28,6 +29,7 @@ def complete_report(
     departure: Departure,
     keeper: ReplicaKeeper,
     bucket: Callable[[], BucketReport | None],
+    copies: Copies,
     report: NodeReport,
 ) -> NodeReport:
     """Add the state of the disk, blobs, shards and journal to the node's own report."""
@@ -70,6 +72,7 @@ def complete_report(
         journal_damage=engine.statistics().journal.damage,
         differences=comparison.describe(),
         bucket=bucket(),
+        is_copied=bool(copies.origin.pending),
         is_drained=departure.is_drained(),
         rows_left=keeper.left_to_move(),
         absent=tuple(sorted(engine.holdings.absent)),

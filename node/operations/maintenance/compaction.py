@@ -20,6 +20,7 @@ from cluster.partition.keys import META_PARTITION
 from cluster.replication.engine import Engine
 from cluster.snapshots.spool import FOLDER, finish_installs
 from node.features.state_machine import social_machine
+from storage import origin
 from storage.directory import DataDirectory, DirectoryDamaged, sync_directory
 from storage.journal import Journal
 from storage.shard import Shard, check_shards_exist
@@ -52,6 +53,7 @@ def compact(data: Path, progress: Progress) -> Compacted:
     with DataDirectory.open(data, now=0, boot=False) as directory:
         paths = [directory.shards / f"{number:02}" for number in range(directory.identity.shard_count)]
         check_shards_exist(paths, directory.journal)
+        origin.load(directory.path)
         shards_before, journal_before = _allocated(directory.shards), _allocated(directory.journal)
         _check_free_space(data, paths)
         progress("journal", 0, 1)

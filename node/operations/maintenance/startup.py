@@ -16,7 +16,7 @@ from node.runtime.key_files import admin_token
 from node.runtime.logs import get_logger
 from node.runtime.settings import Settings
 from node.server.repair_notice import repair_notice
-from storage import clean_stop
+from storage import clean_stop, origin
 from storage.directory import DataDirectory
 from storage.file_system_type import NETWORK_TYPES, file_system_type
 
@@ -33,6 +33,7 @@ async def prepare(directory: DataDirectory, settings: Settings, stop: trio.Event
     """Check and repair the data until `stop` is set. Raises StoppedEarly, and the exceptions of
     `check_and_repair`."""
     warn_of_network_file_system(directory)
+    origin.load(directory.path)
     is_suspect = has_crashed(directory.path)
     if clean_stop.take(directory) and not is_suspect and not shard_rebuild.is_pending(directory):
         return StartCheck()

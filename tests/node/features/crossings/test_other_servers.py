@@ -6,7 +6,8 @@ import pytest
 import trio
 
 from node.features.federation.delivery import streams
-from node.operations.backups.restore import find_backup, restore
+from node.operations.backups.restore import restore
+from node.operations.backups.sites import find_backup
 from tests.node.features.archives.test_api import made, opened, quick  # noqa: F401  (a fixture)
 from tests.node.features.crossings.steps import (
     app_of,

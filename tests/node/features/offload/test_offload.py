@@ -6,8 +6,10 @@ import pytest
 import trio
 from werkzeug.wrappers import Response
 
-from node.features.offload import effects
-from node.operations.backups.restore import find_backup, restore
+from node.features.offload import effects, rules
+from node.features.offload.ownership import OWNERS
+from node.operations.backups.restore import restore
+from node.operations.backups.sites import find_backup
 from node.social import blob_references
 from storage.part_list import PART_BYTES
 from tests.buckets import error, running_moto
@@ -23,12 +25,14 @@ AT_ONCE = ("storage.bucket_after_days=0", "storage.cache_bytes=1")
 def store(tmp_path, monkeypatch):
     monkeypatch.setattr(blob_references, "COLLECT_SOON_AFTER_MS", 0)
     monkeypatch.setattr(effects, "PAUSE_S_MAX", 0.2)
+    monkeypatch.setattr(rules, "RETRY_MS", 200)  # of uploads that failed while the bucket recovered
     with running_moto(tmp_path / "store") as store:
         yield store
 
 
 def names(store, prefix=""):
-    return {listed.name for listed in store.bucket().list(prefix)}
+    """Return the names of the objects, without the nodes' marks."""
+    return {listed.name for listed in store.bucket().list(prefix) if not listed.name.startswith(OWNERS)}
 
 
 def files(node):
@@ -119,7 +123,7 @@ async def test_earlier_photos_move_to_a_bucket_to_another_and_back(tmp_path, sto
             await until(lambda: not names(store) and len(names(other)) == len(before))
             assert (await node.http.get(url)).status_code == 200
         async with running(data, *as_old(other)) as node:
-            await until(lambda: not names(other))
+            await until(lambda: not any(other.bucket().list()))
             assert {path.stem for path in files(node)} == before
 
 

@@ -13,7 +13,8 @@ from node.buckets.client import SILENCE_TIMEOUT_S
 from node.features.offload import store as object_store
 from node.features.offload.effects import NodeEffects
 from node.features.offload.releaser import Releaser
-from node.operations.backups.restore import find_backup, restore
+from node.operations.backups.restore import restore
+from node.operations.backups.sites import find_backup
 from node.operations.maintenance.check import check
 from storage.memory_rows import MemoryRows
 from storage.part_list import PART_BYTES

@@ -5,7 +5,8 @@ import json
 import pytest
 import trio
 
-from node.operations.backups.restore import find_backup, restore
+from node.operations.backups.restore import restore
+from node.operations.backups.sites import find_backup
 from node.operations.maintenance.check import check
 from storage.part_list import PART_BYTES
 from tests.node.features.video.private_clips import box

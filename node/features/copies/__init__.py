@@ -1,0 +1,1 @@
+"""Keeps a copy of a site from acting in the name of the original."""

@@ -1,0 +1,47 @@
+"""Decides what a copied data directory means: a copy of the site, or a member that has moved."""
+
+from typing import Final
+
+import trio
+
+from cluster.members import meta_rows
+from cluster.partition.commands import Refused
+from cluster.partition.keys import META_PARTITION
+from cluster.replication.waiters import Postponed
+from node.features.copies.state import Copies
+from node.operations.admin.cluster_admin import ClusterAdmin
+from node.runtime.logs import get_logger
+from node.runtime.node import Node
+from storage import origin
+
+log = get_logger("node")
+
+RETRY_S: Final = 0.5
+
+
+async def decide(node: Node) -> None:
+    """Return when the site's rows have the verdict."""
+    copies = node.get(Copies)
+    if not copies.origin.pending:
+        return await copies.settle()
+    while copies.origin.pending:
+        try:
+            if node.database.ready:
+                await _step(node, copies)
+        except (Refused, Postponed) as error:
+            log.debug("copy_verdict_postponed", reason=str(error))
+        await trio.sleep(RETRY_S)
+
+
+async def _step(node: Node, copies: Copies) -> None:
+    if copies.origin.pending == origin.ADOPTED:
+        return await copies.adopt()
+    with node.database.read() as rows:
+        members = meta_rows.members(rows).keys() - meta_rows.edges(rows) or {node.directory.node_id}
+    reports = (await node.get(ClusterAdmin).overview()).reports
+    voters = [it for name, it in reports.items() if bytes.fromhex(name) in members and not it.rebuilding]
+    await node.database.require_current(META_PARTITION)  # a voter that knows the verdict has stored it
+    if not all(voter.is_copied for voter in voters):
+        await copies.settle()
+    elif 2 * len(voters) > len(members) and copies.origin.pending:
+        await copies.become_copy(copies.origin.pending)

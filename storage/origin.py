@@ -1,0 +1,105 @@
+"""The file `origin.json`, by which a node notices that its data directory is a copy.
+
+It describes where the directory was at the last start. Copying gives files other inodes, a snapshot has
+another file system and path, and a cloned machine has another id or other network cards. Renaming the
+directory changes none of these. A clone that equals its original in all of them is only noticed by the marks
+in the bucket (`node/features/offload/ownership.py`).
+"""
+
+import hashlib
+import os
+from contextlib import suppress
+from pathlib import Path
+from typing import Final
+
+import msgspec
+from msgspec.structs import replace
+
+from storage import clean_stop
+from storage.directory import ORIGIN, write_durably
+from storage.file_system_type import file_system_type
+from storage.space import is_no_space
+
+COPIED: Final = "its data directory was copied"
+CLONED: Final = "its data directory is on another machine than before"
+RESTORED: Final = "it was restored from a backup"
+ADOPTED: Final = "adopted"
+
+MACHINE_ID: Final = Path("/etc/machine-id")
+INTERFACES: Final = Path("/sys/class/net")
+# These file systems may number their files anew at each mount.
+WITHOUT_INODES: Final = ("vfat", "exfat", "9p", "drvfs", "vboxsf", "prl_fs", "fuse")
+
+
+class Place(msgspec.Struct, frozen=True):
+    inodes: tuple[int, ...]
+    path: str
+    file_system: int
+    machine: str  # a digest; empty in most containers, like the next field
+    cards: tuple[str, ...]  # digests of the permanent addresses of network cards
+
+
+class Origin(msgspec.Struct, frozen=True):
+    pending: str = ""  # why the site may be a copy, or ADOPTED; until the site's rows say so
+    marks: dict[int, tuple[str, ...]] = {}  # by bucket: the last ones that this node has written
+    adoption: str = ""  # the last one after which it has taken the bucket over
+    place: Place | None = None
+
+
+def load(data: Path) -> Origin:
+    """Read the file of a locked directory, and note it there if the directory has turned out to be a copy.
+    Call it before anything replaces the shards' files or `stopped`. Raises OSError."""
+    try:
+        stored = msgspec.json.decode((data / ORIGIN).read_bytes(), type=Origin)
+    except (FileNotFoundError, msgspec.DecodeError):  # earlier versions have no such file
+        stored = Origin(COPIED if clean_stop.describes_other_files(data) else "")
+    here = _place_of(data)
+    if stored.place == here:
+        return stored
+    noted = replace(stored, pending=(stored.place and _difference(stored.place, here)) or stored.pending)
+    try:
+        save(data, noted)
+    except OSError as error:
+        if not is_no_space(error):  # the next start notices the same
+            raise
+    return noted
+
+
+def save(data: Path, origin: Origin) -> None:
+    """Raises OSError."""
+    write_durably(data / ORIGIN, msgspec.json.encode(replace(origin, place=_place_of(data))) + b"\n")
+
+
+def _difference(before: Place, now: Place) -> str:
+    is_other_disk = before.file_system != now.file_system or not now.inodes
+    if before.inodes != now.inodes or (before.path != now.path and is_other_disk):
+        return COPIED
+    has_other_id = before.machine and now.machine and before.machine != now.machine
+    has_other_cards = before.cards and now.cards and set(before.cards).isdisjoint(now.cards)
+    return CLONED if has_other_id or has_other_cards else ""
+
+
+def _place_of(data: Path) -> Place:
+    has_inodes = not file_system_type(data).startswith(WITHOUT_INODES)
+    cards = (
+        _digest(card / "address")
+        for card in sorted(INTERFACES.glob("*"))
+        if (card / "device").exists() and _text(card / "addr_assign_type") == b"0"
+    )
+    return Place(
+        tuple((data / name).stat().st_ino for name in ("node.json", "shards") if has_inodes),
+        ascii(str(data.resolve())),
+        os.statvfs(data).f_fsid,
+        _digest(MACHINE_ID),
+        tuple(filter(None, cards)),
+    )
+
+
+def _text(file: Path) -> bytes:
+    with suppress(OSError):
+        return file.read_bytes().strip()
+    return b""
+
+
+def _digest(file: Path) -> str:
+    return hashlib.sha256(text).hexdigest()[:16] if (text := _text(file)) else ""
