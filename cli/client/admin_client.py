@@ -9,12 +9,11 @@ from typing import Any, Final, TypeVar
 import click
 import msgspec
 
-from cli.client.installed_service import ROOT_VARIABLE, service_data
+from cli.client.installed_service import installation_root, service_data
 from cli.client.output import DENIED, FAILED, NOT_FOUND, UNREACHABLE, USAGE, Failure
 from node.runtime.text_input import decode
 
 DATA: Final = "heliograph-data"  # the default data directory
-CREATE_DATA: Final = ("run", "restore")  # commands that must not take the directory of the service unasked
 RESPONSE_TIMEOUT_S: Final = 60.0  # seconds to wait for a response: hashing a password may have to queue
 READY_TIMEOUT_S: Final = 5.0  # for `/readyz`, which is answered at once
 CODES: Final = {401: DENIED, 403: DENIED, 404: NOT_FOUND}  # HTTP status → exit code; any other is FAILED
@@ -35,9 +34,9 @@ def _default_data() -> str:
     """Return the data directory of a command without `--data`: that of the service, if there is no other."""
     if "HELIOGRAPH_DATA" in os.environ:
         return os.environ["HELIOGRAPH_DATA"]
-    if click.get_current_context().command.name in CREATE_DATA or os.path.exists(DATA):
+    if click.get_current_context().command.name == "run" or os.path.exists(DATA):
         return DATA
-    return str(service_data(Path(os.environ.get(ROOT_VARIABLE, "/"))) or DATA)
+    return str(service_data(installation_root()) or DATA)
 
 
 def data_option(command: F) -> F:

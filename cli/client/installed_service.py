@@ -1,5 +1,6 @@
 """Finds the data directory of the systemd service, so that commands on a server need no `--data`."""
 
+import os
 import re
 import shlex
 from pathlib import Path
@@ -11,9 +12,17 @@ ROOT_VARIABLE: Final = "HELIOGRAPH_ROOT"
 
 def service_data(root: Path) -> Path | None:
     """Return the `--data` of the unit below `root`; None without a readable unit that names one."""
+    return service_option(root, "--data")
+
+
+def service_option(root: Path, option: str) -> Path | None:
     try:
         commands = re.findall(r"^ExecStart=(.*)$", (root / UNIT).read_text(encoding="utf-8"), re.MULTILINE)
         words = shlex.split(commands[-1])
-        return Path(words[words.index("--data") + 1])
+        return Path(words[words.index(option) + 1])
     except (OSError, ValueError, IndexError):
         return None
+
+
+def installation_root() -> Path:
+    return Path(os.environ.get(ROOT_VARIABLE, "/"))

@@ -1,5 +1,6 @@
 """`heliograph backup …`: `create`, `status` and `restore-photos` call the node, the others need none."""
 
+import os
 import sys
 import time
 from collections.abc import Iterator
@@ -11,6 +12,7 @@ import click
 import msgspec
 
 from cli.client.admin_client import AdminClient, Target, admin, data_option, target_options
+from cli.client.installed_service import installation_root, service_data, service_option
 from cli.client.node_names import ID_SHOWN
 from cli.client.output import (
     called,
@@ -76,13 +78,17 @@ def located(
     """Yield the folder or bucket, and turn errors of the work on it into failures with one line."""
     from node.operations.backups.backup_format import FAILURES
     from node.operations.backups.bucket_access import access_to, is_url, locate
+    from node.operations.backups.destination import describe
 
     access = _given_access(key_file, region)
+    if is_url(name) and not (file or flags or key_file):
+        of_service = service_option(installation_root(), "--config")
+        file = of_service if of_service and os.access(of_service, os.R_OK) else None
     try:
         with redirect_stdout(sys.stderr):  # log lines must not become part of the JSON
             yield locate(name, access_to(name, loaded(file, flags), access) if is_url(name) else access)
     except FAILURES as error:
-        fail(str(error))
+        fail(describe(error, name))
 
 
 def _for_node(field: str, name: str, key_file: str | None, region: str | None) -> dict[str, Any]:
@@ -222,8 +228,9 @@ def list_backups(destination: str, as_json: bool, **bucket: Any) -> None:
     if as_json:
         print_json([{"path": str(path), **_described(manifest)} for path, manifest in backups])
         return
-    rows = [(path.name, f"{it.began[:19]}Z", it.blobs, size(it.blob_bytes)) for path, it in backups]
-    print_table(("backup", "created", "blobs", "size"), rows, empty=f"there are no backups in {destination}")
+    rows = [(path.name, it.site, f"{it.began[:19]}Z", it.blobs, size(it.blob_bytes)) for path, it in backups]
+    columns = ("backup", "site", "created", "blobs", "size")
+    print_table(columns, rows, empty=f"there are no backups in {destination}")
 
 
 @backup.command("status")
@@ -264,10 +271,19 @@ def status(target: Target, as_json: bool) -> None:
 @bucket_options
 @click.option("--keep", type=click.IntRange(min=1), required=True, help="Complete backups to keep.")
 @click.option("--dry-run", is_flag=True, help="Only show what would be deleted.")
+@click.option(
+    "--without-lock", is_flag=True, help="For a bucket that is full. No backup may begin there meanwhile."
+)
 @passphrase_option
 @json_option
 def prune(
-    destination: str, keep: int, dry_run: bool, passphrase_file: Any, as_json: bool, **bucket: Any
+    destination: str,
+    keep: int,
+    dry_run: bool,
+    without_lock: bool,
+    passphrase_file: Any,
+    as_json: bool,
+    **bucket: Any,
 ) -> None:
     """Delete old backups, and the photos that only they need.
 
@@ -278,7 +294,10 @@ def prune(
     from node.operations.backups.pruning import prune as prune_destination
 
     passphrase = ask_passphrase(passphrase_file, confirm=False)
-    with located(destination, **bucket) as location, closing(open_existing(location, passphrase)) as opened:
+    with (
+        located(destination, **bucket) as location,
+        closing(open_existing(location, passphrase, locks=not (without_lock or dry_run))) as opened,
+    ):
         pruned = prune_destination(opened, keep, dry_run=dry_run)
     if as_json:
         print_json(msgspec.structs.asdict(pruned))
@@ -306,12 +325,12 @@ def verify(path: str, passphrase_file: Any, as_json: bool, **bucket: Any) -> Non
 
     PATH is a backup, or a destination whose newest backup is meant. Exits with 1 if anything is damaged.
     """
-    from node.operations.backups.restore import find_backup
-    from node.operations.backups.restore import verify as verify_backup
+    from node.operations.backups.sites import find_backup
+    from node.operations.backups.verification import verify as verify_backup
 
     passphrase = ask_passphrase(passphrase_file, confirm=False) if passphrase_file else None
     with located(path, **bucket) as location, progress() as bar:
-        verified = verify_backup(find_backup(location), bar.update, passphrase)
+        verified = verify_backup(find_backup(location, passphrase), bar.update, passphrase)
     if as_json:
         print_json(msgspec.structs.asdict(verified))
     else:
@@ -339,38 +358,61 @@ def verify(path: str, passphrase_file: Any, as_json: bool, **bucket: Any) -> Non
     help="Restore everything else, which takes a fraction of the time and space. Then start the node, let "
     "other machines join it if one disk is too small, and run `heliograph backup restore-photos`.",
 )
+@click.option("--adopt", is_flag=True, help="The original site is lost: let this one take its place at once.")
 @json_option
 def restore(
-    path: str, passphrase_file: Any, data: Path, without_photos: bool, as_json: bool, **bucket: Any
+    path: str,
+    passphrase_file: Any,
+    data: Path,
+    without_photos: bool,
+    adopt: bool,
+    as_json: bool,
+    **bucket: Any,
 ) -> None:
     """Create a data directory from a backup.
 
     PATH is a backup, or a destination whose newest backup is meant. The node that starts on the new directory
-    has a new identity and the backup's data. Users have to sign in again.
+    has a new identity and the backup's data. Users have to sign in again. If the command is interrupted,
+    repeat it: it continues where it has stopped.
     """
-    from node.operations.backups.restore import find_backup
     from node.operations.backups.restore import restore as restore_backup
+    from node.operations.backups.sites import find_backup
+    from storage.directory import UNFINISHED_RESTORE
 
     passphrase = ask_passphrase(passphrase_file, confirm=False)
-    with located(path, **bucket) as location, progress() as bar:
-        restored = restore_backup(
-            find_backup(location),
-            data,
-            passphrase,
-            now=time.time(),
-            on_progress=bar.update,
-            with_photos=not without_photos,
-        )
+    try:
+        with located(path, **bucket) as location, progress() as bar:
+            chosen = find_backup(location, passphrase)
+            restored = restore_backup(
+                chosen,
+                data,
+                passphrase,
+                now=time.time(),
+                on_progress=bar.update,
+                with_photos=not without_photos,
+                adopts=adopt,
+            )
+    finally:
+        if os.path.isdir(data / UNFINISHED_RESTORE):
+            note(f"the files that have arrived stay in {data}: repeat the command to continue")
     if as_json:
         print_json(msgspec.structs.asdict(restored))
     else:
         shown = {
+            "backup": str(chosen),
             "data": restored.data,
             "node": restored.node_id,
             "blobs": f"{restored.blobs} ({size(restored.bytes)})",
         }
         print_fields(shown)
-        note(f"start it with: {called()} node run --data {restored.data}")
+        is_service = data.absolute() == service_data(installation_root())
+        start = "sudo heliograph setup --yes" if is_service else f"{called()} node run --data {restored.data}"
+        note(f"start it with: {start}")
+        if not adopt:
+            note(
+                "it is a copy, which sends no mail or other messages. If the original will never run again: "
+                f"{called()} node adopt --data {restored.data}"
+            )
         if without_photos:
             given = {"--key-file": bucket["key_file"], "--region": bucket["region"]}
             options = "".join(f" {option} {value}" for option, value in given.items() if value)
@@ -469,6 +511,5 @@ def change_passphrase(
 
 
 def _described(manifest: Any) -> dict[str, Any]:
-    return {
-        name: getattr(manifest, name) for name in ("began", "node_id", "blobs", "blob_bytes", "missing_count")
-    }
+    fields = ("began", "node_id", "blobs", "blob_bytes", "missing_count", "site")
+    return {name: getattr(manifest, name) for name in fields}

@@ -115,7 +115,7 @@ def restore(data: Path, source: str, passphrase_file: Any, **bucket: Any) -> Non
 def secret_from(source: str, passphrase_file: Any, bucket: dict[str, Any]) -> bytes:
     """Read the cluster's secret from the value of `--from`. Raises SecretLost, BackupError, OSError."""
     from node.operations.backups.backup_format import read_secret
-    from node.operations.backups.restore import find_backup
+    from node.operations.backups.sites import find_backup
     from node.runtime.cluster_secret import from_file, from_text
 
     if source == "-":
@@ -123,4 +123,5 @@ def secret_from(source: str, passphrase_file: Any, bucket: dict[str, Any]) -> by
     if (path := Path(source)).is_file() or (path / "keys").is_dir():
         return from_file(path)
     with located(source, **bucket) as location:
-        return read_secret(find_backup(location), ask_passphrase(passphrase_file, confirm=False))
+        passphrase = ask_passphrase(passphrase_file, confirm=False)
+        return read_secret(find_backup(location, passphrase), passphrase)

@@ -385,6 +385,12 @@ class Backup(Struct, frozen=True, forbid_unknown_fields=True):
         ),
     ] = ""
     keep: Annotated[Count, _note("complete backups to keep; older ones are deleted")] = 7
+    verify_parts: Annotated[
+        int,
+        _note(
+            "each backup verifies its new photos, and one in so many of the others, in turn", ge=1, le=1000
+        ),
+    ] = 30
     trial_restore_days: Annotated[
         float, _note("days after which the next backup is restored as a trial; 0: never", ge=0, le=366)
     ] = 7.0

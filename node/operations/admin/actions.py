@@ -1,8 +1,12 @@
 """What admins do with dead letters, and the record of the last backup. The services of this package, such as
 `ClusterAdmin` and `LayoutAdmin`, are the actions for the cluster."""
 
+from collections.abc import Callable
+from contextlib import suppress
 from os import urandom
 from typing import Final
+
+import trio
 
 from cluster.clock import now_ms
 from cluster.members import meta
@@ -11,6 +15,7 @@ from cluster.partition.commands import FEATURE_LEVEL, Declined, DropDeadLetter, 
 from cluster.partition.keys import META_PARTITION
 from cluster.replication.waiters import Postponed
 from node.blobs.services import BlobServices
+from node.features.copies.state import Copies
 from node.features.media.job_runner import JobRunner
 from node.operations.backups.backup import BackupError, BackupSource
 from node.operations.backups.gathering import Gathering
@@ -26,6 +31,7 @@ from storage.rows import Reader
 
 log = get_logger("admin")
 LAST_BACKUP: Final = "backup.last"  # a cluster setting: when the last backup of any node succeeded, in ms
+VERIFIED_BACKUPS: Final = "backup.verified"  # another one: their number, which chooses the photos to verify
 
 
 async def retry_medium(caller: Caller, media_id: int) -> None:
@@ -74,7 +80,8 @@ def backup_source(node: Node) -> BackupSource:
         raise BackupError(
             "an edge node does not have the cluster's secret, which a restore needs; use another node"
         )
-    blobs = node.get(BlobServices)
+    blobs, copies = node.get(BlobServices), node.get(Copies)
+    standing = copies.standing()
     return BackupSource(
         node.engine,
         node.blobs,
@@ -85,19 +92,43 @@ def backup_source(node: Node) -> BackupSource:
         secret,
         node.get(Gathering),
         node.database.read,
+        standing.copy or (node.directory.identity.node_id[:8] if copies.evidence else ""),
+        standing.adopted_copy,
     )
+
+
+def abandonment(node: Node) -> Callable[[], bool]:
+    """Return a function that tells a thread that waits for a bucket to give up."""
+
+    def is_abandoned() -> bool:
+        with suppress(RuntimeError):  # a thread of a thread has no task
+            trio.from_thread.check_cancelled()
+        return node.stopping.is_set()
+
+    return is_abandoned
 
 
 def last_backup_ms(rows: Reader) -> int:
     """Return when the last backup of any node succeeded, or 0."""
-    setting = SETTINGS.get(rows, SettingKey(META_PARTITION, LAST_BACKUP))
-    return int(setting.value) if setting else 0
+    return _number(rows, LAST_BACKUP)
 
 
-async def remember_backup(node: Node) -> None:
+def verified_backups(rows: Reader) -> int:
+    return _number(rows, VERIFIED_BACKUPS)
+
+
+async def remember_backup(node: Node, *, is_verified: bool = False) -> None:
     """Store the time of a successful backup, for all nodes. The backup is complete even if that fails."""
-    command = meta.encode(meta.SetSetting(LAST_BACKUP, str(now_ms())))
+    with node.database.read() as rows:
+        counted = {VERIFIED_BACKUPS: verified_backups(rows) + 1} if is_verified else {}
     try:
-        await node.database.router.execute(META_PARTITION, command, grows=False)
+        for name, number in {LAST_BACKUP: now_ms(), **counted}.items():
+            command = meta.encode(meta.SetSetting(name, str(number)))
+            await node.database.router.execute(META_PARTITION, command, grows=False)
     except (Refused, Postponed) as error:
         log.warning("backup_time_not_stored", reason=str(error))
+
+
+def _number(rows: Reader, name: str) -> int:
+    setting = SETTINGS.get(rows, SettingKey(META_PARTITION, name))
+    return int(setting.value) if setting else 0

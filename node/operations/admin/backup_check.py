@@ -1,6 +1,6 @@
 """Verifies an automatic backup, restores it as a trial, and prunes its destination if all is well.
 
-This runs in a process of its own with low priority: it reads everything, damaged LMDB pages can kill their
+This runs in a process of its own with low priority: it may read everything, damaged LMDB pages can kill their
 reader, and the node must be able to stop it at once. It ends with the node, which holds its standard input.
 """
 
@@ -18,19 +18,26 @@ from typing import Final
 import msgspec
 
 from node.buckets.errors import BucketError
-from node.operations.backups.backup_format import FAILURES, BackupError, DestinationBusy, open_backup
+from node.operations.backups.backup_format import (
+    FAILURES,
+    BackupError,
+    DestinationBusy,
+    open_backup,
+    read_summary,
+)
 from node.operations.backups.bucket_access import Access, locate
 from node.operations.backups.destination import describe, open_existing
 from node.operations.backups.locations import Location
 from node.operations.backups.pruning import prune
-from node.operations.backups.restore import Verified, restore, verify
+from node.operations.backups.restore import restore
 from node.operations.backups.schedule import Outcome
+from node.operations.backups.verification import Rotation, Verified, verify
 from node.operations.maintenance.check import check
 from storage.directory import DirectoryForeign
 from storage.space import measure, mib
 
 NICE: Final = 19
-# More photos are left out of a trial. Verifying has decrypted each of them and compared its hash.
+# More photos are left out of a trial. Verifying decrypts each of them and compares its hash.
 TRIAL_PHOTO_BYTES_MAX: Final = 256 << 20
 TRIAL_SPARE_BYTES: Final = 64 << 20
 
@@ -42,6 +49,8 @@ class CheckRequest(msgspec.Struct, frozen=True):
     trial: str  # a folder to create and to delete; empty: no trial restore
     reserve_bytes: int  # to leave free on its disk
     access: Access = Access()  # for a bucket
+    rotation: Rotation | None = None  # None: all photos are verified
+    site: str = ""  # of the node; a copy may have inherited the check of the original's backup
 
 
 class NoTrial(Exception):
@@ -51,7 +60,7 @@ class NoTrial(Exception):
 def check_backup(request: CheckRequest) -> Outcome:
     backup = locate(request.backup, request.access)
     try:
-        verified = verify(backup, _ignore, request.passphrase)
+        verified = verify(backup, _ignore, request.passphrase, request.rotation)
         if verified.damage_count:
             _delete_damaged(backup, request.passphrase, verified)
             count, first = verified.damage_count, verified.damage[0]
@@ -74,7 +83,8 @@ def check_backup(request: CheckRequest) -> Outcome:
         return Outcome("trial", f"the trial restore of {backup} failed: {error}")
     try:
         with closing(open_existing(backup.parent, request.passphrase)) as target:
-            prune(target, request.keep, made=backup.name)
+            if request.site in ("", read_summary(backup).site):
+                prune(target, request.keep, made=backup.name)
     except DestinationBusy:
         pass  # somebody makes a backup by hand; the next automatic one prunes
     except FAILURES as error:

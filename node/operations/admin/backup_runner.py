@@ -27,9 +27,10 @@ from cluster.replication.engine import Stopped
 from cluster.replication.waiters import Postponed
 from node.buckets.errors import BucketError
 from node.features.backup_schedule.commands import PARTITION, Schedule, StoreSchedule, read_schedule
+from node.features.copies.state import Copies
 from node.features.notifications.admin_alerts import AdminAlerts
 from node.membership.reachability import Reachability
-from node.operations.admin.actions import backup_source, remember_backup
+from node.operations.admin.actions import abandonment, backup_source, remember_backup, verified_backups
 from node.operations.admin.backup_check import CheckRequest
 from node.operations.admin.backup_status import problem_of
 from node.operations.admin.cluster_standby import seal_after_backup
@@ -47,6 +48,8 @@ from node.operations.backups.bucket_access import (
 from node.operations.backups.destination import describe
 from node.operations.backups.schedule import Outcome
 from node.operations.backups.seal import PASSPHRASE_MIN
+from node.operations.backups.sites import site_name
+from node.operations.backups.verification import Rotation
 from node.runtime import supervision
 from node.runtime.logs import get_logger
 from node.runtime.node import Node
@@ -119,7 +122,7 @@ class BackupRunner:
                 return IDLE_S_MAX
             await self._turn_off(stored)
             return RETRY_S
-        if not node.database.ready or node.database.level < Level.STRICT:
+        if not node.database.ready or node.database.level < Level.STRICT or not node.get(Copies).is_decided:
             return RETRY_S
         with node.database.read() as rows:
             is_edge = node.directory.node_id in meta_rows.edges(rows)
@@ -211,7 +214,7 @@ class BackupRunner:
             log.warning("automatic_backup_problem", cause=outcome.cause, reason=outcome.detail)
         if outcome.is_good:
             log.info("automatic_backup_verified", path=after.last, trial_restore=outcome.is_tried)
-            await remember_backup(self._node)
+            await remember_backup(self._node, is_verified=True)
         while await self._store(claimed, after) is None:
             await trio.sleep(RETRY_S)
 
@@ -240,7 +243,7 @@ class BackupRunner:
 
     async def _make(self, passphrase: str, access: Access) -> BackupMade:
         destination = self._settings.destination
-        location = await trio.to_thread.run_sync(locate, destination, access)
+        location = await trio.to_thread.run_sync(locate, destination, access, abandonment(self._node))
         if shares_bucket(destination, self._node.settings):
             log.warning("backup_is_no_separate_copy", reason=SHARED_BUCKET)
         steps = create(backup_source(self._node), location, passphrase)
@@ -255,7 +258,15 @@ class BackupRunner:
         settings = self._settings
         trial = str(self._trial) if rules.is_trial_due(claimed, settings.trial_restore_days) else ""
         reserve_bytes = self._node.settings.storage.reserve_bytes
-        request = CheckRequest(claimed.unchecked, passphrase, settings.keep, trial, reserve_bytes, access)
+        source, rotation = backup_source(self._node), None
+        folder, _, last = claimed.last.rpartition("/")
+        if folder == claimed.unchecked.rpartition("/")[0] and claimed.cause != "damaged":
+            with self._node.database.read() as rows:
+                rotation = Rotation(last, settings.verify_parts, verified_backups(rows))
+        site = site_name(source.secret, source.copy)
+        request = CheckRequest(
+            claimed.unchecked, passphrase, settings.keep, trial, reserve_bytes, access, rotation, site
+        )
         status, answer = await self._run_check(request)
         while status == -signal.SIGHUP:  # it came while the process started, before it could be ignored
             status, answer = await self._run_check(request)
@@ -295,7 +306,7 @@ class BackupRunner:
             case PassphraseUnusable():
                 return Outcome("passphrase", f"no backup was made: {error}")
             case BucketError(cause="full"):
-                return Outcome("space", f"no backup was made: {error}")
+                return Outcome("space", f"no backup was made: {describe(error, destination)}")
             case BucketError() | DestinationGone():
                 return Outcome("destination", f"no backup was made: {error}")
             case OSError():

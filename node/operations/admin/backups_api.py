@@ -2,6 +2,7 @@
 
 from collections.abc import AsyncGenerator
 from contextlib import aclosing
+from functools import partial
 from pathlib import Path
 from typing import Annotated
 
@@ -14,10 +15,11 @@ from node.blobs.services import BlobServices
 from node.buckets.check import Checked
 from node.buckets.errors import BucketError
 from node.buckets.signature import AccessKey
+from node.features.installation import App
 from node.http.problems import Body
 from node.http.request import Response, render
 from node.http.routes import Routes
-from node.operations.admin.actions import backup_source, remember_backup
+from node.operations.admin.actions import abandonment, backup_source, remember_backup
 from node.operations.admin.backup_status import read_status
 from node.operations.admin.cluster_standby import seal_after_backup
 from node.operations.backups.backup import (
@@ -39,8 +41,8 @@ from node.operations.backups.photo_restore import (
     RestoreTarget,
     restore_photos,
 )
-from node.operations.backups.restore import find_backup
 from node.operations.backups.seal import PASSPHRASE_MIN
+from node.operations.backups.sites import find_backup, site_name
 from node.operations.maintenance.diagnosis import BackupStatus
 from node.runtime.logs import get_logger
 from node.runtime.node import Node
@@ -75,7 +77,7 @@ class PhotoRestore(Body, frozen=True):
 def _location(node: Node, name: str, body: NewBackup | PhotoRestore) -> Location:
     """Blocks. Raises BackupError."""
     given = Access(AccessKey(body.key.id, body.key.secret) if body.key else None, body.region)
-    return locate(name, access_to(name, node.settings, given))
+    return locate(name, access_to(name, node.settings, given), abandonment(node))
 
 
 @routes.add(
@@ -164,7 +166,9 @@ async def photo_lines(node: Node, body: PhotoRestore) -> AsyncGenerator[bytes, N
     backup: Location = Path()
     try:
         backup = await trio.to_thread.run_sync(_location, node, body.backup, body)
-        steps = restore_photos(target, await trio.to_thread.run_sync(find_backup, backup), body.passphrase)
+        cluster = site_name(node.get(App).secret)
+        newest = await trio.to_thread.run_sync(partial(find_backup, backup, body.passphrase, cluster=cluster))
+        steps = restore_photos(target, newest, body.passphrase)
         async with aclosing(steps):
             async for line in steps:
                 yield msgspec.json.encode(line) + b"\n"

@@ -49,7 +49,7 @@ from node.operations.backups.gathering import Gathering
 from node.operations.backups.locations import Location
 from node.operations.backups.missing_photos import MissingPhoto, photos_of
 from node.operations.backups.parallel import process_some
-from node.runtime.tokens import derive
+from node.operations.backups.sites import site_name
 from node.social.blob_references import BLOB_PARTITIONS, blob_partition
 from node.social.records import BLOBS, PART_LISTS
 from storage.blobs import Blobs
@@ -121,6 +121,8 @@ class BackupSource:
     secret: bytes  # the cluster's
     gathering: Gathering
     read: Callable[[], Snapshot]
+    copy: str  # the site's name as a copy; empty for the original
+    adopted_copy: str  # its name until it was adopted
 
 
 async def create(
@@ -179,7 +181,7 @@ async def create(
         manifest = Manifest(
             format=FORMAT_VERSION,
             node_id=identity.node_id,
-            cluster=derive(source.secret, "backup").hex()[:16],
+            cluster=site_name(source.secret),
             began=_rfc3339(began),
             ended=_rfc3339(time.time()),
             shard_count=identity.shard_count,
@@ -190,6 +192,8 @@ async def create(
             missing=tuple(digest.hex() for digest in copier.missing),
             missing_count=copier.missing_count,
             files=tuple(files),
+            site=site_name(source.secret, source.copy),
+            former_site=site_name(source.secret, source.adopted_copy) if source.adopted_copy else "",
         )
         final = await trio.to_thread.run_sync(target.finish, folder, manifest, source.secret)
         with source.read() as rows:

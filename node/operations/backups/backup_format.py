@@ -5,7 +5,7 @@ Format 2 is encrypted. A destination has many backups, and stores each blob once
     DEST/heliograph-backups.json       marks the folder as a destination of backups
     DEST/keys.json, keys.copy.json     the key, encrypted with each passphrase (`backup_keys.py`)
     DEST/encrypted/ab/cd/<name>        blobs, shared by all backups; named by a keyed hash of their bytes
-    DEST/<time>-<node>/manifest.json   time and size of the backup, for `backup list`
+    DEST/<time>-<node>/manifest.json   time, size and site of the backup, for `backup list`
                        sealed          the manifest: all files with sizes and hashes, and the cluster's secret
                        shards/00.mdb   a compacted copy of each shard
                        blobs.txt       hash and size of each referenced blob, one per line
@@ -97,6 +97,8 @@ class Manifest(msgspec.Struct, frozen=True):
     missing: tuple[str, ...]  # referenced blobs of which no node had an intact copy
     missing_count: int
     files: tuple[FileEntry, ...]
+    site: str = ""  # `cluster`, and for a copy of the site the copy's name; empty in older backups
+    former_site: str = ""  # what `site` was before an admin adopted the copy
 
 
 class Summary(msgspec.Struct, frozen=True):
@@ -109,6 +111,8 @@ class Summary(msgspec.Struct, frozen=True):
     blob_bytes: int
     missing_count: int
     shard_count: int
+    site: str = ""
+    former_site: str = ""
 
 
 class SealedManifest(msgspec.Struct, frozen=True):
@@ -189,8 +193,11 @@ class EncryptedBackup:
     def file(self, name: str) -> Iterator[bytes]:
         return decrypted_file(self.folder / name, self._key, label_of(self.folder.name, name), self._strict)
 
+    def name_of(self, digest: bytes) -> str:
+        return self._key.name_of(digest)
+
     def blob(self, digest: bytes) -> Iterator[bytes]:
-        name = self._key.name_of(digest)
+        name = self.name_of(digest)
         return decrypted_file(
             blob_path(self.folder.parent / BLOBS, name), self._key, label_of("", name), self._strict
         )
@@ -301,11 +308,6 @@ def find_damage_without_key(folder: Location) -> Iterator[tuple[str, str]]:
 
 def blob_path(blobs: L, name: str) -> L:
     return cast(L, blobs / f"{name[:2]}/{name[2:4]}/{name}")
-
-
-def short_name(name: str) -> int:
-    """Return the 8 bytes after the first one of a blob's name, for sets of millions of blobs."""
-    return int(name[2:18], 16)
 
 
 def label_of(backup: str, name: str) -> str:

@@ -7,7 +7,8 @@ node could send are tried once more at the end, because a node may have been res
 
 import os
 import threading
-from collections.abc import Iterable, Iterator
+from collections.abc import Awaitable, Callable, Iterable, Iterator
+from functools import partial
 from io import FileIO
 from itertools import islice
 from typing import Final, NamedTuple
@@ -18,6 +19,7 @@ from cluster.blob_replication.fetching import BLOB_IDLE_TIMEOUT_S, BlobArchived,
 from cluster.blob_replication.throttle import Throttle
 from cluster.peers.errors import PeerRefused, PeerSilent, PeerUnreachable
 from cluster.peers.messages import FetchBlob
+from node.buckets.retries import PATIENCE_S, patiently
 from node.operations.backups.backup_format import CHUNK_BYTES
 from node.operations.backups.destination import Destination, NewBlob
 from node.operations.backups.encrypted_files import encrypted_size
@@ -64,6 +66,7 @@ class BlobCopier:
         self._lock = threading.Lock()  # protects the fields above and below
         self.count = self.bytes = self.new = self.bytes_new = self.streamed = self.missing_count = 0
         self.awaits_restores = False
+        self._is_patient = True
         self.missing: list[bytes] = []  # at most MISSING_LISTED_MAX
         self._postponed: list[ListedBlob] = []  # at most POSTPONED_MAX
 
@@ -165,7 +168,9 @@ class BlobCopier:
             return False
         try:
             try:
-                data = await fetching.buckets.read(blob.digest, bytes, is_urgent=False)
+                data = await self._read_offloaded(
+                    partial(fetching.buckets.read, blob.digest, bytes, is_urgent=False)
+                )
             except BlobUnavailable:
                 if not fetching.is_cached(blob.digest):
                     raise
@@ -180,6 +185,15 @@ class BlobCopier:
         self._add(blob, is_new=True)
         self.streamed += 1
         return True
+
+    async def _read_offloaded(self, read: Callable[[], Awaitable[bytes]]) -> bytes:
+        """After one blob has waited in vain, the others do not, or a backup would take days."""
+        began = trio.current_time()
+        try:
+            return await (patiently(read) if self._is_patient else read())
+        except BlobUnavailable:
+            self._is_patient &= trio.current_time() - began < PATIENCE_S / 2
+            raise
 
     def _store(self, blob: ListedBlob, data: bytes) -> None:
         new = self._write(None, blob.digest, bytearray(data))

@@ -3,15 +3,12 @@ written last and deleted first. Files count as left over only if the sealed mani
 the bucket may have lost the other one."""
 
 import re
-from array import array
-from bisect import bisect_left
 from collections import defaultdict, deque
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import closing
 from dataclasses import replace
 from io import BytesIO
-from itertools import groupby
 from pathlib import Path
 from tempfile import SpooledTemporaryFile
 from typing import IO, Final
@@ -27,9 +24,9 @@ from node.operations.backups.backup_format import (
     NAME_LIST,
     SEALED_MANIFEST,
     blob_path,
-    short_name,
 )
-from node.operations.backups.bucket_lock import BucketLock
+from node.operations.backups.blob_names import BlobNames
+from node.operations.backups.bucket_lock import BucketLock, LockWatch
 from node.operations.backups.locations import PIECE_BYTES, BucketPath, Location, open_file
 from node.operations.backups.parallel import in_threads
 from node.operations.backups.store import StoredBlob
@@ -45,13 +42,13 @@ _PIECE: Final = r"(\.[0-9]+)?"
 class BucketStore:
     """A `Store`. Raises DestinationBusy, BucketError."""
 
-    def __init__(self, root: BucketPath) -> None:
-        self._lock = BucketLock(root)
+    def __init__(self, root: BucketPath, *, locks: bool = True) -> None:
+        self._lock = BucketLock(root) if locks else LockWatch(root)
         self.root = replace(root, before_change=self._lock.check)
         self._blobs = self.root / BLOBS
         self._may_be_committed = False
-        # The sorted short names and the sizes of the blobs, by their first byte: 16 MB for a million.
-        self._index: dict[str, tuple[array[int], array[int]]] = defaultdict(lambda: (array("Q"), array("Q")))
+        self._present = BlobNames()
+        self._whole = BlobNames()  # with their sizes
 
     def close(self) -> None:
         self._lock.release()
@@ -59,9 +56,10 @@ class BucketStore:
     def begin(self, backup: str, on_progress: Callable[[], None]) -> BucketPath:
         for blob in self.blobs():
             on_progress()
-            names, sizes = self._index[blob.name[:2]]
-            names.append(short_name(blob.name))
-            sizes.append(blob.size if len(blob.files) == blob.size // PIECE_BYTES + 1 else 0)
+            if blob.files[0].endswith(blob.name):
+                self._present.add(blob.name)
+                if len(blob.files) == blob.size // PIECE_BYTES + 1:
+                    self._whole.add(blob.name, blob.size)
         return self.root / backup
 
     def new_file(self, folder: Location, name: str) -> "_NewFile":
@@ -71,14 +69,11 @@ class BucketStore:
         return _NewFile(blob_path(self._blobs, name), 1)
 
     def has_blob(self, name: str, size: int) -> bool:
-        names, sizes = self._index[name[:2]]
-        place = bisect_left(names, short_name(name))
-        if place == len(names) or names[place] != short_name(name):
-            return False
-        if sizes[place] != size and size >= PIECE_BYTES:
+        is_whole = self._whole.has(name, size)
+        if not is_whole and size >= PIECE_BYTES and self._present.has(name):
             # With new later pieces, an old first one would look like a whole file after a crash.
             blob_path(self._blobs, name).unlink()
-        return sizes[place] == size
+        return is_whole
 
     def local_copy(self, file: Location, scratch: Path) -> IO[bytes]:
         copy = SpooledTemporaryFile(PIECE_BYTES, dir=str(scratch))  # noqa: SIM115
@@ -117,22 +112,25 @@ class BucketStore:
                 self._delete_if_left_over(folder, _MANIFESTS)
 
     def _delete_if_left_over(self, folder: BucketPath, signs: Iterable[str]) -> None:
-        names = [name for name, _ in folder.objects()]
+        names = [listed.name for listed in folder.objects()]
         if not any(sign in names for sign in signs):
             files = (folder / name for name in names if re.fullmatch(BACKUP_FILE + _PIECE, name))
             list(in_threads(BucketPath.unlink, files))
 
     def blobs(self, name: str = "") -> Iterator[StoredBlob]:
         within = f"{name[:2]}/{name[2:4]}/" if name else ""
-        objects = (
-            (match[3], within + path, size)
-            for path, size in (self._blobs / within).objects()
-            if (match := re.fullmatch(rf"(..)/(..)/(?=\1\2)({BLOB_NAME}){_PIECE}", within + path))
-        )
-        for stored, pieces in groupby(objects, lambda piece: piece[0]):
-            if name in ("", stored):
-                _, files, sizes = zip(*pieces, strict=True)
-                yield StoredBlob(stored, sum(sizes), files)
+        pieces: dict[str, dict[str, int]] = defaultdict(dict)  # few: only the largest blobs have them
+        for listed in (self._blobs / within).objects():
+            path = within + listed.name
+            match = re.fullmatch(rf"(..)/(..)/(?=\1\2)({BLOB_NAME}){_PIECE}", path)
+            if match is None or name not in ("", match[3]):
+                continue
+            if match[4] or listed.size >= PIECE_BYTES:
+                pieces[match[3]][path] = listed.size
+            else:
+                yield StoredBlob(match[3], listed.size, (path,))
+        for stored, sizes in pieces.items():
+            yield StoredBlob(stored, sum(sizes.values()), tuple(sorted(sizes)))
 
     def delete_blob(self, blob: StoredBlob) -> None:
         for file in blob.files:

@@ -15,6 +15,7 @@ import msgspec
 from blake3 import blake3
 
 from node.buckets.check import CHECKS
+from node.buckets.errors import BucketError
 from node.operations.backups.backup_format import (
     BLOBS,
     FORMAT_VERSION,
@@ -56,9 +57,11 @@ DISCONNECTED: Final = {
 }
 
 
-def describe(error: Exception, folder: Location) -> str:
+def describe(error: Exception, folder: Location | str) -> str:
     """Describe an error in a destination in one line, and say what to do."""
-    if not isinstance(error, OSError) or isinstance(folder, BucketPath):
+    if isinstance(error, BucketError) and error.cause == "full":
+        return f"{error}. `heliograph backup prune {folder} --keep N --without-lock` deletes old backups"
+    if not isinstance(error, OSError) or not isinstance(folder, Path):
         return str(error)
     if is_no_space(error):
         return str(lack_of_space(folder))
@@ -81,7 +84,7 @@ class Destination:
         self.store.close()
 
     def has_blob(self, digest: bytes, size: int) -> bool:
-        """Return whether an earlier backup has copied the blob. `restore.verify` detects later damage."""
+        """Return whether an earlier backup has copied the blob. Verifying detects later damage."""
         return self.store.has_blob(self.key.name_of(digest), encrypted_size(size))
 
     def begin(self, node_id: str, now: float, on_progress: Callable[[], None]) -> Location:
@@ -123,8 +126,12 @@ class Destination:
                 manifest = EncryptedBackup(folder, self.key, has_summary=False).manifest
             except BackupError:  # pruning reports it as skipped
                 continue
-            if all((folder / file.path).is_file() for file in manifest.files):
-                replace_file(folder / MANIFEST, _summary_file(manifest))
+            try:
+                if all((folder / file.path).is_file() for file in manifest.files):
+                    replace_file(folder / MANIFEST, _summary_file(manifest))
+            except BucketError as error:
+                if error.cause != "full":  # pruning must go on, and keeps this backup
+                    raise
 
     # --- pruning ---------------------------------------------------------------------------------------
     def manifest(self, backup: str) -> Manifest | None:
@@ -176,10 +183,13 @@ def open_destination(path: Location, directory: DataDirectory, passphrase: str) 
     return _lock(path, passphrase)
 
 
-def open_existing(path: Location, passphrase: str) -> Destination:
-    """Open a destination that has encrypted backups. Raises one of FAILURES."""
+def open_existing(path: Location, passphrase: str, *, locks: bool = True) -> Destination:
+    """Open a destination that has encrypted backups. Without `locks`, nothing is written to a bucket. Raises
+    one of FAILURES."""
     if not has_key(path):
         raise BackupError(f"{path} is no destination of encrypted backups")
+    if not locks and isinstance(path, BucketPath):
+        return Destination(BucketStore(path, locks=False), _destination_key(path, passphrase))
     return _lock(path, passphrase)
 
 

@@ -6,7 +6,9 @@ A missing object raises FileNotFoundError; failures of the whole bucket raise Bu
 """
 
 import errno
+import os
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from io import BytesIO, FileIO
 from pathlib import Path, PurePosixPath
@@ -16,7 +18,7 @@ from node.buckets.errors import BucketError
 from storage.directory import write_durably
 
 if TYPE_CHECKING:
-    from node.buckets.client import Bucket
+    from node.buckets.client import Bucket, Listed
 
 PREFIX: Final = "backups/"  # leaves the rest of the bucket to the site's photos
 PIECE_BYTES: Final = 8 << 20
@@ -70,10 +72,10 @@ class BucketPath:
         names = {key.removeprefix(self._inside).rstrip("/") for key in self.bucket.children(self._inside)}
         return (self / name for name in sorted(names) if name)
 
-    def objects(self) -> Iterator[tuple[str, int]]:
-        """Yield the path within this folder and the size of each object, in order."""
+    def objects(self) -> Iterator["Listed"]:
+        """Yield all objects below this folder, in any order. Their names are paths within it."""
         for listed in self.bucket.list(self._inside):
-            yield listed.name.removeprefix(self._inside), listed.size
+            yield listed._replace(name=listed.name.removeprefix(self._inside))
 
     def piece(self, number: int) -> "BucketPath":
         return self.parent / f"{self.name}.{number}" if number else self
@@ -91,13 +93,11 @@ class BucketPath:
 
     def write_bytes(self, data: bytes) -> None:
         """Write one object."""
-        self.before_change()
-        self.bucket.put(self.key, data)
+        self.bucket.put(self.key, data, self.before_change)
 
     def unlink(self) -> None:
         """Delete one object, if it exists."""
-        self.before_change()
-        self.bucket.delete(self.key)
+        self.bucket.delete(self.key, self.before_change)
 
 
 Location = Path | BucketPath
@@ -124,6 +124,21 @@ class PieceReader:
 
 def open_file(file: Location) -> FileIO | PieceReader:
     return FileIO(file) if isinstance(file, Path) else PieceReader(file)
+
+
+def written_after(folder: Location, file: Location) -> Iterator[str]:
+    """Yield the paths within `folder` of the files that are newer than `file`, by the destination's clock."""
+    if isinstance(folder, BucketPath):
+        assert isinstance(file, BucketPath)
+        since_s = min((it.modified_s for it in file.bucket.list(file.key)), default=0.0)
+        yield from (listed.name for listed in folder.objects() if listed.modified_s > since_s)
+        return
+    since_s = os.stat(str(file)).st_mtime
+    for parent, _, names in os.walk(folder):
+        for path in (Path(parent, name) for name in names):
+            with suppress(FileNotFoundError):  # another backup has renamed or deleted it
+                if path.stat().st_mtime > since_s:
+                    yield str(path.relative_to(folder))
 
 
 def replace_file(file: Location, data: bytes) -> None:

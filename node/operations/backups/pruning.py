@@ -4,20 +4,14 @@ Backups go first, and then the blobs that no remaining backup lists. So a crash 
 which the next pruning deletes. The destination's lock keeps a new backup from relying on such a blob.
 """
 
-from array import array
-from collections import defaultdict
-from collections.abc import Iterable, Iterator
-from itertools import groupby
-from typing import Final
-
 import msgspec
 
-from node.operations.backups.backup_format import BackupError, Manifest, short_name
+from node.operations.backups.backup_format import BackupError
+from node.operations.backups.blob_names import BlobNames
 from node.operations.backups.destination import Destination
 from node.operations.backups.parallel import in_threads
+from node.operations.backups.sites import by_site
 from node.operations.backups.store import StoredBlob
-
-GROUPS: Final = 256  # by the first byte of a blob's name
 
 
 class Pruned(msgspec.Struct, frozen=True):
@@ -37,24 +31,21 @@ def prune(target: Destination, keep: int, *, made: str = "", dry_run: bool = Fal
     if not dry_run:
         target.replace_lost_summaries()
     manifests = {name: target.manifest(name) for name in sorted(target.store.backups())}
-    sites: dict[str, list[tuple[str, Manifest]]] = defaultdict(list)
-    for name, manifest in manifests.items():
-        if manifest is not None:
-            sites[manifest.cluster].append((name, manifest))
+    opened = {name: manifest for name, manifest in manifests.items() if manifest is not None}
     deleted: list[str] = []
     kept: list[str] = []
-    for backups in sites.values():
-        if made and made not in dict(backups):
+    for backups in by_site(opened).values():
+        if made and made not in backups:
             continue
         complete = 0
-        for name, manifest in sorted(backups, key=lambda it: (it[0] == made, it[1].began), reverse=True):
+        for name in sorted(backups, key=lambda it: (it == made, opened[it].began), reverse=True):
             (kept if complete < keep else deleted).append(name)
-            complete += not manifest.missing_count
+            complete += not opened[name].missing_count
     skipped = sorted(manifests.keys() - {*kept, *deleted})
-    needed = [array("Q") for _ in range(GROUPS)]
+    needed = BlobNames()
     for name in (*kept, *skipped):
         try:
-            _add(needed, target.blob_names(name))
+            needed.update(target.blob_names(name))
         except BackupError as error:
             raise BackupError(
                 f"nothing was pruned, because it is unknown which photos the backup {name} needs: {error}. "
@@ -69,21 +60,7 @@ def prune(target: Destination, keep: int, *, made: str = "", dry_run: bool = Fal
         return blob.size
 
     count = size = 0
-    for freed in in_threads(delete, _unused(target.store.blobs(), needed)):
+    for freed in in_threads(delete, (blob for blob in target.store.blobs() if not needed.has(blob.name))):
         count += 1
         size += freed
     return Pruned(tuple(sorted(deleted)), tuple(sorted(kept)), tuple(skipped), count, size)
-
-
-def _add(needed: "list[array[int]]", names: Iterable[str]) -> None:
-    """Note names in short, so that a million blobs take 16 MB. A collision only keeps an unused blob."""
-    for name in names:
-        needed[int(name[:2], 16)].append(short_name(name))
-    for first, group in enumerate(needed):
-        needed[first] = array("Q", set(group))
-
-
-def _unused(blobs: Iterable[StoredBlob], needed: "list[array[int]]") -> Iterator[StoredBlob]:
-    for first, group in groupby(blobs, lambda blob: int(blob.name[:2], 16)):
-        used = set(needed[first])
-        yield from (blob for blob in group if short_name(blob.name) not in used)

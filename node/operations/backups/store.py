@@ -63,6 +63,6 @@ class Store(Protocol):
         them whole, or no longer a backup."""
 
     def blobs(self, name: str = "") -> Iterator[StoredBlob]:
-        """Yield all blobs, or those with this name, also unfinished ones, grouped by their first byte."""
+        """Yield all blobs, or those with this name, also unfinished ones, in any order."""
 
     def delete_blob(self, blob: StoredBlob) -> None: ...

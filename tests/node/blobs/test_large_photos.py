@@ -8,7 +8,8 @@ from cluster.clock import now_ms
 from node.blobs import gc
 from node.blobs.receiver import UploadReceiver
 from node.operations.backups.backup_format import backups_in
-from node.operations.backups.restore import restore, verify
+from node.operations.backups.restore import restore
+from node.operations.backups.verification import verify
 from node.operations.maintenance.check import check
 from storage.part_list import PART_BYTES
 from tests.node.blobs.test_cluster_media import session_at

@@ -7,7 +7,8 @@ import trio
 
 from node.blobs.blob_index import BlobIndex, RowsUnavailable
 from node.operations.backups import gathering
-from node.operations.backups.restore import find_backup, restore
+from node.operations.backups.restore import restore
+from node.operations.backups.sites import find_backup
 from node.operations.maintenance import recovery
 from node.operations.maintenance.check import check
 from node.operations.maintenance.compaction import compact

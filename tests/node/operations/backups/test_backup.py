@@ -30,8 +30,10 @@ from node.operations.backups.backup_format import (
     read_summary,
 )
 from node.operations.backups.backup_keys import KEY_FILES, change_passphrase, open_key
-from node.operations.backups.restore import find_backup, restore, verify
+from node.operations.backups.restore import restore
 from node.operations.backups.seal import WrongPassphrase
+from node.operations.backups.sites import find_backup
+from node.operations.backups.verification import verify
 from node.operations.maintenance.check import check
 from node.runtime.disk_space import DiskSpaceMonitor
 from node.runtime.settings_sources import load
@@ -164,7 +166,7 @@ async def test_damaged_files_are_detected_and_not_restored(tmp_path):
     assert verify(backup, silent).damage_count == 2 == verify(backup, silent, PASSPHRASE).damage_count
     with pytest.raises(BackupError, match=r"00\.mdb"):
         restore(backup, tmp_path / "never", PASSPHRASE, now=NOW, on_progress=silent)
-    assert not (tmp_path / "never").exists() and not (tmp_path / "never.restoring").exists()
+    assert not (tmp_path / "never").exists()
 
 
 @pytest.mark.slow
@@ -268,7 +270,9 @@ async def test_backups_in_the_old_format_stay_readable_and_new_ones_are_encrypte
     assert made["unencrypted"] == 1 and made["blobs_new"] == made["blobs"] > 0
     assert verify(old, silent).damage_count == 0 == verify(old, silent, passphrase).damage_count
     restore(old, tmp_path / "old", passphrase, now=NOW, on_progress=silent)
-    restore(find_backup(destination), tmp_path / "new", PASSPHRASE, now=NOW, on_progress=silent)
+    with pytest.raises(BackupError, match="2 sites"):
+        find_backup(destination)
+    restore(Path(made["path"]), tmp_path / "new", PASSPHRASE, now=NOW, on_progress=silent)
 
 
 async def test_impossible_backups_and_restores_are_rejected_without_leaving_files(tmp_path):

@@ -15,6 +15,7 @@ from click.testing import CliRunner
 from werkzeug.wrappers import Response
 
 from cli.main import main
+from node.buckets.client import Bucket
 from node.buckets.errors import BucketError
 from node.buckets.signature import read_key
 from node.operations.backups import bucket_lock
@@ -24,6 +25,7 @@ from node.operations.backups.bucket_lock import BucketLock
 from node.operations.backups.bucket_store import BucketStore
 from node.operations.backups.locations import PIECE_BYTES, open_file
 from node.runtime.settings_sources import load
+from storage.directory import DataDirectory, DirectoryForeign
 from storage.part_list import PART_BYTES
 from tests.buckets import error, needs_garage, running_garage, running_moto
 from tests.node.node_fixture import PARTITION_COUNT, large_picture, picture, running
@@ -33,7 +35,8 @@ from tests.node.operations.backups.test_schedule import flags, status_when
 
 @pytest.fixture
 def store(tmp_path, monkeypatch):
-    monkeypatch.setattr("node.buckets.client.FIRST_DELAY_S", 0)
+    monkeypatch.setattr("node.buckets.retries.FIRST_DELAY_S", 0)
+    monkeypatch.setattr("node.buckets.retries.PATIENCE_S", 0)
     monkeypatch.setattr(bucket_lock, "DELAY_S_MAX", 0)
     with running_moto(tmp_path / "store") as store:
         yield store
@@ -97,6 +100,16 @@ def test_a_lock_excludes_others_until_it_expires_and_then_stops_its_holder(store
     assert names(store) == []
 
 
+def test_a_lock_that_has_lapsed_is_regained_if_nobody_else_has_had_it(store, monkeypatch):
+    with closing(BucketStore(root_of(store))) as holder:
+        (before,) = names(store)
+        later_s = bucket_lock._now_s() + 2 * bucket_lock.EXPIRY_S
+        monkeypatch.setattr(bucket_lock, "_now_s", lambda: later_s)
+        (holder.root / "a").write_bytes(b"x")
+        assert len(names(store, "backups/locks/")) == 1 and before not in names(store)
+    assert names(store) == ["backups/a"]
+
+
 def test_storage_check_names_failing_steps_and_warns_of_versioning(store):
     check = partial(run, "storage", "check", *(f"--set={flag}" for flag in store.flags))
     (result,) = json.loads(check("--json").stdout)
@@ -107,6 +120,88 @@ def test_storage_check_names_failing_steps_and_warns_of_versioning(store):
     assert "versioning is enabled" in check().output
     store.fault = lambda request: Response(b"x") if request.method == "GET" and not request.args else None
     assert f"read: bucket {store.url}: it returns wrong bytes" in check(status=1).output
+
+
+@pytest.mark.parametrize(
+    ("prefix", "action", "harms"),
+    [
+        (
+            "",
+            "<Expiration><Days>90</Days></Expiration>",
+            ["deletes photos after 90", "deletes backups after"],
+        ),
+        ("pages/", "<Expiration><Days>90</Days></Expiration>", ["deletes photos"]),
+        ("logs/", "<Expiration><Days>90</Days></Expiration>", []),
+        ("back", "<Transition><Days>9</Days><StorageClass>GLACIER</StorageClass></Transition>", ["archive"]),
+    ],
+)
+def test_storage_check_warns_of_rules_that_harm_photos_or_backups(store, prefix, action, harms):
+    add_rule(store, prefix, action)
+    settings = (*store.flags, f"backup.destination={store.url}", "backup.passphrase_file=unused")
+    results = json.loads(run("storage", "check", *(f"--set={flag}" for flag in settings), "--json").stdout)
+    warnings = [warning for result in results for warning in result["warnings"] if "'tidy'" in warning]
+    assert all(harm in warning for harm, warning in zip(harms, warnings, strict=True))
+
+
+async def test_doctor_finds_a_rule_that_deletes_photos(tmp_path, store):
+    add_rule(store, "", "<Expiration><Days>90</Days></Expiration>")
+    async with running(tmp_path / "node", *store.flags) as node:
+        findings = (await node.admin.get("/v1/admin/diagnosis")).json()["findings"]
+    assert [it["advice"] for it in findings if "deletes photos" in it["found"] and not it["ok"]] == [
+        "remove it"
+    ]
+
+
+def add_rule(store, prefix, action):
+    rule = f"<ID>tidy</ID><Filter><Prefix>{prefix}</Prefix></Filter><Status>Enabled</Status>{action}"
+    body = f"<LifecycleConfiguration><Rule>{rule}</Rule></LifecycleConfiguration>".encode()
+    store.bucket().request("PUT", None, {"lifecycle": ""}, body=body)
+
+
+@pytest.mark.slow
+async def test_a_bucket_that_lists_in_any_order_gets_nothing_twice_and_is_pruned_when_full(
+    tmp_path, store, monkeypatch
+):
+    for module in ("locations", "bucket_store"):
+        monkeypatch.setattr(f"node.operations.backups.{module}.PIECE_BYTES", 30_000)
+    in_order = Bucket.list
+    monkeypatch.setattr(
+        Bucket, "list", lambda *given: iter(sorted(in_order(*given), key=lambda it: it.name[::-1]))
+    )
+    async with running(tmp_path / "node") as node:
+        await (await node.sign_up("ada")).post_photo(large_picture(100_000))
+        await backup(store, "create", "--data", node.data)
+        assert ", 0 of them new" in (await backup(store, "create", "--data", node.data)).output
+    store.bucket().put(f"backups/encrypted/00/00/{'0' * 64}", b"unused")
+    full = error(403, "AccessDenied", "Cannot upload files, storage cap exceeded")
+    prune = partial(backup, store, "prune", "--keep", 1, "--json")
+    with closing(BucketStore(root_of(store))):
+        store.fault = lambda request: full if request.method == "PUT" else None
+        assert "--without-lock" in (await prune(status=1)).output
+        assert "another backup is being made" in (await prune("--without-lock", status=1)).output
+    pruned = json.loads((await prune("--without-lock")).stdout)
+    assert (len(pruned["deleted"]), pruned["blobs"]) == (1, 1)
+    await backup(store, "verify")
+
+
+@pytest.mark.slow
+async def test_an_interrupted_restore_continues_and_no_node_starts_on_it(tmp_path, store):
+    async with running(tmp_path / "node") as node:
+        post = await (await node.sign_up("ada")).post_photo()
+        await backup(store, "create", "--data", node.data)
+    last, data, read = names(store, "backups/encrypted/")[0], tmp_path / "volume", []
+    (data / "lost+found").mkdir(parents=True)
+    store.fault = lambda request: error(503, "SlowDown") if request.path.endswith(last) else None
+    assert "repeat the command" in (await backup(store, "restore", "--data", data, status=1)).output
+    with pytest.raises(DirectoryForeign, match="has not finished"):
+        DataDirectory.open(data, now=0)
+    kept = len(list(data.glob("*/*/blobs/*/*/*")))
+    store.fault = lambda request: read.append(request.path)
+    await backup(store, "restore", "--data", data)
+    assert not any("shards" in path for path in read) and not (data / "unfinished-restore").exists()
+    assert sum("encrypted/" in path for path in read) == len(names(store, "backups/encrypted/")) - kept
+    async with running(data) as node:
+        assert (await node.http.get(post["photo_url"])).status_code == 200
 
 
 @pytest.mark.slow

@@ -10,7 +10,9 @@ from cluster.clock import now_ms
 from cluster.peers.errors import PeerRefused
 from node.blobs import collection_pause, gc
 from node.operations.backups import backup
-from node.operations.backups.restore import find_backup, restore, verify
+from node.operations.backups.restore import restore
+from node.operations.backups.sites import find_backup
+from node.operations.backups.verification import verify
 from tests.node.blobs.test_cluster_media import session_at
 from tests.node.cluster_fixture import running_cluster
 from tests.node.node_fixture import picture

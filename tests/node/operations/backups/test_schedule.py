@@ -17,8 +17,8 @@ from node.operations.backups import schedule as rules
 from node.operations.backups.backup_format import BackupError, DestinationBusy, backups_in
 from node.operations.backups.destination import open_existing
 from node.operations.backups.pruning import prune
-from node.operations.backups.restore import verify
 from node.operations.backups.schedule import DAY_MS, HOUR_MS, MINUTE_MS, Outcome
+from node.operations.backups.verification import verify
 from node.runtime.database import Snapshot
 from node.runtime.settings import Backup
 from tests.node.cluster_fixture import invited, ready, running_cluster

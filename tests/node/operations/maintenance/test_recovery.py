@@ -8,7 +8,8 @@ import pytest
 from cluster.members import meta_rows
 from cluster.members.meta_rows import MEMBERS, Member, MemberKey
 from cluster.partition.keys import GROUPS, HEADS_PARTITION, META_PARTITION, GroupKey, GroupRow
-from node.operations.backups.restore import find_backup, restore
+from node.operations.backups.restore import restore
+from node.operations.backups.sites import find_backup
 from node.operations.maintenance.check import check
 from node.operations.maintenance.recovery import plan, recover
 from storage.directory import DataDirectory
