@@ -153,6 +153,7 @@ def greeting(at: Addresses, data: Path, settings: Settings) -> str:
         if at.setup
         else ""
     )
+    when = "Then, in" if at.setup and settings.accounts.admin_first else "In"
     return f"""
   Heliograph is running.
 
@@ -160,7 +161,7 @@ def greeting(at: Addresses, data: Path, settings: Settings) -> str:
     admin listener     {at.admin.url}    ({called()} node status{_data_flag(data)})
     data directory     {printable(str(data.resolve()))}
 {setup}
-  In another terminal, sign up and post a photo:
+  {when} another terminal, sign up and post a photo:
     {called()} login YOUR-NAME --sign-up --url {url}
     {called()} post PHOTO.jpg
   README.md shows the same with curl. Press Ctrl-C to stop the node.

@@ -321,8 +321,11 @@ class Feed(Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class Accounts(Struct, frozen=True, forbid_unknown_fields=True):
-    """Sessions and passwords."""
+    """Sign-up, sessions and passwords."""
 
+    admin_first: Annotated[
+        bool, _note("nobody signs up without an invitation until the site has an admin; setup turns it on")
+    ] = False
     access_token_s: Annotated[Seconds, _note("seconds that an access token is valid")] = 900.0
     refresh_token_s: Annotated[Seconds, _note("seconds that an unused refresh token is valid")] = 30 * 86400.0
     refresh_reuse_s: Annotated[

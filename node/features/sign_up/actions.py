@@ -140,6 +140,8 @@ class SignUps:
                 if folded(account.username) != folded(new_user.username):
                     raise Problem("invalid_field", f"username: this link is for {account.username}")
                 return invitation  # its account exists, whoever may sign up
+        if invitation is None and node.get(SiteInvitations).awaits_admin():
+            raise Problem("sign_up_closed", "this site is new; sign-up begins when it has an admin")
         if site.sign_up == CLOSED and not (invitation and invitation.is_for_first_admin):
             raise Problem("sign_up_closed", "only the admins of this site can make accounts")
         if site.sign_up == INVITATION and invitation is None:

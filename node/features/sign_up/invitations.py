@@ -28,6 +28,7 @@ log = get_logger("site")
 class SiteInvitations:
     def __init__(self, node: Node) -> None:
         self._database, self._signer, self._site = node.database, node.signer, node.site
+        self._is_admin_first = node.settings.accounts.admin_first
 
     def first_admin_invitation(self) -> int | None:
         """Return the id of the invitation for the first admin; None if it has been used or revoked."""
@@ -78,6 +79,15 @@ class SiteInvitations:
             return [(id, row) for id, row in invitation_commands.list_all(rows) if row.role == "user"]
 
     # --- the first admin -------------------------------------------------------------------------------
+    def awaits_admin(self) -> bool:
+        """Return whether `accounts.admin_first` still keeps people from signing up."""
+        if not self._is_admin_first:
+            return False
+        with self._database.read() as rows:
+            has_invitations = bool(invitation_commands.list_all(rows))
+        # A new node serves for a moment before it has created the first admin's invitation.
+        return self.first_admin_invitation() is not None or not (has_invitations or self._site.has_accounts())
+
     async def prepare_setup(self) -> int | None:
         """Return the id of the invitation for the first admin; None if the site has been set up. A single
         node creates the invitation if no account exists yet."""

@@ -10,6 +10,7 @@ from node.features.mail.mailer import Mailer
 from node.features.sign_in.entering import device_of, enter
 from node.features.sign_in.session_actions import BROWSER_REUSE_S
 from node.features.sign_up.actions import NewUser, SignUps
+from node.features.sign_up.invitations import SiteInvitations
 from node.features.sign_up.invited import FoundInvitation, read_invitation
 from node.http.callers import caller_of
 from node.http.idempotency import FINGERPRINT_BYTES
@@ -144,6 +145,8 @@ def why_closed(
         return t("setup_used"), t("setup_used_more")
     if invitation is not None and invitation.ended:
         return t(invitation.ended), t("invitation_ended_more")
+    if invitation is None and web.node.get(SiteInvitations).awaits_admin():
+        return t("sign_up_closed"), t("setup_new")
     if site.sign_up == CLOSED and not (invitation and (invitation.is_for_first_admin or invitation.account)):
         return t("sign_up_closed"), t("sign_up_closed_more")
     if site.sign_up == INVITATION and invitation is None:

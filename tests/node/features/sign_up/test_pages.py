@@ -7,7 +7,7 @@ from urllib.parse import quote
 import pytest
 
 from node.features.sign_up.list_views import group_order
-from tests.node.node_fixture import PASSWORD, picture
+from tests.node.node_fixture import PASSWORD, picture, running
 from tests.node.web.visitors import Elements, Visitor, csrf_of
 
 LIST = "Name;Vorname;Klasse\r\nMüller;Anna;7a\r\n=Bär;Ben;7b\r\n;Cem;7b\r\n".encode("cp1252")
@@ -232,3 +232,15 @@ async def test_an_admin_changes_the_look_after_a_preview(node):
         assert manifest["name"] == "Sun Club" and "/media/site/" in manifest["icons"][0]["src"]
         broken = await send_form(root, "/admin/look", "/admin/look", {"picture": b"no picture"}, do="save")
         assert broken.status_code == 422 and "This logo can’t be used." in broken.text
+
+
+async def test_nobody_signs_up_before_the_first_admin_of_a_site_from_setup(tmp_path):
+    async with running(tmp_path / "node", "accounts.admin_first=true") as node, Visitor(node) as ada:
+        refused = await node.http.post("/v1/users", json={"username": "eve", "password": PASSWORD})
+        assert (refused.status_code, refused.json()["code"]) == (403, "sign_up_closed")
+        assert "This site is new" in (await ada.get("/sign-up", 403)).text
+        link = node.addresses.setup.removeprefix(node.url)
+        fields = {"invitation": link.rpartition("/")[2], "setup": "1", "password": PASSWORD}
+        assert (await ada.send(link, "/sign-up", username="ada", **fields)).status_code == 303
+        await node.settled()
+        await node.sign_up("bob")
