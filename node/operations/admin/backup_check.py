@@ -34,6 +34,7 @@ from node.operations.backups.schedule import Outcome
 from node.operations.backups.verification import Rotation, Verified, verify
 from node.operations.maintenance.check import check
 from storage.directory import DirectoryForeign
+from storage.missing_disks import probably_unmounted
 from storage.space import measure, mib
 
 NICE: Final = 19
@@ -109,6 +110,8 @@ def _try_restore(backup: Location, request: CheckRequest) -> None:
     """Raises NoTrial, and BackupError if the backup is at fault."""
     folder = Path(request.trial)
     manifest = open_backup(backup, request.passphrase).manifest
+    if point := probably_unmounted(folder.parent):
+        raise NoTrial(f"no disk is mounted at {point}")
     try:
         folder.mkdir(mode=0o700, parents=True)
         # Half of the room stays for what users write meanwhile.

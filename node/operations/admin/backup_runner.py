@@ -55,6 +55,7 @@ from node.runtime.logs import get_logger
 from node.runtime.node import Node
 from node.runtime.text_input import NotText, first_line
 from node.social.feature_levels import Level
+from storage.missing_disks import probably_unmounted
 from storage.shard_check import PACKAGES
 from storage.space import is_no_space
 
@@ -240,6 +241,8 @@ class BackupRunner:
                 f"{folder} no longer has the earlier backups: is its disk or network share mounted? "
                 f"To begin anew there, run `heliograph backup create {folder}`"
             )
+        if not is_url(self._settings.destination) and (point := probably_unmounted(folder)):
+            raise DestinationGone(f"is the disk at {point} mounted? If none belongs there, create {folder}")
 
     async def _make(self, passphrase: str, access: Access) -> BackupMade:
         destination = self._settings.destination

@@ -47,6 +47,7 @@ from node.operations.backups.seal import WrongPassphrase
 from node.operations.backups.store import Store
 from storage.blobs import BlobMismatch
 from storage.directory import DataDirectory
+from storage.missing_disks import listed_but_unmounted
 from storage.space import is_no_space
 
 NO_CONTENT: Final = ("lock", "lost+found", LOCKS, CHECKS)  # may be in a new destination
@@ -174,6 +175,8 @@ def open_destination(path: Location, directory: DataDirectory, passphrase: str) 
             raise BackupError(
                 f"{path} lies in the node's data directory: choose another folder, or another disk"
             )
+        if point := listed_but_unmounted(path):
+            raise BackupError(f"{path}: the disk that /etc/fstab names for {point} is not mounted")
         path.mkdir(mode=0o700, parents=True, exist_ok=True)
     elif path.name:
         raise BackupError(f"{path} is the name of one backup: use {path.parent}")

@@ -215,3 +215,11 @@ async def until_alerted(admin):
     with trio.fail_after(30):
         while "backup_failed" not in await news(admin):
             await trio.sleep(0.05)
+
+
+async def test_the_first_backup_is_not_written_below_an_empty_mount_point(tmp_path):
+    disk = tmp_path / "backup-disk"
+    disk.mkdir()
+    async with running(tmp_path / "node", *flags(tmp_path, f"backup.destination={disk}/backups")) as node:
+        await status_when(node, lambda it: "mounted?" in (it["problem"] or ""))
+    assert list(disk.iterdir()) == []
