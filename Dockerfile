@@ -1,6 +1,6 @@
 # One node. Data lives in the volume /data; the admin listener stays inside the container. compose.yaml runs it.
 #   docker build -t heliograph .                               # --build-arg EXTRAS='[video,jxl]' adds videos, JPEG XL
-#   docker run -p 8000:8000 -v heliograph-data:/data --stop-timeout 60 heliograph
+#   docker run -p 8000:8000 -v heliograph-data:/data --stop-timeout 60 --ulimit nofile=65536 heliograph
 #   docker exec CONTAINER heliograph node status
 FROM python:3.11-slim AS build
 WORKDIR /src
@@ -13,7 +13,8 @@ COPY node node
 COPY cli cli
 COPY bench bench
 RUN python -m venv /opt/heliograph \
- && /opt/heliograph/bin/pip install --no-cache-dir --disable-pip-version-check --constraint requirements.lock ".$EXTRAS"
+ && /opt/heliograph/bin/pip install --no-cache-dir --disable-pip-version-check --constraint requirements.lock ".$EXTRAS" \
+ && touch /opt/heliograph/is-image
 
 FROM python:3.11-slim
 RUN useradd --system --uid 10001 --home-dir /data --shell /usr/sbin/nologin heliograph \

@@ -8,7 +8,7 @@ x-node: &node
   build: .
   restart: unless-stopped
   ulimits:
-    nofile: 25000
+    nofile: 65536
   stop_grace_period: 60s
   healthcheck:
     test: [CMD, python, -c, "import urllib.request; urllib.request.urlopen('http://127.0.0.1:8001/readyz', timeout=2)"]

@@ -20,7 +20,7 @@ services:
     sysctls: # The node is not root.
       net.ipv4.ip_unprivileged_port_start: 0
     ulimits:
-      nofile: 25000
+      nofile: 65536
     stop_grace_period: 60s
     healthcheck:
       test: [CMD, python, -c, "import urllib.request; urllib.request.urlopen('http://127.0.0.1:8001/readyz', timeout=2)"]

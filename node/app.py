@@ -52,7 +52,7 @@ from node.runtime.disk_space import DiskSpaceMonitor, Usage
 from node.runtime.guarded_client import GuardedClient
 from node.runtime.hot_rows import HotRows
 from node.runtime.key_service import KeyService
-from node.runtime.listeners import check_free
+from node.runtime.listeners import allow_files, check_free, files_needed
 from node.runtime.logs import get_logger
 from node.runtime.metrics import Metrics
 from node.runtime.node import Node
@@ -129,6 +129,9 @@ async def _serve(
     task_status: trio.TaskStatus[Addresses],
 ) -> bool:
     """Serve until `stop` is set. Returns whether no damage of the shards is known."""
+    if (allowed := allow_files(wanted := files_needed(settings))) < wanted:
+        message = "the limit on open files is too low for connections_max and event_streams_max"
+        log.warning(message, allowed=allowed, wanted=wanted)
     async with open_node(directory, settings, stop, start_check) as node:
         public = Server(make_api(node), settings.http, node.get(Readers), node.services.get(Certificate))
         admin_settings = msgspec.structs.replace(

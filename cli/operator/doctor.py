@@ -1,6 +1,9 @@
 """`heliograph doctor`: checks an installation from inside, through the node's admin listener, and from
 outside, through the address that people use."""
 
+import os
+import re
+import shlex
 import ssl
 import time
 from http.client import HTTPConnection, HTTPException, HTTPSConnection
@@ -11,9 +14,11 @@ from urllib.parse import urlsplit
 
 import click
 import msgspec
+from click.core import ParameterSource
 
 from cli.client.admin_client import Target, admin, target_options
-from cli.client.output import FAILED, UNREACHABLE, Failure, json_option, note, print_json, printable
+from cli.client.installed_service import ROOT_VARIABLE, service_data
+from cli.client.output import FAILED, UNREACHABLE, Failure, called, json_option, note, print_json, printable
 from node.operations.maintenance.diagnosis import (
     DAY_MS,
     RENEW,
@@ -32,6 +37,7 @@ TIMEOUT_S: Final = 5.0  # for each request to the public URL
 # A proxy that limits uploads rejects them at once. One that buffers them waits for the body instead.
 UPLOAD_TIMEOUT_S: Final = 2.0
 ANSWER_BYTES_MAX: Final = 64 << 10
+WITHOUT_DATA: Final = re.compile("--data|^(config|mail authorize|backup (passphrase|prune|verify))")
 
 
 @click.command()
@@ -47,13 +53,28 @@ def doctor(target: Target, as_json: bool) -> None:
         print_json([msgspec.structs.asdict(finding) for finding in findings])
     problems = [finding for finding in findings if not finding.ok]
     if not as_json:
+        is_data_named = (
+            click.get_current_context().get_parameter_source("data") is ParameterSource.COMMANDLINE
+        )
         for trouble in problems:
-            click.echo(printable(f"{trouble.check}: {trouble.found}. Advice: {trouble.advice}"))
+            click.echo(printable(described(trouble, target.data if is_data_named else None)))
         good = ", ".join(dict.fromkeys(finding.check for finding in findings if finding.ok))
         count = f"{len(problems) or 'no'} problem{'' if len(problems) == 1 else 's'}"
         note(f"{count}; these are fine: {good or 'none'}")
     if problems:
         raise SystemExit(FAILED)
+
+
+def described(finding: Finding, data: Path | None = None) -> str:
+    """Return a problem and its advice, with commands that start and find the node as the present one did."""
+    program = f"{'sudo ' * ('SUDO_USER' in os.environ)}{shlex.quote(called())}"
+    option = f" --data {shlex.quote(str(data))}" if data else ""
+    text = f"{finding.check}: {finding.found}. Advice: {finding.advice}"
+    return re.sub(
+        r"`heliograph ([^`]+)`",
+        lambda words: f"`{program} {words[1]}{'' if WITHOUT_DATA.search(words[1]) else option}`",
+        text,
+    )
 
 
 def examine(target: Target) -> list[Finding]:
@@ -78,7 +99,10 @@ def _stopped(data: Path, reason: str) -> list[Finding]:
     """Return what can be said about a node that does not answer."""
     if not (data / "node.json").exists():
         return [problem("node", f"{data} has no data of a node", "name its directory with --data")]
-    finding = problem("node", reason.rstrip(".?"), "start it, and look at the last lines of its log")
+    advice = "start it, and look at the last lines of its log"
+    if service_data(Path(os.environ.get(ROOT_VARIABLE, "/"))) == data.absolute():
+        advice = "run `sudo systemctl start heliograph`; `sudo journalctl -u heliograph -n 20` shows its log"
+    finding = problem("node", reason.rstrip(".?"), advice)
     space = check_free_space(disk_usage(data).free)
     return [finding, space, check_file_system(file_system_type(data))]
 
@@ -98,7 +122,7 @@ def from_outside(url: str, photo_bytes_max: int) -> list[Finding]:
         finally:
             link.close()
     except ssl.SSLCertVerificationError as error:
-        advice = "get a certificate that browsers accept, for example with `node run --domain`"
+        advice = "get a certificate that browsers accept, for example by setting acme.domain"
         return [problem("certificate", f"{url}: {error.verify_message}", advice)]
     except (OSError, HTTPException) as error:
         advice = "check the DNS name, the proxy and the firewall; some routers only reach it from outside"

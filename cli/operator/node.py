@@ -14,6 +14,7 @@ from cli.client.admin_client import Target, admin, data_option, target_options
 from cli.client.output import (
     UNREACHABLE,
     Failure,
+    called,
     fail,
     json_option,
     note,
@@ -232,7 +233,9 @@ def renew_certificate(target: Target, as_json: bool) -> None:
     if as_json:
         print_json({"renewing": True})
     else:
-        note("a new certificate is ordered; `heliograph doctor` shows if that fails")
+        note(
+            f"a new certificate is ordered as soon as the CA allows; `{called()} doctor` shows if that fails"
+        )
 
 
 @node.command("check")

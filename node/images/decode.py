@@ -274,7 +274,7 @@ def _decode_jxl(data: bytes, edge: int) -> Original:
     """The codec returns upright pixels, or the JPEG file from which the file was made."""
     if find_spec("pillow_jxl") is None:
         raise ImageRefused(
-            "This server cannot read JPEG XL. Its operator can add that with: pip install 'heliograph[jxl]'"
+            "This server cannot read JPEG XL. Its operator can add that with the package pillow-jxl-plugin."
         )
     from pillow_jxl import Decoder
 

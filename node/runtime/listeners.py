@@ -1,10 +1,16 @@
-"""Opens the sockets on which the node accepts connections: of clients, admins and other nodes."""
+"""Opens the sockets on which the node accepts connections: of clients, admins and other nodes. Says how
+many open files they need, for the node itself, for `doctor`, and for its service."""
 
+import resource
 from typing import Final
 
 import trio
 
+from node.runtime.settings import Settings
+
 BACKLOG: Final = 1024  # connections that the kernel queues until they are accepted
+SPARE_FILES: Final = 512  # for files, LMDB and peers, in addition to one per connection
+PLAIN_CONNECTIONS_MAX: Final = 256  # next to HTTPS; each lasts for one short request
 
 
 class CannotListen(Exception):
@@ -30,3 +36,24 @@ async def check_free(host: str, port: int) -> None:
     """Check the address before a slow start, or one that uses up an invitation. Raises CannotListen."""
     for listener in await open_listeners(host, port):
         listener.socket.close()
+
+
+def files_needed(settings: Settings) -> int:
+    """Return the open files of a node whose listeners are all at their limits."""
+    http, kafka = settings.http, settings.kafka
+    needed = http.connections_max + http.event_streams_max + SPARE_FILES
+    if http.tls_cert or settings.acme.domain:
+        needed += http.connections_max  # Each connection that a reader process relays has a socket.
+    if settings.acme.domain:
+        needed += PLAIN_CONNECTIONS_MAX
+    return needed + (kafka.connections_max if kafka.enabled else 0)
+
+
+def allow_files(needed: int) -> int:
+    """Raise the soft limit as far as is needed and the hard limit allows. Returns how many are allowed."""
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    if soft == resource.RLIM_INFINITY or soft >= needed:
+        return needed
+    allowed = needed if hard == resource.RLIM_INFINITY else min(needed, hard)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (allowed, hard))
+    return allowed

@@ -8,6 +8,7 @@ import os
 import re
 import tomllib
 from collections.abc import Iterable, Mapping
+from operator import attrgetter
 from pathlib import Path
 from typing import Annotated, Any, Literal, get_args, get_origin, get_type_hints
 
@@ -55,6 +56,24 @@ HINTS: dict[str, Any] = {
 DEFAULTS: dict[str, Any] = {
     key: getattr(SECTIONS[key.partition(".")[0]](), key.partition(".")[2]) for key in HINTS
 }
+
+
+def _meaning(hint: Any) -> str:
+    return next(
+        note.description for note in get_args(hint)[1:] if isinstance(note, Meta) and note.description
+    )
+
+
+# The settings that name a file which the node reads. Their names or their descriptions say so.
+FILE_SETTINGS = tuple(
+    key for key, hint in HINTS.items() if key.endswith("_file") or _meaning(hint).startswith("file ")
+)
+
+
+def named_files(settings: Settings) -> dict[str, Path]:
+    """Return the files that the node reads, by their settings."""
+    values = {key: attrgetter(key)(settings) for key in FILE_SETTINGS}
+    return {key: Path(value) for key, value in values.items() if value not in ("", FROM_ACME)}
 
 
 def load(
@@ -356,9 +375,3 @@ def _plain(hint: Any) -> Any:
     while get_origin(hint) is Annotated:
         hint = get_args(hint)[0]
     return hint
-
-
-def _meaning(hint: Any) -> str:
-    return next(
-        note.description for note in get_args(hint)[1:] if isinstance(note, Meta) and note.description
-    )

@@ -8,7 +8,6 @@ requests before it stops.
 import errno
 import logging
 import os
-import resource
 import socket
 import ssl
 from collections.abc import Callable
@@ -22,7 +21,7 @@ from hypercorn.trio.worker_context import WorkerContext
 from hypercorn.typing import AppWrapper
 from hypercorn.utils import wrap_app
 
-from node.runtime.listeners import open_listeners
+from node.runtime.listeners import SPARE_FILES, allow_files, open_listeners
 from node.runtime.logs import get_logger
 from node.runtime.problems import Problem
 from node.runtime.rate_limits import ConnectionLimiter, Proxies
@@ -36,7 +35,6 @@ from node.server.relayed_requests import RelayedRequest
 from node.server.waiting_room import WaitingRoom
 from node.server.websockets import MESSAGE_BYTES_MAX, PING_S
 
-DESCRIPTORS_SPARE = 512  # for files, LMDB and peers, in addition to one per connection
 REQUESTS_PER_CONNECTION_MAX = 100_000  # then clients reconnect, and a proxy can distribute them again
 STREAMS_PER_CONNECTION_MAX = 100  # concurrent HTTP/2 requests
 ACCEPTED_AT_ONCE_MAX = 64  # connections per turn of the event loop
@@ -147,8 +145,7 @@ class Server:
         Raises CannotListen.
         """
         settings = self._settings
-        relayed_max = settings.connections_max if self._tls and self._others else 0  # each has a socket
-        _allow_descriptors(settings.connections_max + settings.event_streams_max + relayed_max)
+        allow_files(settings.connections_max + settings.event_streams_max + SPARE_FILES)
         listeners = await open_listeners(host, port)
         bound = listeners[0].socket.getsockname()
         address = Address("https" if self._tls else "http", bound[0], bound[1])
@@ -410,22 +407,6 @@ async def _accepted(waiting: socket.socket) -> list[socket.socket]:
                 await trio.sleep(ACCEPT_RETRY_DELAY_S)
             break  # or the client has left
     return accepted
-
-
-def _allow_descriptors(connections_max: int) -> None:
-    """Raise the soft limit on open files as far as these connections need it and the hard limit allows."""
-    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    needed = connections_max + DESCRIPTORS_SPARE
-    if soft == resource.RLIM_INFINITY or soft >= needed:
-        return
-    allowed = needed if hard == resource.RLIM_INFINITY else min(needed, hard)
-    resource.setrlimit(resource.RLIMIT_NOFILE, (allowed, hard))
-    if allowed < needed:
-        log.warning(
-            "the limit on open files is too low for connections_max and event_streams_max",
-            allowed=allowed,
-            wanted=needed,
-        )
 
 
 def _peer_of(stream: Any) -> str:

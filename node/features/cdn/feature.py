@@ -16,4 +16,6 @@ def install(app: App) -> None:
         from node.features.cdn.purger import Purger  # other nodes need not load an HTTP client
 
         app.when_due(renewal_ms, UseCdn(), every_s=0.1, event="cdn_noted")
-        app.run(app.node.get(Copies).while_original, Purger(app.node, purges).run, app.partitions)
+        purger = Purger(app.node, purges)
+        app.add(purger)
+        app.run(app.node.get(Copies).while_original, purger.run, app.partitions)

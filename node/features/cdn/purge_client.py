@@ -4,7 +4,7 @@ import re
 from collections.abc import Sequence
 from contextlib import aclosing
 from typing import Final
-from urllib.parse import quote, urlsplit
+from urllib.parse import quote
 
 import httpx
 import trio
@@ -21,6 +21,10 @@ class NotPurged(Exception):
     """The message names the CDN and the cause, and no secret."""
 
 
+class PurgeRefused(NotPurged):
+    """The CDN has rejected the request, and will do so again."""
+
+
 class PurgeClient:
     def __init__(self, settings: Http) -> None:
         self._settings = settings
@@ -30,7 +34,7 @@ class PurgeClient:
     async def purge(self, urls: Sequence[str]) -> None:
         """Raises NotPurged."""
         settings = self._settings
-        api, headers = settings.purge_url, _header(settings.purge_header_file)
+        api, headers = settings.purge_url, read_header(settings.purge_header_file)
         if not api:
             requests = [httpx.Request("PURGE", url, headers=headers) for url in urls]
         elif "{url}" in api:
@@ -40,12 +44,10 @@ class PurgeClient:
         else:
             requests = [httpx.Request("POST", api, headers=headers, json={"files": urls})]
         for request in requests:
-            if reason := await self._failure(request):
-                raise NotPurged(f"{urlsplit(api or settings.media_url).hostname} purged no file: {reason}")
+            await self._send(request)
 
-    async def _failure(self, request: httpx.Request) -> str:
-        """Return why the request failed; empty if it did not."""
-        body = b""
+    async def _send(self, request: httpx.Request) -> None:
+        body, failed = b"", f"{request.url.host} purged no file"
         try:
             with trio.fail_after(TIMEOUT_S):
                 async with aclosing(await self._client.send(request, stream=True)) as response:
@@ -53,15 +55,17 @@ class PurgeClient:
                         if len(body := body + chunk) > ANSWER_BYTES_MAX:
                             break
         except (httpx.HTTPError, trio.TooSlowError) as error:
-            return f"it cannot be reached ({type(error).__name__})"
+            raise NotPurged(f"{failed}: it cannot be reached ({type(error).__name__})") from None
         if request.method == "PURGE" and response.status_code in (404, 412):  # it did not have the file
-            return ""
+            return
         if response.is_success and not re.search(rb'"success"\s*:\s*false', body):
-            return ""
-        return f"it refuses (status {response.status_code}); check http.purge_url and purge_header_file"
+            return
+        status = response.status_code
+        kind = NotPurged if status == 429 or status >= 500 else PurgeRefused
+        raise kind(f"{failed}: it refuses (status {status}); check http.purge_url and purge_header_file")
 
 
-def _header(path: str) -> dict[str, str]:
+def read_header(path: str) -> dict[str, str]:
     """Read the header for each purge, so that a new key needs no restart."""
     if not path:
         return {}

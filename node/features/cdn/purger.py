@@ -10,7 +10,7 @@ from cluster.clock import now_ms
 from cluster.partition.commands import Refused
 from cluster.replication.waiters import Postponed
 from node.features.cdn import commands
-from node.features.cdn.purge_client import NotPurged, PurgeClient
+from node.features.cdn.purge_client import NotPurged, PurgeClient, read_header
 from node.features.notifications.admin_alerts import AdminAlerts
 from node.http.media_files import EXTENSIONS
 from node.runtime.leader_tasks import DueTimes, sleep_until_check
@@ -34,6 +34,21 @@ class Purger:
         self._database = node.database
         self._purges = purges
         self._retry_s = RETRY_S
+        self._failure = ""  # of the last request
+
+    def trouble(self) -> str:
+        """Return why this node's last purge failed, or why its next one will; empty otherwise."""
+        try:
+            read_header(self._node.settings.http.purge_header_file)
+        except NotPurged as error:
+            return str(error)
+        return self._failure
+
+    def waiting_ms(self, rows: Reader) -> int:
+        """Return for how long the oldest purge has been due, in the partitions that this node holds."""
+        absent = self._node.engine.holdings.absent
+        due = (self._next_ms(rows, number) for number in range(self._node.partitions) if number not in absent)
+        return max((now_ms() - at_ms for at_ms in due if at_ms is not None), default=0)
 
     async def run(self, partitions: range) -> None:
         times = DueTimes(self._database, partitions, self._next_ms)
@@ -41,7 +56,9 @@ class Purger:
             while True:
                 await sleep_until_check(self._database, INTERVAL_S, times.idle_s)
                 try:
-                    for partition in times.due():
+                    if not (due := times.due()) and not self._database.is_single_node:
+                        self._failure = ""  # Another node has taken over.
+                    for partition in due:
                         await self._purge(client, partition)
                 except (Refused, Postponed) as error:
                     log.info("purge_postponed", reason=str(error))
@@ -70,12 +87,13 @@ class Purger:
         if urls:
             await client.purge(urls)
             self._purges.labels("done").inc(len(due))
-            self._retry_s = RETRY_S
+            self._retry_s, self._failure = RETRY_S, ""
         files = tuple((key.since_ms, key.hash) for key, _ in due)
         await self._database.do(partition, commands.Purged(files), grows=False)
         await self._database.visible(partition)
 
     async def _back_off(self, reason: str) -> None:
+        self._failure = reason
         log.warning("cdn_not_purged", reason=reason, retry_in_s=self._retry_s)
         self._purges.labels("failed").inc()
         if self._retry_s >= ALERT_AFTER_S:

@@ -1,35 +1,93 @@
 """Talks to the certificate authority (CA) with Certbot's library. All functions block, and raise OrderFailed
 with a message for the operator."""
 
+import re
+from base64 import urlsafe_b64encode
 from collections.abc import Iterator
-from contextlib import contextmanager
-from datetime import datetime, timedelta
-from typing import Any, Final
+from contextlib import contextmanager, suppress
+from datetime import UTC, datetime
+from email.utils import parsedate_to_datetime
+from time import monotonic, sleep
+from typing import Annotated, Any, Final, TypeVar
 
+import msgspec
 import requests
 from acme import challenges, client, crypto_util, errors, messages
 from cryptography import x509
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from josepy.errors import Error as JoseError
+from josepy.interfaces import JSONDeSerializable
+from josepy.json_util import field
 from josepy.jwa import ES256
 from josepy.jwk import JWK, JWKEC
 
+from node.features.certificates.schedule import Advice, Validity
 from node.runtime.settings import Acme
 from node.runtime.text_input import NotText, first_line
 
+T = TypeVar("T")
 REQUEST_TIMEOUT_S: Final = 20
 ORDER_TIMEOUT_S: Final = 180.0  # for the validation and the signature together
+FAILING_TIMEOUT_S: Final = 30.0  # from the first error of a challenge that the CA has not given up
+POLL_S: Final = 1.0  # unless the CA names a time
+POLL_S_MAX: Final = 3600.0  # an order is given up if the CA names a longer time
+ANSWER_AGAIN_S: Final = 10.0  # between requests to repeat a validation (RFC 8555 §8.2)
+BUSY_S_MAX: Final = 10.0  # a request that the CA puts off for longer ends the order
+BUSY_ATTEMPTS: Final = 3
 NONCE_ATTEMPTS: Final = 8  # the library makes two
 DETAIL_LENGTH_MAX: Final = 400  # of the CA's own words
 
 
 class OrderFailed(Exception):
-    """`is_refused`: the CA has answered, and may limit further attempts."""
+    """`is_refused`: the CA has answered, and may limit further attempts. `is_temporary`: a timeout, or an
+    error of the CA's server. `wait_s`: the CA's `Retry-After`."""
 
-    def __init__(self, reason: str, *, is_refused: bool = False) -> None:
+    def __init__(self, reason: str, *, is_refused: bool = False, wait_s: float = 0) -> None:
         super().__init__(reason)
         self.is_refused = is_refused
+        self.is_temporary = False
+        self.wait_s = wait_s
+
+
+# The library's own steps hide `Retry-After` and the errors of pending challenges, so it only signs and sends.
+class _Challenge(msgspec.Struct):
+    type: str
+    status: str = "pending"
+    url: str = ""
+    token: str = ""
+    error: dict[str, Any] | None = None
+
+
+class _Authorization(msgspec.Struct):
+    status: str
+    challenges: list[_Challenge] = []
+
+    @property
+    def http(self) -> _Challenge | None:
+        return next((offered for offered in self.challenges if offered.type == "http-01"), None)
+
+
+class _Order(msgspec.Struct):
+    status: str = "pending"
+    authorizations: list[str] = []
+    finalize: str = ""
+    certificate: str | None = None
+    error: dict[str, Any] | None = None
+
+
+class _Window(msgspec.Struct):
+    start: Annotated[datetime, msgspec.Meta(tz=True)]
+    end: Annotated[datetime, msgspec.Meta(tz=True)]
+
+
+class _RenewalInfo(msgspec.Struct):
+    window: _Window = msgspec.field(name="suggestedWindow")
+    explanation_url: Any = msgspec.field(name="explanationURL", default=None)
+
+
+class _NewOrder(messages.NewOrder):
+    replaces: str = field("replaces", omitempty=True)
 
 
 def new_key() -> bytes:
@@ -40,56 +98,183 @@ def new_key() -> bytes:
 
 def terms_url(settings: Acme) -> str:
     """Return the address of the CA's terms of service; empty if it has none."""
-    with _explained(settings):
-        return _terms_of(_connect(settings))
+    network = _Network(settings)
+    with network.explained():
+        return _terms_of(network.connect())
 
 
-def advice(settings: Acme, pem: bytes) -> tuple[float | None, float]:
-    """Return when the CA wants the certificate renewed (None: it does not say), and when to ask again."""
-    with _explained(settings):
-        renew_at, ask_at = _connect(settings).renewal_time(pem)
-    return renew_at.timestamp() if renew_at else None, ask_at.timestamp()
+def advice(settings: Acme, pem: bytes) -> tuple[Advice | None, float | None]:
+    """Return when the CA wants the certificate renewed (RFC 9773), and the seconds until it wants to be asked
+    again. Either is None if it does not say."""
+    network = _Network(settings)
+    with network.explained():
+        url, name = _advice_url(network.connect()), certificate_id(pem)
+        if not (url and name):
+            return None, None
+        info = msgspec.json.decode(network.get(f"{url.rstrip('/')}/{name}").content, type=_RenewalInfo)
+    if info.window.end <= info.window.start:
+        raise OrderFailed("the CA's window for the renewal does not end after its start")
+    link = str(info.explanation_url)
+    is_link = len(link) <= DETAIL_LENGTH_MAX and re.fullmatch("https?://[!-~]+", link)
+    window = Validity(info.window.start.timestamp(), info.window.end.timestamp())
+    return Advice(name, window, link if is_link else ""), network.wait_s
+
+
+def certificate_id(pem: bytes) -> str:
+    """Return the CA's name for a certificate (RFC 9773 §4.1); empty if it has none."""
+    issued = x509.load_pem_x509_certificate(pem)
+    try:
+        issuer = issued.extensions.get_extension_for_class(x509.AuthorityKeyIdentifier).value.key_identifier
+    except x509.ExtensionNotFound:
+        return ""
+    serial = issued.serial_number.to_bytes(issued.serial_number.bit_length() // 8 + 1, signed=True)
+    parts = (issuer, serial) if issuer else ()
+    return ".".join(urlsafe_b64encode(part).decode().rstrip("=") for part in parts)
 
 
 class Order:
-    """One order of a certificate with a new key. Serve `challenge`, if there is one, then call `finish`."""
+    """One order of a certificate with a new key. Serve `challenge`, if there is one, then call `finish`.
+    `replaced` is the present certificate, if it is of the same account."""
 
-    def __init__(self, settings: Acme, account_key: bytes) -> None:
+    def __init__(self, settings: Acme, account_key: bytes, replaced: bytes = b"") -> None:
         self._settings = settings
         self._key = new_key()
-        self._answer: tuple[messages.ChallengeBody, Any] | None = None
+        self._answer: tuple[_Challenge, challenges.ChallengeResponse] | None = None
+        self._deadline = 0.0
         self.challenge = ""
+        self.trouble = ""  # why the validation has failed so far; other threads may read it
         account = JWKEC(key=serialization.load_pem_private_key(account_key, None))
-        with _explained(settings):
-            self._client = _connect(settings, account)
+        self._network = _Network(settings, account)
+        with self._network.explained():
+            self._client = self._network.connect()
             _sign_in(self._client, settings, account)
-            self._order = self._client.new_order(crypto_util.make_csr(self._key, [settings.domain]))
-            (authorization,) = self._order.authorizations
-        if authorization.body.status == messages.STATUS_VALID:
-            return
-        for offered in authorization.body.challenges:
-            if isinstance(offered.chall, challenges.HTTP01):
-                response, self.challenge = offered.chall.response_and_validation(account)
-                # After an order that was interrupted, the CA may be validating already.
-                self._answer = (offered, response) if offered.status == messages.STATUS_PENDING else None
+            created = self._create(certificate_id(replaced) if replaced and _advice_url(self._client) else "")
+            self._url = created.headers["Location"]
+            self._order = msgspec.json.decode(created.content, type=_Order)
+            (self._authorization_url,) = self._order.authorizations
+            authorization = self._read(self._authorization_url, _Authorization)
+            if authorization.status == "valid":
                 return
-        raise OrderFailed(f"the CA offers no HTTP challenge for {settings.domain}", is_refused=True)
+            if (offered := authorization.http) is None:
+                raise OrderFailed(f"the CA offers no HTTP challenge for {settings.domain}", is_refused=True)
+            task = challenges.Challenge.from_json({"type": offered.type, "token": offered.token})
+            assert isinstance(task, challenges.HTTP01)
+            response, self.challenge = task.response_and_validation(account)
+            self._answer = offered, response
+
+    def _create(self, replaces: str) -> requests.Response:
+        names = [messages.Identifier(typ=messages.IDENTIFIER_FQDN, value=self._settings.domain)]
+        url = self._client.directory["newOrder"]
+        if replaces:
+            try:
+                return self._post(url, _NewOrder(identifiers=names, replaces=replaces))
+            except errors.Error:
+                # Besides `alreadyReplaced`, a CA may have forgotten the certificate or its account.
+                if self._network.status not in (400, 403, 404, 409) or self._network.wait_s:
+                    raise
+        return self._post(url, _NewOrder(identifiers=names))
 
     def finish(self) -> bytes:
         """Return the certificate chain, followed by its key."""
-        with _explained(self._settings):
+        self._deadline = monotonic() + ORDER_TIMEOUT_S
+        with self._network.explained():
             if self._answer is not None:
-                self._client.answer_challenge(*self._answer)
-            deadline = datetime.now() + timedelta(seconds=ORDER_TIMEOUT_S)
-            chain = self._client.poll_and_finalize(self._order, deadline).fullchain_pem.encode()
+                self._validate(*self._answer)
+            chain = self._download()
             issued = x509.load_pem_x509_certificate(chain)
         if issued.public_key() != serialization.load_pem_private_key(self._key, None).public_key():
             raise OrderFailed("the CA sent a certificate for another key", is_refused=True)
-        return bytes(chain + b"\n" + self._key)
+        return chain + b"\n" + self._key
+
+    def _validate(self, offered: _Challenge, response: challenges.ChallengeResponse) -> None:
+        if offered.status == "pending":  # After an order that was interrupted, the CA may be validating.
+            self._post(offered.url, response)
+        answered = monotonic()
+        if self._network.wait_s:
+            self._pause()
+        while (authorization := self._read(self._authorization_url, _Authorization)).status != "valid":
+            state = authorization.http or offered
+            if state.error:
+                self.trouble = explain(messages.Error.from_json(state.error), self._settings)
+                self._deadline = min(self._deadline, monotonic() + FAILING_TIMEOUT_S)
+            if authorization.status != "pending":
+                reason = self.trouble or f"the CA's authorization of the domain is {authorization.status!r}"
+                raise OrderFailed(reason, is_refused=True)
+            self._pause()
+            # Some CAs, such as Caddy's, only try again on request.
+            if state.error and state.status == "pending" and monotonic() >= answered + ANSWER_AGAIN_S:
+                self._post(offered.url, response)
+                answered = monotonic()
+                if self._network.wait_s:
+                    self._pause()
+        self.trouble, self._deadline = "", monotonic() + ORDER_TIMEOUT_S
+
+    def _download(self) -> bytes:
+        csr = x509.load_pem_x509_csr(crypto_util.make_csr(self._key, [self._settings.domain]))
+        request = messages.CertificateRequest(csr=csr)
+        order = _Order("ready")
+        while not (order.status == "valid" and order.certificate):
+            if order.status == "invalid":
+                error = messages.Error.from_json(order.error or {"detail": "the order is invalid"})
+                raise OrderFailed(explain(error, self._settings), is_refused=True)
+            if order.status == "ready":
+                try:
+                    order = self._read(self._order.finalize, _Order, request)
+                except messages.Error as error:
+                    if error.code != "orderNotReady":
+                        raise
+                if order.status in ("valid", "invalid") and (order.certificate or order.error):
+                    continue
+            self._pause()
+            order = self._read(self._url, _Order)
+        return self._post(order.certificate).content
+
+    def _pause(self) -> None:
+        """Sleep for as long as the CA's last answer asks, also beyond the deadline, or end the order."""
+        wait_s = self._network.wait_s or 0
+        if monotonic() >= self._deadline or wait_s > POLL_S_MAX:
+            reason = self.trouble or f"{self._settings.directory_url} did not finish the order in time"
+            raise OrderFailed(reason, is_refused=bool(self.trouble), wait_s=wait_s)
+        sleep(max(wait_s, POLL_S))
+
+    def _read(self, url: str, kind: type[T], body: JSONDeSerializable | None = None) -> T:
+        return msgspec.json.decode(self._post(url, body).content, type=kind)
+
+    def _post(self, url: str, body: JSONDeSerializable | None = None) -> requests.Response:
+        return self._network.post(url, body, new_nonce_url=self._client.directory["newNonce"])
 
 
 class _Network(client.ClientNetwork):
+    """Remembers the status and the `Retry-After` of the last answer."""
+
+    def __init__(self, settings: Acme, account: JWK | None = None) -> None:
+        trusted: Any = settings.root_cert or True
+        super().__init__(
+            account, alg=ES256, verify_ssl=trusted, user_agent="heliograph", timeout=REQUEST_TIMEOUT_S
+        )
+        self._settings = settings
+        self.status = 0
+        self.wait_s: float | None = None
+        self.session.hooks["response"].append(self._remember)
+
+    def _remember(self, response: requests.Response, **_: Any) -> None:
+        self.status, self.wait_s = response.status_code, _retry_after_s(response)
+
+    def connect(self) -> client.ClientV2:
+        return client.ClientV2(client.ClientV2.get_directory(self._settings.directory_url, self), self)
+
     def post(self, *args: Any, **kwargs: Any) -> requests.Response:
+        """Repeat a request that the CA puts off for a few seconds."""
+        for _ in range(BUSY_ATTEMPTS - 1):
+            try:
+                return self._post_with_nonces(*args, **kwargs)
+            except errors.Error:
+                if self.status not in (429, 503) or self.wait_s is None or self.wait_s > BUSY_S_MAX:
+                    raise
+                sleep(max(self.wait_s, POLL_S))
+        return self._post_with_nonces(*args, **kwargs)
+
+    def _post_with_nonces(self, *args: Any, **kwargs: Any) -> requests.Response:
         """A CA with several servers may reject nonces more than once (RFC 8555 §6.5)."""
         for _ in range(NONCE_ATTEMPTS // 2 - 1):
             try:
@@ -99,13 +284,38 @@ class _Network(client.ClientNetwork):
                     raise
         return super().post(*args, **kwargs)
 
+    @contextmanager
+    def explained(self) -> Iterator[None]:
+        """Turn the library's errors into OrderFailed."""
+        try:
+            yield
+        except (errors.Error, JoseError, ValueError, KeyError, TypeError, AttributeError, OSError) as error:
+            failure = _failure(error, self.status, self._settings)
+            failure.is_temporary = isinstance(error, requests.Timeout) or self.status >= 500
+            failure.wait_s = (self.wait_s or 0) if self.status >= 400 else 0
+            raise failure from None
 
-def _connect(settings: Acme, account: JWK | None = None) -> client.ClientV2:
-    trusted: Any = settings.root_cert or True
-    network = _Network(
-        account, alg=ES256, verify_ssl=trusted, user_agent="heliograph", timeout=REQUEST_TIMEOUT_S
-    )
-    return client.ClientV2(client.ClientV2.get_directory(settings.directory_url, network), network)
+
+def _retry_after_s(response: requests.Response) -> float | None:
+    """Return the seconds that `Retry-After` names, as a number or a date; None without a valid one."""
+    text = response.headers.get("Retry-After", "").strip()
+    if text.isascii() and text.isdecimal():
+        return int(text.lstrip("0")[:12] or 0)
+    if (until := _date(text)) is None:
+        return None
+    now = _date(response.headers.get("Date", "")) or datetime.now(UTC)  # The two clocks may differ.
+    return max(0, (until - now).total_seconds())
+
+
+def _date(text: str) -> datetime | None:
+    with suppress(ValueError, OverflowError):
+        date = parsedate_to_datetime(text)
+        return date.replace(tzinfo=date.tzinfo or UTC)
+    return None
+
+
+def _advice_url(authority: client.ClientV2) -> str:
+    return str(getattr(authority.directory, "renewalInfo", None) or "")
 
 
 def _terms_of(authority: client.ClientV2) -> str:
@@ -113,69 +323,79 @@ def _terms_of(authority: client.ClientV2) -> str:
 
 
 def _sign_in(authority: client.ClientV2, settings: Acme, account: JWK) -> None:
-    """Use the account of this key, and register it if the CA does not know it."""
-    try:
-        authority.query_registration(messages.RegistrationResource(body=messages.Registration()))
+    """Use the account of this key, and register it if the CA does not know it. The first request has no
+    binding, because many CAs accept one only once. Others want it even to find an account."""
+
+    def find(binding: dict[str, Any] | None) -> str:
+        """Return the code of the CA's refusal; empty if it knows the account."""
+        query = messages.Registration(external_account_binding=binding)
+        try:
+            authority.query_registration(messages.RegistrationResource(body=query))
+        except messages.Error as error:
+            unbound = ("unauthorized", "malformed") if settings.eab_key_id and not binding else ()
+            if error.code not in ("accountDoesNotExist", "externalAccountRequired", *unbound):
+                raise
+            return error.code or ""
+        return ""
+
+    if not (refusal := find(None)):
         return
-    except messages.Error as error:
-        if error.code != "accountDoesNotExist":
-            raise
-    if (terms := _terms_of(authority)) and not settings.agree_terms:
-        raise OrderFailed(f"read the CA's terms at {terms}, and accept them with --agree-terms")
     binding = None
     if settings.eab_key_id:
-        binding = _binding(authority, settings, account)
-    elif authority.external_account_required():
+        key, directory = binding_key(settings.eab_key_file), authority.directory
+        binding = messages.ExternalAccountBinding.from_data(
+            account.public_key(), settings.eab_key_id, key, directory
+        )
+    if (terms := _terms_of(authority)) and not settings.agree_terms:
+        if binding and refusal != "accountDoesNotExist" and not find(binding):
+            return  # Another node has accepted the terms.
+        raise OrderFailed(f"read the CA's terms at {terms}, and accept them with --agree-terms")
+    if not binding and (refusal == "externalAccountRequired" or authority.external_account_required()):
         raise OrderFailed(
             "the CA requires external account binding: set acme.eab_key_id and acme.eab_key_file"
         )
-    authority.new_account(
-        messages.NewRegistration.from_data(
-            email=settings.email or None, terms_of_service_agreed=True, external_account_binding=binding
-        )
+    registration = messages.NewRegistration.from_data(
+        email=settings.email or None, terms_of_service_agreed=True, external_account_binding=binding
     )
-
-
-def _binding(authority: client.ClientV2, settings: Acme, account: JWK) -> dict[str, Any]:
     try:
-        with open(settings.eab_key_file, "rb") as file:
+        authority.new_account(registration)
+    except errors.ConflictError as known:  # The account exists.
+        authority.net.account = messages.RegistrationResource(body=registration, uri=known.location)
+
+
+def binding_key(path: str) -> str:
+    """Return the key in `acme.eab_key_file`, in base64url."""
+    try:
+        with open(path, "rb") as file:
             key = first_line(file).strip().rstrip("=").replace("+", "-").replace("/", "_")
-        return messages.ExternalAccountBinding.from_data(
-            account.public_key(), settings.eab_key_id, key, authority.directory
-        )
     except OSError as error:
-        raise OrderFailed(f"acme.eab_key_file, {settings.eab_key_file}: {error.strerror}") from None
-    except (NotText, ValueError):
-        raise OrderFailed(f"acme.eab_key_file, {settings.eab_key_file}, has no key in base64url") from None
+        raise OrderFailed(f"acme.eab_key_file, {path}: {error.strerror}") from None
+    except NotText:
+        key = ""
+    if not re.fullmatch(r"[\w-]+", key, re.ASCII) or len(key) % 4 == 1:
+        raise OrderFailed(f"acme.eab_key_file, {path}, has no key in base64url")
+    return key
 
 
-@contextmanager
-def _explained(settings: Acme) -> Iterator[None]:
+def _failure(error: Exception, status: int, settings: Acme) -> OrderFailed:
+    """`status`: of the CA's last answer."""
     url = settings.directory_url
-    try:
-        yield
-    except errors.ValidationError as error:
-        failed = (offered.error for each in error.failed_authzrs for offered in each.body.challenges)
-        raise OrderFailed(explain(next(filter(None, failed)), settings), is_refused=True) from None
-    except errors.IssuanceError as error:
-        raise OrderFailed(explain(error.error, settings), is_refused=True) from None
-    except messages.Error as error:
-        raise OrderFailed(explain(error, settings), is_refused=error.code != "serverInternal") from None
-    except errors.TimeoutError:
-        raise OrderFailed(f"{url} did not finish the order within {ORDER_TIMEOUT_S:.0f} s") from None
-    except requests.exceptions.SSLError:
-        raise OrderFailed(
-            f"the certificate of {url} is not trusted; for a private CA, set acme.root_cert"
-        ) from None
-    except (requests.ConnectionError, requests.Timeout):
-        raise OrderFailed(
-            f"{url} cannot be reached; check this machine's DNS and outgoing connections"
-        ) from None
-    except (errors.Error, JoseError, ValueError, KeyError, TypeError, AttributeError) as error:
-        detail = str(error)[:DETAIL_LENGTH_MAX]
-        raise OrderFailed(f"{url} does not answer as an ACME directory does: {detail}") from None
-    except OSError as error:  # also a missing acme.root_cert
-        raise OrderFailed(f"the request to {url} failed: {error}") from None
+    match error:
+        case messages.Error():
+            return OrderFailed(explain(error, settings), is_refused=status < 500)
+        case requests.exceptions.SSLError():
+            reason = f"the certificate of {url} is not trusted; for a private CA, set acme.root_cert"
+        case requests.ConnectionError() | requests.Timeout():
+            reason = f"{url} cannot be reached; check this machine's DNS and outgoing connections"
+        case errors.Error() if status == 429:
+            return OrderFailed("the CA's rate limit is reached", is_refused=True)
+        case errors.Error() if status >= 500:
+            reason = f"{url} is out of service (status {status})"
+        case OSError() if not isinstance(error, ValueError):  # also a missing acme.root_cert
+            reason = f"the request to {url} failed: {error}"
+        case _:
+            reason = f"{url} does not answer as an ACME directory does: {str(error)[:DETAIL_LENGTH_MAX]}"
+    return OrderFailed(reason)
 
 
 def explain(error: messages.Error, settings: Acme) -> str:
@@ -193,6 +413,7 @@ def explain(error: messages.Error, settings: Acme) -> str:
         "caa": f"a CAA record in the DNS forbids this CA to issue certificates for {domain}",
         "rateLimited": "the CA's rate limit is reached",
         "rejectedIdentifier": f"the CA issues no certificates for {domain}: use a public name that you own",
+        "externalAccountRequired": "the CA wants another binding: check acme.eab_key_id and eab_key_file",
         "invalidContact": "the CA rejects acme.email",
     }
     code = "dns" if is_unknown else {"incorrectResponse": "unauthorized"}.get(error.code or "", error.code)

@@ -28,13 +28,24 @@ from node.features.certificates.commands import (
     SiteCertificateKey,
     is_held_by_other,
 )
-from node.features.certificates.schedule import FIRST_DELAY_S, Validity, renewal_s, retry_delay_s
+from node.features.certificates.schedule import (
+    WAIT_S_MAX,
+    Advice,
+    Validity,
+    advice_delay_s,
+    advice_retry_s,
+    allowed_s,
+    renewal_s,
+    retry_delay_s,
+    with_wait,
+)
 from node.features.notifications.admin_alerts import AdminAlerts
 from node.runtime.logs import get_logger
 from node.runtime.node import Node
 from node.runtime.tokens import derive
 from node.server.certificate import Certificate, reload_requests
 from node.social.keys import SITE_PARTITION
+from node.social.people import rfc3339
 
 if TYPE_CHECKING:
     from node.features.certificates import authority
@@ -45,10 +56,9 @@ T = TypeVar("T")
 IDLE_S_MAX: Final = 60.0  # due times follow the wall clock, which may jump
 POSTPONED_S: Final = 1.0  # after the cluster could not take a command
 HOLD_INTERVAL_S: Final = LEASE_MS / 4000
-ADVICE_RETRY_S: Final = 3600.0  # after the CA's advice was not available
-ADVICE_INTERVAL_S_MAX: Final = 86400.0
 TROUBLE_LENGTH_MAX: Final = 1000
 UNREACHED_QUIETLY_MAX: Final = 8  # attempts, or 20 minutes; a shorter outage of the CA is no news
+UNREACHED_QUIETLY_S_MAX: Final = 1200.0
 
 log = get_logger("tls")
 
@@ -57,6 +67,7 @@ class Keeper:
     def __init__(self, node: Node, secret: bytes) -> None:
         self.certificate = Certificate()
         self.validity: Validity | None = None  # of the certificate that is served
+        self.advice: Advice | None = None  # of the CA, for that certificate
         self._settings = acme = node.settings.acme
         self._database = node.database
         self._me = node.directory.identity.node_id
@@ -67,7 +78,8 @@ class Keeper:
         self._row: SiteCertificate | None = None
         self._served = b""  # as it is stored
         self._woken = trio.Event()
-        self._advised_s: float | None = None
+        self._running: authority.Order | None = None
+        self._advice_failures = 0  # in a row
         self._ask_s = 0.0  # when to ask for advice
         self._is_hurried = (
             True  # after a start or SIGHUP, the operator may have removed the cause of a failure
@@ -82,8 +94,23 @@ class Keeper:
 
     @property
     def trouble(self) -> str:
-        """Why the last order failed, or why none can begin; empty otherwise."""
-        return self._postponed or (self._row.trouble if self._row else "")
+        """Why the present order is failing, why the last one failed, or why none can begin; empty
+        otherwise."""
+        failing = self._running.trouble if self._running else ""
+        return failing or self._postponed or (self._row.trouble if self._row else "")
+
+    @property
+    def is_ordering(self) -> bool:
+        """Whether an order is under way that has met no error yet."""
+        if self._postponed or (self._running and self._running.trouble):
+            return False
+        return self._row is not None and is_held_by_other(self._row, "", now_ms())
+
+    @property
+    def is_put_off(self) -> bool:
+        """Whether the CA has asked for a pause, which nothing shortens."""
+        row = self._row
+        return row is not None and _now_s() < min(allowed_s(row.trouble), row.retry_ms / 1000)
 
     def renew_now(self) -> None:
         """Replace the certificate and its key."""
@@ -122,7 +149,7 @@ class Keeper:
         self.certificate.replace(pem)
         until = issued.not_valid_after_utc
         self.validity = Validity(issued.not_valid_before_utc.timestamp(), until.timestamp())
-        self._advised_s, self._ask_s = None, 0.0
+        self.advice, self._ask_s, self._advice_failures = None, 0.0, 0
         log.info("certificate_in_use", domain=self._settings.domain, until=until.isoformat())
 
     # --- ordering --------------------------------------------------------------------------------------
@@ -153,30 +180,37 @@ class Keeper:
             self._is_hurried = False
             return (row.changed_ms + LEASE_MS) / 1000 - now
         if row is not None and row.pem not in (b"", self._unwanted) and self.validity is not None:
-            if now >= self._ask_s:
+            if self._ask_s <= now < self.validity.until_s:
                 await self._ask_for_advice()
                 return 0
-            if now < (due_s := renewal_s(self.validity, self._advised_s)):
+            if now < (due_s := renewal_s(self.validity, self.advice.renewal_s if self.advice else None)):
                 self._hasty = 0
                 return min(due_s, self._ask_s) - now
             # A wrong clock or wrong advice must not cause one order after another.
             if now < (due_s := self._ordered_s + retry_delay_s(self._hasty, is_refused=False, left_s=0)):
                 return due_s - now
-        if row is not None and row.failures and not self._is_hurried and now < row.retry_ms / 1000:
-            return row.retry_ms / 1000 - now
+        if row is not None and row.failures:
+            due_s = row.retry_ms / 1000
+            if now < (due_s := min(due_s, allowed_s(row.trouble)) if self._is_hurried else due_s):
+                return due_s - now
         await self._order(row)
         return 0
 
     async def _ask_for_advice(self) -> None:
-        pem, ask_s = self.certificate.pem, _now_s() + ADVICE_RETRY_S
-        advised_s = self._advised_s
+        pem, advice, failures = self.certificate.pem, self.advice, 0
         try:
-            advised_s, ask_s = await _in_thread(lambda: authority.advice(self._settings, pem))
+            advice, wait_s = await _in_thread(lambda: authority.advice(self._settings, pem))
+            delay_s = advice_delay_s(wait_s)
         except authority.OrderFailed as error:
-            log.info("renewal_advice_unavailable", reason=str(error))
-        if pem is self.certificate.pem:
-            self._advised_s = advised_s
-            self._ask_s = min(max(ask_s, _now_s() + FIRST_DELAY_S), _now_s() + ADVICE_INTERVAL_S_MAX)
+            failures = self._advice_failures + 1
+            delay_s = advice_retry_s(failures - 1, is_temporary=error.is_temporary, wait_s=error.wait_s)
+            log.info("renewal_advice_unavailable", reason=str(error), retry_in_s=round(delay_s))
+        if pem is not self.certificate.pem:
+            return
+        if advice is not None and advice != self.advice:
+            at = rfc3339(int(advice.renewal_s * 1000))
+            log.info("renewal_advised", at=at, explanation_url=advice.explanation_url)
+        self.advice, self._advice_failures, self._ask_s = advice, failures, _now_s() + delay_s
 
     async def _order(self, row: SiteCertificate | None) -> None:
         account = row.account if row else self._sealed(await _in_thread(lambda: authority.new_key()))
@@ -187,23 +221,29 @@ class Keeper:
         self._is_hurried = False
         assert self._row is not None
         account_key, failures = self._box.decrypt(self._row.account), self._row.failures
+        replaced = self.certificate.pem if self._row.pem == self._served else b""  # not that of another CA
         log.info("certificate_ordered", domain=self._settings.domain, ca=self._settings.directory_url)
         try:
-            order = await self._holding(command(), lambda: authority.Order(self._settings, account_key))
+            begin = partial(authority.Order, self._settings, account_key, replaced)
+            order = self._running = await self._holding(command(), begin)
             await self._send(command(order.challenge))
             pem = await self._holding(command(order.challenge), order.finish)
         except authority.OrderFailed as error:
             left_s = self.validity.until_s - _now_s() if self.validity else 0
             delay_s = retry_delay_s(failures, is_refused=error.is_refused, left_s=left_s)
-            trouble = str(error)[:TROUBLE_LENGTH_MAX]
+            trouble = reason = str(error)[:TROUBLE_LENGTH_MAX]
+            if wait_s := min(error.wait_s, WAIT_S_MAX):
+                trouble, delay_s = with_wait(reason, _now_s() + wait_s), max(delay_s, wait_s)
             log.error("certificate_not_issued", reason=trouble, retry_in_s=round(delay_s))
             await self._send(EndOrder(self._key.name, self._me, b"", trouble, int(delay_s * 1000)))
-            if error.is_refused or failures >= UNREACHED_QUIETLY_MAX:
-                cause = f"{trouble.partition('(')[0]} {self.validity}"
+            if error.is_refused or failures >= UNREACHED_QUIETLY_MAX or wait_s > UNREACHED_QUIETLY_S_MAX:
+                cause = f"{reason.partition('(')[0]} {self.validity}"
                 await self._alerts.tell("certificate", trouble, cause=cause)
         else:
             self._ordered_s, self._hasty = _now_s(), self._hasty + 1
             await self._store(EndOrder(self._key.name, self._me, self._sealed(pem)))
+        finally:
+            self._running = None
 
     async def _holding(self, hold: HoldOrder, work: Callable[[], T]) -> T:
         """Run `work` in a thread, and extend the lease meanwhile."""

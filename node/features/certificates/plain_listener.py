@@ -9,12 +9,12 @@ from msgspec.structs import replace
 
 from cluster.replication.waiters import Postponed
 from node.features.certificates.keeper import Keeper
+from node.runtime.listeners import PLAIN_CONNECTIONS_MAX
 from node.runtime.node import Node
 from node.runtime.supervision import supervised
 from node.server.server import Address, Server
 
 CHALLENGES: Final = "/.well-known/acme-challenge/"
-CONNECTIONS_MAX: Final = 256  # each lasts for one short request
 CONNECTIONS_PER_ADDRESS_MAX: Final = 32  # so that one client cannot keep the CA out
 IDLE_S: Final = 2.0
 NOT_YET: Final = "This site has no certificate yet. If you run it, `heliograph doctor` says why.\n"
@@ -51,8 +51,8 @@ async def run_plain_listener(
         await send({"type": "http.response.body", "body": body})
 
     limits = replace(
-        http, connections_max=CONNECTIONS_MAX, connections_per_address_max=CONNECTIONS_PER_ADDRESS_MAX,
-        event_streams_max=1, idle_s=IDLE_S,
+        http, connections_max=PLAIN_CONNECTIONS_MAX, event_streams_max=1, idle_s=IDLE_S,
+        connections_per_address_max=CONNECTIONS_PER_ADDRESS_MAX,
     )  # fmt: skip
     server = Server(app, limits)
     async with trio.open_nursery() as nursery:

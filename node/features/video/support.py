@@ -10,6 +10,4 @@ def missing() -> str:
     is."""
     if find_spec("av") is not None:
         return ""
-    return (
-        "this server cannot process videos. Its operator can add that with: pip install 'heliograph[video]'"
-    )
+    return "this server cannot process videos. Its operator can add that; `heliograph doctor` says how"

@@ -11,6 +11,7 @@ from urllib.parse import urlsplit
 import msgspec
 
 from cluster.late_imports import LateModule
+from node.operations.maintenance.deployment import BY_HAND, Deployment
 from storage.file_system_type import NETWORK_TYPES
 
 if TYPE_CHECKING:
@@ -22,7 +23,8 @@ DAY_MS: Final = 24 * 3600 * 1000
 BACKUP_DAYS_MAX: Final = 7  # a week of photos is the most that people forgive
 CERTIFICATE_DAYS_MIN: Final = 14  # Let's Encrypt's certificates are renewed 30 days before they expire
 RENEW: Final = "renew it, and find out why that does not happen by itself"
-SPARE_FILES: Final = 200  # open files of a node besides its connections
+ORDERING: Final = "wait a minute"
+PURGE_MS_MAX: Final = 15_000  # a purge is sent within three seconds
 VOLATILE_TYPES: Final = ("tmpfs", "ramfs")
 CONTAINER_TYPES: Final = ("overlay", "aufs")
 # USB disks as they are sold, and folders that a virtual machine shares with its host.
@@ -85,14 +87,14 @@ def problem(check: str, observation: str, advice: str) -> Finding:
     return Finding(check, False, observation, advice)
 
 
-def check_proxy(unlisted: str, trusted: Iterable[str]) -> Finding | None:
+def check_proxy(unlisted: str, trusted: Iterable[str], deployment: Deployment = BY_HAND) -> Finding | None:
     """`unlisted`: an address that sends X-Forwarded-* headers, but is not trusted. A client on the internet
     can send them as well, so only addresses of the own network count."""
     if unlisted and _is_local(unlisted):
         return problem(
             "proxy",
             f"the proxy at {unlisted} is not in http.trusted_proxies, so all people share one rate limit",
-            f"set http.trusted_proxies to {unlisted} and restart the node",
+            f"set http.trusted_proxies to {unlisted} and {deployment.restart}",
         )
     listed = ", ".join(trusted)
     return fine("proxy", f"trusted: {listed}") if listed else None
@@ -105,7 +107,7 @@ def _is_local(address: str) -> bool:
         return False
 
 
-def check_public_url(url: str, *, is_public: bool) -> Finding | None:
+def check_public_url(url: str, deployment: Deployment = BY_HAND, *, is_public: bool) -> Finding | None:
     """`is_public`: the node serves others than this machine."""
     if not url:
         if not is_public:
@@ -120,7 +122,7 @@ def check_public_url(url: str, *, is_public: bool) -> Finding | None:
         return problem(
             "public URL",
             f"{url} is not encrypted, so anybody in the same Wi-Fi can read passwords",
-            "run the node with --domain, or behind a proxy with a certificate (docs/operators/https.md)",
+            f"{deployment.domain}, or use a proxy with a certificate (docs/operators/https.md)",
         )
     return fine("public URL", url)
 
@@ -197,7 +199,9 @@ def check_automatic_backups(status: BackupStatus) -> Finding | None:
     return fine("backup", f"automatic; the last is of {last}" if last else "the first one is being made")
 
 
-def check_backup(last_ms: int, created_ms: int, now_ms: int, *, has_posts: bool) -> Finding | None:
+def check_backup(
+    last_ms: int, created_ms: int, now_ms: int, deployment: Deployment = BY_HAND, *, has_posts: bool
+) -> Finding | None:
     """`last_ms`: when the last backup succeeded, 0 if none did; `created_ms`: when the node was made."""
     if not has_posts:
         return None
@@ -205,11 +209,7 @@ def check_backup(last_ms: int, created_ms: int, now_ms: int, *, has_posts: bool)
     if days <= BACKUP_DAYS_MAX:
         return fine("backup", f"{days} days old") if last_ms else None
     observation = f"the last backup is {days} days old" if last_ms else f"no backup was made in {days} days"
-    return problem(
-        "backup",
-        observation,
-        "set backup.destination to a folder on another disk, or run `heliograph backup create FOLDER`",
-    )
+    return problem("backup", observation, deployment.backups)
 
 
 def check_certificate(pem: bytes, host: str, now_ms: int) -> Finding:
@@ -224,17 +224,30 @@ def check_certificate(pem: bytes, host: str, now_ms: int) -> Finding:
     return certificate_age(days)
 
 
-def check_ordered_certificate(left_ms: int | None, trouble: str) -> Finding:
+def check_ordered_certificate(
+    left_ms: int | None,
+    trouble: str,
+    *,
+    is_ordering: bool = False,
+    is_put_off: bool = False,
+    explanation_url: str = "",
+) -> Finding:
     """Check the certificate of `acme.domain`. `left_ms`: until it expires; None if there is none yet.
-    `trouble`: why the last order failed."""
+    `trouble`: why the last order failed. `is_put_off`: the CA has asked for a pause. `explanation_url`: of
+    the CA's advice on the renewal."""
     state = "there is none yet" if left_ms is None else f"valid for {left_ms // DAY_MS} days"
     if left_ms is not None and left_ms <= 0:
         state = "it has expired"
+    if explanation_url:
+        state += f" (the CA explains the time of its renewal at {explanation_url} )"
     if trouble:
         advice = "remove the cause, then run `heliograph node renew-certificate`"
-        return problem("certificate", f"{state}, and the last order failed: {trouble}", advice)
+        if is_put_off:
+            advice = "wait until then; the node orders again by itself"
+        observation = f"{state}, and the last order failed: {trouble}"
+        return problem("certificate", observation, ORDERING if is_ordering else advice)
     if left_ms is None or left_ms <= 0:
-        return problem("certificate", f"{state}, and one is being ordered", "wait a minute")
+        return problem("certificate", f"{state}, and one is being ordered", ORDERING)
     return fine("certificate", state)
 
 
@@ -262,18 +275,32 @@ def _covers(certificate: "x509.Certificate", host: str) -> bool:
     return host in known or host in addresses or f"*.{host.partition('.')[2]}" in known
 
 
-def check_open_files(limit: int, connections_max: int) -> Finding:
-    """`limit`: the open files that the operating system allows the node. `connections_max` includes the
-    streams of live events."""
-    needed = connections_max + SPARE_FILES
+def check_open_files(limit: int, needed: int, deployment: Deployment = BY_HAND) -> Finding:
+    """`limit`: the open files that the operating system allows the node."""
     if limit < needed:
         return problem(
             "open files",
             f"the node may open {limit} files, and needs {needed} for http.connections_max and "
             "http.event_streams_max",
-            f"set LimitNOFILE={needed} in the service, or lower one of them",
+            deployment.open_files.format(needed=needed) + ", or lower one of them",
         )
     return fine("open files", f"{limit} allowed")
+
+
+def unreadable_file(setting: str, path: str, deployment: Deployment) -> Finding:
+    return problem("files", f"the node cannot read {setting}, {path}", deployment.access)
+
+
+def check_purges(trouble: str, waiting_ms: int) -> Finding:
+    """`trouble`: why this node cannot purge. `waiting_ms`: the age of the oldest purge, whichever node is to
+    send it."""
+    advice = "check http.purge_url and http.purge_header_file on every node; purges are repeated"
+    exposed = "so deleted and private files may still be public at the CDN"
+    if trouble:
+        return problem("cdn", f"purges fail, {exposed}: {trouble}", advice)
+    if waiting_ms > PURGE_MS_MAX:
+        return problem("cdn", f"a purge has been waiting for {waiting_ms // 1000} s, {exposed}", advice)
+    return fine("cdn", "no purge is failing")
 
 
 def check_admin(setup_url: str) -> Finding | None:
@@ -301,9 +328,14 @@ def check_search(state: str, *, is_late: bool) -> Finding:
     return problem("search", f"new posts cannot be found: the index is {state}", advice)
 
 
-def check_videos(*, is_supported: bool) -> Finding:
+def check_videos(deployment: Deployment = BY_HAND, *, is_supported: bool) -> Finding:
     if is_supported:
         return fine("videos", "supported")
-    return problem(
-        "videos", "videos are rejected", "run `pip install 'heliograph[video]'` and restart the node"
-    )
+    return problem("videos", "videos are rejected", deployment.install("video"))
+
+
+def check_classifier(model: str, deployment: Deployment, *, is_supported: bool) -> Finding | None:
+    if not model or is_supported:
+        return None
+    observation = "moderation.classifier_model is set, but onnxruntime is missing, so no photo is classified"
+    return problem("classifier", observation, deployment.install("classifier"))

@@ -6,11 +6,14 @@ import threading
 from contextlib import contextmanager
 from http.client import HTTPConnection
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
 
 import pytest
 from click.testing import CliRunner
 
 from cli.main import main
+from cli.operator.doctor import described, from_outside
+from node.operations.maintenance.diagnosis import problem
 from tests.cli.live import running
 
 
@@ -91,8 +94,6 @@ def test_behind_a_proxy(tmp_path):
 
 @pytest.mark.parametrize("body", [b"It works!", b"{}"])
 def test_another_program_at_the_public_url(body):
-    from cli.operator.doctor import from_outside
-
     with proxy(do_GET=lambda handler: handler._answer(200, body)) as (_, url):
         [finding] = from_outside(url, 1 << 20)
     assert "leads to something else" in finding.found
@@ -106,11 +107,16 @@ def redirect(handler):
 
 
 def test_a_redirect_at_the_public_url():
-    from cli.operator.doctor import from_outside
-
     with proxy(do_GET=redirect) as (_, url):
         [finding] = from_outside(url, 1 << 20)
     assert "set http.public_url to https://photos.example if" in finding.advice
+
+
+def test_advice_repeats_how_the_doctor_was_called(monkeypatch):
+    monkeypatch.setattr("sys.argv", ["/srv/a b/heliograph"])
+    monkeypatch.setenv("SUDO_USER", "ann")
+    line = described(problem("search", "late", "run `heliograph node reindex`"), Path("/srv/data"))
+    assert line.endswith("run `sudo '/srv/a b/heliograph' node reindex --data /srv/data`")
 
 
 def test_a_wrong_directory(tmp_path):
@@ -118,8 +124,6 @@ def test_a_wrong_directory(tmp_path):
 
 
 def test_no_answer():
-    from cli.operator.doctor import from_outside
-
     with socket.create_server(("127.0.0.1", 0)) as closed:
         port = closed.getsockname()[1]
     [finding] = from_outside(f"http://127.0.0.1:{port}", 1 << 20)

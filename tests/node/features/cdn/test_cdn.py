@@ -58,6 +58,11 @@ async def until(condition):
             await trio.sleep(0.01)
 
 
+async def findings(node):
+    diagnosis = (await node.admin.get("/v1/admin/diagnosis")).json()
+    return {finding["check"]: finding for finding in diagnosis["findings"]}
+
+
 @asynccontextmanager
 async def with_post(tmp_path, cdn, *flags):
     async with running(tmp_path / "node", *cdn.flags, *flags) as node:
@@ -88,9 +93,15 @@ async def test_a_private_account_leaves_the_cdn(tmp_path, cdn, api):
 @pytest.mark.slow
 async def test_the_purge_of_a_deleted_post_survives_an_outage_and_a_restart(tmp_path, cdn):
     cdn.is_down = True
-    async with with_post(tmp_path, cdn) as (_, ada, post):
+    async with with_post(tmp_path, cdn) as (node, ada, post):
+        assert (await findings(node))["cdn"]["ok"]
         await ada.call("DELETE", f"/v1/posts/{post['id']}")
         await until(lambda: cdn.refused > 1)
+        assert "127.0.0.1 purged no file" in (await findings(node))["cdn"]["found"]
     cdn.is_down = False
-    async with running(tmp_path / "node", *cdn.flags):
+    async with running(tmp_path / "node", *cdn.flags) as node:
         await until(lambda: post["photo_url"] in cdn.purged)
+        assert (await findings(node))["cdn"]["ok"]
+        (tmp_path / "header").unlink()
+        after = await findings(node)
+        assert not after["cdn"]["ok"] and "http.purge_header_file" in after["files"]["found"]

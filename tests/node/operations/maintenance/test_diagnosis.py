@@ -1,5 +1,6 @@
 """The checks of `heliograph doctor`: what they find, and what they advise."""
 
+import sys
 from datetime import UTC, datetime, timedelta
 
 import pytest
@@ -8,11 +9,13 @@ from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ed25519
 from cryptography.x509.oid import NameOID
 
+from node.operations.maintenance.deployment import IMAGE, SERVICE
 from node.operations.maintenance.diagnosis import (
     DAY_MS,
     check_admin,
     check_backup,
     check_certificate,
+    check_classifier,
     check_clock,
     check_disk,
     check_file_system,
@@ -21,10 +24,12 @@ from node.operations.maintenance.diagnosis import (
     check_open_files,
     check_proxy,
     check_public_url,
+    check_purges,
     check_search,
     check_videos,
     unreadable_certificate,
 )
+from tests.test_layering import ROOT
 
 NOW = datetime(2027, 1, 15, 8, tzinfo=UTC)
 NOW_MS = int(NOW.timestamp() * 1000)
@@ -78,11 +83,21 @@ BAD = [
     (check_certificate(certificate("photos.example", days=-1), "photos.example", NOW_MS), "renew"),
     (check_certificate(certificate("other.example", days=80), "photos.example", NOW_MS), "photos.example"),
     (check_certificate(b"no certificate", "photos.example", NOW_MS), "PEM"),
-    (check_open_files(1024, 10_000), "LimitNOFILE=10200"),
+    (check_open_files(1024, 10_000), "LimitNOFILE=10000"),
     (check_admin("http://127.0.0.1:8000/setup/abc"), "/setup/abc"),
     (check_mail("mail.example", "535 wrong password"), "heliograph mail test"),
     (check_search("90 s behind", is_late=True), "heliograph node reindex"),
-    (check_videos(is_supported=False), "heliograph[video]"),
+    (
+        check_videos(is_supported=False),
+        f"{sys.executable} -m pip install --constraint {ROOT}/requirements.lock 'av>",
+    ),
+    (check_videos(SERVICE, is_supported=False), "systemctl restart heliograph"),
+    (check_videos(IMAGE, is_supported=False), "--build-arg EXTRAS='[video]'"),
+    (check_classifier("model.onnx", SERVICE, is_supported=False), f"sudo {sys.executable} -m pip install"),
+    (check_open_files(1024, 30_000, SERVICE), "sudo heliograph setup"),
+    (check_open_files(1024, 30_000, IMAGE), "--ulimit nofile=30000"),
+    (check_backup(0, 0, NOW_MS, SERVICE, has_posts=True), "setup --backups"),
+    (check_purges("", 60_000), "every node"),
 ]
 
 
