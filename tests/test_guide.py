@@ -133,6 +133,13 @@ def test_the_guide_leads_to_a_public_site_within_five_minutes(kind, server, tmp_
             mail.stop()
         assert f"Create the first admin at https://localhost:{port}/" in printed
         assert "terms of service: " in printed and "open sesame" not in printed
+        installed = (path.stem.lower() for path in root.glob("opt/heliograph/lib/*/*/*.dist-info"))
+        lock = (ROOT / "requirements.lock").read_text().lower().replace("-", "_").replace("==", "-").split()
+        assert {name.partition("-")[0] for name in installed if name not in lock} <= {
+            "heliograph",
+            "pip",
+            "setuptools",
+        }
         assert printed.count("Passphrase of the backups: ") == 1
         assert "Our club" in httpx.get(f"https://localhost:{port}/", verify=ca.trust(), trust_env=False).text
         assert re.search("these are fine: .*certificate", printed) and ca.issued() == 1

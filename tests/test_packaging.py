@@ -6,8 +6,11 @@ from importlib.metadata import packages_distributions
 from pathlib import Path
 
 from cli.client.output import DENIED, USAGE
+from node.operations.maintenance.deployment import EXTRAS, IMAGE_MARKER
+from node.runtime.listeners import files_needed
+from node.runtime.settings import Acme, Kafka, Settings
 from tests.lowest import pins
-from tests.test_layering import imports
+from tests.test_layering import SOURCES, imports, source
 
 ROOT = Path(__file__).parents[1]
 UNIT = ROOT / "cli/operator/setup/heliograph.service"
@@ -32,6 +35,23 @@ def test_systemd_starts_a_node_after_the_clock_was_set():
 def test_the_systemd_unit_lets_the_metrics_read_proc_stat():
     """prometheus-client needs /proc/stat for its process_* metrics, and ProcSubset=pid would hide it."""
     assert settings_of(UNIT).get("ProcSubset", "all") == "all"
+
+
+def test_the_unit_and_the_containers_allow_the_open_files_of_a_public_site():
+    needed = files_needed(Settings(acme=Acme(domain="a.test"), kafka=Kafka(enabled=True)))
+    for file in (UNIT, ROOT / "compose.yaml", ROOT / "compose.cluster.yaml", ROOT / "Dockerfile"):
+        assert int(re.search(r"(?i)nofile(?:=|: )(\d+)", file.read_text())[1]) >= needed > 30_000
+
+
+def test_advice_names_the_packages_of_extras_because_heliograph_is_not_on_pypi():
+    for extra, packages in EXTRAS.items():
+        listed = re.search(rf"^{extra} =\n((?: +.*\n)+)", (ROOT / "setup.cfg").read_text(), re.MULTILINE)
+        assert tuple(listed[1].split()) == packages
+    texts = {path: source(path) for path in SOURCES} | {
+        doc: doc.read_text() for doc in ROOT.glob("docs/**/*.md")
+    }
+    assert [name for name, text in texts.items() if "heliograph[" in text] == []
+    assert f"touch /opt/heliograph/{IMAGE_MARKER.name}" in (ROOT / "Dockerfile").read_text()
 
 
 def test_the_image_contains_exactly_the_files_that_the_dockerfile_copies():

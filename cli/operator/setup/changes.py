@@ -63,6 +63,28 @@ class File:
 
 
 @dataclass(frozen=True)
+class Handover:
+    """A file that the operator has put among the secrets, or a folder above it. Its content stays."""
+
+    path: Path
+
+    def difference(self, user: User | None) -> str:
+        status = self.path.stat()
+        if not user or (stat.S_IMODE(status.st_mode), status.st_uid, status.st_gid) == self._wanted(user):
+            return ""
+        return f"give {self.path} the mode {self._wanted(user)[0]:o} and access for {NAME}"
+
+    def make(self, user: User | None) -> None:
+        if user:
+            mode, *owner = self._wanted(user)
+            self.path.chmod(mode)
+            os.chown(self.path, *owner)
+
+    def _wanted(self, user: User) -> tuple[int, int, int]:
+        return (0o750, 0, user.gid) if self.path.is_dir() else (0o600, *user)
+
+
+@dataclass(frozen=True)
 class Folder:
     """A folder that belongs to the node's user. `marker` is a file that shows that it is Heliograph's."""
 
@@ -90,6 +112,9 @@ class Folder:
                 for name in (*folders, *files):
                     os.chown(name, *user, dir_fd=parent, follow_symlinks=False)
             os.chown(self.path, *user)  # Last, so that the next run completes an interrupted one.
+
+
+Change = File | Handover | Folder
 
 
 def _make_parents(path: Path) -> None:

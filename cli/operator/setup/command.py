@@ -26,25 +26,24 @@ from cli.client.output import (
     print_json,
     printable,
 )
-from cli.operator.doctor import examine
+from cli.operator.doctor import described, examine
 from cli.operator.setup import systemd
-from cli.operator.setup.changes import File, Folder
+from cli.operator.setup.changes import Change, File, Folder, Handover
 from cli.operator.setup.questions import Interview, absolute
+from cli.operator.setup.recipients import require_named_secrets
 from cli.operator.setup.settings_file import SettingsFile
 from cli.operator.setup.systemd import NAME, User
-from node.operations.maintenance.diagnosis import Finding
-from node.runtime.settings import FROM_ACME
+from cli.operator.setup.trials import keep_earlier_passphrase, try_secrets
+from node.operations.maintenance.diagnosis import ORDERING, Finding
+from node.runtime.listeners import files_needed
+from node.runtime.settings_sources import named_files
 from node.runtime.text_input import NotText, decode
+from storage.missing_disks import listed_but_unmounted, probably_unmounted
 
 SITE: Final = "/v1/admin/site"
 POLL_S: Final = 0.5
 LOG: Final = f"`journalctl -u {NAME} -n 20` shows its log"
-# The settings that name a file which the node reads.
-FILE_SETTINGS: Final = (
-    *("http.tls_cert", "http.tls_key", "kafka.tls_cert", "kafka.tls_key", "acme.root_cert"),
-    *("acme.eab_key_file", "mail.password_file", "mail.oauth_file", "backup.passphrase_file"),
-    *("backup.bucket_key_file", "storage.bucket_key_file", "moderation.classifier_model"),
-)
+FAILURE_GRACE_S: Final = 10.0  # in which the node or the CA may overcome a failure by itself
 REACHABLE: Final = ("node", "certificate", "address")  # the checks without which nobody can use the site
 
 
@@ -108,6 +107,7 @@ class Result(msgspec.Struct):
     "--set", "flags", metavar="KEY=VALUE", multiple=True, help="Any other setting. Repeat for more."
 )
 @click.option("--yes", "-y", is_flag=True, help="Ask nothing. What no option names stays as it is.")
+@click.option("--no-trials", is_flag=True, help="Write secrets without trying them at their servers first.")
 @click.option("--dry-run", is_flag=True, help="Only show the changes.")
 @click.option(
     "--wait",
@@ -140,6 +140,7 @@ def setup(
     backup_passphrase_file: BinaryIO | None,
     flags: tuple[str, ...],
     yes: bool,
+    no_trials: bool,
     dry_run: bool,
     wait: float,
     root: Path,
@@ -169,13 +170,17 @@ def setup(
         folder = absolute(interview.answer("Folder for the data", data, str(places.data)) or places.data)
         interview.mail(mail_server, mail_user, mail_sender, mail_password_file)
         interview.backups(backups, backup_passphrase_file, backup_key_file, backup_region)
-        for key, path in _input_files(file).items():
-            file[key] = str(path)  # The service has another working directory.
+        file.set_default("accounts.admin_first", True)
+        require_named_secrets(file, interview.secrets)
+        _require_files(interview)
         interview.terms(agree_terms, dry_run)
+        if not no_trials:
+            try_secrets(interview, is_dry=dry_run)
+        keep_earlier_passphrase(interview)
 
         command = [*systemd.program(), "node", "run", "--data", str(folder), "--config", str(file.path)]
         user = None if obstacle else systemd.find_user(root)
-        pending = _pending(interview, folder, command, None if obstacle else root, user)
+        pending = _pending(interview, folder, command, root, user, has_service=not obstacle)
         changes = list(pending.values())
         if not obstacle and not user:
             changes.insert(0, f"create the user {NAME}")
@@ -212,9 +217,13 @@ def setup(
         raise SystemExit(FAILED)
 
 
-def _input_files(file: SettingsFile) -> dict[str, Path]:
-    """Return the files that the node reads, by their settings."""
-    return {key: absolute(str(file[key])) for key in FILE_SETTINGS if file[key] not in ("", FROM_ACME)}
+def _require_files(interview: Interview) -> None:
+    """Exit if a file that the node reads is missing."""
+    for key, named in named_files(interview.file.checked()).items():
+        path = absolute(named)
+        if path not in interview.secrets and not path.is_file():
+            fail(f"{key}: {path} is not a file", USAGE)
+        interview.file[key] = str(path)  # The service has another working directory.
 
 
 def _site_name(data: Path) -> str:
@@ -227,43 +236,77 @@ def _site_name(data: Path) -> str:
 
 
 def _pending(
-    interview: Interview, data: Path, command: list[str], root: Path | None, user: User | None
-) -> dict[File | Folder, str]:
-    """Return what must be made, and a description of each change. Without `root`, there is no service."""
-    file = interview.file
-    backup = file.checked().backup
-    folders = [Folder(data, "node.json")]
+    interview: Interview, data: Path, command: list[str], root: Path, user: User | None, *, has_service: bool
+) -> dict[Change, str]:
+    """Return what must be made, and a description of each change."""
+    file, settings = interview.file, interview.file.checked()
+    backup = settings.backup
+    folders = {"--data": Folder(data, "node.json")}
     if backup.destination.startswith("/"):
         if Path(backup.destination).is_relative_to(data):
             fail("backups in the data directory would be lost with it; choose another folder", USAGE)
-        folders.append(Folder(Path(backup.destination), "keys.json"))
+        folders["backup.destination"] = Folder(Path(backup.destination), "keys.json")
     if backup.trial_folder:
-        folders.append(Folder(Path(backup.trial_folder), ""))
-    secrets = [
-        File(path, text, 0o600, _text_of(path), is_secret=True) for path, text in interview.secrets.items()
+        folders["backup.trial_folder"] = Folder(Path(backup.trial_folder), "")
+    wanted: list[Change] = [
+        *(folder for key, folder in folders.items() if _has_disk(key, folder.path, file, data, root)),
+        *(
+            File(path, text, 0o600, _text_of(path), is_secret=True)
+            for path, text in interview.secrets.items()
+        ),
+        File(file.path, file.text, 0o640, file.before),
     ]
-    inputs = _input_files(file)
-    for key, path in inputs.items():
-        if path in interview.secrets:
-            continue
-        if not path.is_file():
-            fail(f"{key}: {path} is not a file", USAGE)
-        if key.endswith("_file") and path.parent == interview.secrets_folder:
-            secrets.append(File(path, _text_of(path), 0o600, _text_of(path), is_secret=True))
-        elif root:
-            systemd.require_access(path, user)
-    wanted: list[File | Folder] = [*folders, *secrets, File(file.path, file.text, 0o640, file.before)]
-    if root:
-        for folder in systemd.program_folders():
-            systemd.require_access(folder, user)
+    if has_service:
+        inputs = named_files(settings)
+        handed = _handed_over(interview, inputs, user)
+        for path in (*systemd.program_folders(), *inputs.values()):
+            systemd.require_access(path, user, only_parents=path in interview.secrets, granted=handed)
         for item in wanted:
-            systemd.require_access(item.path, user, only_parents=True)
-        readable = sorted({*systemd.program_folders(), file.path, *inputs.values()})
-        unit = systemd.unit(command, [folder.path for folder in folders], readable)
+            systemd.require_access(item.path, user, only_parents=True, granted=handed)
+        files = {*inputs.values(), *(path.resolve() for path in inputs.values())}
+        writable = [folder.path for folder in folders.values()]
+        readable = sorted({*systemd.program_folders(), file.path, *files})
+        unit = systemd.unit(command, writable, readable, {*writable, *files} - {data}, files_needed(settings))
         summary = "\n".join(f"+{line}" for line in re.findall(r"^(?:ExecStart|\w+Paths)=.*", unit, re.M))
-        wanted.append(File(root / UNIT, unit, 0o644, _text_of(root / UNIT), summary=summary))
-    owner = user or (systemd.NOBODY_YET if root else None)
+        wanted += [
+            *map(Handover, handed),
+            File(root / UNIT, unit, 0o644, _text_of(root / UNIT), summary=summary),
+        ]
+    owner = user or (systemd.NOBODY_YET if has_service else None)
     return {item: change for item in wanted if (change := item.difference(owner))}
+
+
+def _has_disk(key: str, folder: Path, file: SettingsFile, data: Path, root: Path) -> bool:
+    """Return False for a folder of an earlier run whose disk is not mounted now. Exits if it is the data
+    directory, which would become an empty site, or if it is new."""
+    if unit := _text_of(root / UNIT):
+        is_known = folder in systemd.writable_paths(unit)
+    else:
+        is_known = folder != data and file[key] == file.earlier(key) and (data / "node.json").exists()
+    point = (probably_unmounted if is_known else listed_but_unmounted)(folder, root / "etc/fstab")
+    if point is None:
+        return True
+    problem = f"{key}: no disk is mounted at {point}. Mount it"
+    if not listed_but_unmounted(folder, root / "etc/fstab"):
+        problem += f"; or, if none belongs there, create {folder} and run setup again"
+    if folder == data or not is_known:
+        fail(problem, USAGE)
+    note(f"warning: {problem}")
+    return False
+
+
+def _handed_over(interview: Interview, inputs: dict[str, Path], user: User | None) -> list[Path]:
+    """Return what the service is given in the folder of secrets: the secrets that the settings name, and
+    other files and folders that it could not read."""
+    paths, folder = set(), interview.secrets_folder
+    for key, path in inputs.items():
+        if not path.is_relative_to(folder):
+            continue
+        barriers = systemd.barriers(path, user)
+        paths |= {step for step in barriers if step.resolve().is_relative_to(folder.resolve())}
+        if key.endswith("_file"):
+            paths.add(path)
+    return sorted(paths - set(interview.secrets))
 
 
 def _text_of(path: Path) -> str:
@@ -274,7 +317,7 @@ def _text_of(path: Path) -> str:
 
 
 def _apply(
-    items: list[File | Folder],
+    items: list[Change],
     root: Path | None,
     user: User | None,
     passphrase: str,
@@ -321,15 +364,18 @@ def _start(result: Result, name: str | None, wait_s: float, as_json: bool) -> No
     findings = examine(target)
     if _is_unreachable(findings) and settings.acme.domain:
         note(f"Waiting up to {wait_s:.0f} s for the certificate…")
-    while _is_unreachable(findings) and time.monotonic() < deadline:
+    hopeful_until = time.monotonic() + FAILURE_GRACE_S
+    while _is_unreachable(findings) and time.monotonic() < min(deadline, hopeful_until):
         time.sleep(POLL_S * 4)
         findings = examine(target)
+        if any(finding.advice == ORDERING for finding in findings):
+            hopeful_until = time.monotonic() + FAILURE_GRACE_S
     result.findings = [finding for finding in findings if finding.check != "admin"]
     result.url = settings.http.public_url or f"http://{settings.http.host}:{settings.http.port}"
     result.setup_url = site.get("setup_url", "")
     problems = [finding for finding in result.findings if not finding.ok]
     for problem in problems:
-        note(f"{problem.check}: {problem.found}. Advice: {problem.advice}")
+        note(described(problem))
     note(f"`{called()} doctor` found {len(problems) or 'no'} problem{'s' * (len(problems) != 1)}.")
     if not as_json:
         state = "cannot be reached yet" if _is_unreachable(findings) else "runs"

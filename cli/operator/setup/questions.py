@@ -11,11 +11,16 @@ import click
 
 from cli.client.output import USAGE, fail, note
 from cli.client.secret_input import ask
+from cli.operator.setup.recipients import MAIL_SECRETS, is_carried_over
 from cli.operator.setup.settings_file import SettingsFile
 
 NONE: Final = "none"  # the answer that removes a value, because an empty one keeps it
 PASSPHRASE_BYTES: Final = 24
 SMTPS_PORT: Final = 465
+TYPED_SECRETS: Final = {  # setting → the secret's name, and the option that gives it
+    "mail.password_file": ("mail password", "--mail-password-file"),
+    "backup.passphrase_file": ("passphrase of the backups", "--backup-passphrase-file"),
+}
 
 
 @dataclass
@@ -44,6 +49,8 @@ class Interview:
         file = self.file
         host = f"[{file['mail.host']}]" if ":" in file["mail.host"] else file["mail.host"]
         current = host and f"{host}:{file['mail.port']}"
+        if server or user:
+            file.named.add("mail.host")
         server = self.answer("Mail server, as HOST:PORT", server, current)
         if not server:
             if user or sender or password:
@@ -55,11 +62,14 @@ class Interview:
         file["mail.user"] = user = self.answer("User at the mail server", user, file["mail.user"])
         usual_sender = file["mail.sender"] or (user if "@" in user else "")
         file["mail.sender"] = self.answer("Sender of the mails", sender, usual_sender)
-        has_secret = file["mail.password_file"] or file["mail.oauth_file"]
-        if password or (user and not has_secret):
-            self._keep(
-                "mail.password_file", ask("mail password", "--mail-password-file", password, confirm=False)
-            )
+        if password:
+            file.named.add("mail.password_file")
+        for key in MAIL_SECRETS:
+            if is_carried_over(file, key):
+                note(f"The secret in {file[key]} is for another mail server or user, so it is not used.")
+                file[key] = ""
+        if password or (user and not any(file[key] for key in MAIL_SECRETS)):
+            self.ask_secret("mail.password_file", password)
             file["mail.oauth_file"] = ""
 
     def _mail_server(self, server: str) -> None:
@@ -88,19 +98,17 @@ class Interview:
         is_bucket = "://" in folder
         if not is_bucket and (key_file or region):
             raise click.UsageError("--backup-key-file and --backup-region need a bucket's URL in --backups")
-        has_backups = is_bucket and self._bucket(folder, key_file, region)
         self.file["backup.destination"] = folder if is_bucket else folder and str(absolute(folder))
+        has_backups = is_bucket and self._bucket(folder, key_file, region)
         key = "backup.passphrase_file"
         if passphrase:
-            self._keep(key, ask("passphrase", "--backup-passphrase-file", passphrase, confirm=False))
+            self.file.named.add(key)
+            self.ask_secret(key, passphrase)
         elif folder and not self.file[key]:
             if (kept := self._path(key)).exists():
                 self.file[key] = str(kept)
             elif has_backups if is_bucket else (absolute(folder) / "keys.json").exists():
-                self._keep(
-                    key,
-                    ask("passphrase of the backups there", "--backup-passphrase-file", None, confirm=False),
-                )
+                self.ask_secret(key)
             else:
                 self.new_passphrase = secrets.token_urlsafe(PASSPHRASE_BYTES)
                 self._keep(key, self.new_passphrase)
@@ -120,12 +128,14 @@ class Interview:
         from node.runtime.settings import SettingsError
 
         file, setting = self.file, "backup.bucket_key_file"
+        if key_file:
+            file.named.add(setting)
+        if is_carried_over(file, setting):
+            note(f"The key in {file[setting]} is for another host, so it is not used.")
+            file[setting] = ""
         key_file = self.answer("File with the id and the secret of its key", key_file, file[setting])
         file["backup.bucket_region"] = self.answer("Its region", region, file["backup.bucket_region"])
-        # Without a destination, the settings are valid before there is a passphrase.
-        destination, file["backup.destination"] = file["backup.destination"], ""
-        settings = file.checked()
-        file["backup.destination"] = destination
+        settings = file.checked("backup.destination=")  # They are valid before there is a passphrase.
         try:
             key = read_key(str(absolute(key_file))) if key_file else None
             if key and key_file != file[setting]:
@@ -161,6 +171,9 @@ class Interview:
                     fail("read the terms, and accept them with --agree-terms", USAGE)
                 click.confirm("Do you accept them?", abort=True, err=True)
         self.file["acme.agree_terms"] = True
+
+    def ask_secret(self, key: str, given: BinaryIO | None = None) -> None:
+        self._keep(key, ask(*TYPED_SECRETS[key], given, confirm=False))
 
     def _path(self, key: str) -> Path:
         return self.secrets_folder / key.removesuffix("_file").replace(".", "-")

@@ -25,7 +25,20 @@ class SettingsFile:
             fail(f"{path} is not TOML: {error}", USAGE)
         if strays := [name for name, table in self._document.items() if not isinstance(table, dict)]:
             fail(f"{path}: {strays[0]} is outside of a section such as [http]", USAGE)
+        self._earlier = self._document.unwrap()
         self.changed: set[str] = set()
+        self.named: set[str] = set()  # by an option of this run, even if the value stays
+
+    def earlier(self, key: str) -> Any:
+        """Return the value from before this run."""
+        section, _, name = key.partition(".")
+        return self._earlier.get(section, {}).get(name, DEFAULTS[key])
+
+    def set_default(self, key: str, value: Any) -> None:
+        """Set a value, unless the operator has chosen one."""
+        section, _, name = key.partition(".")
+        if name not in self._document.get(section, {}):
+            self[key] = value
 
     def __getitem__(self, key: str) -> Any:
         section, _, name = key.partition(".")
@@ -35,7 +48,7 @@ class SettingsFile:
         section, _, name = key.partition(".")
         # A port or host that equals the default still counts, because a domain changes these defaults.
         is_written = name in self._document.get(section, {})
-        if value == self[key] and (is_written or (not value and section != "http")):
+        if value == self[key] and (is_written or (value == "" and section != "http")):
             return
         if section not in self._document:
             self._document[section] = tomlkit.table()
@@ -47,6 +60,7 @@ class SettingsFile:
         try:
             for key, value in parse_flags(flags).items():
                 self[key] = list(value) if isinstance(value, tuple) else value
+                self.named.add(key)
         except SettingsError as error:
             fail(str(error), USAGE)
 
@@ -54,13 +68,13 @@ class SettingsFile:
     def text(self) -> str:
         return tomlkit.dumps(self._document)
 
-    def checked(self) -> Settings:
+    def checked(self, *flags: str) -> Settings:
         """Return the settings that the service would have. Exits if a node could not start with them."""
         with tempfile.NamedTemporaryFile("w", encoding="utf-8") as draft:
             draft.write(self.text)
             draft.flush()
             try:
-                return load(config=Path(draft.name), environment={})
+                return load(flags=flags, config=Path(draft.name), environment={})
             except SettingsError as error:
                 message = str(error)
                 if message.partition(":")[0] in self.changed:  # The value is an answer, not yet in the file.

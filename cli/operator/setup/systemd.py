@@ -3,10 +3,11 @@
 import os
 import pwd
 import re
+import shlex
 import stat
 import subprocess
 import sys
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from importlib.resources import files
 from pathlib import Path
 from shutil import which
@@ -19,6 +20,7 @@ NAME: Final = "heliograph"  # of the service, its user and its group
 USER_LINE: Final = f'u {NAME} - "Heliograph photo-sharing server"'  # sysusers.d(5)
 # ProtectHome= and PrivateTmp= hide these folders from the service.
 HIDDEN: Final = ("/home", "/root", "/run/user", "/tmp", "/var/tmp")
+OPEN_FILES_MIN: Final = 65536  # twice what the usual settings need, so that they can be raised by hand
 BOOTED: Final = ("initializing", "starting", "running", "degraded", "maintenance")
 
 
@@ -88,8 +90,15 @@ def program_folders() -> list[Path]:
     return sorted({folder for folder in folders if not set(folder.parents) & set(folders)})
 
 
-def unit(command: list[str], writable: list[Path], readable: list[Path]) -> str:
-    """Return the unit that runs `command` and reaches the given paths."""
+def unit(
+    command: list[str],
+    writable: list[Path],
+    readable: list[Path],
+    optional: Collection[Path] = (),
+    open_files: int = 0,
+) -> str:
+    """Return the unit that runs `command` and reaches the given paths. It starts without the `optional` ones,
+    and waits for the disks of the others that it writes."""
     paths = {
         "ReadWritePaths": [path for path in writable if not _is_hidden(path)],
         "BindPaths": [path for path in writable if _is_hidden(path)],
@@ -97,29 +106,53 @@ def unit(command: list[str], writable: list[Path], readable: list[Path]) -> str:
             path for path in readable if _is_hidden(path) and not any(map(path.is_relative_to, writable))
         ],
     }
+    words = {key: [f"-{path}" if path in optional else path for path in paths[key]] for key in paths}
+    required = [path for path in writable if path not in optional]
     lines = {
+        "RequiresMountsFor": f"RequiresMountsFor={_quoted(required)}",
         "ExecStart": f"ExecStart={_quoted(command)}",
-        "ReadWritePaths": "\n".join(f"{key}={_quoted(value)}" for key, value in paths.items() if value),
+        "LimitNOFILE": f"LimitNOFILE={max(open_files, OPEN_FILES_MIN)}",
+        "ReadWritePaths": "\n".join(f"{key}={_quoted(value)}" for key, value in words.items() if value),
     }
     template = files(__package__).joinpath("heliograph.service").read_text(encoding="utf-8")
     return "".join(lines.get(line.partition("=")[0], line) + "\n" for line in template.splitlines())
 
 
-def require_access(path: Path, user: User | None, *, only_parents: bool = False) -> None:
-    """Exit if the service could not read `path`. Above a hidden path, systemd creates folders of its own."""
-    parents = [] if _is_hidden(path) else [(parent, stat.S_IXOTH) for parent in path.parents]
-    for step, permission in parents if only_parents else [*parents, (path, stat.S_IROTH)]:
-        if not step.exists():
-            continue
-        status = step.stat()
-        shift = 6 if user and status.st_uid == user.uid else 3 if user and status.st_gid == user.gid else 0
-        if not status.st_mode & permission << shift and not _has_access_list(step):
+def writable_paths(unit_text: str) -> list[Path]:
+    lines = re.findall(r"^(?:ReadWrite|Bind)Paths=(.*)$", unit_text, re.MULTILINE)
+    return [Path(word.removeprefix("-")) for line in lines for word in shlex.split(line)]
+
+
+def barriers(path: Path, user: User | None, *, only_parents: bool = False) -> list[Path]:
+    """Return the folders that the service could not pass on the way to `path`, also behind a link, and `path`
+    if it could not read that. Above a hidden path, systemd creates folders of its own."""
+    ends = [end for end in (path, path.resolve()) if not _is_hidden(end)]
+    steps = {parent: stat.S_IXOTH for end in ends for parent in end.parents}
+    if not only_parents:
+        steps[path] = stat.S_IROTH
+    return [step for step, permission in steps.items() if step.exists() and not _may(user, permission, step)]
+
+
+def require_access(
+    path: Path, user: User | None, *, only_parents: bool = False, granted: Collection[Path] = ()
+) -> None:
+    """Exit if the service could not read `path`, even with access to the `granted` paths."""
+    for step in barriers(path, user, only_parents=only_parents):
+        if step not in granted:
+            status = step.stat()
             fail(
                 f"the service runs as the user {NAME}, who cannot reach {path}: {step} has the mode "
                 f"{stat.S_IMODE(status.st_mode):o} and belongs to {_owner(status.st_uid)}. Allow access, or "
                 "use another place",
                 USAGE,
             )
+
+
+def _may(user: User | None, permission: int, path: Path) -> bool:
+    """`permission`: the bit for others."""
+    status = path.stat()
+    shift = 6 if user and status.st_uid == user.uid else 3 if user and status.st_gid == user.gid else 0
+    return bool(status.st_mode & permission << shift) or _has_access_list(path)
 
 
 def _has_access_list(path: Path) -> bool:

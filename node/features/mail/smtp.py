@@ -70,7 +70,11 @@ class Undeliverable(Exception):
         self.is_final = is_final
 
 
-class TokenRejected(Undeliverable):
+class SignInRefused(Undeliverable):
+    """The mail server or the provider of tokens did not accept the secret."""
+
+
+class TokenRejected(SignInRefused):
     """The mail server did not accept the access token."""
 
 
@@ -91,9 +95,9 @@ def compose(
     return message
 
 
-def deliver(settings: MailSettings, message: EmailMessage, tokens: AccessTokens | None = None) -> None:
-    """Blocks until the mail server has accepted the mail. `tokens` replace the password. Raises
-    Undeliverable."""
+def deliver(settings: MailSettings, message: EmailMessage | None, tokens: AccessTokens | None = None) -> None:
+    """Blocks until the mail server has accepted the mail, or without one the sign-in. `tokens` replace the
+    password. Raises Undeliverable."""
     if tokens is None:
         _deliver(settings, message, "")
         return
@@ -104,11 +108,11 @@ def deliver(settings: MailSettings, message: EmailMessage, tokens: AccessTokens 
         except TokenRejected:  # it may have been revoked before its time
             _deliver(settings, message, tokens.get(rejected=token))
     except OAuthError as error:
-        raise Undeliverable(f"mail.oauth_file: {_clean(str(error))}") from None
+        kind = SignInRefused if error.code else Undeliverable
+        raise kind(f"mail.oauth_file: {_clean(str(error))}") from None
 
 
-def _deliver(settings: MailSettings, message: EmailMessage, token: str) -> None:
-    to = message["To"]
+def _deliver(settings: MailSettings, message: EmailMessage | None, token: str) -> None:
     try:
         server = _connected(settings)
         try:
@@ -118,7 +122,8 @@ def _deliver(settings: MailSettings, message: EmailMessage, token: str) -> None:
                 _sign_in(server, settings.user, _password(settings))
             if server.sock is not None:
                 server.sock.settimeout(ACCEPT_TIMEOUT_S)
-            server.send_message(message, settings.sender, [to])
+            if message is not None:
+                server.send_message(message, settings.sender, [message["To"]])
         finally:
             _leave(server)
     except smtplib.SMTPRecipientsRefused as error:
@@ -184,14 +189,16 @@ def _sign_in_with_token(server: smtplib.SMTP, user: str, token: str) -> None:
 def _sign_in(server: smtplib.SMTP, user: str, password: str) -> None:
     mechanisms = _mechanisms(server)
     if "XOAUTH2" in mechanisms and not {"PLAIN", "LOGIN", "CRAM-MD5"}.intersection(mechanisms):
-        raise Undeliverable(f"the mail server accepts no passwords: {_USE_OAUTH}")
+        raise SignInRefused(f"the mail server accepts no passwords: {_USE_OAUTH}")
     try:
         _send_password(server, user, password)
     except smtplib.SMTPAuthenticationError as error:
-        if "XOAUTH2" not in mechanisms or error.smtp_code < 500:
+        if error.smtp_code < 500:
             raise
         advice = f"the password was refused; if the provider wants OAuth, {_USE_OAUTH}"
-        raise _refused(error.smtp_code, error.smtp_error, is_final=False, advice=advice) from None
+        advice = advice if "XOAUTH2" in mechanisms else ""
+        refusal = _refused(error.smtp_code, error.smtp_error, is_final=False, advice=advice)
+        raise SignInRefused(str(refusal)) from None
 
 
 def _send_password(server: smtplib.SMTP, user: str, password: str) -> None:

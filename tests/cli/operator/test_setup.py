@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import shutil
 import subprocess
 import tempfile
@@ -15,13 +16,24 @@ from cli.client.installed_service import UNIT
 from cli.client.output import Failure
 from cli.main import COMMANDS, main
 from cli.operator.setup import systemd
+from cli.operator.setup.recipients import RECIPIENTS
+from node.operations.maintenance.deployment import SERVICE, deployment_of
+from node.runtime.settings import Settings
+from node.runtime.settings_sources import FILE_SETTINGS, describe, load
 from tests.cli.operator import systemctl
+from tests.node.mail_server import mail_server
 
 needs_root = pytest.mark.skipif(
     os.geteuid() != 0 or not shutil.which("systemd-sysusers"), reason="needs root and the package systemd"
 )
-MAIL = ("--mail-server", "localhost:465", "--mail-user", "ann@example.org", "--mail-password-file", "-")
-MAIL += ("--set", "http.public_url=http://127.0.0.1:9")
+MAIL = (
+    "--mail-user",
+    "photos",
+    "--mail-password-file",
+    "-",
+    "--set",
+    "http.public_url=http://photos.example",
+)
 
 
 def typed(variables, *words, stdin=None, code=0):
@@ -49,11 +61,17 @@ def server():
         systemctl.stop(root)
 
 
-def test_without_systemd_it_writes_the_settings_and_prints_the_command(tmp_path, no_systemd):
+@pytest.fixture
+def mail():
+    with mail_server("sesame") as server:
+        yield *MAIL, "--mail-server", f"127.0.0.1:{server.port}", "--set", "mail.security=none"
+
+
+def test_without_systemd_it_writes_the_settings_and_prints_the_command(tmp_path, no_systemd, mail):
     config = tmp_path / "etc/heliograph.toml"
     config.parent.mkdir()
     config.write_bytes("# Mine.\r\n[mail]\r\nsender = 'a@example.org'  # for now\r\n".encode("utf-16"))
-    words = ("setup", "--yes", *MAIL, "--backups", tmp_path / "copies", "--set", "backup.keep=3")
+    words = ("setup", "--yes", *mail, "--backups", tmp_path / "copies", "--set", "backup.keep=3")
     first = typed(no_systemd, *words, stdin="sesame\r\n")
     assert "No service is installed" in first.stderr and "+keep = 3" in first.stderr
     assert f"node run --data {tmp_path}/var/lib/heliograph --config {config}" in first.stdout
@@ -63,13 +81,16 @@ def test_without_systemd_it_writes_the_settings_and_prints_the_command(tmp_path,
         Path(settings["mail"]["password_file"]),
         Path(settings["backup"]["passphrase_file"]),
     )
-    assert settings["mail"]["security"] == "tls"
+    assert settings["accounts"]["admin_first"]
     assert password.read_text() == "sesame\n" and "sesame" not in first.output
     assert {path.stat().st_mode & 0o777 for path in (password, passphrase)} == {0o600}
     assert first.output.count(passphrase.read_text()) == 1
 
     second = typed(no_systemd, *words, stdin="sesame\n")
     assert "Nothing to change" in second.stderr and passphrase.read_text() not in second.output
+
+    words = ("setup", "--dry-run", "--no-trials", "--mail-server", "localhost:465", "--mail-user", "none")
+    assert '+security = "tls"' in typed(no_systemd, *words).stderr
 
 
 def test_a_dry_run_changes_nothing_and_shows_no_passphrase(tmp_path, no_systemd):
@@ -101,6 +122,60 @@ def test_the_unit_shows_the_service_its_folders_in_homes():
         ["/root/venv/bin/x"], [Path("/home/a b"), Path("/srv/c")], [Path("/root/venv"), Path("/usr")]
     )
     assert '\nReadWritePaths=/srv/c\nBindPaths="/home/a b"\nBindReadOnlyPaths=/root/venv\n' in unit
+
+
+def test_every_setting_that_names_a_file_is_known():
+    named = {
+        row.key for row in describe(Settings()) if row.value == "" and re.search(r"\bfile\b", row.meaning)
+    }
+    assert set(FILE_SETTINGS) == named - {"http.purge_url"}
+    secrets = {key for key in FILE_SETTINGS if key.endswith("_file")}
+    assert secrets - set(RECIPIENTS) == {"backup.passphrase_file"}  # which goes to no server
+
+
+def test_no_folder_is_created_below_a_disk_that_is_not_mounted(tmp_path, no_systemd):
+    disk = tmp_path / "mnt/backup disk"
+    disk.mkdir(parents=True)
+    typed(no_systemd, "setup", "--yes", "--backups", disk / "backups")
+    (tmp_path / "var/lib/heliograph/node.json").touch()
+    (disk / "backups").rmdir()
+    assert "warning: backup.destination: no disk is mounted" in typed(no_systemd, "setup", "--yes").stderr
+    (tmp_path / "etc/fstab").write_text(f"# disks\n\nUUID=1 {tmp_path}/mnt/backup\\040disk ext4 nofail 0 2\n")
+    for option in ("--backups", "--data"):
+        assert (
+            "no disk is mounted" in typed(no_systemd, "setup", "--yes", option, disk / "new", code=2).stderr
+        )
+    assert list(disk.iterdir()) == []
+
+
+@needs_root
+@pytest.mark.slow
+def test_the_service_reads_its_secrets_and_starts_without_its_backup_disk(server):
+    root, variables = server
+    disk, secrets = root / "mnt/backup-disk", root / "etc/heliograph"
+    disk.mkdir(parents=True)
+    secrets.mkdir(0o700, parents=True)
+    for name, text in (("cdn", "Authorization: Bearer 1"), ("passphrase", "a long passphrase"), ("key", "")):
+        (secrets / name).touch(0o600)
+        (secrets / name).write_text(text)
+    (root / "etc/heliograph.toml").write_text(
+        f'[http]\nport = 0\nconnections_max = 70000\nmedia_url = "https://cdn.club.test"\n'
+        f'purge_header_file = "{secrets}/cdn"\n[admin]\nport = 0\n'
+        f'[storage]\nold_bucket_key_file = "{secrets}/key"\n'
+        f'[backup]\ndestination = "{disk}/backups"\npassphrase_file = "{secrets}/passphrase"\n'
+    )
+    (root / "bin/systemctl").write_text("#!/bin/sh\n[ $1 = is-system-running ]\n")  # no node is needed
+    assert "systemctl daemon-reload" in typed(variables, "setup", "--yes", code=1).stderr
+    for name in ("cdn", "key"):
+        systemd.require_access(secrets / name, systemd.find_user(root))
+        assert (secrets / name).stat().st_mode & 0o777 == 0o600
+    unit = (root / UNIT).read_text()
+    assert f'"-{disk}/backups"' in unit and f'\nRequiresMountsFor="{root}/var/lib/heliograph"\n' in unit
+    assert "\nLimitNOFILE=80512\n" in unit
+    assert deployment_of(load(config=root / "etc/heliograph.toml", environment={})) is SERVICE
+
+    (disk / "backups").rmdir()
+    assert "Nothing to change" in typed(variables, "setup", "--dry-run").stderr
 
 
 def test_a_file_that_the_service_cannot_read_is_named(tmp_path):
