@@ -211,7 +211,10 @@ def _operational(error: BaseException, data: Path, serving: bool) -> str:
     if isinstance(error, ShardFull):
         return f"{error}. Nothing is lost. Free disk space and start the node again"
     if isinstance(error, CannotListen):
-        return f"{error}; choose other addresses with --http, --admin and --cluster"
+        return (
+            f"{error}; choose other addresses with --http, --admin and --cluster, or in the settings: "
+            "http.port, acme.http_port, admin.port, cluster.port, kafka.port"
+        )
     if isinstance(error, Refused) and error.code == STALE_BOOT:
         return f"{error}. If no other copy will run, use `{RESET_BOOTS} --data {data}`"
     if isinstance(error, OPERATIONAL_ERRORS):

@@ -22,6 +22,7 @@ from node.runtime.memory_file import memory_file
 from node.runtime.settings import FROM_ACME, Settings, SettingsError
 from node.runtime.settings_sources import FILE_SETTINGS
 from node.runtime.text_input import NotText, decode, first_line
+from storage.missing_disks import probably_unmounted
 
 if TYPE_CHECKING:
     from node.buckets.client import Bucket
@@ -41,10 +42,11 @@ class Untried(Exception):
 def try_secrets(interview: Interview, *, is_dry: bool) -> None:
     """Exit if a secret must not be written. A dry run only reads buckets."""
     file = interview.file
+    used = file.earlier(PASSPHRASE) and file.earlier("backup.destination")
     trials: dict[tuple[str, ...], Callable[[Settings], None]] = {  # by the settings that they depend on
         (*MAIL_SECRETS, "mail.host", "mail.port", "mail.user", "mail.security"): _mail,
         ("backup.bucket_key_file", "backup.destination", "backup.bucket_region"): partial(_backups, is_dry),
-        (PASSPHRASE, "backup.destination"): _passphrase,
+        (PASSPHRASE, "backup.destination"): partial(_passphrase, used),
         ("storage.bucket_key_file", "storage.bucket_url", "storage.bucket_region"): partial(_photos, is_dry),
         ("storage.old_bucket_key_file", "storage.old_bucket_url", "storage.old_bucket_region"): _old_photos,
         ("http.purge_header_file", "http.media_url", "http.purge_url"): _cdn,
@@ -137,7 +139,8 @@ def _mail(settings: Settings) -> None:
         raise Untried(error) from None
 
 
-def _passphrase(settings: Settings) -> None:
+def _passphrase(used: str, settings: Settings) -> None:
+    """`used`: the destination of the backups so far."""
     from node.operations.backups.backup_format import FAILURES
     from node.operations.backups.backup_keys import KeyLost, has_key, open_key
     from node.operations.backups.bucket_access import access_to, locate
@@ -153,6 +156,8 @@ def _passphrase(settings: Settings) -> None:
             raise SecretRefused(f"the passphrase needs at least {PASSPHRASE_MIN} characters")
         if has_key(location := locate(destination, access_to(destination, settings))):
             open_key(location, passphrase)
+        elif destination == used and isinstance(location, Path) and (point := probably_unmounted(location)):
+            raise Untried(f"no disk is mounted at {point}")
     except WrongPassphrase:
         advice = "`heliograph backup passphrase` changes theirs"
         raise SecretRefused(f"the passphrase does not open the backups in {destination}; {advice}") from None

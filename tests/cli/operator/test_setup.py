@@ -140,6 +140,8 @@ def test_no_folder_is_created_below_a_disk_that_is_not_mounted(tmp_path, no_syst
     (tmp_path / "var/lib/heliograph/node.json").touch()
     (disk / "backups").rmdir()
     assert "warning: backup.destination: no disk is mounted" in typed(no_systemd, "setup", "--yes").stderr
+    replacing = ("setup", "--yes", "--backup-passphrase-file", "-")
+    assert "cannot be tried" in typed(no_systemd, *replacing, stdin="another passphrase", code=1).stderr
     (tmp_path / "etc/fstab").write_text(f"# disks\n\nUUID=1 {tmp_path}/mnt/backup\\040disk ext4 nofail 0 2\n")
     for option in ("--backups", "--data"):
         assert (
