@@ -17,7 +17,7 @@ import msgspec
 from click.core import ParameterSource
 
 from cli.client.admin_client import Target, admin, target_options
-from cli.client.installed_service import ROOT_VARIABLE, service_data
+from cli.client.installed_service import installation_root, service_data
 from cli.client.output import FAILED, UNREACHABLE, Failure, called, json_option, note, print_json, printable
 from node.operations.maintenance.diagnosis import (
     DAY_MS,
@@ -100,7 +100,7 @@ def _stopped(data: Path, reason: str) -> list[Finding]:
     if not (data / "node.json").exists():
         return [problem("node", f"{data} has no data of a node", "name its directory with --data")]
     advice = "start it, and look at the last lines of its log"
-    if service_data(Path(os.environ.get(ROOT_VARIABLE, "/"))) == data.absolute():
+    if service_data(installation_root()) == data.absolute():
         advice = "run `sudo systemctl start heliograph`; `sudo journalctl -u heliograph -n 20` shows its log"
     finding = problem("node", reason.rstrip(".?"), advice)
     space = check_free_space(disk_usage(data).free)

@@ -145,7 +145,7 @@ class Interview:
                 fail("a bucket for backups needs --backup-key-file", USAGE)
             if shares_bucket(url, settings):
                 note(f"warning: {SHARED_BUCKET}")
-            return has_key(locate(url, access))
+            return has_key(locate(url, access, is_abandoned=None))
         except SettingsError as error:
             fail(str(error), USAGE)
         except FAILURES as error:

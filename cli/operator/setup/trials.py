@@ -154,7 +154,8 @@ def _passphrase(used: str, settings: Settings) -> None:
             passphrase = first_line(file)
         if len(passphrase) < PASSPHRASE_MIN:
             raise SecretRefused(f"the passphrase needs at least {PASSPHRASE_MIN} characters")
-        if has_key(location := locate(destination, access_to(destination, settings))):
+        location = locate(destination, access_to(destination, settings), is_abandoned=None)
+        if has_key(location):
             open_key(location, passphrase)
         elif destination == used and isinstance(location, Path) and (point := probably_unmounted(location)):
             raise Untried(f"no disk is mounted at {point}")
@@ -170,7 +171,7 @@ def _backups(is_dry: bool, settings: Settings) -> None:
     from node.operations.backups.locations import PREFIX, BucketPath
 
     if is_url(url := settings.backup.destination):
-        root = locate(url, access_to(url, settings))
+        root = locate(url, access_to(url, settings), is_abandoned=None)
         assert isinstance(root, BucketPath)
         _use(root.bucket, PREFIX, writes=not is_dry)
 

@@ -4,10 +4,9 @@ with a message for the operator."""
 import re
 from base64 import urlsafe_b64encode
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
-from datetime import UTC, datetime
-from email.utils import parsedate_to_datetime
-from time import monotonic, sleep
+from contextlib import contextmanager
+from datetime import datetime
+from time import monotonic, sleep, time
 from typing import Annotated, Any, Final, TypeVar
 
 import msgspec
@@ -23,6 +22,7 @@ from josepy.jwa import ES256
 from josepy.jwk import JWK, JWKEC
 
 from node.features.certificates.schedule import Advice, Validity
+from node.runtime.guarded_client import retry_after_s
 from node.runtime.settings import Acme
 from node.runtime.text_input import NotText, first_line
 
@@ -245,7 +245,7 @@ class Order:
 
 
 class _Network(client.ClientNetwork):
-    """Remembers the status and the `Retry-After` of the last answer."""
+    """Remembers the status and the `Retry-After` of the last answer; None without a valid one."""
 
     def __init__(self, settings: Acme, account: JWK | None = None) -> None:
         trusted: Any = settings.root_cert or True
@@ -258,7 +258,9 @@ class _Network(client.ClientNetwork):
         self.session.hooks["response"].append(self._remember)
 
     def _remember(self, response: requests.Response, **_: Any) -> None:
-        self.status, self.wait_s = response.status_code, _retry_after_s(response)
+        is_zero = response.headers.get("Retry-After") == "0"
+        self.status = response.status_code
+        self.wait_s = 0 if is_zero else retry_after_s(response.headers, time()) or None
 
     def connect(self) -> client.ClientV2:
         return client.ClientV2(client.ClientV2.get_directory(self._settings.directory_url, self), self)
@@ -294,24 +296,6 @@ class _Network(client.ClientNetwork):
             failure.is_temporary = isinstance(error, requests.Timeout) or self.status >= 500
             failure.wait_s = (self.wait_s or 0) if self.status >= 400 else 0
             raise failure from None
-
-
-def _retry_after_s(response: requests.Response) -> float | None:
-    """Return the seconds that `Retry-After` names, as a number or a date; None without a valid one."""
-    text = response.headers.get("Retry-After", "").strip()
-    if text.isascii() and text.isdecimal():
-        return int(text.lstrip("0")[:12] or 0)
-    if (until := _date(text)) is None:
-        return None
-    now = _date(response.headers.get("Date", "")) or datetime.now(UTC)  # The two clocks may differ.
-    return max(0, (until - now).total_seconds())
-
-
-def _date(text: str) -> datetime | None:
-    with suppress(ValueError, OverflowError):
-        date = parsedate_to_datetime(text)
-        return date.replace(tzinfo=date.tzinfo or UTC)
-    return None
 
 
 def _advice_url(authority: client.ClientV2) -> str:
