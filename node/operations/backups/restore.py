@@ -10,6 +10,7 @@ that folder and no `node.json`, which is moved out of it last. The next restore 
 with the files that it finds there.
 """
 
+import errno
 import os
 import shutil
 from collections.abc import Iterable, Iterator
@@ -22,6 +23,7 @@ import msgspec
 from cluster.members.recovery import reset_to_single_node
 from node.operations.backups.backup_format import (
     BLOB_LIST,
+    MANIFEST,
     Backup,
     BackupError,
     blob_entries,
@@ -87,7 +89,9 @@ def restore(
     data.mkdir(mode=0o700, parents=True, exist_ok=True)
     work.mkdir(mode=0o700, exist_ok=True)
     owner = (data if existed else data.absolute().parent).stat()
-    give_back(data, owner)
+    if not existed:
+        give_back(data, owner)
+        sync_directory(data.absolute().parent)
     try:
         with locked(work):
             partial = _prepare(opened, data)
@@ -135,8 +139,7 @@ def _move_up(partial: Path, data: Path, owner: os.stat_result) -> None:
             path.rename(data / path.name)
     sync_directory(data)
     (partial / IDENTITY).rename(data / IDENTITY)
-    for folder in (data, data.absolute().parent):
-        sync_directory(folder)
+    sync_directory(data)
 
 
 def _check_space(backup: Backup, partial: Path, with_photos: bool) -> None:
@@ -198,6 +201,8 @@ def _fill(backup: Backup, partial: Path, now: float, on_progress: OnProgress, wi
                 else:
                     blobs += 1
                     size += stored
+        if problems.count and not (backup.folder / MANIFEST).is_file():
+            raise FileNotFoundError(errno.ENOENT, "the backup was deleted or unmounted", str(backup.folder))
         try:
             reset_to_single_node(directory, now=now)
         except ShardDamaged as error:

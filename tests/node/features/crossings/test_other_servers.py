@@ -173,7 +173,7 @@ async def test_a_restored_site_keeps_its_keys_and_sends_what_was_waiting(tmp_pat
                 await back_up(node, tmp_path / "backups")
             backup, data = find_backup(tmp_path / "backups"), tmp_path / "restored"
             restored = await trio.to_thread.run_sync(
-                lambda: restore(backup, data, PASSPHRASE, now=NOW, on_progress=silent)
+                lambda: restore(backup, data, PASSPHRASE, now=NOW, on_progress=silent, adopts=True)
             )
             assert restored.missing_count == 0
             del peer.pages["/inbox"]
