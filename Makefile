@@ -83,7 +83,7 @@ npm-programs: conda-programs
 		--ignore-scripts $(NPM_PROGRAMS) > /dev/null || echo 'one proof is left out; install npm'
 
 # One more than there are cores, because proofs wait for disks, elections and restarts most of the time. Each process
-# gets one proof at a time, the longest first (tests/proof_scale.py).
+# gets one proof at a time, in the order of tests/proof_scale.py.
 proofs-real: $(STAMP) test-programs npm-programs bench-needs
 	PATH="$$PATH:$(CURDIR)/$(PROGRAMS)/bin" NODE_PATH=$(CURDIR)/$(PROGRAMS)/npm/node_modules PROOFS=$(PROOFS) \
 		$(PYTEST) --numprocesses $$(($$(nproc) + 1)) --dist load --maxschedchunk 1 -m proof $(addprefix --ignore ,$(SIMULATED))
