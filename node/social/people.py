@@ -96,6 +96,8 @@ class UserView(msgspec.Struct, frozen=True):
     requested_by_me: bool
     muted_by_me: bool = False
     my_close_friend: bool = False
+    # Names in the bio that belong to somebody else by now; absent if there are none, and in lists.
+    unlinked_mentions: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
 
 
 class ShortUser(msgspec.Struct, frozen=True):

@@ -40,10 +40,8 @@ _OUTSIDE: Final = (
     "\uff3b-\uff40\uff5b-\uff65"
 )
 _HANDLE: Final = r"[a-z0-9_.-]{1,64}@(?:[a-z0-9-]{1,63}\.){1,8}[a-z0-9-]{0,62}[a-z0-9](?::[0-9]{1,5})?"
-_TOKEN: Final = re.compile(
-    rf"(https?://[^{_OUTSIDE}]{{1,{ADDRESS_MAX}}})|[@\uff20]({_HANDLE}|[a-z0-9_.]*[a-z0-9_])",
-    re.IGNORECASE | re.ASCII,
-)
+_MENTION: Final = re.compile(rf"[@\uff20]({_HANDLE}|[a-z0-9_.]*[a-z0-9_])", re.IGNORECASE | re.ASCII)
+_TOKEN: Final = re.compile(rf"(https?://[^{_OUTSIDE}]{{1,{ADDRESS_MAX}}})|{_MENTION.pattern}", _MENTION.flags)
 _UNSPACED_LETTER: Final = re.compile(f"[{UNSPACED}]")
 _TOUCHABLE: Final = re.compile(f"[{UNSPACED}{PREFIXED}]")
 _BEFORE_MENTION: Final = re.compile(r"[\w@\uff20/]")
@@ -88,6 +86,12 @@ def find_links(text: str) -> Iterator[Mention | Address]:
         elif ("@" in match[2] or len(match[2]) <= USERNAME_MAX) and not _AFTER_MENTION.match(text, position):
             last_end = position
             yield Mention(start, position, match[2])
+
+
+def possible_mentions(text: str) -> set[str]:
+    """Return the names after each `@`, in lower case, whatever touches them. Apply functions use this, so its
+    result must never change, and it depends on no Unicode tables."""
+    return {name.lower() for name in _MENTION.findall(text)}
 
 
 def _may_begin(text: str, start: int, last_end: int, *, is_address: bool) -> bool:

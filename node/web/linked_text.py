@@ -1,8 +1,8 @@
 """Makes links of the names, web addresses and hashtags in a text; everything else is escaped.
 
-Whether a name exists is not looked up, because it may be given to somebody tomorrow. Other sites do not learn
-where a reader came from, and search engines give no credit for these links. The scripts do the same
-(`static/mentions.js`); a test holds the two together.
+Names are not looked up here: views say which of them are `unlinked`, because they belong to somebody else by
+now. Other sites do not learn where a reader came from, and search engines give no credit for these links. The
+scripts do the same (`static/mentions.js`); a test holds the two together.
 """
 
 from collections.abc import Collection
@@ -10,6 +10,7 @@ from typing import Final
 from urllib.parse import quote
 
 from markupsafe import Markup
+from msgspec import UnsetType
 
 from node.social.hashtags import Hashtag, find_hashtags
 from node.social.text_links import Address, Mention, find_links
@@ -20,20 +21,26 @@ _ADDRESS: Final = Markup('<a class="mention" href="{}" dir="ltr" rel="{}">{}</a>
 REL: Final = "nofollow ugc noopener noreferrer"
 
 
-def links_of(text: str, hashtags: Collection[str]) -> list[Mention | Address | Hashtag]:
+def links_of(
+    text: str, hashtags: Collection[str], unlinked: Collection[str] = ()
+) -> list[Mention | Address | Hashtag]:
     """Return the mentions and addresses of a text, and those of its `hashtags`, in order."""
-    links: list[Mention | Address | Hashtag] = list(find_links(text))
+    links: list[Mention | Address | Hashtag] = [
+        link for link in find_links(text) if not (isinstance(link, Mention) and link.name.lower() in unlinked)
+    ]
     if hashtags:
         links += [tag for tag in find_hashtags(text) if tag.name in hashtags]
         links.sort(key=lambda link: link.start)
     return links
 
 
-def linked(text: str, hashtags: Collection[str] = (), root: str = "") -> Markup:
+def linked(
+    text: str, hashtags: Collection[str] = (), root: str = "", unlinked: Collection[str] | UnsetType = ()
+) -> Markup:
     """Return a text as HTML. Mentions and those of its `hashtags` lead to pages under the path `root`."""
     parts: list[Markup] = []
     end = 0
-    for link in links_of(text, hashtags):
+    for link in links_of(text, hashtags, unlinked or ()):
         parts.append(Markup.escape(text[end : link.start]))
         if isinstance(link, Hashtag):
             parts.append(_HASHTAG.format(root, quote(link.name, safe=""), text[link.start : link.end]))

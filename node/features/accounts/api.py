@@ -7,6 +7,7 @@ import msgspec
 from node.features.accounts import commands as accounts
 from node.features.accounts.actions import update_profile
 from node.features.accounts.held_text_rows import is_profile_held
+from node.features.accounts.mention_reads import with_unlinked
 from node.http.problems import Body
 from node.http.request import Response, render
 from node.http.routes import Routes
@@ -38,7 +39,9 @@ class ChangedUser(UserView, frozen=True):
 
 @routes.add("GET", "/v1/users/me", "The signed-in user's account", answers={200: UserView})
 def me(node: ReadNode, rows: Reader, viewer: int) -> Response:
-    return render(people.user_view(rows, viewer, viewer, node.avatar_url))
+    return render(
+        with_unlinked(rows, node.find_user, people.user_view(rows, viewer, viewer, node.avatar_url))
+    )
 
 
 @routes.add(
@@ -52,7 +55,7 @@ async def change_profile(node: Node, caller: Caller, viewer: int, body: Profile)
         caller, display_name=body.display_name, bio=body.bio, avatar=avatar_of(body), private=body.private
     )
     with node.database.read() as rows:
-        view = people.user_view(rows, viewer, viewer, node.avatar_url)
+        view = with_unlinked(rows, node.find_user, people.user_view(rows, viewer, viewer, node.avatar_url))
         is_held = is_profile_held(rows, viewer)
     return render(ChangedUser(**msgspec.structs.asdict(view), texts_in_review=is_held or msgspec.UNSET))
 

@@ -11,7 +11,7 @@ import msgspec
 
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
-from node.features.accounts import held_text_rows, session_commands
+from node.features.accounts import held_text_rows, mention_rows, opening_rows, session_commands
 from node.features.accounts.held_text_rows import HELD_PROFILES, HeldProfile, HeldProfileKey
 from node.features.follows import commands as follows
 from node.social import changes, legal_copies, media, validation
@@ -122,6 +122,7 @@ def sign_up(apply: Apply, command: SignUp, more: UserMore | None = None, state: 
     user = apply.mint()
     account = User(command.username, command.display_name, "", None, False, "user", state, apply.now, more)
     NAMES.put(apply, key, Name(user, 0))
+    mention_rows.note_name(apply, user, command.username)
     USERS.put(apply, UserKey(user), account)
     COUNTS.put(apply, CountsKey(user), Counts(0, 0, 0, 0, 0))
     CREDENTIALS.put(apply, CredentialKey(user), Credential(command.password_hash, apply.now))
@@ -236,6 +237,7 @@ def put(apply: Apply, user: int, before: User, after: User) -> None:
     if after == before:
         return
     USERS.put(apply, UserKey(user), after)
+    mention_rows.bind_mentions(apply, user, before.bio, after.bio)
     if after.state == "deleted":
         legal_copies.keep_profile(apply, user, before, DELETED)
     elif _profile(after) != _profile(before):
@@ -256,6 +258,7 @@ def put(apply: Apply, user: int, before: User, after: User) -> None:
         return  # its work row deletes everything
     media.set_visibility(apply, user)
     if before.private and not after.private:
+        opening_rows.note_opening(apply, user)
         follows.became_public(apply, user)
 
 

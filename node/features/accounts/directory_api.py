@@ -4,6 +4,7 @@ from typing import Annotated
 
 import msgspec
 
+from node.features.accounts import mention_reads
 from node.features.accounts.directory import SEARCH_MAX, find_people, list_name
 from node.http.pagination import PAGE_LIMIT, ListCursors, PageQuery, Users
 from node.http.remote_opening import open_named, open_user
@@ -27,7 +28,8 @@ class DirectoryQuery(PageQuery, frozen=True):
     problems=("not_found",), before=open_user,
 )  # fmt: skip
 def user(node: ReadNode, rows: Reader, viewer: int, user_id: int) -> Response:
-    return render(people.user_view(rows, user_id, viewer, node.avatar_url))
+    view = people.user_view(rows, user_id, viewer, node.avatar_url)
+    return render(mention_reads.with_unlinked(rows, node.find_user, view))
 
 
 @routes.add(
@@ -39,7 +41,7 @@ def user_by_name(node: ReadNode, rows: Reader, viewer: int, username: str) -> Re
     views = people.user_views(rows, [user_id], viewer, node.avatar_url, lists=False) if user_id else []
     if not views:  # unknown and hidden users get the same response, without an id
         raise Problem("not_found")
-    return render(views[0])
+    return render(mention_reads.with_unlinked(rows, node.find_user, views[0]))
 
 
 @routes.add(

@@ -4,6 +4,8 @@ from collections.abc import Iterator
 from typing import Any
 
 from node.features.accounts import held_text_rows
+from node.features.accounts.mention_rows import MENTION_TIMES, NAME_TIMES
+from node.features.accounts.opening_rows import OPENINGS
 from node.features.accounts.push_subscription_commands import PUSH_KEYS
 from node.features.accounts.username_commands import USERNAMES, UsernamesKey
 from node.social import records
@@ -47,12 +49,26 @@ def account(rows: Reader, user: int) -> Iterator[Any]:
     }
 
 
+@section("account_settings", own=True)
+def account_settings(rows: Reader, user: int) -> Iterator[Any]:
+    row = records.USERS.get(rows, UserKey(user))
+    more = (row and row.more) or records.UserMore()
+    yield {
+        "downloads": more.downloads,
+        "keep_credits": more.keeps_credits,
+        "search_engines": not more.refuses_indexing,
+        "federates": more.federates is not False,
+    }
+
+
 @section("usernames", USERNAMES, own=True)
 def usernames(rows: Reader, user: int) -> Iterator[Any]:
     if own := USERNAMES.get(rows, UsernamesKey(user)):
         yield {"usernames": [name for _, name in own.names], "changed_at": list(map(rfc3339, own.changes_ms))}
 
 
-exclude("an index of usernames", NAMES, HANDLES, RESTING_NAMES, DIRECTORY)
+exclude("an index of usernames", NAMES, HANDLES, RESTING_NAMES, DIRECTORY, NAME_TIMES)
+exclude("an index of texts, which are in the archive", MENTION_TIMES)
+exclude("who sees the photos of others in albums", OPENINGS)
 exclude("belongs to the site or a partition, not to a person", PUSH_KEYS)
 exclude("an index of accounts", WAITING_UNTIL)

@@ -12,6 +12,7 @@ import msgspec
 
 from cluster.partition.apply import Apply
 from node.features.accounts import commands as accounts
+from node.features.accounts.mention_rows import NAME_TIMES, NameTime, NameTimesKey, note_name
 from node.social.keys import USER_ROWS, NameKey, RestingNameKey, UserKey
 from node.social.records import NAMES, RESTING_NAMES, USERS, Name, User
 from node.social.state_machine import encode
@@ -64,6 +65,19 @@ def usernames_of(rows: Reader, user: int, account: User) -> Usernames:
     return USERNAMES.get(rows, UsernamesKey(user)) or first
 
 
+def name_times(rows: Reader, user: int, account: User) -> tuple[NameTime, ...]:
+    """Return since when the account has each of its names. Without a row, only the last changes are known."""
+    own, noted = usernames_of(rows, user, account), NAME_TIMES.get(rows, NameTimesKey(user))
+    first, *later = (name for _, name in own.names)
+    last = later[-1] if later and later[-1] == folded(account.username) else ""
+    estimates = (
+        NameTime(first, account.created_ms, True),
+        *(NameTime(name, own.changes_ms[-1 if name == last else 0], True) for name in later),
+    )
+    known = {time.name: time for time in noted.names} if noted else {}
+    return tuple(known.get(estimate.name, estimate) for estimate in estimates)
+
+
 def next_change_ms(own: Usernames) -> int:
     """Return the time from which the name may be changed again."""
     return own.changes_ms[0] + PERIOD_DAYS * DAY_MS if len(own.changes_ms) >= CHANGES_MAX else 0
@@ -88,6 +102,7 @@ def renamed(apply: Apply, source: int, message: Renamed) -> None:
         # A name that is neither new nor the account's is on its way back.
         names = (*own.names, name) if message.is_new else own.names
         if name in names and len(names) <= NAMES_MAX and next_change_ms(own) <= apply.now:
+            note_name(apply, user, message.username, name_times(apply, user, account))
             changes_ms = (*own.changes_ms, apply.now)[-CHANGES_MAX:]
             USERNAMES.put(apply, UsernamesKey(user), Usernames(names, changes_ms))
             accounts.put(apply, user, account, msgspec.structs.replace(account, username=message.username))

@@ -13,6 +13,7 @@ from node.http.problems import Body
 from node.http.request import Response, empty, render
 from node.http.routes import Routes
 from node.runtime.caller import Caller
+from node.runtime.node import ReadNode
 from node.social.people import rfc3339
 from storage.ids import time_of
 from storage.rows import Reader
@@ -31,8 +32,8 @@ class AnnouncementList(msgspec.Struct, frozen=True):
 
 
 @routes.add("GET", "/v1/announcements", "The announcements of the admins", answers={200: AnnouncementList})
-def list_announcements(rows: Reader, viewer: int) -> Response:
-    return render(AnnouncementList(view_announcements(rows, viewer)))
+def list_announcements(node: ReadNode, rows: Reader, viewer: int) -> Response:
+    return render(AnnouncementList(view_announcements(node, rows, viewer)))
 
 
 @routes.add(

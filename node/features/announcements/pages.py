@@ -27,7 +27,7 @@ def announcements_page(node: Node, web: Web, request: Request) -> Response:
 
 def _page(node: Node, web: Web, request: Request, fields: dict[str, str], error: str = "") -> Response:
     with node.database.read() as rows:
-        made = view_announcements(rows, request.viewer)
+        made = view_announcements(node, rows, request.viewer)
     return admin_page(
         web, request, "admin_announcements.html", error, made=made, fields=fields, title_max=TITLE_MAX,
         text_max=TEXT_MAX,

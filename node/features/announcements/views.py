@@ -2,7 +2,9 @@
 
 import msgspec
 
+from node.features.accounts import mention_reads
 from node.features.announcements.rows import announcements, read_by
+from node.runtime.node import ReadNode
 from node.social.people import rfc3339
 from storage.ids import time_of
 from storage.rows import Reader
@@ -14,13 +16,21 @@ class AnnouncementView(msgspec.Struct, frozen=True):
     text: str
     created_at: str
     read: bool  # by you
+    unlinked_mentions: tuple[str, ...] = ()  # names in the text that belong to somebody else by now
 
 
-def view_announcements(rows: Reader, viewer: int) -> tuple[AnnouncementView, ...]:
+def view_announcements(node: ReadNode, rows: Reader, viewer: int) -> tuple[AnnouncementView, ...]:
     """Return all announcements, newest first."""
     present = announcements(rows)
     read = read_by(rows, viewer) if present else ()
     return tuple(
-        AnnouncementView(str(id), title, text, rfc3339(time_of(id)), id in read)
+        AnnouncementView(
+            str(id),
+            title,
+            text,
+            rfc3339(time_of(id)),
+            id in read,
+            mention_reads.in_fixed_text(rows, node.find_user, id, text),
+        )
         for id, title, text in map(msgspec.structs.astuple, present)
     )

@@ -13,6 +13,7 @@ import msgspec
 
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
+from node.features.accounts.mention_rows import bind_mentions, forget_mentions
 from node.features.booking.box_office import PER_ACCOUNT_MAX, BoxOffice, open_office
 from node.features.booking.rows import (
     ATTENDEES,
@@ -170,6 +171,7 @@ def create_event(apply: Apply, command: CreateEvent) -> int:
     event_id = apply.mint()
     event = Event(organiser, terms, apply.now, command.nonce, command.secret_hash)
     BOOKING_EVENTS.put(apply, EventKey(event_id), event)
+    bind_mentions(apply, event_id, "", event.terms.text)
     OWN_EVENTS.put(apply, OwnEventKey(organiser, event_id), PRESENT)
     office = BoxOffice(apply, event_id, event, Sale(0))
     _replace_seats(apply, event_id, office, seats)
@@ -193,6 +195,7 @@ def change_event(apply: Apply, command: ChangeEvent) -> None:
         office.note_limit(terms.per_account)
     after = replace(event, terms=terms)
     BOOKING_EVENTS.put(apply, EventKey(command.event), after)
+    bind_mentions(apply, command.event, event.terms.text, terms.text)
     _list(apply, command.event, event, after, is_drawn=office.sale.draw != ENTERING)
     if command.in_feeds:
         _schedule(apply, command.event, terms.starts_ms)
@@ -241,6 +244,7 @@ def end(apply: Apply, event_id: int, event: Event, message: str = "") -> None:
     sale = SALES.get(apply, SaleKey(event_id))
     is_drawn = sale is not None and sale.draw != ENTERING
     BOOKING_EVENTS.delete(apply, EventKey(event_id))
+    forget_mentions(apply, event_id)
     OWN_EVENTS.delete(apply, OwnEventKey(event.organiser, event_id))
     _list(apply, event_id, event, None, is_drawn=is_drawn)
     _schedule(apply, event_id, None)

@@ -6,6 +6,7 @@ from typing import Any, Final, Literal
 import msgspec
 
 from cluster.clock import now_ms
+from node.features.accounts import mention_reads
 from node.features.albums.reads import event_album
 from node.features.booking.booking_commands import CheckedIn
 from node.features.booking.reads import (
@@ -89,6 +90,7 @@ class EventView(msgspec.Struct, frozen=True):
     has_plan: bool
     plan: tuple[SeatRow, ...] | None = None  # not in lists
     album_id: str | None = None  # if it has an album that you may see
+    unlinked_mentions: tuple[str, ...] = ()  # names in the text that belong to somebody else by now
 
 
 class ReservationView(msgspec.Struct, frozen=True):
@@ -189,6 +191,7 @@ def _view(
         organiser=organiser,
         title=terms.title,
         text=terms.text,
+        unlinked_mentions=mention_reads.in_description(rows, node.find_user, id, terms.text),
         place=terms.place,
         starts_at=rfc3339(terms.starts_ms),
         opens_at=rfc3339(terms.opens_ms),

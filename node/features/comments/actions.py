@@ -1,5 +1,6 @@
 """Liking and editing comments, and the switches of a post. The actions raise Refused and Problem."""
 
+from node.features.accounts import mention_reads
 from node.features.checks.publishing import before_publishing
 from node.features.comments.commands import (
     EditComment,
@@ -43,10 +44,22 @@ async def edit_comment(caller: Caller, comment_id: int, text: str) -> tuple[Edit
     review = await before_publishing(caller, "", text)
     await require_unlocked(caller, (comment_id,))
     await resolve_mentions(caller, text)
-    command = EditComment(caller.user, comment_id, text, review, mentioned(caller.node, text))
+    people = mentioned(caller.node, text, await _unlinked_before(caller, comment_id, text))
+    command = EditComment(caller.user, comment_id, text, review, people)
     edited = await caller.do(partition_of(comment_id), command, Edited)
     await caller.node.database.require_visible(partition_of(comment_id))
     return edited, review is not None
+
+
+async def _unlinked_before(caller: Caller, comment_id: int, text: str) -> tuple[str, ...]:
+    """Return the unlinked names of a comment that is about to get this text."""
+    node = caller.node
+    if not mention_reads.names_in(text) or partition_of(comment_id) >= node.partitions:
+        return ()
+    await node.database.require_current(partition_of(comment_id))
+    with node.database.read() as rows:
+        post_id, _, comment = require_comment(rows, comment_id, caller.user)
+        return mention_reads.in_comment(rows, node.find_user, post_id, comment_id, comment.text)
 
 
 async def set_switches(

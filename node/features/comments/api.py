@@ -64,7 +64,8 @@ async def edit_comment(caller: Caller, body: CommentChange, comment_id: int) -> 
         author = short_users(rows, [caller.user], caller.node.avatar_url)[caller.user]
         first = first_comments(rows, edited.post, [comment_id]).get(comment_id, 0)
         view = comment_view(comment_id, edited.post, edited.comment, author, first)
-        return render(msgspec.structs.replace(with_marks(rows, [view], caller.user)[0], in_review=is_held))
+        [view] = with_marks(rows, [view], caller.user, caller.node.find_user)
+        return render(msgspec.structs.replace(view, in_review=is_held))
 
 
 @routes.add(

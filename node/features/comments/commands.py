@@ -8,6 +8,7 @@ import msgspec
 
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
+from node.features.accounts.mention_rows import bind_mentions
 from node.features.posts.comment_commands import COMMENT_MAX, require_open_comments
 from node.features.posts.comment_mark_rows import (
     COMMENT_LIKES,
@@ -122,6 +123,7 @@ def edit_comment(apply: Apply, command: EditComment) -> Edited:
     if after == before:
         return Edited(post_id, after)
     legal_copies.keep_comment(apply, post_id, post.author, comment_id, before, CHANGED)
+    bind_mentions(apply, comment_id, before.text, after.text)
     key = CommentMarksKey(post_id, comment_id)
     COMMENT_MARKS.put(apply, key, replace(COMMENT_MARKS.get(apply, key) or NO_MARKS, edited_ms=apply.now))
     if command.review is None:

@@ -63,4 +63,4 @@ def _first(node: ReadNode, rows: Reader, viewer: int, post_id: int, author: int)
     shown = [place for place, row in oldest.items() if row.author in known and place not in replies][:SHOWN]
     users = short_users(rows, {oldest[place].author for place in shown}, node.avatar_url)
     views = [comment_view(place, post_id, oldest[place], users[oldest[place].author]) for place in shown]
-    return with_marks(rows, views, viewer)
+    return with_marks(rows, views, viewer, node.find_user)

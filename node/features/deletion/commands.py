@@ -17,6 +17,8 @@ from cluster.partition.apply import Apply
 from node.features.accounts import commands as accounts
 from node.features.accounts import (
     held_text_rows,
+    mention_rows,
+    opening_rows,
     second_factor_commands,
     session_commands,
     username_commands,
@@ -155,6 +157,8 @@ def delete_account(apply: Apply, command: DeleteAccount) -> None:
     decision_commands.clear(apply, user)
     report_commands.clear(apply, user)
     newcomers.clear(apply, user)
+    mention_rows.clear(apply, user)
+    opening_rows.clear(apply, user)
     held_text_rows.take_profile(apply, user)
     case_commands.account_deleted(apply, user)
     waiting_account_commands.end(apply, user)

@@ -169,7 +169,9 @@ class _Visible:
         visible = post_pages.visible_users(rows, viewer, {comment.author for _, _, comment in comments})
         users = people.short_users(rows, visible, self._node.avatar_url)
         return {
-            number: comment_view(number, post, comment, users[comment.author])
+            number: post_pages.with_mentions(
+                rows, comment_view(number, post, comment, users[comment.author]), self._node.find_user
+            )
             for number, post, comment in comments
             if comment.author in users
         }

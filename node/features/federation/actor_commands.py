@@ -13,6 +13,7 @@ from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
 from node.features.accounts import commands as accounts
 from node.features.accounts.commands import AVATAR_KEPT, AVATAR_NONE, UpdateProfile
+from node.features.accounts.mention_rows import note_name
 from node.features.federation.media_commands import NewFile, add_medium, url_of
 from node.features.federation.object_commands import Index
 from node.features.federation.rows import (
@@ -36,12 +37,14 @@ from node.features.federation.rows import (
 from node.features.follows import commands as follows
 from node.features.follows.edges import FollowState, follow_state
 from node.social import changes, validation
+from node.social.feature_levels import Level
 from node.social.findings import Review
 from node.social.keys import CountsKey, HandleKey, UserKey
 from node.social.media import replace
 from node.social.records import COUNTS, HANDLES, USERS, Counts, EdgeEnd, User, UserMore
 from node.social.state_machine import encode
 from node.social.visibility import require_active_user
+from storage.ids import partition_of
 
 MOVE_INTERVAL_MS: Final = 7 * validation.DAY_MS
 
@@ -92,6 +95,13 @@ class SetHandle(msgspec.Struct, array_like=True, frozen=True, tag=1960):
     is_used: bool  # False frees the handle, unless another account has taken it since
 
 
+class HandleTakenOver(msgspec.Struct, array_like=True, frozen=True, tag=2100):
+    """Sent to the partition of a remote account whose handle belonged to another one until now."""
+
+    user: int
+    handle: str
+
+
 def store_actor(apply: Apply, command: StoreActor) -> int:
     mark = command.account.marks[0]
     stored = known(apply, mark)
@@ -109,6 +119,8 @@ def store_actor(apply: Apply, command: StoreActor) -> int:
             apply.send(key.partition, encode(Index(key.digest, Known(ACTOR, user, apply.now))))
     if before is not None and account.username != command.account.handle:
         apply.send(before.handle_partition, encode(SetHandle(account.username, user, False)))
+        if validation.folded(account.username) != validation.folded(command.account.handle):
+            note_name(apply, user, command.account.handle)
         accounts.put(apply, user, account, replace(account, username=command.account.handle))
     apply.send(after.handle_partition, encode(SetHandle(command.account.handle, user, True)))
     if account.state == "active":
@@ -143,9 +155,17 @@ def _update_profile(apply: Apply, user: int, account: User, command: StoreActor)
 def set_handle(apply: Apply, _: int, message: SetHandle) -> None:
     key = HandleKey(apply.partition, validation.folded(message.handle))
     if message.is_used:
+        if apply.level >= Level.CONSENT and HANDLES.get(apply, key) not in (None, EdgeEnd(message.user)):
+            apply.send(partition_of(message.user), encode(HandleTakenOver(message.user, message.handle)))
         HANDLES.put(apply, key, EdgeEnd(message.user))
     elif HANDLES.get(apply, key) == EdgeEnd(message.user):
         HANDLES.delete(apply, key)
+
+
+def handle_taken_over(apply: Apply, _: int, message: HandleTakenOver) -> None:
+    account = USERS.get(apply, UserKey(message.user))
+    if account is not None and account.username == message.handle:
+        note_name(apply, message.user, message.handle)
 
 
 def note_move(apply: Apply, command: NoteMove) -> None:
@@ -194,4 +214,4 @@ COMMANDS: Final[_Functions] = {
     RemoteFollow: remote_follow,
     StoreKey: store_key,
 }
-MESSAGES: Final[_Functions] = {SetHandle: set_handle}
+MESSAGES: Final[_Functions] = {SetHandle: set_handle, HandleTakenOver: handle_taken_over}

@@ -10,6 +10,7 @@ from itertools import chain, islice, repeat
 from typing import Any, Final, NamedTuple
 from urllib.parse import quote
 
+from node.features.accounts import mention_reads
 from node.features.federation import policy
 from node.features.federation.addresses import PUBLIC
 from node.features.federation.rows import SITE_ACTOR, generation, local_actor, remote_account, remote_object
@@ -94,10 +95,11 @@ class Documents:
             local_actor(self._rows, user),
             policy.approves_followers(self.site, account),
         )
+        unlinked = mention_reads.in_description(self._rows, self._node.find_user, user, account.bio)
         document = {
             **self.key_of(user, account.username, public_key),
             "name": account.display_name or account.username,
-            "summary": self._text(account.bio).html,
+            "summary": self._text(account.bio, unlinked).html,
             "url": f"{self.addresses.base}/@{account.username}",
             "followers": self.addresses.followers(user),
             "following": f"{url}/following",
@@ -148,7 +150,8 @@ class Documents:
         if post is None or reach is None:
             return None
         warning, caption = split_caption(rows, post_id, post)
-        text, url = self._text(caption), self.post_id(post_id)
+        unlinked = mention_reads.in_caption(rows, self._node.find_user, post_id, post)
+        text, url = self._text(caption, unlinked), self.post_id(post_id)
         html = text.html
         if len(post.media) > SHOWN_EVERYWHERE and reach == EVERYONE:
             html += f'<p><a href="{self.addresses.base}/p/{post_id}">All {len(post.media)} photos</a></p>'
@@ -207,7 +210,8 @@ class Documents:
         links = COMMENT_LINKS.get(rows, CommentLinksKey(of.post, comment_id))
         first = COMMENTS.get(rows, CommentKey(of.post, links.first)) if links and links.first else None
         is_reply = links is not None and first is not None and bool(self.actor_id(first.author))
-        text = self._text(comment.text, (post.author, links.answered if links else 0))
+        unlinked = mention_reads.in_comment(rows, self._node.find_user, of.post, comment_id, comment.text)
+        text = self._text(comment.text, unlinked, (post.author, links.answered if links else 0))
         readers = (
             text.addressed
             if reach == EVERYONE
@@ -243,7 +247,8 @@ class Documents:
         if message.attachment is not None and message.attachment.kind == "post":
             origin = remote_object(rows, message.attachment.id)
             words += "\n\n" + (origin.page if origin else f"{self.addresses.base}/p/{message.attachment.id}")
-        text = self._text(words.strip(), others)
+        unlinked = mention_reads.in_fixed_text(rows, self._node.find_user, message_id, message.text)
+        text = self._text(words.strip(), unlinked, others)
         photos = ((photo, media.get(rows, sender, photo)) for photo in message.photos)
         earlier = MESSAGES_SENT.scan(rows, conversation_id, beyond=MessageKey(conversation_id, message_id))
         origins = (remote_object(rows, key.message) for key, _ in islice(earlier, EARLIER_MESSAGES_READ))
@@ -340,7 +345,7 @@ class Documents:
         return json
 
     # --- texts -----------------------------------------------------------------------------------------
-    def _text(self, text: str, answered: Iterable[int] = ()) -> _Text:
+    def _text(self, text: str, unlinked: tuple[str, ...], answered: Iterable[int] = ()) -> _Text:
         """Return user text as HTML, with its tags. People who are `answered` get a `Mention`, because
         Mastodon notifies nobody else."""
         base, tags = self.addresses.base, list[Json]()
@@ -350,7 +355,7 @@ class Documents:
             chain[Mention | Address | Hashtag](find_links(text), find_hashtags(text)),
             key=lambda link: link.start,
         ):
-            if link.start < position:
+            if link.start < position or (isinstance(link, Mention) and link.name.lower() in unlinked):
                 continue
             typed = escape(text[link.start : link.end])
             if isinstance(link, Address):

@@ -133,8 +133,10 @@ class PageBuilder:
                 or rendered[5]
             ):
                 rendered = self._personal(post, key, value, author, rendered)
-            _, shown, before, after, _, _ = rendered
+            _, shown, before, after, _, _, mentions = rendered
             if shown:
+                if mentions:
+                    after = renderer.end(self._rows, rendered)
                 count += 1
                 parts += (b",", before, author.user_json, liked, after)
         return count

@@ -25,7 +25,7 @@ from node.features.feeds.reels import Reels
 from node.features.feeds.repost_places import REPOSTED, followed_reposts, site_reposters
 from node.features.feeds.tag_places import TaggedPage, TagPlace, TagPlaces, WithTags
 from node.features.follows.following_index import PACK_AUTHORS_MAX
-from node.features.posts.views import Renderer, joined
+from node.features.posts.views import Renderer
 from node.runtime.derived_values import DerivedValues
 from node.runtime.hot_rows import HotRows, HotStatistics
 from node.social.keys import CountsKey, PostKey
@@ -268,7 +268,7 @@ class Feeds:
                 continue
             post_bytes, raw_key = post.to_bytes(8, "big"), key.encode()
             rendered = self.renderer.pieces(post_bytes, raw_key, raw[raw_key], viewer, author, now_ms)
-            bodies.append(joined(rendered, author.user_json, post_bytes in liked))
+            bodies.append(self.renderer.joined(rows, rendered, author.user_json, post_bytes in liked))
         return bodies
 
     def visible(

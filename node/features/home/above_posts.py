@@ -31,7 +31,7 @@ def read_feed_top(node: ReadNode, rows: Reader, viewer: int) -> FeedTop:
     since_ms = now_ms() // KEPT_MS * KEPT_MS
 
     def read(rows: Reader) -> FeedTop:
-        unread = tuple(view for view in view_announcements(rows, viewer) if not view.read)
+        unread = tuple(view for view in view_announcements(node, rows, viewer) if not view.read)
         return FeedTop(unread, coming_in_feed(rows, viewer, since_ms))
 
     return node.hot.values_for(rows).get(rows, ("feed top", viewer), read, since_ms, _size)

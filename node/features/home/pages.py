@@ -9,7 +9,7 @@ from urllib.parse import quote
 
 from cluster.clock import now_ms
 from cluster.partition.commands import Refused
-from node.features.accounts import waiting_account_commands
+from node.features.accounts import mention_reads, waiting_account_commands
 from node.features.accounts.directory import SEARCH_MAX, find_people, list_name
 from node.features.accounts.indexing_commands import wants_indexing
 from node.features.archives.downloads import POSTS_MAX
@@ -113,7 +113,7 @@ def post_page(
         raise Problem("not_found")
     post = decode_post(raw[0])
     cursors, after = list_of(node, request, f"threads/{post_id}", int)
-    comments = threads_page(rows, post_id, viewer, after, PAGE_LIMIT, node.avatar_url)
+    comments = threads_page(rows, post_id, viewer, after, PAGE_LIMIT, node.avatar_url, node.find_user)
     text = OF_AUTHOR[album_text(post.media)]
     title = t(text, name=post.user.display_name or post.user.username, count=len(post.media))
     origin = node.get(RemoteOrigins).of_item(rows, post_id) if "@" in post.user.username else None
@@ -188,7 +188,8 @@ def profile(node: ReadNode, web: Web, request: Request, rows: Reader, viewer: in
         absolute(base, user.avatar_url),
     )  # fmt: skip
     return web.page(
-        request, "profile.html", rows=rows, user=user, cursor=cursor, limited=is_limited,
+        request, "profile.html", rows=rows, user=mention_reads.with_unlinked(rows, node.find_user, user),
+        cursor=cursor, limited=is_limited,
         pieces={"tiles": [html.tiles(raws, words)]}, has_tiles=bool(raws), origin=origin, successor=successor,
         og=None if user.private or origin else graph,
         indexable=visibility.allows_indexing(rows, int(user.id)),

@@ -126,7 +126,8 @@ def message_status(rendering: Rendering, message: MessageView, members: list[int
     uri = rendering.origin(rendering.rows, int(message.id), f"{url}#{message.id}").id
     return Status(
         id=message.id, uri=uri, url=url, created_at=message.created_at, visibility="direct",
-        content=rendering.html(message.text), account=Raw(rendering.author(sender)),
+        content=rendering.html(message.text, (), message.unlinked_mentions),
+        account=Raw(rendering.author(sender)),
         mentions=tuple(StatusMention(other.id, other.username, other.acct, other.url) for other in others),
         media_attachments=tuple(_photo(rendering.base, photo) for photo in message.photos if photo.large_url),
         favourited=False, reblogged=False, bookmarked=False, muted=False,

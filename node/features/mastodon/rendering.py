@@ -16,6 +16,7 @@ import msgspec
 from msgspec import Raw
 
 from cluster.clock import now_ms
+from node.features.accounts import mention_reads
 from node.features.feeds import tag_rule_commands
 from node.features.feeds.repost_commands import may_repost, reposts_of
 from node.features.mastodon.attachments import NO_PICTURE, attachment
@@ -45,7 +46,7 @@ from node.social.mentions import COMMENT_LINKS, MENTIONS_MAX, REPLIES, CommentLi
 from node.social.people import NOBODY, UserView, rfc3339, user_views, usernames
 from node.social.publication import is_imported
 from node.social.records import COMMENTS, POSTS, USERS, Comment, Post, ShownMore
-from node.social.text_links import Address, Mention, find_links
+from node.social.text_links import Address, Mention
 from node.social.visibility import account_access, find_post, hidden_between, is_closed, is_public, is_remote
 from node.web.linked_text import REL, links_of
 from node.web.shell import Web
@@ -100,14 +101,16 @@ class Rendering:
         views = user_views(self.rows, users, self.viewer, self.node.avatar_url, lists=lists)
         return [self.account(view) for view in views]
 
-    def account(self, user: UserView) -> Account:
-        base = self.base
-        origin, avatar = self._profile(self.rows, int(user.id), user.username), user.avatar_url or NO_PICTURE
+    def account(self, user: UserView, rows: Reader | None = None) -> Account:
+        """`rows` are those of a cache, which must know all that was read."""
+        base, rows = self.base, self.rows if rows is None else rows
+        origin, avatar = self._profile(rows, int(user.id), user.username), user.avatar_url or NO_PICTURE
         avatar = base + avatar if avatar.startswith("/") else avatar
+        unlinked = mention_reads.in_description(rows, self.node.find_user, int(user.id), user.bio)
         return Account(
             id=user.id, username=user.username.partition("@")[0], acct=user.username,
-            display_name=user.display_name, note=self.html(user.bio), url=origin.page, uri=origin.id,
-            created_at=user.created_at, locked=user.private,
+            display_name=user.display_name, note=self.html(user.bio, (), unlinked), url=origin.page,
+            uri=origin.id, created_at=user.created_at, locked=user.private,
             followers_count=user.follower_count, following_count=user.following_count,
             statuses_count=user.post_count, avatar=avatar, avatar_static=avatar, header=base + NO_PICTURE,
             header_static=base + NO_PICTURE, discoverable=not user.private,
@@ -128,7 +131,7 @@ class Rendering:
 
             def encode(rows: Reader) -> bytes:
                 views = user_views(rows, [user], viewer, self.node.avatar_url, lists=False)
-                return _encode(self.account(views[0])) if views else b""
+                return _encode(self.account(views[0], rows)) if views else b""
 
             self._authors[user] = self._derived.get(
                 self.rows, ("account", user, viewer, self.base), encode, size=len
@@ -136,11 +139,11 @@ class Rendering:
         return self._authors[user]
 
     # --- texts -----------------------------------------------------------------------------------------
-    def html(self, text: str, hashtags: Collection[str] = ()) -> str:
+    def html(self, text: str, hashtags: Collection[str] = (), unlinked: Collection[str] = ()) -> str:
         """Return a text as HTML, with links for its mentions, its addresses and these hashtags."""
         parts: list[str] = []
         end = 0
-        for link in links_of(text, hashtags):
+        for link in links_of(text, hashtags, unlinked):
             parts += (
                 escape(text[end : link.start]),
                 self._anchor(link, escape(text[link.start + 1 : link.end])),
@@ -164,11 +167,13 @@ class Rendering:
     def _tag(self, name: str) -> StatusTag:
         return StatusTag(name, f"{self.base}/tags/{quote(name, safe='')}")
 
-    def mentions(self, text: str) -> tuple[StatusMention, ...]:
-        return self._mentions(self.rows, text, self.viewer)
+    def mentions(self, text: str, unlinked: Collection[str] = ()) -> tuple[StatusMention, ...]:
+        return self._mentions(self.rows, text, self.viewer, unlinked)
 
-    def _mentions(self, rows: Reader, text: str, viewer: int) -> tuple[StatusMention, ...]:
-        names = dict.fromkeys(link.name.lower() for link in find_links(text) if isinstance(link, Mention))
+    def _mentions(
+        self, rows: Reader, text: str, viewer: int, unlinked: Collection[str]
+    ) -> tuple[StatusMention, ...]:
+        names = (name for name in mention_reads.names_in(text) if name not in unlinked)
         mentions = []
         for name in islice(names, MENTIONS_MAX):
             user = self.node.find_user(rows, name)
@@ -252,10 +257,12 @@ class Rendering:
         warning, text = split_caption(rows, post_id, post)
         rules = [tag_rule_commands.rule_of(rows, tag) for tag in post.hashtags]
         origin = self.origin(rows, post_id, f"{self.base}/p/{post_id}")
-        mentions = self._mentions(rows, post.caption, viewer)
+        unlinked = mention_reads.in_caption(rows, self.node.find_user, post_id, post)
+        mentions = self._mentions(rows, post.caption, viewer, unlinked)
         has_own_time = is_imported(post) or is_remote(author)
         status = Status(
-            id=str(status_id), uri=origin.id, url=origin.page, content=self.html(text, post.hashtags),
+            id=str(status_id), uri=origin.id, url=origin.page,
+            content=self.html(text, post.hashtags, unlinked),
             visibility=visibility, local_only=switches_of(rows, post_id).stays_local or msgspec.UNSET,
             created_at=rfc3339(post.created_ms if has_own_time else time_of(status_id)),
             edited_at=rfc3339(post.edited_ms) if post.edited_ms else None,
@@ -319,12 +326,14 @@ class Rendering:
         marks = COMMENT_MARKS.get(self.rows, CommentMarksKey(post_id, comment_id)) or NO_MARKS
         answered, url = self.answered(post_id, comment_id), f"{self.base}/p/{post_id}#comment-{comment_id}"
         origin = self.origin(self.rows, comment_id, url)
+        unlinked = mention_reads.in_comment(self.rows, self.node.find_user, post_id, comment_id, comment.text)
         return Status(
             id=str(comment_id), uri=origin.id, url=origin.page, created_at=rfc3339(comment.created_ms),
-            content=self.html(comment.text), visibility=self._cached(post_id, NOBODY).visibility,
+            content=self.html(comment.text, (), unlinked),
+            visibility=self._cached(post_id, NOBODY).visibility,
             edited_at=rfc3339(marks.edited_ms) if marks.edited_ms else None,
             in_reply_to_id=str(answered.status), in_reply_to_account_id=str(answered.author),
-            mentions=self.mentions(comment.text), favourites_count=marks.likes,
+            mentions=self.mentions(comment.text, unlinked), favourites_count=marks.likes,
             replies_count=len([*islice(REPLIES.scan(self.rows, post_id, comment_id), REPLIES_READ_MAX)]),
             account=Raw(self.author(comment.author)), reblogged=False, bookmarked=False, muted=False,
             favourited=COMMENT_LIKES.has(self.rows, CommentLikeKey(post_id, comment_id, self.viewer)),

@@ -6,6 +6,7 @@ from typing import Final, Literal
 import msgspec
 
 from cluster.clock import now_ms
+from node.features.accounts import mention_reads
 from node.features.messages.attachments import AttachedView, view_attachment
 from node.features.messages.reads import (
     Listed,
@@ -67,6 +68,7 @@ class MessageView(msgspec.Struct, frozen=True):
     about: tuple[ShortUser, ...]
     deleted: bool  # for everyone, or removed by moderators
     created_at: str
+    unlinked_mentions: tuple[str, ...] = ()  # names in the text that belong to somebody else by now
 
 
 class ConversationMember(msgspec.Struct, frozen=True):
@@ -173,13 +175,14 @@ def _view_message(
 ) -> MessageView:
     sender = shown.get(message.sender)
     has_content = not message.gone and sender is not None
-    attached = message.attachment if has_content else None
+    attached, text = (message.attachment, message.text) if has_content else (None, "")
     return MessageView(
         id=str(message_id),
         conversation_id=str(conversation),
         number=message.number,
         user=sender,
-        text=message.text if has_content else "",
+        text=text,
+        unlinked_mentions=mention_reads.in_fixed_text(rows, node.find_user, message_id, text),
         photos=view_photos(node, rows, viewer, message_id, message) if has_content else (),
         attachment=view_attachment(node, rows, viewer, attached) if attached else None,
         event=msgspec.convert(message.event, Event) if message.event else None,

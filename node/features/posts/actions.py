@@ -4,12 +4,13 @@ The actions raise Refused and Problem. They return when the write is committed; 
 post's partition before reading it.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Final, NamedTuple
 
 import msgspec
 
 from node.blobs.receiver import Received, UploadReceiver
+from node.features.accounts import mention_reads
 from node.features.checks.publishing import before_publishing, screen_text, use_allowance
 from node.features.media.actions import Promise, declared_upload, upload_lifetime_ms, wait_for_media
 from node.features.media.upload_commands import Promised
@@ -23,9 +24,11 @@ from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.runtime.remote_lookup import require_opt_in, resolve_mentions
+from node.social import records
 from node.social.feature_levels import Level
 from node.social.findings import Review
 from node.social.hashtags import hashtags
+from node.social.keys import PostKey
 from node.social.mentions import MENTIONS_MAX
 from node.social.newcomers import COMMENTS, POSTS
 from node.social.text_links import Mention, find_links
@@ -112,10 +115,11 @@ async def edit_post(
         await wait_for_media(caller.node, caller.user, media)
     alts = dict(sorted((alts or {}).items()))
     review = await _check_texts(caller, "", caption, (location, *alts.values()))
+    unlinked = await _unlinked_before(caller.node, post, caption)
     command = EditPost(
         caller.user, post, caption, () if caption is None else hashtags(caption), location,
         tuple(alts.items()), None if media is None else tuple(media),
-        _with_mentions(caller.node, choices, caption), review,
+        _with_mentions(caller.node, choices, caption, unlinked), review,
     )  # fmt: skip
     await caller.do(partition_of(post), command)
 
@@ -185,26 +189,41 @@ async def delete_comment(caller: Caller, comment: int) -> None:
 
 
 # --- mentions ------------------------------------------------------------------------------------------
-def mentioned(node: Node, text: str) -> tuple[int, ...]:
-    """Return up to MENTIONS_MAX accounts that the text mentions."""
+def mentioned(node: Node, text: str, unlinked: Collection[str] = ()) -> tuple[int, ...]:
+    """Return up to MENTIONS_MAX accounts that the text mentions. `unlinked` are the names that meant somebody
+    else in the text that it replaces."""
     if not any(sign in text for sign in MENTION_SIGNS):
         return ()
     users: dict[int, None] = {}
     with node.database.read() as rows:
         for link in find_links(text):
-            if isinstance(link, Mention) and (user := node.find_user(rows, link.name)):
+            if not isinstance(link, Mention) or link.name.lower() in unlinked:
+                continue
+            if user := node.find_user(rows, link.name):
                 users[user] = None
             if len(users) == MENTIONS_MAX:
                 break
     return tuple(users)
 
 
-def _with_mentions(node: Node, choices: Choices, caption: str | None) -> Choices | None:
+async def _unlinked_before(node: Node, post_id: int, caption: str | None) -> tuple[str, ...]:
+    """Return the unlinked names of a post that is about to get this caption."""
+    if not mention_reads.names_in(caption or "") or partition_of(post_id) >= node.partitions:
+        return ()
+    await node.database.require_current(partition_of(post_id))
+    with node.database.read() as rows:
+        post = records.POSTS.get(rows, PostKey(post_id))
+        return mention_reads.in_caption(rows, node.find_user, post_id, post) if post else ()
+
+
+def _with_mentions(
+    node: Node, choices: Choices, caption: str | None, unlinked: Collection[str] = ()
+) -> Choices | None:
     """Return the choices for a command, with the accounts that a new caption mentions; None if it is
     empty."""
     if choices.is_covered is not None or choices.stays_local:
         node.database.require_level(Level.STRICT)
-    users = None if caption is None else mentioned(node, caption)
+    users = None if caption is None else mentioned(node, caption, unlinked)
     if choices == NONE and not users:
         return None
     return msgspec.structs.replace(choices, mentions=users)

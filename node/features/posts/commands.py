@@ -17,6 +17,7 @@ import msgspec
 
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
+from node.features.accounts.mention_rows import bind_mentions, forget_mentions
 from node.features.media.upload_commands import UPLOAD_PROMISE_MS, Promised, promise, store
 from node.features.posts.choices import Choices, changed_more, new_more
 from node.features.posts.comment_commands import end_comments
@@ -290,6 +291,7 @@ def edit_post(apply: Apply, command: EditPost) -> None:
     if command.caption is not None:
         check_text("caption", command.caption, CAPTION_MAX)
         _check_hashtags(command.hashtags)
+        bind_mentions(apply, command.post, post.caption, command.caption)
         edited = replace(edited, caption=command.caption, hashtags=command.hashtags)
     if command.location is not None:
         check_text("location", command.location, LOCATION_MAX)
@@ -389,6 +391,7 @@ def end_post(apply: Apply, work: EndPost) -> EndPost | None:
     room = end_likes(apply, work.post, OBJECTS_PER_PIECE)
     if room and end_comments(apply, work.post, room) and mentions.forget_post(apply, work.post):
         forget_cover(apply, work.post)
+        forget_mentions(apply, work.post)
         forget_reposters(apply, work.post)
         POSTS.delete(apply, PostKey(work.post))
         return None

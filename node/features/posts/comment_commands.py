@@ -12,6 +12,7 @@ import msgspec
 
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
+from node.features.accounts.mention_rows import forget_mentions
 from node.features.posts.comment_mark_rows import COMMENT_MARKS, CommentMarksKey, EndCommentLikes
 from node.features.posts.switch_rows import ALL_ON, put_switches, switches_of
 from node.social import changes, legal_copies, mentions, stored_notifications
@@ -179,6 +180,7 @@ def _remove_held(apply: Apply, post_id: int, post_author: int, comment_id: int, 
 
 def _forget(apply: Apply, post_id: int, post_author: int, comment_id: int, author: int) -> None:
     COMMENT_POSTS.delete(apply, CommentPostKey(comment_id))
+    forget_mentions(apply, comment_id)
     mentions.forget_comment(apply, post_id, post_author, comment_id, author)
     if marks := COMMENT_MARKS.get(apply, CommentMarksKey(post_id, comment_id)):
         COMMENT_MARKS.delete(apply, CommentMarksKey(post_id, comment_id))

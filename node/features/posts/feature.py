@@ -17,9 +17,10 @@ CHECK_INTERVAL_S: Final = 2.0
 def install_reads(app: ReadApp) -> None:
     node = app.node
     http = node.settings.http
-    app.add(
-        Renderer(partial(sign_view, node.signer), http.public_url, http.files_url), PostHtml(app.web.pages)
+    renderer = Renderer(
+        partial(sign_view, node.signer), http.public_url, http.files_url, find_user=node.find_user
     )
+    app.add(renderer, PostHtml(app.web.pages))
     app.add(CompactPosts(node))
     app.serve(api.routes, reactions_api.routes)
 

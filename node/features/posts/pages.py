@@ -76,8 +76,8 @@ def show_replies(
     comment_id: int,
 ) -> Response:
     cursors, after = list_of(node, request, f"replies/{comment_id}", int)
-    page = replies_page(rows, post_id, comment_id, viewer, after, PAGE_LIMIT, node.avatar_url)
-    first = first_comment(rows, post_id, comment_id, viewer, node.avatar_url)
+    page = replies_page(rows, post_id, comment_id, viewer, after, PAGE_LIMIT, node.avatar_url, node.find_user)
+    first = first_comment(rows, post_id, comment_id, viewer, node.avatar_url, node.find_user)
     return web.page(
         request, "replies.html", rows=rows, post_id=post_id, first=first, replies=page.comments,
         cursor=cursors.next(page.after),

@@ -92,7 +92,7 @@ async def add_comment(
 )  # fmt: skip
 def comments_of(node: ReadNode, rows: Reader, viewer: int, page: Page, post_id: int) -> Response:
     after = page.open(f"comments/{post_id}", int)
-    listed = reads.comments_page(rows, post_id, viewer, after, page.limit, node.avatar_url)
+    listed = reads.comments_page(rows, post_id, viewer, after, page.limit, node.avatar_url, node.find_user)
     return render(Comments(listed.comments, page.seal(listed.after)))
 
 
@@ -103,7 +103,7 @@ def comments_of(node: ReadNode, rows: Reader, viewer: int, page: Page, post_id: 
 )  # fmt: skip
 def threads_of(node: ReadNode, rows: Reader, viewer: int, page: Page, post_id: int) -> Response:
     after = page.open(f"threads/{post_id}", int)
-    listed = threads_page(rows, post_id, viewer, after, page.limit, node.avatar_url)
+    listed = threads_page(rows, post_id, viewer, after, page.limit, node.avatar_url, node.find_user)
     return render(Threads(listed.threads, page.seal(listed.after)))
 
 
@@ -115,7 +115,9 @@ def replies_to(
     node: ReadNode, rows: Reader, viewer: int, page: Page, post_id: int, comment_id: int
 ) -> Response:
     after = page.open(f"replies/{comment_id}", int)
-    listed = replies_page(rows, post_id, comment_id, viewer, after, page.limit, node.avatar_url)
+    listed = replies_page(
+        rows, post_id, comment_id, viewer, after, page.limit, node.avatar_url, node.find_user
+    )
     return render(Comments(listed.comments, page.seal(listed.after)))
 
 

@@ -10,6 +10,7 @@ from typing import Final, NamedTuple, TypeVar
 
 import msgspec
 
+from node.features.accounts.mention_reads import FindUser, in_comment, no_user
 from node.features.posts import draft_commands
 from node.features.posts.comment_mark_rows import (
     COMMENT_LIKES,
@@ -94,6 +95,7 @@ class CommentView(msgspec.Struct, frozen=True, omit_defaults=True):
     like_count: int = 0
     liked_by_me: bool = False
     edited_at: str | None = None
+    unlinked_mentions: tuple[str, ...] = ()  # names in the text that belong to somebody else by now
 
 
 class LikeState(msgspec.Struct, frozen=True):
@@ -180,7 +182,13 @@ def likes_page(
 
 
 def comments_page(
-    rows: Reader, post_id: int, viewer: int, after: int | None, limit: int, avatar_url: AvatarUrl
+    rows: Reader,
+    post_id: int,
+    viewer: int,
+    after: int | None,
+    limit: int,
+    avatar_url: AvatarUrl,
+    find_user: FindUser = no_user,
 ) -> CommentPage:
     """Return the post's comments, newest first, without those of users who are hidden from the viewer. Raises
     Refused `not_found`."""
@@ -194,7 +202,7 @@ def comments_page(
         comment_view(place, post_id, comment, users[user], firsts.get(place, 0))
         for place, user, comment in page
     ]
-    return CommentPage(tuple(with_marks(rows, comments, viewer)), last)
+    return CommentPage(tuple(with_marks(rows, comments, viewer, find_user)), last)
 
 
 def comment_view(
@@ -205,8 +213,15 @@ def comment_view(
     return CommentView(str(comment_id), str(post_id), user, comment.text, at, reply_to=reply_to)
 
 
-def with_marks(rows: Reader, comments: list[CommentView], viewer: int) -> list[CommentView]:
-    """Return the comments with their likes, and the times of their edits."""
+def with_mentions(rows: Reader, comment: CommentView, find_user: FindUser) -> CommentView:
+    names = in_comment(rows, find_user, int(comment.post_id), int(comment.id), comment.text)
+    return msgspec.structs.replace(comment, unlinked_mentions=names) if names else comment
+
+
+def with_marks(
+    rows: Reader, comments: list[CommentView], viewer: int, find_user: FindUser
+) -> list[CommentView]:
+    """Return the comments with their likes, the times of their edits, and their unlinked mentions."""
     keys = [CommentMarksKey(int(comment.post_id), int(comment.id)) for comment in comments]
     stored, marked = COMMENT_MARKS.get_many(rows, keys), []
     for key, comment in zip(keys, comments, strict=True):
@@ -216,7 +231,7 @@ def with_marks(rows: Reader, comments: list[CommentView], viewer: int) -> list[C
                 liked_by_me=COMMENT_LIKES.has(rows, CommentLikeKey(key.post, key.comment, viewer)),
                 edited_at=rfc3339(marks.edited_ms) if marks.edited_ms else None,
             )  # fmt: skip
-        marked.append(comment)
+        marked.append(with_mentions(rows, comment, find_user))
     return marked
 
 

@@ -9,6 +9,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
+from node.features.accounts.mention_reads import FindUser, no_user
 from node.features.posts.reads import (
     LIMIT_MAX,
     CommentPage,
@@ -43,7 +44,13 @@ class ThreadPage(NamedTuple):
 
 
 def threads_page(
-    rows: Reader, post_id: int, viewer: int, after: int | None, limit: int, avatar_url: AvatarUrl
+    rows: Reader,
+    post_id: int,
+    viewer: int,
+    after: int | None,
+    limit: int,
+    avatar_url: AvatarUrl,
+    find_user: FindUser = no_user,
 ) -> ThreadPage:
     """Return the post's comments, newest first, each with its first replies. Raises Refused `not_found`."""
     author = require_visible_post(rows, post_id, viewer).author
@@ -61,13 +68,22 @@ def threads_page(
             for reply, by, answer in below[:REPLIES_SHOWN]
             if by in users
         ]
-        view, *shown = with_marks(rows, [comment_view(place, post_id, comment, users[user]), *shown], viewer)
+        view, *shown = with_marks(
+            rows, [comment_view(place, post_id, comment, users[user]), *shown], viewer, find_user
+        )
         threads.append(Thread(view, tuple(shown), len(below) > REPLIES_SHOWN))
     return ThreadPage(tuple(threads), last)
 
 
 def replies_page(
-    rows: Reader, post_id: int, first: int, viewer: int, after: int | None, limit: int, avatar_url: AvatarUrl
+    rows: Reader,
+    post_id: int,
+    first: int,
+    viewer: int,
+    after: int | None,
+    limit: int,
+    avatar_url: AvatarUrl,
+    find_user: FindUser = no_user,
 ) -> CommentPage:
     """Return the replies below a comment, the oldest first. Raises Refused `not_found`."""
     author = require_visible_post(rows, post_id, viewer).author
@@ -76,11 +92,16 @@ def replies_page(
     )
     users = short_users(rows, [user for _, user, _ in page], avatar_url)
     views = [comment_view(place, post_id, comment, users[user], first) for place, user, comment in page]
-    return CommentPage(tuple(with_marks(rows, views, viewer)), last)
+    return CommentPage(tuple(with_marks(rows, views, viewer, find_user)), last)
 
 
 def first_comment(
-    rows: Reader, post_id: int, comment_id: int, viewer: int, avatar_url: AvatarUrl
+    rows: Reader,
+    post_id: int,
+    comment_id: int,
+    viewer: int,
+    avatar_url: AvatarUrl,
+    find_user: FindUser = no_user,
 ) -> CommentView | None:
     """Return the comment above the replies, if it still exists and the viewer may see it."""
     comment = COMMENTS.get(rows, CommentKey(post_id, comment_id))
@@ -88,7 +109,7 @@ def first_comment(
     if comment is None or not visible_users(rows, viewer, {comment.author}, author):
         return None
     user = short_users(rows, [comment.author], avatar_url)[comment.author]
-    return with_marks(rows, [comment_view(comment_id, post_id, comment, user)], viewer)[0]
+    return with_marks(rows, [comment_view(comment_id, post_id, comment, user)], viewer, find_user)[0]
 
 
 def _first_entries(

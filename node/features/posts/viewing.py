@@ -3,9 +3,12 @@
 from collections.abc import Iterator, Sequence
 from typing import Any
 
+import msgspec
+
 from cluster.clock import now_ms
+from node.features.accounts import mention_reads
 from node.features.posts.reads import GridCursor, SeenPost, grid_page, post_page
-from node.features.posts.views import PostView, Renderer, joined
+from node.features.posts.views import PostView, Renderer
 from node.features.video import support as video_support
 from node.runtime.node import Node, ReadNode
 from node.social import visibility
@@ -24,7 +27,9 @@ def view_posts(node: ReadNode, rows: Reader, viewer: int, seen: Sequence[SeenPos
     authors = USERS.get_many(rows, {UserKey(entry.post.author) for entry in seen})
     for entry in seen:
         author = authors[UserKey(entry.post.author)]
-        yield node.get(Renderer).view(entry.id, entry.post, author, viewer, entry.liked, now_ms())
+        view = node.get(Renderer).view(entry.id, entry.post, author, viewer, entry.liked, now_ms())
+        names = mention_reads.in_caption(rows, node.find_user, entry.id, entry.post)
+        yield msgspec.structs.replace(view, unlinked_mentions=names) if names else view
 
 
 def render_grid(
@@ -58,7 +63,12 @@ def _render(
     if values.get(author.user_key) != author.value:
         author.update(values.get(author.user_key), renderer)
     return [
-        joined(renderer.pieces(key[-8:], key, values[key], viewer, author, now), author.user_json, seen.liked)
+        renderer.joined(
+            rows,
+            renderer.pieces(key[-8:], key, values[key], viewer, author, now),
+            author.user_json,
+            seen.liked,
+        )
         for key, seen in zip(keys, posts, strict=True)
     ]
 

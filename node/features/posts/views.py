@@ -17,6 +17,7 @@ from typing import Any, Final, NamedTuple
 import msgspec
 
 from cluster.row_cache.exactness import exactness
+from node.features.accounts.mention_reads import FindUser, Written, no_user, of_caption, unlinked
 from node.features.media.detail_views import FactsView, Focus, facts_view, focus_view
 from node.features.posts.detail_views import LicenseView, details_of
 from node.features.posts.reads import CommentView
@@ -43,6 +44,7 @@ from node.social.records import (
 )
 from node.social.visibility import is_closed, offers_originals
 from storage.ids import time_of
+from storage.rows import Reader
 
 POSTS_BYTES_MAX: Final = 64 << 20  # rendered posts: about 25,000
 AUTHORS_BYTES_MAX: Final = 16 << 20  # about 16,000
@@ -140,6 +142,8 @@ class PostView(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     reason: FeedReason | msgspec.UnsetType = msgspec.UNSET  # absent if there is none
     pinned: bool | msgspec.UnsetType = msgspec.UNSET  # only in the list of pinned posts
     first_comments: tuple[CommentView, ...] | msgspec.UnsetType = msgspec.UNSET  # only in feeds, on request
+    # Names in the caption that belong to somebody else by now; absent if there are none.
+    unlinked_mentions: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
 
 
 class Author:
@@ -202,6 +206,7 @@ class Rendered(NamedTuple):
     after: bytes
     until_s: int  # expiry of its signatures; 0 without any
     audience: str = ""  # to which it is restricted (`audiences.py`)
+    mentions: Written | None = None  # their meaning depends on other rows: see `Renderer.end`
 
 
 LIKED: Final = (b',"liked_by_me":false', b',"liked_by_me":true')
@@ -225,11 +230,13 @@ class Renderer:
         public_url: str = "",
         files_url: str = "",
         *,
+        find_user: FindUser = no_user,
         posts_bytes: int = POSTS_BYTES_MAX,
         authors_bytes: int = AUTHORS_BYTES_MAX,
     ) -> None:
         """`files_url` begins the URLs of public files, if a CDN serves them."""
         self._sign = sign
+        self._find_user = find_user
         self._media_url = public_url.rstrip("/") + "/media/"
         self._files_url = files_url or self._media_url
         self.posts: ByteCache[Rendered] = ByteCache(posts_bytes)
@@ -281,10 +288,24 @@ class Renderer:
             until_s = 0
         # Gaps replace a user and a bool only here, and are cut out at once, so the types do not allow them.
         gap: Any = _GAP
-        view = self._view(int.from_bytes(key[-8:], "big"), post, gap, gap, viewer, author.private, until_s)
+        post_id = int.from_bytes(key[-8:], "big")
+        view = self._view(post_id, post, gap, gap, viewer, author.private, until_s)
         before, _, after = _encode(view).split(b"\x00")
         shown = bool(post.published) and not post.deleting and post.author == author.id
-        return Rendered(value, shown, before, after, until_s, audience)
+        mentions = of_caption(post_id, post)
+        return Rendered(value, shown, before, after, until_s, audience, mentions if mentions.names else None)
+
+    def end(self, rows: Reader, rendered: Rendered) -> bytes:
+        """Return the last piece of a post, with its unlinked mentions."""
+        names = unlinked(rows, self._find_user, rendered.mentions) if rendered.mentions else ()
+        return (
+            b'%b,"unlinked_mentions":%b}' % (rendered.after[:-1], _encode(names)) if names else rendered.after
+        )
+
+    def joined(self, rows: Reader, rendered: Rendered, user_json: bytes, liked: bool) -> bytes:
+        """Return one post as JSON."""
+        after = self.end(rows, rendered) if rendered.mentions else rendered.after
+        return b"".join((rendered.before, user_json, LIKED[liked], after))
 
     def view(self, post_id: int, post: Post, user: User, viewer: int, liked: bool, now_ms: int) -> PostView:
         """Return the post as a struct; the bytes of the other methods are its encoding."""
@@ -428,11 +449,6 @@ def covered(post: bytes) -> bytes:
     """Return the post, whose pictures clients cover until the reader uncovers them. No text in it can contain
     the key, because JSON escapes quotation marks."""
     return post.replace(b'"sensitive":false', b'"sensitive":true')
-
-
-def joined(rendered: Rendered, user_json: bytes, liked: bool) -> bytes:
-    """Return one post as JSON."""
-    return b"".join((rendered.before, user_json, LIKED[liked], rendered.after))
 
 
 class PostList(msgspec.Struct, frozen=True):

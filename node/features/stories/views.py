@@ -9,6 +9,7 @@ from itertools import islice
 import msgspec
 
 from cluster.clock import now_ms
+from node.features.accounts import mention_reads
 from node.features.posts import reads as post_pages
 from node.features.posts.views import MediaView, Renderer
 from node.features.stories.commands import is_running, view_count, view_of
@@ -49,6 +50,7 @@ class StoryView(msgspec.Struct, frozen=True):
     seen: bool  # by the reader
     reaction: str | None  # of the reader
     view_count: int | None  # None for others than the author
+    unlinked_mentions: tuple[str, ...] = ()  # names in the caption that belong to somebody else by now
 
 
 class StoryAuthorView(msgspec.Struct, frozen=True):
@@ -91,11 +93,12 @@ def view_story(
         user=rendered.user,
         media=rendered.media[0],
         caption=post.caption,
+        unlinked_mentions=mention_reads.in_caption(rows, node.find_user, story_id, post),
         audience=NAMES[audience_of(post)],
         upload_status=post.status,
         failure=post.failure or None,
         created_at=rfc3339(post.created_ms),
-        published_at=rfc3339(time_of(post.published)) if post.published else None,
+        published_at=rendered.published_at,
         expires_at=None if is_over else rfc3339(story.ends_ms),
         seen=is_own or view is not None,
         reaction=(view.reaction or None) if view else None,

@@ -126,8 +126,8 @@ function withHashtags(text, hashtags, isAfterLink) {
   return [...parts, text.slice(end)];
 }
 
-/** A text as nodes, with links for mentions, addresses and its `hashtags`. */
-export function linked(text, hashtags = []) {
+/** A text as nodes, with links for mentions, addresses and its `hashtags`. Names that are `unlinked` stay text. */
+export function linked(text, hashtags = [], unlinked = []) {
   const parts = [];
   let end = 0;
   TOKEN.lastIndex = 0;
@@ -143,7 +143,7 @@ export function linked(text, hashtags = []) {
         TOKEN.lastIndex = start + address.length;
       }
     } else if ((name.includes("@") || name.length <= USERNAME_MAX) && !AFTER_MENTION.test(text.slice(TOKEN.lastIndex, TOKEN.lastIndex + 2))) {
-      link = h("a", { class: "mention", href: href(`/@${name}`) }, all);
+      link = unlinked.includes(name.toLowerCase()) ? all : h("a", { class: "mention", href: href(`/@${name}`) }, all);
     }
     if (!link) continue;
     parts.push(...withHashtags(text.slice(end, start), hashtags, parts.length > 0), link);

@@ -81,7 +81,7 @@ export function messageView(message, talk, isGroup) {
       deleted || !user ? h("p", { class: "hint" }, t(deleted ? "messages_deleted" : "messages_hidden")) : null,
       message.attachment ? attachedView(message.attachment) : null,
       message.photos.map(photoView),
-      text ? h("p", { class: "text", dir: "auto" }, linked(text)) : null,
+      text ? h("p", { class: "text", dir: "auto" }, linked(text, [], message.unlinked_mentions)) : null,
       h(
         "p",
         { class: "meta" },

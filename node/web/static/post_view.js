@@ -84,7 +84,7 @@ export function postView(post) {
     ),
     actions(post),
     post.location ? h("p", { class: "location", dir: "auto" }, h("a", { href: href(`/places/${encodeURIComponent(post.location.replaceAll("/", " "))}`) }, post.location)) : null,
-    post.caption ? h("p", { class: "caption", dir: "auto" }, linked(post.caption, post.hashtags)) : null,
+    post.caption ? h("p", { class: "caption", dir: "auto" }, linked(post.caption, post.hashtags, post.unlinked_mentions)) : null,
     post.first_comments?.map(firstComment),
     post.audience && post.audience !== "everyone" ? h("p", { class: "state" }, `${t("audience")}: ${t(`audience_${post.audience}`)}`) : null,
     state ? h("p", { class: `state ${state}`, role: "status" }, t(`state_${state}`), post.failure ? ` ${t("photo_unusable")}` : null) : null,
@@ -190,7 +190,7 @@ export function commentView(comment, author) {
         {},
         h("a", { class: "by", href: href(`/@${comment.user.username}`), dir: "auto" }, nameOf(comment.user)),
         " ",
-        h("span", { class: "text", dir: "auto" }, linked(comment.text)),
+        h("span", { class: "text", dir: "auto" }, linked(comment.text, [], comment.unlinked_mentions)),
       ),
       h(
         "p",

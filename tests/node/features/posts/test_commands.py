@@ -327,7 +327,7 @@ def test_an_unfinished_post_can_be_deleted(network, ann, state):
     network.check()
     assert (
         not network.leftovers()
-        - {"UserKey", "CountsKey", "CredentialKey", "DirectoryKey"}
+        - {"UserKey", "CountsKey", "CredentialKey", "DirectoryKey", "NameTimesKey"}
         - {
             "BlobKey",
             "IdleBlobKey",
