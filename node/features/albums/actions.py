@@ -1,7 +1,7 @@
 """What people do with albums. Each action returns when its result can be read, and raises Problem or
 Refused."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Any
 
 import msgspec
@@ -10,6 +10,7 @@ from node.blobs.receiver import Received, UploadReceiver
 from node.features.albums.commands import (
     PHOTOS_MAX,
     AddAlbumPhotos,
+    AgreeToReach,
     AlbumChoices,
     ChangeAlbum,
     CreateAlbum,
@@ -19,13 +20,17 @@ from node.features.albums.commands import (
     RemoveAlbumPhoto,
     SetContributor,
 )
-from node.features.albums.rows import album_not_found, require_open_album
+from node.features.albums.consent_rows import is_public, reach_of
+from node.features.albums.reads import uploads_of_others
+from node.features.albums.rows import Album, album_not_found, require_open_album, require_own_album
 from node.features.checks.publishing import before_publishing, use_allowance
 from node.features.media.actions import wait_for_variants
 from node.features.posts.actions import delete_post
 from node.runtime.caller import Caller
 from node.runtime.problems import Problem
 from node.social import newcomers
+from node.social.audiences import AUDIENCES
+from node.social.feature_levels import Level
 from node.social.keys import PostKey
 from node.social.media import FAILED
 from node.social.records import POSTS
@@ -42,6 +47,8 @@ async def create_album(caller: Caller, choices: AlbumChoices) -> int:
 
 async def change_album(caller: Caller, album_id: int, choices: AlbumChoices) -> None:
     await _check_texts(caller, "", choices.title, choices.text)
+    narrower = AUDIENCES[AUDIENCES.index(choices.audience) + 1 :] if choices.audience in AUDIENCES else ()
+    await before_widening(caller, album_id, lambda album: album.audience in narrower)
     await _change(caller, album_id, ChangeAlbum(caller.user, album_id, choices))
 
 
@@ -66,6 +73,7 @@ async def invite(caller: Caller, album_id: int, user: int) -> None:
         if not account_access(rows, user, caller.user).account:
             raise user_not_found(user)
         require_local(rows, [user], "invited to an album")
+    await before_widening(caller, album_id, lambda album: user not in (album.owner, *album.contributors))
     await use_allowance(caller, newcomers.FOLLOWS)
     command = SetContributor(caller.user, album_id, user, True)
     await _change(caller, album_id, command, delivered_to=partition_of(user))
@@ -122,6 +130,29 @@ async def upload_photo(caller: Caller, album_id: int, photo: Received, alt: str 
         raise Problem("invalid_media", post.failure)
     await _change(caller, album_id, AddAlbumPhotos(caller.user, album_id, ((post_id, media),)))
     return media
+
+
+async def agree_to_reach(caller: Caller, album_id: int, version: str = "") -> None:
+    """Show the caller's uploads to all who see the album now. `version` is that of the reach that the caller
+    has seen."""
+    caller.require_accepted_texts()
+    await _change(caller, album_id, AgreeToReach(caller.user, album_id, version))
+
+
+async def before_widening(caller: Caller, album_id: int, widens: Callable[[Album], bool]) -> None:
+    """Refuse to show the uploads of others to more people while the cluster cannot record their consent."""
+    database = caller.node.database
+    if database.level >= Level.CONSENT or partition_of(album_id) != caller.home:
+        return
+    await database.require_current(caller.home)
+    with database.read() as rows:
+        album = require_own_album(rows, album_id, caller.user)
+        is_wider = widens(album) and not is_public(reach_of(rows, album_id, album))
+        if is_wider and any(uploads_of_others(rows, (album_id, album))):
+            raise Problem(
+                "conflict",
+                "this album has photos of others; all nodes must be upgraded before more people see it",
+            )
 
 
 async def remove_photo(caller: Caller, album_id: int, media: int) -> None:

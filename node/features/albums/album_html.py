@@ -14,18 +14,20 @@ PAGE_PHOTOS: Final = 90
 
 
 def wall_values(
-    node: ReadNode, request: Request, rows: Reader, listed: Listed, viewer: int
+    node: ReadNode, request: Request, rows: Reader, listed: Listed, viewer: int, link: int = 0
 ) -> dict[str, Any]:
-    """Return the page of photos that the request asks for."""
+    """Return the page of photos that the request asks for. `link` is that of a guest."""
     cursors, after = list_of(node, request, f"album/{listed[0]}", tuple[int, int])
-    photos, last = reads.photos_page(rows, listed, viewer, after, PAGE_PHOTOS)
+    photos, last = reads.photos_page(rows, listed, viewer, after, PAGE_PHOTOS, link)
     return {
         "photos": [view_photo(node, rows, photo, viewer) for photo in photos],
         "cursor": cursors.next(last),
     }
 
 
-def photo_values(node: ReadNode, rows: Reader, listed: Listed, media: int, viewer: int) -> dict[str, Any]:
+def photo_values(
+    node: ReadNode, rows: Reader, listed: Listed, media: int, viewer: int, link: int = 0
+) -> dict[str, Any]:
     """Return one photo and its neighbours. Raises Refused `not_found`."""
-    photo, before, after = reads.photo_with_neighbours(rows, listed, media, viewer)
+    photo, before, after = reads.photo_with_neighbours(rows, listed, media, viewer, link)
     return {"photo": view_photo(node, rows, photo, viewer), "before": before, "after": after}

@@ -68,6 +68,10 @@ class PhotoMove(Body, frozen=True):
     position: Annotated[int, Meta(ge=1, le=PHOTOS_MAX)]
 
 
+class Agreement(Body, frozen=True):
+    version: Annotated[str, Meta(max_length=40)] = ""  # of the album's `reach`; another one is a conflict
+
+
 class AlbumList(msgspec.Struct, frozen=True):
     albums: tuple[AlbumView, ...]
     next_cursor: str | None
@@ -182,6 +186,15 @@ async def remove_contributor(caller: Caller, album_id: int, user_id: int) -> Res
     return empty()
 
 
+@routes.add(
+    "PUT", f"{ALBUM}/consent", "Show your uploads to all who see the album now", body=Agreement,
+    answers={200: AlbumView}, problems=("not_found", "conflict"), publishes=True,
+)  # fmt: skip
+async def agree_to_album_reach(caller: Caller, body: Agreement, album_id: int) -> Response:
+    await actions.agree_to_reach(caller, album_id, body.version)
+    return _render_album(caller, album_id)
+
+
 # --- photos --------------------------------------------------------------------------------------------
 @routes.add(
     "GET", f"{ALBUM}/photos", "The photos of an album, in its order", query=PageQuery,
@@ -208,7 +221,7 @@ async def add_album_posts(caller: Caller, body: AddedPosts, album_id: int) -> Re
 
 
 @routes.add(
-    "POST", f"{ALBUM}/uploads", "Upload a photo for everybody who sees the album; it is in no feed",
+    "POST", f"{ALBUM}/uploads", "Upload a photo for those who see the album now; it is in no feed",
     upload="multipart/form-data", form={name: PHOTO_FORM[name] for name in ("photo", "alt")},
     form_required=("photo",), answers={201: AlbumPhotoView}, limit="uploads",
     problems=(*OWN, *WRONG_FILE, "conflict", *CHECKED),

@@ -4,13 +4,25 @@ All commands are for the album's partition, except `CreateAlbumPost`, which is f
 """
 
 from collections.abc import Callable
-from itertools import islice
+from itertools import chain, islice
 from typing import Any, Final
 
 import msgspec
 
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
+from node.features.accounts.mention_rows import bind_mentions, forget_mentions
+from node.features.albums.consent_rows import (
+    AGREED,
+    EARLIER,
+    GIVEN,
+    AgreedKey,
+    Consent,
+    GivenKey,
+    earlier_consent,
+    reach_of,
+    version_of,
+)
 from node.features.albums.rows import (
     ALBUM_ORDERS,
     ALBUM_PHOTOS,
@@ -28,6 +40,7 @@ from node.features.albums.rows import (
     SiteAlbumKey,
     UserAlbumKey,
     album_not_found,
+    has_photos,
     pack_order,
     require_album,
     require_open_album,
@@ -39,6 +52,7 @@ from node.features.posts.choices import new_more
 from node.social import findings, grids, guest_links, publication
 from node.social.album_uses import ALBUM_USES, AlbumKey, AlbumPhotoGone, AlbumUseKey
 from node.social.audiences import ME, checked_audience
+from node.social.feature_levels import Level
 from node.social.keys import CountsKey, ImportKey, PostKey
 from node.social.media import check_text
 from node.social.records import COUNTS, IMPORTS, POSTS, Post, PostOf
@@ -52,7 +66,7 @@ from storage.rows import PRESENT
 PHOTOS_MAX: Final = 5000  # of an album; their order is one row of 40 KB
 ALBUMS_MAX: Final = 500  # that a user owns or was invited to, when making another one
 CONTRIBUTORS_MAX: Final = 100  # deleting an album sends two messages for each
-ADDED_MAX: Final = 200  # photos of one command; three changes each
+ADDED_MAX: Final = 200  # photos of one command; four changes each
 DELETED_AT_ONCE: Final = 300  # photos of one piece of work; three changes each
 TITLE_MAX: Final = 120  # characters
 TEXT_MAX: Final = 2000
@@ -153,6 +167,15 @@ class MakeAlbumLink(msgspec.Struct, array_like=True, frozen=True, tag=1408):
     password_hash: str
 
 
+class AgreeToReach(msgspec.Struct, array_like=True, frozen=True, tag=2100):
+    """Shows the user's photos to all who see the album now. Refused `not_found`, and `conflict` if `version`
+    is given and is not that of the present reach."""
+
+    user: int
+    album: int
+    version: str
+
+
 class AlbumPhotoUsed(msgspec.Struct, array_like=True, frozen=True, tag=1401):
     """Sent to the post's partition when a photo is added or removed."""
 
@@ -207,6 +230,8 @@ def _change(apply: Apply, album_id: int, before: Album, choices: AlbumChoices) -
         raise Refused("invalid_field", f"title: want one line with 1 to {TITLE_MAX} characters")
     check_text("text", album.text, TEXT_MAX)
     checked_audience(album.audience)
+    if album.audience != before.audience:
+        _keep_earlier_consent(apply, album_id, before)
     if choices.cover and not ALBUM_PHOTOS.has(apply, AlbumPhotoKey(album_id, choices.cover)):
         raise Refused("invalid_field", f"cover_id: the album has no photo {choices.cover}")
     if album.event != before.event:
@@ -217,6 +242,7 @@ def _change(apply: Apply, album_id: int, before: Album, choices: AlbumChoices) -
             if EVENT_ALBUMS.has(apply, key):
                 raise Refused("conflict", f"event {album.event} has an album already")
             EVENT_ALBUMS.put(apply, key, AlbumOf(album_id))
+    bind_mentions(apply, album_id, before.text, album.text)
     ALBUMS.put(apply, AlbumKey(album_id), album)
 
 
@@ -234,6 +260,7 @@ def delete_album(apply: Apply, command: DeleteAlbum) -> None:
 
 def _end(apply: Apply, album_id: int, album: Album) -> None:
     ALBUMS.delete(apply, AlbumKey(album_id))
+    forget_mentions(apply, album_id)
     ALBUM_ORDERS.delete(apply, AlbumOrderKey(album_id))
     USER_ALBUMS.delete(apply, UserAlbumKey(album.owner, album_id))
     SITE_ALBUMS.delete(apply, SiteAlbumKey(apply.partition, album_id))
@@ -253,13 +280,20 @@ def empty_album(apply: Apply, work: EmptyAlbum) -> EmptyAlbum | None:
     for key, photo in photos:
         ALBUM_PHOTOS.delete(apply, key)
         _tell_post(apply, key, photo, is_used=False)
-    return work if len(photos) == DELETED_AT_ONCE else None
+    if len(photos) == DELETED_AT_ONCE:
+        return work
+    consents = list(
+        islice(chain(GIVEN.scan(apply, work.album), AGREED.scan(apply, work.album)), DELETED_AT_ONCE)
+    )
+    for consent_key, _ in consents:
+        apply.delete(consent_key.encode())
+    return work if len(consents) == DELETED_AT_ONCE else None
 
 
 def make_album_link(apply: Apply, command: MakeAlbumLink) -> int:
     if partition_of(command.album) != apply.partition:
         raise album_not_found(command.album)
-    require_own_album(apply, command.album, command.owner)
+    _keep_earlier_consent(apply, command.album, require_own_album(apply, command.album, command.owner))
     link = guest_links.GuestLink(
         command.album, apply.now, command.expires_ms, command.password_hash, False, False, False
     )
@@ -281,6 +315,7 @@ def set_contributor(apply: Apply, command: SetContributor) -> None:
             raise Refused("forbidden", "your account is limited, so you cannot invite people")
         if len(contributors) >= CONTRIBUTORS_MAX:
             raise Refused("conflict", f"an album has at most {CONTRIBUTORS_MAX} contributors")
+        _keep_earlier_consent(apply, album_id, album)
         contributors += (user,)
         notify(apply, user, "album_invited", by=album.owner, subject=album_id, text=album.title)
     elif not leaves and not hidden_between(apply, album.owner, user):
@@ -334,11 +369,15 @@ def add_album_photos(apply: Apply, command: AddAlbumPhotos) -> None:
     if len(command.photos) > ADDED_MAX:
         raise Refused("invalid_field", f"post_ids: want posts with at most {ADDED_MAX} photos in all")
     order = stored_order(apply, album_id)
+    needs_consent = user != album.owner and apply.level >= Level.CONSENT
+    consent = Consent(apply.mint(), reach_of(apply, album_id, album)) if needs_consent else None
     for post, media in command.photos:
         key, photo = AlbumPhotoKey(album_id, media), AlbumPhoto(post, user)
         if not ALBUM_PHOTOS.has(apply, key):
             order.append(media)
             ALBUM_PHOTOS.put(apply, key, photo)
+            if consent is not None:
+                GIVEN.put(apply, GivenKey(album_id, media), consent)
             _tell_post(apply, key, photo, is_used=True)
     if len(order) > PHOTOS_MAX:
         raise Refused("conflict", f"an album has at most {PHOTOS_MAX} photos")
@@ -393,6 +432,10 @@ def album_photo_gone(apply: Apply, _: int, message: AlbumPhotoGone) -> None:
 def _remove(apply: Apply, key: AlbumPhotoKey, photo: AlbumPhoto, album: Album) -> None:
     retracted(apply, apply.partition, Retract(album.owner, "album_photos", photo.by, key.album))
     ALBUM_PHOTOS.delete(apply, key)
+    if GIVEN.has(apply, GivenKey(key.album, key.media)):
+        GIVEN.delete(apply, GivenKey(key.album, key.media))
+    if AGREED.has(apply, AgreedKey(key.album, photo.by)) and not has_photos(apply, key.album, photo.by):
+        AGREED.delete(apply, AgreedKey(key.album, photo.by))
     order = stored_order(apply, key.album)
     order.remove(key.media)
     _put_order(apply, key.album, replace(album, cover=0) if album.cover == key.media else album, order)
@@ -405,6 +448,26 @@ def _put_order(apply: Apply, album_id: int, album: Album, order: list[int]) -> N
 
 def _tell_post(apply: Apply, key: AlbumPhotoKey, photo: AlbumPhoto, *, is_used: bool) -> None:
     apply.send(partition_of(photo.post), encode(AlbumPhotoUsed(photo.post, key.album, key.media, is_used)))
+
+
+# --- consent -------------------------------------------------------------------------------------------
+def agree_to_reach(apply: Apply, command: AgreeToReach) -> None:
+    album_id, user = command.album, command.user
+    album = require_album(apply, album_id, user)
+    reach = reach_of(apply, album_id, album)
+    if command.version not in ("", version_of(reach)):
+        raise Refused("conflict", "who sees the album has changed again; look at it before you agree")
+    if user != album.owner and has_photos(apply, album_id, user):
+        AGREED.put(apply, AgreedKey(album_id, user), Consent(apply.mint(), reach))
+
+
+def _keep_earlier_consent(apply: Apply, album_id: int, album: Album) -> None:
+    """Call this before an album gets wider."""
+    key = GivenKey(album_id, EARLIER)
+    if apply.level >= Level.CONSENT and album.photos and not GIVEN.has(apply, key):
+        consent = earlier_consent(apply, album_id, album)
+        is_opened = consent.reach != reach_of(apply, album_id, album)
+        GIVEN.put(apply, key, consent if is_opened else replace(consent, id=apply.mint()))
 
 
 # --- deleted accounts ----------------------------------------------------------------------------------
@@ -435,6 +498,7 @@ COMMANDS: Final[_Functions] = {
     MoveAlbumPhoto: move_album_photo,
     CreateAlbumPost: create_album_post,
     MakeAlbumLink: make_album_link,
+    AgreeToReach: agree_to_reach,
 }
 MESSAGES: Final[_Functions] = {
     AlbumPhotoGone: album_photo_gone,

@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 from typing import Any
 
+from node.features.albums.consent_rows import AGREED, GIVEN
 from node.features.albums.reads import find_shown, shown_order
 from node.features.albums.rows import (
     ALBUM_ORDERS,
@@ -27,7 +28,9 @@ def albums(rows: Reader, user: int) -> Iterator[Any]:
         if album is None or not (album.owner == user or may_see(rows, album, user)):
             continue
         listed = key.album, album
-        photos = filter(None, (find_shown(rows, listed, media, user) for media in shown_order(rows, listed)))
+        photos = [
+            photo for media in shown_order(rows, listed) if (photo := find_shown(rows, listed, media, user))
+        ]
         yield {
             "title": album.title,
             "text": album.text,
@@ -36,8 +39,19 @@ def albums(rows: Reader, user: int) -> Iterator[Any]:
             "contributors": [
                 username_of(rows, other) for other in album.contributors if is_visible(rows, other, user)
             ],
-            "photos": [{"post": link(photo.post_id), "by": photo.author.username} for photo in photos],
+            "open": album.is_open,
+            "order": "newest_first" if album.newest_first else "oldest_first",
+            "photos": [
+                {
+                    "post": link(photo.post_id),
+                    "by": photo.author.username,
+                    "number": photo.post.media.index(photo.medium),  # among the media of its post, from 0
+                    "cover": photo.medium.media == album.cover,
+                }
+                for photo in photos
+            ],
         }
 
 
 exclude("indexes of albums", SITE_ALBUMS, EVENT_ALBUMS, ALBUM_USES)
+exclude("who saw an album when photos were added to it", GIVEN, AGREED)

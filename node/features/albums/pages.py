@@ -214,6 +214,18 @@ async def change_photo(caller: Caller, web: Web, request: Request, album_id: int
     return web.redirect(f"{page}/{media_id}")
 
 
+@routes.add("POST", f"{ALBUM}/consent", "Show your uploads to all who see the album now", publishes=True)
+async def agree(caller: Caller, web: Web, request: Request, album_id: int) -> Response:
+    page = f"{ALBUMS}/{album_id}"
+    fields = await web.session_form(request, page, "go_back")
+    try:
+        await actions.agree_to_reach(caller, album_id, fields.get("version", "")[:TITLE_MAX])
+    except Refused as refusal:
+        if refusal.code != "conflict":  # otherwise the page asks again, with the new reach
+            raise
+    return web.redirect(page)
+
+
 # --- adding photos -------------------------------------------------------------------------------------
 @routes.add("GET", f"{ALBUM}/add", "Add photos to an album: the forms")
 def add_form(node: Node, web: Web, request: Request, album_id: int) -> Response:
@@ -236,7 +248,7 @@ def _add_page(
         ]
         return web.page(
             request, "album_add.html", 422 if errors else 200, rows=rows, errors=errors, added=added,
-            album=view_albums(node, rows, [listed], viewer)[0], posts=posts, cursor=cursors.next(last),
+            album=view_album(node, rows, album_id, viewer), posts=posts, cursor=cursors.next(last),
             at_once_max=AT_ONCE_MAX, photo_bytes_max=node.settings.media.photo_bytes_max,
         )  # fmt: skip
 

@@ -6,6 +6,7 @@ from itertools import islice
 from typing import Final, NamedTuple
 
 from cluster.partition.commands import Refused
+from node.features.albums.consent_rows import consent_for, includes, is_narrower, reach_of
 from node.features.albums.rows import (
     ALBUM_PHOTOS,
     ALBUMS,
@@ -104,9 +105,9 @@ def event_album(rows: Reader, organiser: int, event: int, viewer: int) -> Listed
 
 
 # --- photos; callers check the access to the album -------------------------------------------------------
-def find_shown(rows: Reader, listed: Listed, media: int, viewer: int) -> Shown | None:
-    """Return a photo of the album, or None if it is hidden from the viewer. An upload is for everybody who
-    sees the album; a photo from a post keeps the audience of the post."""
+def find_shown(rows: Reader, listed: Listed, media: int, viewer: int, link: int = 0) -> Shown | None:
+    """Return a photo of the album, or None if it is hidden from the viewer. An upload is for those for whom
+    its author added it; a photo from a post keeps the audience of the post. `link` is that of a guest."""
     album_id, album = listed
     photo = ALBUM_PHOTOS.get(rows, AlbumPhotoKey(album_id, media))
     if photo is None or hidden_between(rows, album.owner, photo.by):
@@ -115,12 +116,18 @@ def find_shown(rows: Reader, listed: Listed, media: int, viewer: int) -> Shown |
     if post is None or author is None or post.author != photo.by or is_gone(post):
         return None
     medium = next((entry for entry in post.media if entry.media == media), None)
+    # A guest link opens only the posts of its maker.
+    reader = NOBODY if viewer == GUESTS and photo.by != album.owner else viewer
     if is_upload(post):
         access = account_access(rows, photo.by, viewer)
         is_visible = access.posts or (access.account and not is_limited(author))
         is_visible = is_visible and (bool(post.published) or viewer == photo.by)
-    else:  # a guest link opens only the posts of its maker
-        reader = NOBODY if viewer == GUESTS and photo.by != album.owner else viewer
+        if is_visible and photo.by not in (album.owner, viewer):
+            consent = consent_for(rows, album_id, album, media, photo.by)
+            is_visible = includes(rows, consent, album.owner, viewer, link) or bool(
+                find_post(rows, photo.post, reader)
+            )
+    else:
         is_visible = find_post(rows, photo.post, reader) is not None
     return Shown(photo.post, post, author, medium) if medium and is_visible else None
 
@@ -135,9 +142,32 @@ def is_hidden_upload(rows: Reader, post_id: int, viewer: int) -> bool:
         or find_post(rows, post_id, NOBODY)
     ):
         return False
-    uses = islice(ALBUM_USES.scan(rows, post_id), READ_MAX)
-    albums = ALBUMS.get_many(rows, {AlbumKey(key.album) for key, _ in uses})
-    return not any(may_see(rows, album, viewer) for album in albums.values())
+    for key, _ in list(islice(ALBUM_USES.scan(rows, post_id), READ_MAX)):
+        album = ALBUMS.get(rows, AlbumKey(key.album))
+        if album is not None and may_see(rows, album, viewer):
+            consent = consent_for(rows, key.album, album, key.media, post.author)
+            if post.author == album.owner or includes(rows, consent, album.owner, viewer, 0):
+                return False
+    return True
+
+
+def uploads_of_others(rows: Reader, listed: Listed, by: int = 0) -> Iterator[int]:
+    """Yield the media that anybody but the owner has uploaded to the album, or that this user has."""
+    for key, photo in ALBUM_PHOTOS.scan(rows, listed[0]):
+        if photo.by != listed[1].owner and by in (0, photo.by):
+            post = POSTS.get(rows, PostKey(photo.post))
+            if post is not None and is_upload(post) and not find_post(rows, photo.post, NOBODY):
+                yield key.media
+
+
+def count_held_back(rows: Reader, listed: Listed, user: int) -> int:
+    """Return how many uploads of the user the album shows to fewer people than see it now."""
+    album_id, album = listed
+    present = reach_of(rows, album_id, album)
+    consents = (
+        consent_for(rows, album_id, album, media, user) for media in uploads_of_others(rows, listed, user)
+    )
+    return sum(is_narrower(rows, consent, album.owner, present) for consent in consents)
 
 
 def shown_order(rows: Reader, listed: Listed) -> list[int]:
@@ -145,34 +175,34 @@ def shown_order(rows: Reader, listed: Listed) -> list[int]:
 
 
 def _seen(
-    rows: Reader, listed: Listed, order: Sequence[int], indexes: Iterable[int], viewer: int
+    rows: Reader, listed: Listed, order: Sequence[int], indexes: Iterable[int], viewer: int, link: int
 ) -> Iterator[SeenPhoto]:
     for index in islice(indexes, READ_MAX):
-        shown = find_shown(rows, listed, order[index], viewer)
+        shown = find_shown(rows, listed, order[index], viewer, link)
         if shown is not None or viewer == listed[1].owner:
             yield SeenPhoto(order[index], index + 1, shown)
 
 
 def photos_page(
-    rows: Reader, listed: Listed, viewer: int, after: PhotoCursor | None, limit: int
+    rows: Reader, listed: Listed, viewer: int, after: PhotoCursor | None, limit: int, link: int = 0
 ) -> tuple[list[SeenPhoto], PhotoCursor | None]:
     order, start = shown_order(rows, listed), 0
     if after is not None:
         start = order.index(after[0]) + 1 if after[0] in order else after[1] - 1
-    page = list(islice(_seen(rows, listed, order, range(start, len(order)), viewer), limit))
+    page = list(islice(_seen(rows, listed, order, range(start, len(order)), viewer, link), limit))
     end = page[-1].position if len(page) == limit else start + READ_MAX
     return page, (order[end - 1], end) if end < len(order) else None
 
 
 def photo_with_neighbours(
-    rows: Reader, listed: Listed, media: int, viewer: int
+    rows: Reader, listed: Listed, media: int, viewer: int, link: int = 0
 ) -> tuple[SeenPhoto, int, int]:
     """Return a photo, and the media before and after it; 0 at an end. Raises Refused `not_found`."""
     order = shown_order(rows, listed)
     at = [order.index(media)] if media in order else []
-    for photo in _seen(rows, listed, order, at, viewer):
-        before = next(_seen(rows, listed, order, range(at[0] - 1, -1, -1), viewer), None)
-        after = next(_seen(rows, listed, order, range(at[0] + 1, len(order)), viewer), None)
+    for photo in _seen(rows, listed, order, at, viewer, link):
+        before = next(_seen(rows, listed, order, range(at[0] - 1, -1, -1), viewer, link), None)
+        after = next(_seen(rows, listed, order, range(at[0] + 1, len(order)), viewer, link), None)
         return photo, before.media if before else 0, after.media if after else 0
     raise Refused("not_found", f"the album has no photo {media}")
 
@@ -181,5 +211,5 @@ def find_cover(rows: Reader, listed: Listed, viewer: int) -> SeenPhoto | None:
     """Return the chosen cover, or the first photo that the viewer may see."""
     order, cover = shown_order(rows, listed), listed[1].cover
     indexes = [*([order.index(cover)] if cover else []), *range(min(len(order), COVERS_READ_MAX))]
-    photos = _seen(rows, listed, order, indexes, viewer)
+    photos = _seen(rows, listed, order, indexes, viewer, 0)
     return next((photo for photo in photos if photo.shown and photo.shown.medium.variants), None)

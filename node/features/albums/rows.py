@@ -87,6 +87,10 @@ def pack_order(media: Sequence[int]) -> bytes:
     return struct.pack(f">{len(media)}Q", *media)
 
 
+def has_photos(rows: Reader, album: int, user: int) -> bool:
+    return any(photo.by == user for _, photo in ALBUM_PHOTOS.scan(rows, album))
+
+
 def may_see(rows: Reader, album: Album, viewer: int) -> bool:
     """Return whether the viewer may open the album. Reads the owner's rows only."""
     access = account_access(rows, album.owner, viewer)

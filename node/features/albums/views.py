@@ -6,16 +6,18 @@ from typing import Literal
 import msgspec
 
 from cluster.clock import now_ms
-from node.features.albums.reads import Listed, SeenPhoto, find_cover
-from node.features.albums.rows import may_add, require_album
+from node.features.accounts import mention_reads
+from node.features.albums.consent_rows import reach_of, version_of
+from node.features.albums.reads import Listed, SeenPhoto, count_held_back, find_cover
+from node.features.albums.rows import has_photos, may_add, require_album
 from node.features.feeds.tag_rule_commands import SENSITIVE, rule_of
 from node.features.posts.views import Renderer
 from node.runtime.node import ReadNode
-from node.social.audiences import NAMES, AudienceName
+from node.social.audiences import EVERYONE, FOLLOWERS, NAMES, AudienceName
 from node.social.media import FAILED
 from node.social.people import ShortUser, rfc3339, short_users
 from node.social.records import VARIANTS
-from node.social.visibility import GUESTS, account_access, find_post, is_public
+from node.social.visibility import GUESTS, NOBODY, account_access, find_post, is_public
 from storage.ids import time_of
 from storage.rows import Reader
 
@@ -45,6 +47,15 @@ class AlbumPhotoView(msgspec.Struct, frozen=True):
     files: tuple[AlbumPhotoFile, ...] = ()  # 320, 640 and 1080 pixels
 
 
+class ReachView(msgspec.Struct, frozen=True):
+    """Who sees an album besides its contributors: those for whom you upload photos to it."""
+
+    audience: AudienceName  # of the owner; for a private account, "everyone" becomes "followers"
+    guest_links: bool
+    version: str  # changes with these people
+    held_back: int  # your uploads that some of them do not see until you agree
+
+
 class AlbumView(msgspec.Struct, frozen=True):
     id: str
     owner: ShortUser
@@ -59,6 +70,8 @@ class AlbumView(msgspec.Struct, frozen=True):
     may_add: bool
     created_at: str
     contributors: tuple[ShortUser, ...] | None = None  # not in lists
+    reach: ReachView | None = None  # for those who may add photos or have added some; not in lists
+    unlinked_mentions: tuple[str, ...] = ()  # names in the text that belong to somebody else by now
 
 
 def view_photo(node: ReadNode, rows: Reader, photo: SeenPhoto, viewer: int) -> AlbumPhotoView:
@@ -110,6 +123,7 @@ def _view(node: ReadNode, rows: Reader, listed: Listed, viewer: int) -> AlbumVie
         owner=short_users(rows, [album.owner], node.avatar_url)[album.owner],
         title=album.title,
         text=album.text,
+        unlinked_mentions=mention_reads.in_description(rows, node.find_user, album_id, album.text),
         audience=NAMES[album.audience] if is_own else None,
         open=album.is_open,
         order="newest_first" if album.newest_first else "oldest_first",
@@ -127,4 +141,14 @@ def view_album(node: ReadNode, rows: Reader, album_id: int, viewer: int) -> Albu
     visible = [user for user in album.contributors if account_access(rows, user, viewer).account]
     users = short_users(rows, visible, node.avatar_url)
     contributors = tuple(users[user] for user in visible)
-    return msgspec.structs.replace(_view(node, rows, (album_id, album), viewer), contributors=contributors)
+    view = _view(node, rows, (album_id, album), viewer)
+    takes_part = view.may_add or (viewer != NOBODY and has_photos(rows, album_id, viewer))
+    reach = view_reach(rows, (album_id, album), viewer) if takes_part else None
+    return msgspec.structs.replace(view, contributors=contributors, reach=reach)
+
+
+def view_reach(rows: Reader, listed: Listed, viewer: int) -> ReachView:
+    reach = reach_of(rows, *listed)
+    audience = reach.audience or (FOLLOWERS if reach.is_private else EVERYONE)
+    held_back = 0 if viewer == listed[1].owner else count_held_back(rows, listed, viewer)
+    return ReachView(NAMES[audience], bool(reach.newest_link), version_of(reach), held_back)

@@ -10,6 +10,7 @@ import trio
 
 from cluster.clock import now_ms
 from node.blobs.receiver import Received, UploadReceiver
+from node.features.albums.actions import before_widening
 from node.features.albums.commands import MakeAlbumLink
 from node.features.checks.publishing import screen_text
 from node.features.guests.commands import AddGuestPhoto
@@ -62,6 +63,7 @@ async def make_album_link(caller: Caller, album: int, *, days: float | None, pas
     caller.require_accepted_texts()
     password_hash = await caller.node.get(Passwords).hash(password) if password else ""
     expires_ms = now_ms() + int(days * DAY_MS) if days else 0
+    await before_widening(caller, album, lambda _: True)
     link = await caller.do(caller.home, MakeAlbumLink(caller.user, album, expires_ms, password_hash), int)
     await caller.node.database.require_visible(caller.home)
     return link

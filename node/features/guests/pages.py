@@ -101,7 +101,7 @@ async def show_shared(node: Node, web: Web, request: Request, token: str) -> Res
     with node.database.read() as rows:
         if guest.is_album:
             listed, album = shared_album(node, rows, guest)
-            wall = wall_values(node, request, rows, listed, GUESTS)
+            wall = wall_values(node, request, rows, listed, GUESTS, guest.id)
             return guest_page(web, request, "album.html", album=album, at=guest.path, **wall)
         if guest.link.post:
             return post_page(node, web, request, rows, guest, guest.link.post)
@@ -127,7 +127,7 @@ async def show_shared_post(node: Node, web: Web, request: Request, token: str, p
     with node.database.read() as rows:
         if guest.is_album:
             listed, album = shared_album(node, rows, guest)
-            photo = photo_values(node, rows, listed, post_id, GUESTS)
+            photo = photo_values(node, rows, listed, post_id, GUESTS, guest.id)
             return guest_page(web, request, "album_photo.html", album=album, at=guest.path, **photo)
         seen = post_pages.post_page(rows, post_id, GUESTS)
         if guest.link.post or seen.post.author != guest.user:

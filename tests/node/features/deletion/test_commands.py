@@ -7,7 +7,13 @@ from node.features.accounts.commands import SignedUp, SignUp, UpdateProfile
 from node.features.accounts.push_subscription_commands import Subscribe
 from node.features.accounts.session_commands import RememberAddress
 from node.features.accounts.username_commands import TakeUsername
-from node.features.albums.commands import AddAlbumPhotos, AlbumChoices, CreateAlbum, SetContributor
+from node.features.albums.commands import (
+    AddAlbumPhotos,
+    AgreeToReach,
+    AlbumChoices,
+    CreateAlbum,
+    SetContributor,
+)
 from node.features.announcements.commands import ReadAnnouncement
 from node.features.archives import commands as archives
 from node.features.blocks.commands import BlockUser
@@ -154,12 +160,15 @@ def create_every_kind_of_row(network, user, other):
 
 def share_albums(network, owner, other):
     """Make an event with an album to which both contribute, and read an announcement."""
-    new = CreateEvent(owner, terms(network.now), Seats(5), b"", b"", in_feeds=True)
-    album = network.run(owner, CreateAlbum(owner, AlbumChoices(title="Walk", event=network.run(owner, new))))
+    new = CreateEvent(owner, terms(network.now, text="With @ben"), Seats(5), b"", b"", in_feeds=True)
+    album = network.run(
+        owner, CreateAlbum(owner, AlbumChoices(title="Walk", text="With @ben", event=network.run(owner, new)))
+    )
     network.run(owner, SetContributor(owner, album, other, True))
     for user in (owner, other):
         post = network.post(user)
         network.run(owner, AddAlbumPhotos(user, album, ((post, network.row(post).media[0].media),)))
+    network.run(owner, AgreeToReach(other, album, ""))
     network.run(owner, ReadAnnouncement(owner, 1, (1,)))
 
 

@@ -1,0 +1,126 @@
+"""Who may see the photos that others uploaded to an album.
+
+A *reach* is who sees an album at one moment. Each photo that somebody else adds keeps the reach of that
+moment, and its author can *agree* to a later one. The album shows the photo to those who are in both this
+reach and the present one. All rows are in the owner's partition, so their ids and those of follows and links
+are in order.
+"""
+
+from typing import Final
+
+import msgspec
+from blake3 import blake3
+
+from node.features.accounts.opening_rows import last_opening
+from node.features.albums.rows import Album
+from node.social.album_uses import ALBUM_ROWS
+from node.social.audiences import AUDIENCES, EVERYONE, FOLLOWERS, ME
+from node.social.guest_links import links_of
+from node.social.keys import FollowerKey, UserKey
+from node.social.records import FOLLOWERS as FOLLOWER_EDGES
+from node.social.records import USERS
+from node.social.visibility import GUESTS, NOBODY, audiences
+from storage.keys import U64, Id, Key
+from storage.records import Codec
+from storage.rows import Reader, Table
+
+EARLIER: Final = 0  # in place of a medium: all photos that were added below `Level.CONSENT`
+VERSION_BYTES: Final = 8
+
+
+class GivenKey(Key, kind=0x04, family=ALBUM_ROWS):
+    """The reach for which a photo was added. That of EARLIER is written before the album first gets wider."""
+
+    album: Id
+    media: U64
+
+
+class AgreedKey(Key, kind=0x05, family=ALBUM_ROWS):
+    """The reach to which a user last agreed, for all photos that they had added until then."""
+
+    album: Id
+    user: U64
+
+
+class Reach(msgspec.Struct, array_like=True, frozen=True):
+    audience: str
+    is_private: bool  # the owner's account, whose followers the owner chooses
+    contributors: tuple[int, ...]
+    newest_link: int  # for guests; 0: there is none
+
+
+class Consent(msgspec.Struct, array_like=True, frozen=True):
+    id: int  # minted when it was given
+    reach: Reach
+
+
+GIVEN: Final = Table(GivenKey, Codec(Consent))
+AGREED: Final = Table(AgreedKey, Codec(Consent))
+
+
+def reach_of(rows: Reader, album_id: int, album: Album) -> Reach:
+    """Return who sees the album now."""
+    owner = USERS.get(rows, UserKey(album.owner))
+    links = [link for link, row in links_of(rows, album.owner) if row.post == album_id]
+    return Reach(album.audience, owner is None or owner.private, album.contributors, max(links, default=0))
+
+
+def version_of(reach: Reach) -> str:
+    """Return a text that changes with the reach, so that nobody agrees to one that they have not seen."""
+    return blake3(msgspec.msgpack.encode(reach)).hexdigest(length=VERSION_BYTES)
+
+
+def earlier_consent(rows: Reader, album_id: int, album: Album) -> Consent:
+    """Return the consent for photos without one of their own. It is the present reach, if that was not
+    widened yet; but the owner may have opened their account, which changes no album."""
+    if noted := GIVEN.get(rows, GivenKey(album_id, EARLIER)):
+        return noted
+    reach, opening = reach_of(rows, album_id, album), last_opening(rows, album.owner)
+    if opening > album_id:
+        return Consent(opening - 1, msgspec.structs.replace(reach, is_private=True))
+    return Consent(max(album_id, reach.newest_link), reach)
+
+
+def consent_for(rows: Reader, album_id: int, album: Album, media: int, author: int) -> Consent:
+    given = GIVEN.get(rows, GivenKey(album_id, media))
+    agreed = AGREED.get(rows, AgreedKey(album_id, author))
+    if agreed is not None and (given is None or agreed.id > given.id):
+        return agreed
+    return given or earlier_consent(rows, album_id, album)
+
+
+def is_public(reach: Reach) -> bool:
+    return reach.audience == EVERYONE and not reach.is_private
+
+
+def includes(rows: Reader, consent: Consent, owner: int, viewer: int, link: int) -> bool:
+    """Return whether the consent covers the viewer. `link` is that of a guest."""
+    reach = consent.reach
+    if is_public(reach) or viewer == owner or viewer in reach.contributors:
+        return True
+    if viewer in (GUESTS, NOBODY):
+        return 0 < link <= reach.newest_link
+    if (reach.audience or FOLLOWERS) not in audiences(rows, owner, viewer):
+        return False
+    if not reach.is_private or last_opening(rows, owner) < consent.id:
+        return True
+    # Since then, anybody could become a follower.
+    edge = FOLLOWER_EDGES.get(rows, FollowerKey(owner, viewer))
+    return edge is not None and edge.version < consent.id
+
+
+def is_narrower(rows: Reader, consent: Consent, owner: int, present: Reach) -> bool:
+    """Return whether somebody in the present reach may be outside of the consent."""
+    given = consent.reach
+    if is_public(given):
+        return False
+    if present.newest_link > given.newest_link or not {*present.contributors} <= {*given.contributors}:
+        return True
+    if is_public(present) or _rank(present) < _rank(given):
+        return True
+    return given.is_private and present.audience != ME and last_opening(rows, owner) > consent.id
+
+
+def _rank(reach: Reach) -> int:
+    """Everyone who sees a private account is a follower."""
+    return AUDIENCES.index(reach.audience or FOLLOWERS)
