@@ -1,9 +1,11 @@
 """`heliograph import`: posts from archives of this and of other networks.
 
 1. The documents of all archives say which posts there are (`import_plan.py`).
-2. The files that posts need are uploaded in the order in which the archives have them, a few at a time.
-3. A post is created when all of its files are uploaded. If an archive only links to photos, the node fetches
+2. The settings of the account are taken over, so that it is private before it has a post.
+3. The files that posts need are uploaded in the order in which the archives have them, a few at a time.
+4. A post is created when all of its files are uploaded. If an archive only links to photos, the node fetches
    them (`linked_posts.py`).
+5. Albums, highlights and pins are made of the posts.
 
 Posts that exist are left out, so the same command continues an interrupted import, on any node.
 """
@@ -52,6 +54,7 @@ POSTS_AT_ONCE: Final = 20  # created by one request
 RESUMABLE_BYTES: Final = 32 << 20  # larger files continue after interruptions
 BLOCK_BYTES: Final = 1 << 20
 BYTES: Final = {"Content-Type": "application/octet-stream"}
+JSON: Final = {"Content-Type": "application/json"}
 REFUSED_FILE: Final = (413, 415, 422)  # other files of the post may be fine
 PROBLEMS_SHOWN: Final = 20
 
@@ -68,10 +71,17 @@ NOTES: Final = {
     "likes": "without its likes",
     "quoted": "comments of others are quoted in your name",
     "not_cropped": "saved as a draft: crop its photos again",
+    "guests_wait": "accept the photos of its guests, so that others see them",
     "older_comments": "without its oldest comments",
     "shortened": "its text was too long and is cut",
     "split": "the album became several posts",
     "draft": "a draft, which only you see",
+}
+SETTINGS: Final = {
+    "private": "your account is private now, because not everybody could see the old one",
+    "federation": "your account stays away from other servers, like the old one",
+    "blocks": "you block the people here who have names that you blocked there",
+    "mutes": "you have muted the people here who have names that you muted there",
 }
 OTHER: Final = "Unpack it, and post its photos with `heliograph post`"
 KNOWN: Final = (
@@ -97,19 +107,21 @@ def import_files(
     """Import posts from archives of Heliograph, Instagram, Mastodon or Pixelfed.
 
     FILES are ZIP or tar files, or folders. Name all parts of an archive together. Posts keep their dates,
-    appear in no feed and notify nobody. The same command continues after an interruption; posts that exist
-    are not imported again.
+    appear in no feed and notify nobody. If the old account was private, this one becomes private first. The
+    same command continues after an interruption; posts that exist are not imported again.
     """
     archives = [Archive(file) for file in files]
     with progress() as bar:
         bar.update("reading", 0, 0)
         plan = read_plan(api, archives, visibility)
-        if not (plan.posts or plan.skipped or plan.damaged or plan.people or plan.profile != FoundProfile()):
+        is_known = plan.posts or plan.skipped or plan.damaged or plan.people or plan.settings
+        if not (is_known or plan.profile != FoundProfile()):
             if plan.other_service:
                 raise Failure(
                     f"this is an archive of {plan.other_service}, which cannot be imported. {OTHER}"
                 )
             raise Failure(f"there are no posts in these files. {_hint(files)}")
+        settings = _take_settings(api, plan)
         run = Import(api, plan, bar)
         for archive in archives:
             run.send(archive.members())
@@ -124,7 +136,8 @@ def import_files(
             run.hand_over()
             run.add_results(results(api, run.handed_over, bar))
         items = run.finish()
-    _print(plan, items, _fill_profile(api, plan, plan.fetches), as_json)
+        collections = _take_collections(api, plan)
+    _print(plan, items, _fill_profile(api, plan, plan.fetches), settings, collections, as_json)
 
 
 def _lower_priority() -> None:
@@ -396,8 +409,7 @@ class Import:
 
     def _sent(self, posts: list[FoundPost], encoded: list[bytes]) -> list[Item]:
         content = b'{"posts":[' + b",".join(encoded) + b"]}"
-        headers = {"Content-Type": "application/json"}
-        answer = resuming(self._api, "POST", "/v1/imports/posts", content=content, headers=headers)
+        answer = resuming(self._api, "POST", "/v1/imports/posts", content=content, headers=JSON)
         if not answer.is_success:
             raise failure(answer.status_code, answer.content)
         files = [file.uploaded or {} for post in posts for file in post.files]
@@ -407,7 +419,7 @@ class Import:
             if result["state"] == "fetching":
                 self.handed_over[post.key] = post
                 continue
-            reason = result["detail"] or _why(post)
+            post.post_id, reason = result["post_id"], result["detail"] or _why(post)
             items.append(Item(post.name, result["state"], result["post_id"], reason, tuple(post.notes)))
         return items
 
@@ -435,6 +447,8 @@ def _fields(post: FoundPost) -> dict[str, Any]:
             fields: dict[str, Any] = {**(file.uploaded or {"url": file.url}), "alt": file.alt}
             if file.focus:
                 fields["focus"] = file.focus
+            if file.edit is not None:
+                fields["edit"] = file.edit
             if captions := [caption for caption in file.captions if caption.uploaded]:
                 fields["captions"] = [
                     {**(caption.uploaded or {}), "language": caption.language, "label": caption.label}
@@ -448,18 +462,55 @@ def _fields(post: FoundPost) -> dict[str, Any]:
     body = {name: getattr(post, name) for name in names} | {"files": files}
     # Older nodes do not know these fields, and their plans have none.
     body |= {
-        name: value for name in ("publish_at", "unpublished", "local_only") if (value := getattr(post, name))
+        name: value
+        for name in ("publish_at", "unpublished", "local_only", "choices")
+        if (value := getattr(post, name))
     }
     if post.comments:
         body["comments"] = post.comments
-    if photos := [{**photo.uploaded, "name": photo.name} for photo in post.guest_photos if photo.uploaded]:
+    photos = [
+        {**photo.uploaded, "name": photo.name, **({"waiting": True} if photo.waiting else {})}
+        for photo in post.guest_photos
+        if photo.uploaded
+    ]
+    if photos:
         body["guest_photos"] = photos
     if any("url" in file for file in files):
         body["name"] = post.name
     return body
 
 
+def _take_settings(api: ApiClient, plan: Plan) -> list[str]:
+    """Return the settings that have changed. Raises Failure: without them, posts could be seen by more
+    people."""
+    taken: list[str] = []
+    for settings in plan.settings:
+        answer = resuming(
+            api, "POST", "/v1/imports/settings", content=msgspec.json.encode(settings), headers=JSON
+        )
+        if not answer.is_success:
+            raise failure(answer.status_code, answer.content)
+        taken += msgspec.json.decode(answer.content)["taken"]
+    return list(dict.fromkeys(taken))
+
+
 # --- the end -------------------------------------------------------------------------------------------
+def _take_collections(api: ApiClient, plan: Plan) -> list[Item]:
+    """Make albums, highlights and pins of the posts that exist now."""
+    ids = {post.source_id: post.post_id for post in plan.posts.values() if post.source_id and post.post_id}
+    results = []
+    for collection in plan.collections:
+        items = [item | {"post": ids[item["post"]]} for item in collection["items"] if item["post"] in ids]
+        body = msgspec.json.encode(collection | {"items": items})
+        answer = resuming(api, "POST", "/v1/imports/collections", content=body, headers=JSON)
+        name = f"{collection['kind']} {collection['title']}".strip()
+        if answer.is_success:
+            results.append(Item(name, msgspec.json.decode(answer.content)["state"]))
+        else:
+            results.append(Item(name, "failed", None, failure(answer.status_code, answer.content).message))
+    return results
+
+
 def _fill_profile(api: ApiClient, plan: Plan, fetches: bool) -> dict[str, Any]:
     """Take name, text and picture of the profile from the archive if there are none here. Returns what was
     taken over, and what was not."""
@@ -478,30 +529,50 @@ def _fill_profile(api: ApiClient, plan: Plan, fetches: bool) -> dict[str, Any]:
     return dict(msgspec.json.decode(answer.content))
 
 
-def _print(plan: Plan, items: list[Item], profile: dict[str, Any], as_json: bool) -> None:
+def _print(
+    plan: Plan,
+    items: list[Item],
+    profile: dict[str, Any],
+    settings: list[str],
+    collections: list[Item],
+    as_json: bool,
+) -> None:
     """Print the result. Raises Failure if something was not imported that could be."""
     counts = dict.fromkeys(("imported", "exists", "skipped", "missing", "failed"), 0)
     for item in items:
         counts[item.state] += 1
     here = {person.user.username for person in plan.people if person.user is not None}
     if as_json:
-        print_json({**counts, "people": sorted(here), "profile": profile, "items": items})
+        print_json(
+            {
+                **counts,
+                "people": sorted(here),
+                "profile": profile,
+                "settings": settings,
+                "collections": collections,
+                "items": items,
+            }
+        )
     else:
         note(f"{counts['imported']} posts imported, {counts['exists']} existed already")
         for reason, count in Counter(item.reason for item in items if item.state == "skipped").items():
             note(f"left out: {count} × {reason}")
         for word, count in Counter(word for item in items for word in item.notes).items():
             note(f"{count} × {NOTES.get(word, word)}")
+        for word in settings:
+            note(SETTINGS.get(word, word))
+        if made := sum(item.state == "imported" for item in collections):
+            note(f"{made} albums, highlights or lists of pinned posts imported")
         if taken := profile.get("taken"):
             note(f"taken over from the profile: {', '.join(taken).replace('_', ' ')}")
         if profile.get("failed"):
             note(f"not taken over from the profile: {profile['failed']}")
-        problems = [item for item in items if item.state != "skipped" and item.reason]
+        problems = [item for item in (*items, *collections) if item.state != "skipped" and item.reason]
         for item in problems[:PROBLEMS_SHOWN]:
             note(f"{item.state}: {item.name or 'unnamed'}: {item.reason}")
         if len(problems) > PROBLEMS_SHOWN:
             note(f"… and {len(problems) - PROBLEMS_SHOWN} more; --json lists all")
         if here:
             note(f"people whom you followed there, or others with their names: {', '.join(sorted(here))}")
-    if counts["missing"] or counts["failed"]:
-        raise Failure(f"{counts['missing'] + counts['failed']} items could not be imported", FAILED)
+    if lost := counts["missing"] + counts["failed"] + sum(item.state == "failed" for item in collections):
+        raise Failure(f"{lost} items could not be imported", FAILED)

@@ -7,7 +7,7 @@ every format needs: finding documents, and sending their items in batches.
 import re
 from collections.abc import Iterator
 from functools import cache
-from typing import Final
+from typing import Any, Final
 
 import msgspec
 
@@ -47,6 +47,7 @@ class Documents(msgspec.Struct, frozen=True):
     documents: tuple[Document, ...]
     fetches: bool = False  # whether the node fetches photos that an archive only links to
     other_services: dict[str, str] = {}  # whose archives cannot be imported, with patterns for their paths
+    restores: bool = False  # whether the node takes settings, choices and collections
 
 
 class WantedFile(msgspec.Struct):
@@ -65,6 +66,7 @@ class Captions(WantedFile):
 
 class GuestPhoto(WantedFile):
     name: str = ""  # of the guest
+    waiting: bool = False
 
 
 class FileOfPost(WantedFile):
@@ -72,6 +74,7 @@ class FileOfPost(WantedFile):
     url: str = ""
     focus: tuple[int, int] | None = None
     captions: list[Captions] = []
+    edit: dict[str, Any] | None = None
 
 
 class Comment(msgspec.Struct, frozen=True):
@@ -104,6 +107,8 @@ class FoundPost(msgspec.Struct):
     guest_photos: list[GuestPhoto] = []
     notes: list[str] = []  # what will be different
     has_own_files: bool = False  # another post with one of its files is the same one
+    source_id: str | None = None  # by which other documents name it
+    choices: dict[str, Any] = {}  # sent back as they are
     left_out: list[str] = []  # files that cannot be used, and why
     done: int = 0  # files that are uploaded or left out
 
@@ -138,6 +143,13 @@ class FoundProfile(msgspec.Struct):
     picture: FileOfPost | None = None
 
 
+class Change(msgspec.Struct, frozen=True):
+    """Choices for a post of another document."""
+
+    source_id: str
+    choices: dict[str, Any]
+
+
 class Answer(msgspec.Struct, frozen=True):
     """The plan for some items."""
 
@@ -145,6 +157,9 @@ class Answer(msgspec.Struct, frozen=True):
     skipped: tuple[Skipped, ...] = ()
     people: tuple[Followed, ...] = ()
     profile: FoundProfile | None = None
+    settings: tuple[dict[str, Any], ...] = ()
+    changes: tuple[Change, ...] = ()
+    collections: tuple[dict[str, Any], ...] = ()
 
 
 class Plan:
@@ -156,6 +171,9 @@ class Plan:
         self.damaged: list[tuple[str, str]] = []  # documents, and what is wrong with them
         self.people: list[Followed] = []
         self.profile = FoundProfile()
+        self.settings: list[dict[str, Any]] = []  # sent before the posts
+        self.changes: dict[str, dict[str, Any]] = {}  # of the choices of posts, by their `source_id`
+        self.collections: list[dict[str, Any]] = []  # albums, highlights and pins: sent after the posts
         self.fetches = False
         self.other_service = ""  # whose archive this seems to be, if it cannot be imported
         self._by_file: dict[str, FoundPost] = {}
@@ -165,6 +183,9 @@ class Plan:
             self._add_post(post)
         self.skipped += answer.skipped
         self.people += answer.people
+        self.settings += [settings for settings in answer.settings if settings not in self.settings]
+        self.changes |= {change.source_id: change.choices for change in answer.changes}
+        self.collections += answer.collections
         theirs, mine = answer.profile, self.profile
         if theirs is not None:
             mine.display_name = mine.display_name or theirs.display_name
@@ -197,6 +218,7 @@ def read_plan(api: ApiClient, archives: list[Archive], visibility: str) -> Plan:
     documents = known.documents
     plan = Plan()
     plan.fetches = known.fetches
+    options: dict[str, Any] = {"visibility": visibility, **({"restores": True} if known.restores else {})}
     for archive in archives:
         for member in archive.members():
             fitting = [document for document in documents if _pattern(document.pattern).search(member.name)]
@@ -215,8 +237,10 @@ def read_plan(api: ApiClient, archives: list[Archive], visibility: str) -> Plan:
             del content
             for document, items in candidates:
                 for batch in _batches(items):
-                    for answer in _planned(api, member.name, document, batch, visibility):
+                    for answer in _planned(api, member.name, document, batch, options):
                         plan.add(answer)
+    for post in plan.posts.values():
+        post.choices |= plan.changes.get(post.source_id or "", {})
     return plan
 
 
@@ -297,14 +321,14 @@ def _batches(items: list[bytes]) -> Iterator[list[bytes]]:
 
 
 def _planned(
-    api: ApiClient, path: str, document: Document, items: list[bytes], visibility: str
+    api: ApiClient, path: str, document: Document, items: list[bytes], options: dict[str, Any]
 ) -> Iterator[Answer]:
     """Yield the plan for these items. If the node refuses them, each is sent alone."""
     body = {
         "path": path[-PATH_MAX:].replace("\0", ""),
         "list": document.list,
         "items": [msgspec.Raw(item) for item in items],
-        "visibility": visibility,
+        **options,
     }
     answer = resuming(
         api, "POST", "/v1/imports/plan", content=msgspec.json.encode(body),
@@ -318,4 +342,4 @@ def _planned(
         yield Answer(skipped=(Skipped(path, "unreadable"),))
     else:
         for item in items:
-            yield from _planned(api, path, document, [item], visibility)
+            yield from _planned(api, path, document, [item], options)

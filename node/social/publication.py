@@ -266,7 +266,7 @@ def _publish(apply: Apply, post_id: int, post: Post, published: int, *, returns:
     post = replace(post, published=published)
     POSTS.put(apply, PostKey(post_id), post)
     if story_of(post) is not None:
-        return story_rows.begin(apply, post_id, post, returns=returns)
+        return story_rows.begin(apply, post_id, post, returns=returns or is_imported(post))
     grids.add(apply, post_id, post)
     _count(apply, post, 1)
     if is_imported(post):

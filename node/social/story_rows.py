@@ -148,7 +148,7 @@ def schedule(apply: Apply, story_id: int, before_ms: int, after_ms: int) -> None
 
 def begin(apply: Apply, story_id: int, post: Post, *, returns: bool) -> Post:
     """List a published story, and return its row. Its 24 hours begin, unless it `returns` because moderators
-    have shown it again."""
+    have shown it again, or from an archive."""
     story = story_of(post)
     assert story is not None
     if not returns:

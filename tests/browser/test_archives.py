@@ -135,3 +135,26 @@ def kept(person):
         (post["caption"], post["published_at"], [(one["width"], one["placeholder"]) for one in post["media"]])
         for post in posts
     ]
+
+
+def test_a_private_account_comes_back_with_its_crop_switches_pin_and_album(visit, people, tmp_path):
+    media = [{"file": "a.jpg", "edit": {"crop": [0, 0, 2500, 10_000]}}]
+    post = {"key": "ab" * 16, "id": "7", "published_at": None, "created_at": "2020-01-01T00:00:00Z"}
+    documents = {
+        "posts/0001.json": {"posts": [post | {"media": media, "private": True}]},
+        "data/post_switches.json": [{"post": "/p/7", "comments_off": True}],
+        "data/pinned.json": [{"post": "/p/7"}],
+        "data/albums.json": [{"title": "Walk", "audience": "me", "photos": [{"post": "/p/7"}]}],
+    }
+    with zipfile.ZipFile(tmp_path / "own.zip", "w") as archive:
+        archive.writestr("a.jpg", landscape(3, (400, 300)))
+        for name, content in documents.items():
+            archive.writestr(name, json.dumps(content))
+    ada = people("ada")
+    with visit() as browser:
+        assert "Your account is private now" in imported(browser, ada, tmp_path / "own.zip")
+    [pin] = ada.call("GET", f"/v1/users/{ada.id}/pinned")["posts"]
+    assert ada.call("GET", f"/v1/posts/{pin['id']}/switches")["comments_off"]
+    assert ada.call("GET", f"/v1/media/{pin['media'][0]['id']}")["edit"]["crop"]["width"] == 0.25
+    [album] = ada.call("GET", f"/v1/users/{ada.id}/albums")["albums"]
+    assert (album["audience"], album["photo_count"]) == ("me", 1)

@@ -44,6 +44,7 @@ from node.runtime.database import Database
 from node.runtime.leader_tasks import LeaderTask
 from node.runtime.logs import get_logger
 from node.runtime.problems import Restoring
+from node.runtime.site_settings import MEMBERS, SiteView
 from node.social import blob_references
 from node.social.keys import UserKey
 from node.social.people import rfc3339
@@ -110,11 +111,11 @@ class ArchiveBuilder(LeaderTask):
         database: Database,
         receiver: UploadReceiver,
         open_file: OpenFile,
-        site_name: Callable[[], str],
+        site: Callable[[], SiteView],
     ) -> None:
         self.database = database
         self.open_file = open_file
-        self.site_name = site_name
+        self.site = site
         self.languages = Catalogue().languages
         self._receiver = receiver
         self._woken = trio.Event()
@@ -251,7 +252,7 @@ class _Building:
                 packed = await self._read(_pack_section, section)
                 yield self._counted(self._packed(f"data/{section.name}.json", packed))
         index = Index(
-            documents.FORMAT, documents.VERSION, rfc3339(now_ms()), self._builder.site_name(), profile,
+            documents.FORMAT, documents.VERSION, rfc3339(now_ms()), self._builder.site().name, profile,
             tuple(self._documents), tuple(self._missing),
         )  # fmt: skip
         yield self._counted(await self._document(documents.INDEX, _json(index)))
@@ -261,7 +262,7 @@ class _Building:
 
     async def _all_posts(self, profile: Profile) -> AsyncIterator[bytes]:
         words = self._builder.languages.get(self._due.archive.language, self._builder.languages[FALLBACK])
-        site = self._builder.site_name() or words("name")
+        site = self._builder.site().name or words("name")
         pages = ArchivePages(words, profile, site, self._at.date().isoformat())
         place: PostCursor | None = documents.START
         number, collected = 1, list[ArchivedPost]()
@@ -279,7 +280,8 @@ class _Building:
                     packed = await self._read(_pack_comments, int(post.id))
                     yield self._packed(post.all_comments, packed)
             self.posts += len(batch.posts)
-            collected += batch.posts
+            members_only = self._builder.site().readers == MEMBERS
+            collected += [msgspec.structs.replace(post, members_only=members_only) for post in batch.posts]
             if collected and (place is None or len(collected) >= documents.POSTS_PER_DOCUMENT):
                 name = f"posts/{len(self._documents) + 1:04}.json"
                 self._documents.append(name)

@@ -16,19 +16,20 @@ from node.features.posts.choices import ALL_RIGHTS_RESERVED
 from node.features.posts.draft_commands import drafts
 from node.features.posts.reads import visible_users
 from node.features.posts.switch_rows import switches_of
+from node.features.posts.warning_rows import split_caption
 from node.images.probe import HEIC, JXL, RAW_TYPES
 from node.social import grids, guest_photos
 from node.social.audiences import NAMES, AudienceName, audience_of
 from node.social.grids import Place
-from node.social.keys import CommentKey, MediaKey, PostKey
+from node.social.keys import CommentKey, MediaKey, PostKey, UserKey
 from node.social.media import edit_of, focus_of, message_of
 from node.social.media import get as get_medium
 from node.social.people import rfc3339, usernames
-from node.social.publication import is_imported
-from node.social.records import COMMENTS, MEDIA, POSTS, Media, PhotoEdit, Post, User
+from node.social.publication import is_hidden, is_imported
+from node.social.records import COMMENTS, MEDIA, POSTS, USERS, Media, PhotoEdit, Post, User
 from node.social.story_rows import every_story
 from node.social.validation import IMPORT_MARK_BYTES
-from node.social.visibility import is_gone
+from node.social.visibility import is_closed, is_gone, may_federate
 from storage.ids import ID_MAX, time_of
 from storage.rows import Reader
 
@@ -61,6 +62,7 @@ class ArchivedMedium(msgspec.Struct, frozen=True):
     preview: str | None = None  # a JPEG file, of photos that browsers do not show, and of edited ones
     added_by: str = ""  # the name of the guest who added it
     edit: PhotoEdit | None = None  # what others saw of `file`, which is the whole original
+    accepted: bool | None = None  # of a guest's photo: others see it. Null in older archives
 
 
 class ArchivedComment(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -93,6 +95,14 @@ class ArchivedPost(msgspec.Struct, frozen=True):
     comment_count: int = 0
     all_comments: str | None = None  # the path of a document with all of them, if there are more
     guest_photos: tuple[ArchivedMedium, ...] = ()
+    warning: str = ""  # of a sensitive post: the first paragraph of its caption
+    comments_off: bool = False
+    reposts_off: bool = False
+    hidden: bool = False  # by moderators, or until they have seen it
+    # What else kept people from seeing it. Each post has these, because documents can be imported one by one.
+    private: bool = False  # only accepted followers saw the account's posts
+    members_only: bool = False  # visitors saw nothing of the site
+    federates: bool = True  # False: the account kept away from other servers
 
 
 class PostsDocument(msgspec.Struct, frozen=True):
@@ -187,7 +197,8 @@ def read_posts(rows: Reader, ids: list[int]) -> Iterator[tuple[ArchivedPost, lis
 
 def _archived(rows: Reader, post_id: int, post: Post) -> tuple[ArchivedPost, list[OriginalFile]]:
     files: list[OriginalFile] = []
-    more = post.more
+    more, switches = post.more, switches_of(rows, post_id)
+    author = USERS.get(rows, UserKey(post.author))
     published = post.published or (more.place if more else 0)  # a hidden post has a place
     published_ms = time_of(published) if published else 0
     if published and is_imported(post):
@@ -214,12 +225,18 @@ def _archived(rows: Reader, post_id: int, post: Post) -> tuple[ArchivedPost, lis
         publish_at=rfc3339(more.publish_at_ms) if more and more.publish_at_ms else None,
         sensitive=bool(more and more.sensitive),
         audience=NAMES[audience_of(post)],
-        local_only=switches_of(rows, post_id).stays_local,
+        local_only=switches.stays_local,
         like_count=post.likes,
         comments=tuple(reversed(list(islice(comments_of(rows, post_id, post.author), COMMENTS_MAX)))),
         comment_count=post.comments,
         all_comments=f"comments/{post_id}.json" if post.comments > COMMENTS_MAX else None,
         guest_photos=_guest_photos(rows, post_id, post.author, files),
+        warning=split_caption(rows, post_id, post)[0],
+        comments_off=switches.comments_off,
+        reposts_off=switches.reposts_off,
+        hidden=is_hidden(post),
+        private=author is None or is_closed(author),
+        federates=may_federate(author),
     )
     return archived, files
 
@@ -276,7 +293,8 @@ def _guest_photos(
         medium = get_medium(rows, author, media_id)
         if medium is not None and photo.state != guest_photos.HELD:
             archived = archived_medium(media_id, medium, "", files)
-            photos.append(msgspec.structs.replace(archived, added_by=photo.name))
+            accepted = photo.state == guest_photos.SHOWN
+            photos.append(msgspec.structs.replace(archived, added_by=photo.name, accepted=accepted))
     return tuple(photos)
 
 

@@ -17,7 +17,5 @@ def install(app: App) -> None:
     modules_named("export")  # they register their sections
     open_file = partial(open_for_task, node, FileMissing)
     app.add(Plans(), Checksums())
-    app.lead(
-        ArchiveBuilder(node.database, node.get(UploadReceiver), open_file, lambda: node.site.view().name)
-    )
+    app.lead(ArchiveBuilder(node.database, node.get(UploadReceiver), open_file, node.site.view))
     app.serve(api.routes, api.admin_routes, downloads_api.routes)

@@ -15,6 +15,7 @@ from node.blobs.receiver import Received, TooLarge, UploadReceiver
 from node.features.accounts.actions import update_profile
 from node.features.accounts.commands import AVATAR_KEPT
 from node.features.checks.publishing import screen_text, use_allowance
+from node.features.comments.actions import set_switches
 from node.features.imports import commands as imports
 from node.features.imports.commands import (
     COMMENTS_MAX,
@@ -35,10 +36,12 @@ from node.features.imports.files import (
     imported_file,
     sign_file,
 )
-from node.features.imports.formats.planned import iso_ms
+from node.features.imports.formats.planned import NO_CHOICES, PostChoices, iso_ms
 from node.features.imports.linked_post_commands import AddLinkedPost, ClearLinkedPosts
-from node.features.media.actions import wait_for_variants
+from node.features.imports.restore_actions import expect_foreign_text
+from node.features.media.actions import edit_photo, wait_for_variants
 from node.features.media.part_receiver import PartReceiver
+from node.features.media.rights_commands import rights_of
 from node.features.posts.choices import Choices
 from node.features.posts.commands import ALBUM_MAX
 from node.features.posts.comment_commands import COMMENT_MAX
@@ -49,14 +52,17 @@ from node.runtime.caller import Caller
 from node.runtime.guarded_client import RequestFailed, UrlNotAllowed
 from node.runtime.node import Node
 from node.runtime.problems import Problem
+from node.social import media as media_rows
 from node.social import validation
 from node.social.audiences import AudienceName
+from node.social.feature_levels import Level
 from node.social.guest_photos import NAME_MAX, PHOTOS_MAX
 from node.social.hashtags import hashtags
 from node.social.keys import UserKey
 from node.social.newcomers import POSTS
-from node.social.records import USERS
+from node.social.records import USERS, PhotoEdit
 from node.social.validation import IMPORT_MARK_BYTES
+from node.social.visibility import is_closed, may_federate
 
 HEX_KEY: Final = f"^[0-9a-f]{{{2 * IMPORT_MARK_BYTES}}}$"
 PICTURE_TIMEOUT_S: Final = 30.0  # to fetch and to process it; the client waits
@@ -70,13 +76,16 @@ class CommentOfImport(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     created_at: Annotated[str, Meta(max_length=40)]
 
 
-class NewGuestPhoto(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class NewGuestPhoto(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
     file: Token
     name: Annotated[str, Meta(max_length=NAME_MAX)] = ""  # of the guest who added it
+    waiting: bool = False  # until you accept it
 
 
-class ImportedPost(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class ImportedPost(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
     """A post of the plan with the tokens of its files."""
+
+    # It is stored without its defaults while its files are fetched, so older nodes can read most of them.
 
     key: Annotated[str, Meta(pattern=HEX_KEY)]
     created_at: Annotated[str, Meta(max_length=40)]
@@ -98,6 +107,7 @@ class ImportedPost(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     comments: Annotated[list[CommentOfImport], Meta(max_length=COMMENTS_MAX)] = []  # the oldest first
     guest_photos: Annotated[list[NewGuestPhoto], Meta(max_length=PHOTOS_MAX)] = []
     name: Annotated[str, Meta(max_length=200)] = ""  # for the results, if the node fetches files
+    choices: PostChoices = NO_CHOICES  # as in the plan
 
 
 async def store_file(caller: Caller, chunks: AsyncIterator[bytes]) -> StoredFile:
@@ -135,6 +145,7 @@ def _command(node: Node, viewer: int, post: ImportedPost) -> ImportPost:
     if not 0 < at_ms <= now:
         raise Problem("invalid_field", "created_at: expected a time between 1970 and now")
     publish_at_ms = iso_ms(post.publish_at) if post.draft and post.publish_at else 0
+    is_covered = post.sensitive and node.database.level >= Level.CONSENT
     choices = Choices(
         date=post.date,
         license=post.license,
@@ -144,11 +155,14 @@ def _command(node: Node, viewer: int, post: ImportedPost) -> ImportPost:
         audience=audience_given(post.audience),
         stays_local=post.local_only or None,
         publish_at_ms=publish_at_ms if publish_at_ms > now else None,
+        is_covered=is_covered or None,
+        warning=post.choices.warning if is_covered else "",
     )
     files = tuple(imported_file(node, viewer, file) for file in post.files)
     details = tuple(file_details(node, viewer, file) for file in post.files)
     if all(detail == NO_DETAILS for detail in details):
         details = ()
+    edits = tuple((number, file.edit.stored()) for number, file in enumerate(post.files) if file.edit)
     comments = tuple(
         ImportedComment(comment.text, min(iso_ms(comment.created_at) or at_ms, now))
         for comment in post.comments
@@ -162,7 +176,8 @@ def _command(node: Node, viewer: int, post: ImportedPost) -> ImportPost:
     return ImportPost(
         viewer, bytes.fromhex(post.key), at_ms, post.caption, post.location, hashtags(post.caption), files,
         post.sensitive, choices, screen_text(node, *texts), details, comments,
-        post.unpublished, caption_sizes(node, viewer, post.files),
+        post.unpublished, caption_sizes(node, viewer, post.files), post.choices.comments_off,
+        post.choices.reposts_off, edits,
     )  # fmt: skip
 
 
@@ -202,23 +217,63 @@ async def create_post(caller: Caller, post: ImportedPost) -> imports.Imported:
     """Create an imported post whose files are stored, unless it exists. Raises Problem, Refused."""
     caller.require_accepted_texts()
     node, user = caller.node, caller.user
-    command = _command(node, user, post)
+    if any(file.edit for file in post.files) or any(photo.waiting for photo in post.guest_photos):
+        node.database.require_level(Level.CONSENT)
+    command = _command(node, user, await _narrowed(caller, post))
     photos = [
         ImportedPhoto(photo.name, imported_file(node, user, NewFile(file=photo.file)))
         for photo in post.guest_photos
     ]
+    waiting = {photo for photo, given in zip(photos, post.guest_photos, strict=True) if given.waiting}
     with node.database.read() as rows:
         is_known = bool(imports.find_imported(rows, user, [command.mark]))
     if not is_known:  # a repeated import does not count again
         await use_allowance(caller, POSTS, (post.caption,))
-    quota = node.get(UploadReceiver).quota
+        await _edit_uploads(caller, command)
+    quota, has_switches = node.get(UploadReceiver).quota, node.database.level >= Level.CONSENT
     imported = await caller.do(caller.home, quota.limited(user, command), imports.Imported, retry=None)
+    if (command.comments_off or command.reposts_off) and not has_switches:
+        await set_switches(
+            caller, imported.post, comments_off=command.comments_off, reposts_off=command.reposts_off
+        )
     for start in range(0, len(photos), GUEST_PHOTOS_AT_ONCE_MAX):
+        some = tuple(photos[start : start + GUEST_PHOTOS_AT_ONCE_MAX])
         added = AddImportedPhotos(
-            user, imported.post, tuple(photos[start : start + GUEST_PHOTOS_AT_ONCE_MAX])
+            user, imported.post, some, tuple(photo.file.hash for photo in some if photo in waiting)
         )
         await caller.do(caller.home, quota.limited(user, added), retry=None)
     return imported
+
+
+async def _narrowed(caller: Caller, post: ImportedPost) -> ImportedPost:
+    """Return the post, restricted as far as the account lacks a restriction that the old one had."""
+    if not post.choices.private and post.choices.federates:
+        return post
+    await caller.node.database.require_current(caller.home)
+    with caller.node.database.read() as rows:
+        account = USERS.get(rows, UserKey(caller.user))
+    if post.choices.private and not (account and is_closed(account)):
+        post = msgspec.structs.replace(post, draft=True, publish_at=None)
+    if not post.choices.federates and may_federate(account):
+        post = msgspec.structs.replace(post, local_only=True)
+    return post
+
+
+async def _edit_uploads(caller: Caller, command: ImportPost) -> None:
+    """Edit the photos that came as resumable uploads. They were processed whole, but no post shows them
+    yet."""
+    for number, edit in command.edits:
+        if not (media := command.files[number].media):
+            continue
+        with caller.node.database.read() as rows:
+            usual = PhotoEdit(credits=rights_of(rows, caller.user).keeps_credits)
+            medium = media_rows.get(rows, caller.user, media)
+        is_still = medium is None or (
+            media_rows.is_photo(medium) and not (medium.more and medium.more.animated)
+        )
+        if edit != usual and is_still:
+            await wait_for_variants(caller.node, media, PICTURE_TIMEOUT_S)
+            await edit_photo(caller, media, edit, edit.credits)
 
 
 async def queue_post(caller: Caller, post: ImportedPost) -> int | None:
@@ -274,6 +329,8 @@ async def take_profile(
         except (Problem, Refused, TooLarge, UrlNotAllowed, RequestFailed) as error:
             picture_error = error
             taken.remove("picture")
+    if "bio" in taken:
+        await expect_foreign_text(caller, 0, bio.strip()[: validation.BIO_MAX])
     if taken:
         name = " ".join(display_name.split())[: validation.DISPLAY_NAME_MAX]
         await update_profile(

@@ -5,9 +5,11 @@ the paths of their files, uploads these, and creates the posts:
 
     GET  /v1/imports/documents     which documents have posts
     POST /v1/imports/plan          items of a document → posts, and whether they were imported before
+    POST /v1/imports/settings      choices for the whole account, such as that it is private
     POST /v1/imports/files         a photo or video → a token for it
     POST /v1/imports/photos        several small photos → a token for each; costs much less
     POST /v1/imports/posts         posts with the tokens of their files → the result for each
+    POST /v1/imports/collections   an album, a highlight, or the pinned posts
     POST /v1/imports/profile       name, text and picture of the profile, if it has none
 
 Archives of some networks only have the addresses of photos. A post with addresses instead of tokens waits
@@ -50,16 +52,19 @@ class ImportDocuments(msgspec.Struct, frozen=True):
     documents: tuple[Document, ...]
     fetches: bool  # whether the node fetches files that an archive only links to
     other_services: dict[str, str]  # whose archives cannot be imported, with patterns for their paths
+    restores: bool = True  # the node knows that field of a request to plan
 
 
 class ImportedItems(Body, frozen=True):
     """Items of one list of a document. `visibility`: "me" makes drafts of all posts; "everybody" only of
-    those that others could not see."""
+    those that others could not see. `restores`: the client sends settings, choices and edits back; otherwise
+    posts that need them become drafts."""
 
     path: Annotated[str, Meta(max_length=1000)]
     list: Annotated[str, Meta(max_length=100)]
     items: Items
     visibility: Visibility = "everybody"
+    restores: bool = False
 
 
 @routes.add(
@@ -79,7 +84,15 @@ def documents(node: Node) -> Response:
 async def plan(node: Node, viewer: int, body: ImportedItems) -> Response:
     return render(
         await trio.to_thread.run_sync(
-            plan_import, node, viewer, body.path, body.list, body.items, body.visibility, limiter=PLANNERS
+            plan_import,
+            node,
+            viewer,
+            body.path,
+            body.list,
+            body.items,
+            body.visibility,
+            body.restores,
+            limiter=PLANNERS,
         )
     )
 

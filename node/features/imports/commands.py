@@ -23,13 +23,17 @@ import msgspec
 
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
+from node.features.media.edit_commands import check_bounds
 from node.features.media.focal_point_commands import PERCENT_MAX
+from node.features.media.rights_commands import rights_of
 from node.features.media.upload_commands import check_medium, media_types, new_medium
 from node.features.media.upload_commands import store as store_medium
 from node.features.posts.choices import Choices, new_more
 from node.features.posts.commands import CAPTION_MAX, LOCATION_MAX, OLD_ALBUM_MAX, album_max, choose_local
 from node.features.posts.comment_commands import COMMENT_MAX, CommentMade
 from node.features.posts.draft_commands import planned
+from node.features.posts.switch_rows import put_switches, switches_of
+from node.features.posts.warning_rows import covered
 from node.features.video.commands import CAPTIONS_MAX, LABEL_MAX, LANGUAGE_MAX
 from node.social import changes, grids
 from node.social import findings as checks
@@ -41,6 +45,7 @@ from node.social.guest_photos import (
     NAME_MAX,
     PHOTOS_MAX,
     SHOWN,
+    WAITING,
     GuestPhoto,
     GuestPhotoKey,
     photos_of,
@@ -59,6 +64,7 @@ from node.social.records import (
     Caption,
     Comment,
     Media,
+    PhotoEdit,
     Post,
     PostOf,
     Video,
@@ -130,6 +136,10 @@ class ImportPost(msgspec.Struct, array_like=True, frozen=True, tag=400):
     comments: tuple[ImportedComment, ...] = ()  # the oldest first
     is_unpublished: bool = False  # a draft that was never published elsewhere
     caption_sizes: tuple[tuple[bytes, int], ...] = ()  # the blob of each subtitle file, and its bytes
+    # From here on only from `Level.CONSENT` on, like the cover in `choices`.
+    comments_off: bool = False
+    reposts_off: bool = False
+    edits: tuple[tuple[int, PhotoEdit], ...] = ()  # by the number of a file that is not processed yet
 
 
 class AddImportedPhotos(msgspec.Struct, array_like=True, frozen=True, tag=870):
@@ -139,6 +149,9 @@ class AddImportedPhotos(msgspec.Struct, array_like=True, frozen=True, tag=870):
     author: int
     post: int
     photos: tuple["ImportedPhoto", ...]
+    waiting: tuple[
+        bytes, ...
+    ] = ()  # hashes of those that the author must accept; only from `Level.CONSENT` on
 
 
 class ImportedPhoto(msgspec.Struct, array_like=True, frozen=True):
@@ -179,6 +192,8 @@ def import_post(apply: Apply, command: ImportPost) -> Imported:
     post_id = apply.mint()
     IMPORTS.put(apply, ImportKey(author, command.mark), PostOf(post_id))
     choose_local(apply, post_id, new, command.choices)
+    if apply.level >= Level.CONSENT:
+        new = _with_switches(apply, post_id, new, command)
     why = checks.reasons(apply, command.review, album)
     add_post(apply, user, post_id, checks.in_review(new) if why else new, album)
     for media_id, (before, after) in album.items():
@@ -215,6 +230,19 @@ def _new(apply: Apply, command: ImportPost) -> Post:
     )  # fmt: skip
 
 
+def _with_switches(apply: Apply, post_id: int, new: Post, command: ImportPost) -> Post:
+    """Store the switches of a post, and its cover as its author's."""
+    switches = switches_of(apply, post_id)
+    put_switches(
+        apply, post_id, replace(switches, comments_off=command.comments_off, reposts_off=command.reposts_off)
+    )
+    if new.more is None or command.choices is None or not command.choices.is_covered:
+        return new
+    check_text("warning", command.choices.warning, CAPTION_MAX)
+    uncovered = replace(new, more=replace(new.more, sensitive=False))
+    return covered(apply, post_id, uncovered, True, command.choices.warning)
+
+
 def _check_comments(command: ImportPost) -> None:
     if len(command.comments) > COMMENTS_MAX:
         raise Refused("invalid_field", f"comments: {len(command.comments)}, at most {COMMENTS_MAX}")
@@ -238,6 +266,7 @@ def _album(
     album: Album = {}
     provisional: dict[int, int] = {}
     captions: dict[int, tuple[ImportedCaption, ...]] = {}
+    edits = dict(command.edits) if apply.level >= Level.CONSENT else {}
     for number, file in enumerate(command.files):
         details = command.details[number] if command.details else NO_DETAILS
         focus = details.focus
@@ -255,10 +284,20 @@ def _album(
         media_id, medium = _waiting(apply, command.author, file)
         if focus and media_rows.is_photo(medium):
             medium = media_rows.with_more(medium, focus=focus)
+        if number in edits and media_rows.is_photo(medium):
+            medium = _edited(apply, command.author, medium, edits[number])
         album[media_id] = (None, medium)
         provisional[media_id] = file.provisional
         captions[media_id] = details.captions
     return album, provisional, captions
+
+
+def _edited(apply: Apply, owner: int, medium: Media, edit: PhotoEdit) -> Media:
+    """Return a photo whose first variants will show the edit, so that no file ever shows more."""
+    check_bounds(edit)
+    if edit == PhotoEdit(credits=rights_of(apply, owner).keeps_credits):  # as its job does anyway
+        return medium
+    return media_rows.with_more(medium, edit=None if edit == PhotoEdit() else edit, edition=1)
 
 
 def _waiting(apply: Apply, owner: int, file: ImportedFile) -> tuple[int, Media]:
@@ -320,7 +359,8 @@ def add_imported_photos(apply: Apply, command: AddImportedPhotos) -> None:
         media_id, medium = _waiting(apply, author, file)
         medium = media_rows.with_more(medium, album=post_id)
         media_rows.put(apply, author, media_id, None, medium, file.provisional)
-        added = GuestPhoto(photo.name, file.hash, apply.now, SHOWN)
+        is_waiting = file.hash in command.waiting and apply.level >= Level.CONSENT
+        added = GuestPhoto(photo.name, file.hash, apply.now, WAITING if is_waiting else SHOWN)
         GUEST_PHOTOS.put(apply, GuestPhotoKey(post_id, media_id), added)
         known.add(file.hash)
 

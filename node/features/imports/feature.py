@@ -2,7 +2,7 @@
 
 from functools import partial
 
-from node.features.imports import api, files_api, linked_api, pages, profile_api
+from node.features.imports import api, files_api, linked_api, pages, profile_api, restore_api
 from node.features.imports.imported_media import start_imported_media
 from node.features.imports.linked_files import create_linked_post
 from node.features.imports.linked_photos import LinkedPhotos
@@ -14,4 +14,6 @@ def install(app: App) -> None:
     node, jobs = app.node, app.node.get(JobRunner)
     app.lead(LinkedPhotos(node.database, partial(create_linked_post, node)))
     app.run(start_imported_media, node.database, app.partitions, lambda: jobs.statistics().running)
-    app.serve(api.routes, files_api.routes, linked_api.routes, pages.routes, profile_api.routes)
+    app.serve(
+        api.routes, files_api.routes, linked_api.routes, pages.routes, profile_api.routes, restore_api.routes
+    )

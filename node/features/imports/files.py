@@ -9,6 +9,7 @@ from msgspec import Meta
 from cluster.clock import now_s
 from node.blobs.receiver import Stored
 from node.features.imports.commands import FileDetails, ImportedCaption, ImportedFile
+from node.features.media.edit_commands import ANGLE_MAX
 from node.features.media.focal_point_commands import PERCENT_MAX
 from node.features.posts.field_types import Alt
 from node.features.video.actions import LANGUAGE, WEBVTT
@@ -16,6 +17,7 @@ from node.features.video.commands import CAPTIONS_MAX, LABEL_MAX, LANGUAGE_MAX
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.runtime.tokens import TokenError
+from node.social.records import UNCROPPED, WHOLE, PhotoEdit
 from storage.ids import IdError, parse_id
 
 FILE: Final = "imported file"  # the purpose of the signatures
@@ -23,6 +25,7 @@ FILE_S: Final = 20 * 3600  # below the day after which files that no post uses a
 URL_MAX: Final = 2048  # characters
 Token = Annotated[str, Meta(max_length=500)]
 Percent = Annotated[int, Meta(ge=0, le=PERCENT_MAX)]
+Edge = Annotated[int, Meta(ge=0, le=WHOLE)]
 
 
 class NewCaptions(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -33,7 +36,19 @@ class NewCaptions(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     label: Annotated[str, Meta(max_length=LABEL_MAX)] = ""
 
 
-class NewFile(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class NewEdit(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """The fields of `PhotoEdit`, with limits."""
+
+    turns: Annotated[int, Meta(ge=0, le=3)] = 0
+    angle: Annotated[int, Meta(ge=-ANGLE_MAX, le=ANGLE_MAX)] = 0
+    crop: tuple[Edge, Edge, Edge, Edge] = UNCROPPED
+    credits: bool = False
+
+    def stored(self) -> PhotoEdit:
+        return PhotoEdit(self.turns, self.angle, self.crop, self.credits)
+
+
+class NewFile(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
     """Either a token, a finished resumable upload, or an address that the node fetches."""
 
     file: Token | None = None
@@ -42,6 +57,7 @@ class NewFile(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     alt: Alt = ""
     focus: tuple[Percent, Percent] | None = None  # what crops must show: from the left and from the top
     captions: Annotated[list[NewCaptions], Meta(max_length=CAPTIONS_MAX)] = []
+    edit: NewEdit | None = None  # as in the plan
 
 
 class StoredFile(msgspec.Struct, frozen=True):

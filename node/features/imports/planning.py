@@ -8,17 +8,26 @@ from node.features.imports import commands as imports
 from node.features.imports.formats.documents import DOCUMENTS, READERS
 from node.features.imports.formats.planned import (
     DRAFT,
+    GUESTS_WAIT,
+    NO_SETTINGS,
+    NOT_CROPPED,
     FollowedPerson,
+    PlannedChange,
+    PlannedCollection,
     PlannedPost,
     PlannedProfile,
+    PlannedSettings,
     SkippedItem,
 )
 from node.runtime.node import Node
 from node.runtime.problems import Problem
-from node.social import people, visibility
-from node.social.keys import UserKey
+from node.runtime.site_settings import MEMBERS
+from node.social import media as media_rows
+from node.social import people, publication, visibility
+from node.social.feature_levels import Level
+from node.social.keys import PostKey, UserKey
 from node.social.people import ShortUser
-from node.social.records import USERS
+from node.social.records import POSTS, USERS, PhotoEdit
 from storage.ids import IdError, parse_id
 from storage.rows import Reader
 
@@ -39,12 +48,25 @@ class ImportPlan(msgspec.Struct, frozen=True):
     skipped: tuple[SkippedItem, ...]
     people: tuple[PersonHere, ...]
     profile: PlannedProfile | None
+    settings: tuple[PlannedSettings, ...] = ()  # for `POST /v1/imports/settings`, before any post
+    changes: tuple[PlannedChange, ...] = ()  # to be added to the `choices` of posts
+    collections: tuple[PlannedCollection, ...] = ()  # for `POST /v1/imports/collections`, after all posts
+
+
+replace = msgspec.structs.replace
 
 
 def plan_import(
-    node: Node, viewer: int, path: str, list_name: str, items: list[Any], chosen: Visibility
+    node: Node,
+    viewer: int,
+    path: str,
+    list_name: str,
+    items: list[Any],
+    chosen: Visibility,
+    restores: bool = False,
 ) -> ImportPlan:
-    """Return the posts, people and profile in the items. Raises Problem not_found, invalid_field."""
+    """Return what the items contain. A client that `restores` sends all of it back. Raises Problem not_found,
+    invalid_field."""
     _check_parts(items)
     document = next(
         (candidate for candidate in DOCUMENTS if candidate.list == list_name and candidate.fits(path)), None
@@ -55,14 +77,50 @@ def plan_import(
     with node.database.read() as rows:
         user = USERS.get(rows, UserKey(viewer))
         is_closed = user is not None and visibility.is_closed(user)
-        planned = [entry for entry in entries if isinstance(entry, PlannedPost)]
+        planned = [
+            _guarded(node, entry, restores=restores, is_closed=is_closed)
+            for entry in entries
+            if isinstance(entry, PlannedPost)
+        ]
         posts = _known(rows, viewer, planned, chosen, is_closed=is_closed)
         names = [entry.name for entry in entries if isinstance(entry, FollowedPerson)]
         here = tuple(_person(node, rows, viewer, name) for name in names)
     skipped = tuple(entry for entry in entries if isinstance(entry, SkippedItem))
     profiles = [entry for entry in entries if isinstance(entry, PlannedProfile)]
     profile = max(profiles, key=lambda candidate: bool(candidate.display_name or candidate.bio), default=None)
-    return ImportPlan(posts, skipped, here, profile)
+    settings = [entry.settings for entry in profiles]
+    settings.append(PlannedSettings(private=any(post.choices.private for post in posts)))
+    collections = [entry for entry in entries if isinstance(entry, PlannedCollection)]
+    if chosen == "me":  # nothing is shown, so the account may stay public
+        settings = [replace(entry, private=False) for entry in settings]
+        collections = [replace(entry, audience="me") for entry in collections if entry.kind == "album"]
+    return ImportPlan(
+        posts, skipped, here, replace(profile, settings=NO_SETTINGS) if profile else None,
+        tuple(entry for entry in dict.fromkeys(settings) if entry != NO_SETTINGS),
+        tuple(entry for entry in entries if isinstance(entry, PlannedChange)), tuple(collections),
+    )  # fmt: skip
+
+
+def _guarded(node: Node, post: PlannedPost, *, restores: bool, is_closed: bool) -> PlannedPost:
+    """Return the post as it can be created. It is a draft if the client or the cluster would otherwise show
+    more of it, or show it to more people."""
+    if post.members_only and node.site.view().readers != MEMBERS:
+        post = replace(post, choices=replace(post.choices, private=True))
+    if not (restores and node.database.level >= Level.CONSENT):
+        post = replace(
+            post,
+            files=tuple(replace(file, edit=None) for file in post.files),
+            guest_photos=tuple(replace(photo, waiting=False) for photo in post.guest_photos),
+            notes=tuple(note for note in post.notes if note != GUESTS_WAIT),
+        )
+    elif post.unguarded is not None:
+        notes = tuple(note for note in post.notes if note != NOT_CROPPED)
+        post = replace(post, draft=post.unguarded.draft, publish_at=post.unguarded.publish_at, notes=notes)
+    if not restores and post.choices.private and not is_closed:
+        post = replace(post, draft=True, publish_at=None)
+    return replace(
+        post, unguarded=None, local_only=post.local_only or not (restores or post.choices.federates)
+    )
 
 
 def _check_parts(items: list[Any]) -> None:
@@ -87,20 +145,35 @@ def _known(
         if not post_id and post.post_id is not None:
             # It was not imported, but may come from this account.
             post_id = _own_post(rows, viewer, post.post_id)
+        if post_id and _lost_its_edit(rows, post_id, post):
+            post = replace(post, source_id=None)  # so that no highlight shows all of it
+        if chosen == "me":
+            post = replace(post, publish_at=None)
         if post.for_followers:
-            post = msgspec.structs.replace(post, audience="followers")
+            post = replace(post, audience="followers")
         has_audience = post.audience not in (None, "everyone")
         is_draft = post.draft or chosen == "me" or (post.for_followers and not is_closed and not has_audience)
         notes = (*post.notes, DRAFT) if is_draft and not post.unpublished else post.notes
         # Older clients do not send the audience, and must not show such a post to everybody.
         is_guarded = has_audience and not is_draft
         resolved.append(
-            msgspec.structs.replace(
+            replace(
                 post, draft=is_draft or is_guarded, draft_without_audience=is_guarded, notes=notes,
                 post_id=str(post_id) if post_id else None,
             )
         )  # fmt: skip
     return tuple(resolved)
+
+
+def _lost_its_edit(rows: Reader, post_id: int, planned: PlannedPost) -> bool:
+    """Return whether an earlier import has made an uncropped draft of a cropped post."""
+    if not any(file.edit and file.edit != PhotoEdit(credits=file.edit.credits) for file in planned.files):
+        return False
+    post = POSTS.get(rows, PostKey(post_id))
+    if post is None or not publication.is_draft(post):
+        return False
+    media = (media_rows.get(rows, post.author, entry.media) for entry in post.media)
+    return not any(medium and medium.more and medium.more.edition for medium in media)
 
 
 def _own_post(rows: Reader, viewer: int, text: str) -> int:

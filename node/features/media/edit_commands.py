@@ -78,6 +78,11 @@ def check_edit(medium: Media, edit: PhotoEdit) -> None:
         raise Refused("conflict", "videos, animations, and photos of guests or messages cannot be edited")
     if medium.state != READY:
         raise Refused("conflict", f"the medium is {medium.state}; wait until it is ready")
+    check_bounds(edit)
+
+
+def check_bounds(edit: PhotoEdit) -> None:
+    """Raises Refused `invalid_field`."""
     x, y, width, height = edit.crop
     if min(x, y) < 0 or min(width, height) < CROP_MIN or max(x + width, y + height) > WHOLE:
         raise Refused("invalid_field", "crop: want a part of the photo, at least 1 % of each edge")

@@ -473,10 +473,12 @@ class JobRunner:
             # After any failure, no other image may influence the result, so the job gets a worker of its own.
             lists = await self._lists.current()
             with self._database.read() as rows:
-                medium = media_rows.get(rows, owner, media)  # an imported photo may have a focal point
+                medium = media_rows.get(rows, owner, media)  # an imported photo may have a focus and an edit
                 keeps_credits = rights_of(rows, owner).keeps_credits
             focus = media_rows.focus_of(medium) if medium else CENTRE
             edit = PhotoEdit(credits=True) if keeps_credits else None
+            if medium is not None and medium.more is not None and medium.more.edition:
+                edit = medium.more.edit
             files = self._lists.files(lists)
             processed = await self._process(folder, files, focus, edit, alone=bool(job.reason))
             variants = await store_variants(self._intake, media, owner, processed)

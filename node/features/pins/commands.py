@@ -7,7 +7,9 @@ import msgspec
 
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
+from node.social.feature_levels import Level
 from node.social.keys import USER_ROWS
+from node.social.publication import is_draft, is_hidden, is_imported
 from node.social.visibility import find_post, require_own_post, require_published_post
 from storage.keys import Id, Key
 from storage.records import Codec
@@ -44,10 +46,13 @@ def pinned(rows: Reader, author: int, viewer: int) -> list[int]:
 
 def pin_post(apply: Apply, command: PinPost) -> None:
     author = command.actor
-    require_own_post(apply, command.post, author)
+    own = require_own_post(apply, command.post, author)
+    # Imported posts wait for their variants, long after their import has ended.
+    is_coming = apply.level >= Level.CONSENT and is_imported(own) and not (is_draft(own) or is_hidden(own))
     posts = [post for post in pinned(apply, author, author) if post != command.post]
     if command.is_pinned:
-        require_published_post(apply, command.post, author)
+        if not is_coming:
+            require_published_post(apply, command.post, author)
         if len(posts) >= PINS_MAX:
             raise Refused("conflict", f"you can pin at most {PINS_MAX} posts; unpin one first")
         posts.insert(0, command.post)

@@ -12,7 +12,11 @@ from storage.rows import Reader
 @section("highlights", story_rows.HIGHLIGHTS, own=True)
 def highlights(rows: Reader, user: int) -> Iterator[Any]:
     for _, highlight in story_rows.highlights_of(rows, user):
-        yield {"title": highlight.title, "stories": [str(story) for story in highlight.stories]}
+        yield {
+            "title": highlight.title,
+            "stories": [str(story) for story in highlight.stories],
+            "cover": str(highlight.cover),
+        }
 
 
 exclude("an index of posts, which are in the archive", STORIES, STORY_HEADS, STORY_ENDS)

@@ -94,6 +94,7 @@ from node.social.records import (
     Post,
     User,
 )
+from node.social.visibility import story_of
 from storage.ids import partition_of
 from storage.keys import KeyDamaged, partition_range
 from storage.part_list import InvalidPartList, PartList, list_name
@@ -253,14 +254,14 @@ def _published(rows: Reader, owner: int) -> Iterator[Post]:
     ids += [of.post for _, of in IMPORTS.scan(rows, owner)]
     for post_id in ids:
         post = POSTS.get(rows, PostKey(post_id))
-        if post is not None and post.published:
+        if post is not None and post.published and story_of(post) is None:
             yield post
 
 
 def _imported(rows: Reader, owner: int) -> int:
     """Return the number of published posts that were imported."""
     posts = (POSTS.get(rows, PostKey(of.post)) for _, of in IMPORTS.scan(rows, owner))
-    return sum(bool(post and post.published and is_imported(post)) for post in posts)
+    return sum(bool(post and post.published and is_imported(post) and not story_of(post)) for post in posts)
 
 
 def _timeline(rows: Reader, owner: int) -> Iterator[Finding]:

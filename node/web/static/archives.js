@@ -68,13 +68,15 @@ class Import {
       if (!this.wanted.has(path)) this.wanted.set(path, []);
       this.wanted.get(path).push({ waiting, ...use });
     };
-    for (const [place, { path, alt, focus, captions = [] }] of files.entries()) {
-      add(path, { alt, keep: (stored) => (waiting.files[place] = focus ? { ...stored, alt, focus } : { ...stored, alt }) });
+    for (const [place, { path, alt, focus, edit, captions = [] }] of files.entries()) {
+      add(path, { alt, keep: (stored) => (waiting.files[place] = { ...stored, alt, ...(focus && { focus }), ...(edit && { edit }) }) });
       for (const { path: text, language, label } of captions) {
         add(text, { to: "captions", type: "text/vtt", keep: ({ file }) => waiting.captions[place].push({ file, language, label }) });
       }
     }
-    for (const { path, name } of guests) add(path, { isSmall: true, keep: ({ file }) => waiting.guests.push({ file, name }) });
+    for (const { path, name, waiting: waits } of guests) {
+      add(path, { isSmall: true, keep: ({ file }) => waiting.guests.push({ file, name, ...(waits && { waiting: true }) }) });
+    }
   }
 
   /** Documents may name a file without the folders above it. */
@@ -173,8 +175,9 @@ class Import {
       if (!batch.length) continue;
       const { results } = await patient(() => call("POST", "/v1/imports/posts", { body: { posts }, signal: this.signal }), this.signal);
       forgetUploads(batch.flatMap(({ files }) => files.map((file) => file?.media_id)));
-      for (const [place, { state, detail, code }] of results.entries()) {
+      for (const [place, { state, detail, code, post_id }] of results.entries()) {
         const { post, why } = batch[place];
+        post.post_id = post_id;
         const reason = state === "failed" ? problemText(new Refused(0, { detail, code })) : why.join("; ");
         this.results.push({ name: post.name, key: post.key, state, why: reason, notes: post.notes });
       }
@@ -226,10 +229,37 @@ function fieldsOf({ post, files, captions, guests }) {
   if (post.publish_at) own.publish_at = post.publish_at;
   if (post.local_only) own.local_only = true;
   if (post.unpublished) own.unpublished = true;
+  if (Object.keys(post.choices ?? {}).length) own.choices = post.choices;
   if (post.comments?.length) own.comments = post.comments;
   if (guests.length) own.guest_photos = guests;
   if (files.some((file) => file?.url)) own.name = post.name;
   return own;
+}
+
+/** Take the settings over before any post, so that the account is private first. Returns those that have changed. */
+async function takeSettings({ settings }, signal) {
+  const taken = new Set();
+  for (const text of settings) {
+    const answer = await patient(() => call("POST", "/v1/imports/settings", { body: JSON.parse(text), signal }), signal);
+    for (const name of answer.taken) taken.add(name);
+  }
+  return taken;
+}
+
+/** Make albums, highlights and pins of the posts that exist now. Returns a result for each that failed. */
+async function takeCollections({ posts, collections }, signal) {
+  const ids = new Map([...posts.values()].map(({ source_id, post_id }) => [source_id, post_id]));
+  const failed = [];
+  for (const collection of collections) {
+    const items = collection.items.map((item) => ({ ...item, post: ids.get(item.post) })).filter(({ post }) => post);
+    try {
+      await patient(() => call("POST", "/v1/imports/collections", { body: { ...collection, items }, signal }), signal);
+    } catch (error) {
+      if (!(error instanceof Refused)) throw error;
+      failed.push({ name: collection.title || t("archives_pins"), state: "failed", why: problemText(error) });
+    }
+  }
+  return failed;
 }
 
 /** Take name, text and picture of the profile over if there are none here. Returns what was taken, and why a picture was not. */
@@ -273,13 +303,15 @@ class ArchiveImport extends HTMLElement {
     try {
       const chosen = [...files.files];
       const plan = await readPlan(chosen, visibility.value, stopping.signal);
-      if (!plan.posts.size && !plan.skipped.length && !plan.people.length) {
+      if (!plan.posts.size && !plan.skipped.length && !plan.people.length && !plan.settings.size) {
         throw new Told(plan.otherService ? t("archives_other_service", { name: plan.otherService }) : t("archives_nothing"));
       }
+      for (const name of await takeSettings(plan, stopping.signal)) this.report.append(h("p", {}, t(`archives_settings_${name}`)));
       run = new Import(plan, stopping.signal, (done, total) => {
         this.status.textContent = t("archives_sent", { done, total });
       });
       await run.run(chosen);
+      run.results.push(...(await takeCollections(plan, stopping.signal)));
       this.tellProfile(await fillProfile(plan, run.picture));
       this.tellPeople(plan.people);
       removeEventListener("beforeunload", stay);

@@ -12,10 +12,11 @@ const WHOLE = "."; // the document is the only item
 const BAD_ITEMS = [400, 413, 422];
 const ITEM_LETTERS = 400000; // with fields that are only wanted
 
-/** All posts of these archives by their keys, with what was left out, people and the profile. */
+/** All posts of these archives by their keys, with what was left out, people, the profile, settings and collections. */
 export async function readPlan(files, visibility, signal) {
-  const { documents, fetches, other_services: others = {} } = await call("GET", "/v1/imports/documents", { signal });
-  const plan = { posts: new Map(), byFile: new Map(), skipped: [], people: [], profile: {}, fetches };
+  const { documents, fetches, restores, other_services: others = {} } = await call("GET", "/v1/imports/documents", { signal });
+  const plan = { posts: new Map(), byFile: new Map(), skipped: [], people: [], profile: {}, settings: new Set(), changes: new Map(), collections: [], fetches };
+  const options = restores ? { visibility, restores } : { visibility }; // nodes of older releases refuse the field
   for (const file of files) {
     for await (const member of members(file)) {
       signal.throwIfAborted();
@@ -24,10 +25,11 @@ export async function readPlan(files, visibility, signal) {
       if (!fitting.length) continue;
       for (const [document, items] of await listsOf(member, fitting)) {
         if (!items) plan.skipped.push({ name: member.name, reason: "unreadable" });
-        for (const batch of batches(items ?? [])) await add(plan, member.name, document, batch, visibility, signal);
+        for (const batch of batches(items ?? [])) await add(plan, member.name, document, batch, options, signal);
       }
     }
   }
+  for (const post of plan.posts.values()) if (plan.changes.has(post.source_id)) Object.assign(post.choices, plan.changes.get(post.source_id));
   return plan;
 }
 
@@ -91,18 +93,21 @@ function* batches(items) {
 }
 
 /** Add what the server finds in these items. If it refuses them, each is sent alone. */
-async function add(plan, path, document, items, visibility, signal) {
-  const body = { path: path.slice(-PATH_MAX), list: document.list, items, visibility };
+async function add(plan, path, document, items, options, signal) {
+  const body = { path: path.slice(-PATH_MAX), list: document.list, items, ...options };
   try {
     const found = await call("POST", "/v1/imports/plan", { body, signal });
     for (const post of found.posts) addPost(plan, post);
     plan.skipped.push(...found.skipped);
     plan.people.push(...found.people);
+    plan.collections.push(...(found.collections ?? []));
+    for (const settings of found.settings ?? []) plan.settings.add(JSON.stringify(settings));
+    for (const { source_id, choices } of found.changes ?? []) plan.changes.set(source_id, choices);
     for (const [name, value] of Object.entries(found.profile ?? {})) plan.profile[name] ||= value;
   } catch (error) {
     if (!(error instanceof Refused) || !BAD_ITEMS.includes(error.status)) throw error;
     if (items.length === 1) plan.skipped.push({ name: path, reason: "unreadable" });
-    else for (const item of items) await add(plan, path, document, [item], visibility, signal);
+    else for (const item of items) await add(plan, path, document, [item], options, signal);
   }
 }
 

@@ -22,11 +22,14 @@ from node.features.imports.formats.planned import (
     Planned,
     PlannedFile,
     PlannedProfile,
+    PlannedSettings,
+    PostChoices,
     SkippedItem,
     convert,
     iso_ms,
     name_of,
     post,
+    settings,
     texts,
 )
 from node.features.posts.commands import CAPTION_MAX
@@ -70,6 +73,8 @@ class _Note(msgspec.Struct):
     cc: Any = ()
     location: Any = None
     tag: Any = ()
+    commentsEnabled: Any = None
+    localOnly: Any = None
 
 
 class _Activity(msgspec.Struct):
@@ -87,6 +92,8 @@ class _Actor(msgspec.Struct):
     name: str | None = None
     summary: str | None = None
     icon: Any = None
+    manuallyApprovesFollowers: Any = None
+    indexable: Any = None
 
 
 def outbox(_document: str, items: list[Any]) -> Iterator[Planned]:
@@ -122,9 +129,12 @@ def _post(note: _Note, published: str) -> Iterator[Planned]:
         return
     place = note.location.get("name") if isinstance(note.location, dict) else None
     at_ms = iso_ms(note.published or published)
+    warning = with_servers(note.summary or "", note.id, names)
+    choices = PostChoices(warning, comments_off=note.commentsEnabled is False)
     yield from post(
         SOURCE, note.id, at_ms, files, caption, place if isinstance(place, str) else "",
-        for_followers=not is_public, sensitive=bool(note.sensitive),
+        for_followers=not is_public, sensitive=bool(note.sensitive or note.summary), choices=choices,
+        local_only=note.localOnly is True,
     )  # fmt: skip
 
 
@@ -171,15 +181,28 @@ def actor(_document: str, items: list[Any]) -> Iterator[Planned]:
             bio = with_servers(
                 plain_text(person.summary or ""), person.id if isinstance(person.id, str) else ""
             )
-            yield PlannedProfile(person.name or "", bio, picture)
+            chosen = PlannedSettings(
+                private=person.manuallyApprovesFollowers is True, search_engines=person.indexable is not False
+            )
+            yield PlannedProfile(person.name or "", bio, picture, chosen)
 
 
 def follows(_document: str, items: list[Any]) -> Iterator[Planned]:
     """Yield the lines of `following_accounts.csv`, each with an address such as ada@photos.example, wherever
     spreadsheets have put it."""
-    for line in texts(items):
-        if address := ADDRESS.search(line[:LINE_MAX]):
-            yield FollowedPerson(address[0])
+    return map(FollowedPerson, _addresses(items))
+
+
+def blocks(_document: str, items: list[Any]) -> Iterator[Planned]:
+    return settings(blocked=_addresses(items))
+
+
+def mutes(_document: str, items: list[Any]) -> Iterator[Planned]:
+    return settings(muted=_addresses(items))
+
+
+def _addresses(lines: list[Any]) -> list[str]:
+    return [address[0] for line in texts(lines) if (address := ADDRESS.search(line[:LINE_MAX]))]
 
 
 # --- mentions ------------------------------------------------------------------------------------------

@@ -56,6 +56,7 @@ _INSTAGRAM_HTML: Final = (  # not posts.html, which describes the same posts aga
     r"(^|(^|/)(content|media)/)(posts_[0-9]+|(reels|stories|archived_posts|igtv_videos)(_[0-9]+)?)\.html$"
 )
 _OLD_INSTAGRAM: Final = r"(^|/)media\.json$"
+_SETTINGS: Final = r"(^|/)data/(settings|account|reading|(account|tag|message)_settings)\.json$"
 
 READERS: Final[dict[Document, Read]] = {
     Document(r"(^|/)heliograph\.json$", OBJECT): heliograph.index,
@@ -63,6 +64,14 @@ READERS: Final[dict[Document, Read]] = {
         r"(^|/)posts/[0-9]{4,}\.json$", "posts", unused=("comments",), wanted=("comments",)
     ): heliograph.posts,
     Document(r"(^|/)data/following\.json$", LIST): heliograph.following,
+    Document(_SETTINGS, LIST): heliograph.account_settings,
+    Document(r"(^|/)data/blocks\.json$", LIST): heliograph.blocks,
+    Document(r"(^|/)data/muted\.json$", LIST): heliograph.mutes,
+    Document(r"(^|/)data/hashtags\.json$", LIST): heliograph.hashtags,
+    Document(r"(^|/)data/post_switches\.json$", LIST): heliograph.switches,
+    Document(r"(^|/)data/pinned\.json$", LIST): heliograph.pins,
+    Document(r"(^|/)data/albums\.json$", LIST): heliograph.albums,
+    Document(r"(^|/)data/highlights\.json$", LIST): heliograph.highlights,
     Document(_INSTAGRAM, LIST, single="label_values", singles=("label_values", "media")): instagram.posts,
     Document(_INSTAGRAM_HTML, LIST, is_text=True, separator=instagram_html.BOX): instagram_html.posts,
     Document(_INSTAGRAM, "ig_reels_media"): instagram.posts,
@@ -71,6 +80,9 @@ READERS: Final[dict[Document, Read]] = {
     Document(_INSTAGRAM, "ig_igtv_media"): instagram.posts,
     Document(_INSTAGRAM, "ig_other_media"): instagram.posts,
     Document(r"(^|/)personal_information\.json$", "profile_user"): instagram.profile,
+    Document(
+        r"(^|/)personal_information\.html$", LIST, is_text=True, separator="<tr"
+    ): instagram_html.privacy,
     Document(r"(^|/)profile_photos\.json$", "ig_profile_picture"): instagram.profile_photos,
     Document(_OLD_INSTAGRAM, "photos"): instagram.old_media,
     Document(_OLD_INSTAGRAM, "videos"): instagram.old_media,
@@ -84,6 +96,8 @@ READERS: Final[dict[Document, Read]] = {
     Document(r"(^|/)outbox[^/]*\.json$", "data"): activity_streams.outbox,
     Document(r"(^|/)actor\.json$", OBJECT): activity_streams.actor,
     Document(r"(^|/)follow(ing|s)[^/]*\.csv$", LIST, is_text=True): activity_streams.follows,
+    Document(r"(^|/)block(ed_accounts|s)[^/]*\.csv$", LIST, is_text=True): activity_streams.blocks,
+    Document(r"(^|/)mute(d_accounts|s)[^/]*\.csv$", LIST, is_text=True): activity_streams.mutes,
     Document(
         r"(^|/)(pixelfed|api)-statuses[^/]*\.json$", LIST, singles=("data",), within="data"
     ): pixelfed.statuses,

@@ -1,6 +1,7 @@
 """Archives of Heliograph itself (`archives/documents.py`); pure."""
 
 import re
+from collections import Counter
 from collections.abc import Iterable, Iterator
 from typing import Any, Final
 
@@ -8,33 +9,76 @@ import msgspec
 
 from node.features.archives.documents import SOURCE, ArchivedMedium, ArchivedPost, Index, import_mark
 from node.features.imports.formats.planned import (
+    GUESTS_WAIT,
     LIKES,
     NO_MEDIA,
     NOT_CROPPED,
     OLDER_COMMENTS,
     QUOTED,
     UNREADABLE,
+    CollectedPost,
     FollowedPerson,
+    Name,
     Planned,
     PlannedCaptions,
+    PlannedChange,
+    PlannedCollection,
     PlannedFile,
     PlannedGuestPhoto,
     PlannedPost,
     PlannedProfile,
+    PlannedSettings,
+    PostChoices,
     SkippedItem,
+    Unguarded,
     convert,
     name_of,
+    settings,
 )
 from node.features.imports.formats.quotes import own_comments
+from node.social.audiences import AudienceName
 from node.social.records import PhotoEdit
 from node.social.validation import IMPORT_MARK_BYTES
 
 _KEY: Final = re.compile(f"[0-9a-f]{{{2 * IMPORT_MARK_BYTES}}}")
+_SETTINGS: Final = (
+    "audience", "license", "show_facts", "original_download", "downloads", "keep_credits", "search_engines",
+    "federates", "read_receipts",
+)  # fmt: skip
 
 
 class _Followed(msgspec.Struct):
     username: str
     state: str = "following"
+
+
+class _Switches(msgspec.Struct):
+    post: str
+    comments_off: bool = False
+    reposts_off: bool = False
+
+
+class _Listed(msgspec.Struct):
+    post: str
+    by: str = ""
+    number: int | None = None  # older archives only list a post once for each of its photos
+    cover: bool = False
+
+
+class _Album(msgspec.Struct):
+    title: str
+    photos: list[_Listed]
+    owner: str = ""
+    text: str = ""
+    audience: AudienceName | None = None  # None: it is somebody else's
+    open: bool = False
+    order: str = ""
+
+
+class _Highlight(msgspec.Struct):
+    title: str
+    stories: list[str]
+    cover: str = ""
 
 
 def posts(_document: str, items: list[Any]) -> Iterator[Planned]:
@@ -49,7 +93,9 @@ def posts(_document: str, items: list[Any]) -> Iterator[Planned]:
             yield SkippedItem(name, NO_MEDIA)
             continue
         comments = own_comments(archived.comments)
-        is_cropped = _is_cropped(archived)
+        is_draft = archived.draft or archived.hidden
+        unguarded = Unguarded(is_draft, None if archived.hidden else archived.publish_at)
+        is_guarded = _is_cropped(archived) or any(photo.accepted is False for photo in archived.guest_photos)
         yield PlannedPost(
             key=archived.key,
             name=name,
@@ -61,18 +107,30 @@ def posts(_document: str, items: list[Any]) -> Iterator[Planned]:
             license=archived.license,
             show_facts=archived.show_facts,
             original_download=archived.original_download,
-            draft=archived.draft or is_cropped,
+            draft=is_draft or is_guarded,
             sensitive=archived.sensitive,
             post_id=archived.id if archived.key == import_mark(SOURCE, archived.id).hex() else None,
             audience=archived.audience,
             local_only=archived.local_only,
-            publish_at=None if is_cropped else archived.publish_at,
+            publish_at=None if is_guarded else unguarded.publish_at,
             unpublished=archived.draft and archived.published_at is None,
             comments=comments,
             guest_photos=tuple(
-                PlannedGuestPhoto(photo.file, photo.added_by) for photo in archived.guest_photos if photo.file
+                PlannedGuestPhoto(photo.file, photo.added_by, not photo.accepted)
+                for photo in archived.guest_photos
+                if photo.file
             ),
             notes=tuple(_notes(archived, len(comments))),
+            source_id=None if archived.hidden else archived.id,  # so that no album or highlight shows it
+            choices=PostChoices(
+                archived.warning,
+                archived.comments_off,
+                archived.reposts_off,
+                archived.private,
+                archived.federates,
+            ),
+            members_only=archived.members_only,
+            unguarded=unguarded,
         )
 
 
@@ -82,7 +140,8 @@ def _files(media: Iterable[ArchivedMedium]) -> Iterator[PlannedFile]:
             captions = tuple(
                 PlannedCaptions(text.file, text.language, text.label) for text in medium.captions
             )
-            yield PlannedFile(medium.file, medium.alt, focus=medium.focus, captions=captions)
+            edit = medium.edit or PhotoEdit()
+            yield PlannedFile(medium.file, medium.alt, focus=medium.focus, captions=captions, edit=edit)
 
 
 def _is_cropped(archived: ArchivedPost) -> bool:
@@ -94,6 +153,8 @@ def _is_cropped(archived: ArchivedPost) -> bool:
 def _notes(archived: ArchivedPost, comments: int) -> Iterator[str]:
     if _is_cropped(archived):
         yield NOT_CROPPED
+    if any(not photo.accepted for photo in archived.guest_photos):
+        yield GUESTS_WAIT
     if archived.like_count:
         yield LIKES
     if any(not comment.own for comment in archived.comments):
@@ -110,7 +171,9 @@ def index(_document: str, items: list[Any]) -> Iterator[Planned]:
         if account is not None:
             profile = account.profile
             picture = PlannedFile(profile.picture) if profile.picture else None
-            yield PlannedProfile(profile.display_name, profile.bio, picture)
+            yield PlannedProfile(
+                profile.display_name, profile.bio, picture, PlannedSettings(private=profile.private)
+            )
 
 
 def following(_document: str, items: list[Any]) -> Iterator[Planned]:
@@ -118,3 +181,76 @@ def following(_document: str, items: list[Any]) -> Iterator[Planned]:
         followed = convert(item, _Followed)
         if followed is not None and followed.username:
             yield FollowedPerson(followed.username)
+
+
+# --- settings ------------------------------------------------------------------------------------------
+def account_settings(_document: str, items: list[Any]) -> Iterator[Planned]:
+    """Yield the choices in any document with settings. No two of them use the same name."""
+    for item in items:
+        if isinstance(item, dict):
+            yield from settings(
+                **{name: item[name] for name in _SETTINGS if name in item},
+                approve_tags=item.get("approve_first"),
+                ranked_feed=item.get("feed_order") == "ranked",
+            )
+
+
+def blocks(_document: str, items: list[Any]) -> Iterator[Planned]:
+    return settings(blocked=_values(items, "username"))
+
+
+def mutes(_document: str, items: list[Any]) -> Iterator[Planned]:
+    return settings(muted=_values(items, "username"))
+
+
+def hashtags(_document: str, items: list[Any]) -> Iterator[Planned]:
+    return settings(hashtags=_values(items, "hashtag"))
+
+
+def _values(items: list[Any], name: str) -> list[str]:
+    return [value for item in items if isinstance(item, dict) and (value := convert(item.get(name), Name))]
+
+
+# --- what names posts of other documents ---------------------------------------------------------------
+def switches(_document: str, items: list[Any]) -> Iterator[Planned]:
+    """Older archives have the switches only here."""
+    for item in items:
+        if chosen := convert(item, _Switches):
+            choices = PostChoices(comments_off=chosen.comments_off, reposts_off=chosen.reposts_off)
+            yield PlannedChange(_source_id(chosen.post), choices)
+
+
+def pins(_document: str, items: list[Any]) -> Iterator[Planned]:
+    if pinned := [CollectedPost(_source_id(post)) for post in _values(items, "post")]:
+        yield PlannedCollection("pins", tuple(pinned))
+
+
+def albums(_document: str, items: list[Any]) -> Iterator[Planned]:
+    """Yield the person's own albums, with their own photos."""
+    for item in items:
+        album = convert(item, _Album)
+        if album is None or album.audience is None:
+            continue
+        seen, photos = Counter[str](), list[CollectedPost]()
+        for photo in album.photos:
+            if photo.by == album.owner:
+                number = seen[photo.post] if photo.number is None else photo.number
+                photos.append(CollectedPost(_source_id(photo.post), number, photo.cover))
+                seen[photo.post] += 1
+        yield PlannedCollection(
+            "album", tuple(photos), album.title, album.text, album.audience, album.open,
+            album.order == "newest_first",
+        )  # fmt: skip
+
+
+def highlights(_document: str, items: list[Any]) -> Iterator[Planned]:
+    for item in items:
+        if highlight := convert(item, _Highlight):
+            stories = tuple(
+                CollectedPost(story, cover=story == highlight.cover) for story in highlight.stories
+            )
+            yield PlannedCollection("highlight", stories, highlight.title)
+
+
+def _source_id(link: str) -> str:
+    return link.rpartition("/")[2]

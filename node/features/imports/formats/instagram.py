@@ -32,6 +32,7 @@ from node.features.imports.formats.planned import (
     PlannedCaptions,
     PlannedFile,
     PlannedProfile,
+    PlannedSettings,
     SkippedItem,
     convert,
     iso_ms,
@@ -57,6 +58,11 @@ NAMES: Final = frozenset({"name", "nom", "nombre", "nome", "naam"})
 BIOS: Final = frozenset(
     {"bio", "steckbrief", "biografie", "biographie", "biografía", "biografia", "presentación"}
 )
+# Parts of the label "Private Account", and values that deny it. Any other value counts as private.
+PRIVATE: Final = re.compile(
+    "pr[iy][vw]|yksityi|gizli|soukrom|закрыт|приват|ιδιωτικ|非公開|不公開|私密|비공개|خاص|פרטי|pribadi"
+)
+NO: Final = frozenset({"", "false", "falsch", "faux", "falso", "onwaar", "no", "nein", "non", "não", "nee"})
 METADATA_DEPTH_MAX: Final = 4
 SUBTITLES: Final = (".srt", ".vtt")
 UNKNOWN_LANGUAGE: Final = "und"  # of subtitles (ISO 639-2)
@@ -97,6 +103,7 @@ class _OldProfile(msgspec.Struct):
     username: str
     name: str = ""
     biography: str = ""
+    private_account: bool = False
 
 
 class _OldConnections(msgspec.Struct):
@@ -273,7 +280,11 @@ def old_profile(_document: str, items: list[Any]) -> Iterator[Planned]:
     for item in items:
         account = convert(item, _OldProfile)
         if account is not None and "biography" in item:
-            yield PlannedProfile(repaired(account.name), with_servers(repaired(account.biography), SITE))
+            bio, chosen = (
+                with_servers(repaired(account.biography), SITE),
+                PlannedSettings(account.private_account),
+            )
+            yield PlannedProfile(repaired(account.name), bio, None, chosen)
 
 
 def old_following(_document: str, items: list[Any]) -> Iterator[Planned]:
@@ -306,7 +317,13 @@ def profile(_document: str, items: list[Any]) -> Iterator[Planned]:
             next((text for label, text in texts.items() if label in NAMES), ""),
             with_servers(next((text for label, text in texts.items() if label in BIOS), ""), SITE),
             PlannedFile(picture) if picture else None,
+            PlannedSettings(private=any(says_private(label, text) for label, text in texts.items())),
         )
+
+
+def says_private(label: str, value: str) -> bool:
+    """Return whether this line of a profile means that the account is private."""
+    return bool(PRIVATE.search(label.casefold())) and value.strip().casefold() not in NO
 
 
 def profile_photos(_document: str, items: list[Any]) -> Iterator[Planned]:

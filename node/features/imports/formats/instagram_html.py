@@ -11,7 +11,14 @@ from datetime import UTC, datetime
 from typing import Any, Final
 
 from node.features.imports.formats.activity_streams import plain_text, with_servers
-from node.features.imports.formats.instagram import NOT_ON_PROFILE, SITE, SOURCE, identity_in_html, month_in
+from node.features.imports.formats.instagram import (
+    NOT_ON_PROFILE,
+    SITE,
+    SOURCE,
+    identity_in_html,
+    month_in,
+    says_private,
+)
 from node.features.imports.formats.planned import (
     UNREADABLE,
     Planned,
@@ -19,6 +26,7 @@ from node.features.imports.formats.planned import (
     SkippedItem,
     name_of,
     post,
+    settings,
     texts,
 )
 
@@ -27,6 +35,8 @@ MEDIA: Final = re.compile(r'(?:src|href)="(?:\.\./)*(media/[^"<>]{1,300})"')
 CAPTION: Final = re.compile(r'class="_3-95 _2pim[^"<>]{0,100}">')
 DATE: Final = re.compile(r'class="_3-94[^"<>]{0,100}">([^<>]{1,60})<')
 PARTS_OF_DATE: Final = re.compile(r"(\S+)\s+(\d{1,2}),?\s+(\d{4}),?\s+(\d{1,2}):(\d{2})(?::\d{2})?\s*(.*)")
+CELL: Final = re.compile(r">([^<>]+)(?=<)")
+ROW_MAX: Final = 2000  # characters of a row of the profile that are read
 OTHER_FILES: Final = (".srt", ".json", ".html")
 AFTERNOON: Final = frozenset({"pm", "nachm", "오후", "午後", "下午", "μμ", "em"})  # without dots and spaces
 # The beginnings of months in English, German, French, Spanish, Italian, Dutch and Portuguese. If a language
@@ -42,6 +52,15 @@ MONTHS: Final = {
     )
     for name in names.split()
 }  # fmt: skip
+
+
+def privacy(_document: str, items: list[Any]) -> Iterator[Planned]:
+    """Yield that the account is private, if one of these rows of the profile's table says so."""
+    rows = (
+        [text for text in CELL.findall(row[:ROW_MAX].partition("</tr")[0] + "<") if text.strip()]
+        for row in texts(items)
+    )
+    return settings(private=any(says_private(*cells[:2]) for cells in rows if len(cells) > 1))
 
 
 def posts(document: str, items: list[Any]) -> Iterator[Planned]:

@@ -21,6 +21,8 @@ from node.features.imports.formats.planned import (
     Planned,
     PlannedFile,
     PlannedProfile,
+    PlannedSettings,
+    PostChoices,
     SkippedItem,
     convert,
     iso_ms,
@@ -30,7 +32,7 @@ from node.features.imports.formats.planned import (
 )
 from node.features.posts.choices import LICENSES
 
-HIDDEN: Final = ("draft", "archived", "story")
+SHOWN: Final = (None, "public", "unlisted", "private")  # any other visibility makes a draft
 DEFAULT_AVATAR: Final = re.compile(r"/default\.\w+(\?|$)")
 
 
@@ -50,6 +52,7 @@ class _Account(msgspec.Struct):
     note_text: str | None = None
     avatar: str | None = None
     url: str | None = None
+    locked: bool | None = None
 
 
 class _Place(msgspec.Struct):
@@ -71,6 +74,8 @@ class _Status(msgspec.Struct):
     media_attachments: list[_Media] | None = None
     account: Any = None
     mentions: Any = None
+    comments_disabled: bool | None = None
+    local_only: bool | None = None
 
 
 def statuses(_document: str, items: list[Any]) -> Iterator[Planned]:
@@ -98,11 +103,14 @@ def statuses(_document: str, items: list[Any]) -> Iterator[Planned]:
         if status.reblog or status.visibility == "direct":
             yield SkippedItem(name_of(caption, files), SHARED if status.reblog else DIRECT)
             continue
+        warning = with_servers(status.spoiler_text or "", status.url or status.uri or "", names)
         yield from post(
             SOURCE, status.url or status.uri or status.id, iso_ms(status.created_at), files, caption,
             (status.place.name or "") if status.place else "",
-            draft=status.visibility in HIDDEN, for_followers=status.visibility == "private",
-            sensitive=bool(status.sensitive), license=next(filter(None, map(_license, media)), None),
+            draft=status.visibility not in SHOWN, for_followers=status.visibility == "private",
+            sensitive=bool(status.sensitive or warning), local_only=bool(status.local_only),
+            license=next(filter(None, map(_license, media)), None),
+            choices=PostChoices(warning, comments_off=bool(status.comments_disabled)),
         )  # fmt: skip
 
 
@@ -111,7 +119,12 @@ def _profile(person: _Account) -> PlannedProfile:
     avatar = person.avatar or ""
     has_picture = "://" in avatar and not DEFAULT_AVATAR.search(avatar)
     picture = PlannedFile(file_at(avatar, "").path, url=avatar) if has_picture else None
-    return PlannedProfile(person.display_name or "", with_servers(text, person.url or ""), picture)
+    return PlannedProfile(
+        person.display_name or "",
+        with_servers(text, person.url or ""),
+        picture,
+        PlannedSettings(private=bool(person.locked)),
+    )
 
 
 def _point(meta: Any) -> Any:

@@ -3,15 +3,19 @@
 from collections.abc import Iterator
 from contextlib import suppress
 from datetime import UTC, datetime
-from typing import Any, Final, TypeVar
+from typing import Annotated, Any, Final, Literal, TypeVar
 
 import msgspec
+from msgspec import Meta
 
+from node.features.albums.commands import PHOTOS_MAX, TEXT_MAX, TITLE_MAX
 from node.features.archives.documents import import_mark
 from node.features.imports.formats.quotes import PlannedComment
+from node.features.media.rights_commands import Downloads
 from node.features.posts.commands import CAPTION_MAX, LOCATION_MAX, OLD_ALBUM_MAX
 from node.social.audiences import AudienceName
 from node.social.people import rfc3339
+from node.social.records import PhotoEdit
 
 MILLISECONDS_FROM: Final = 10**11  # a larger number cannot be seconds since 1970
 LATEST_MS: Final = 253_402_300_799_000  # the last second of the year 9999
@@ -27,6 +31,7 @@ UNREADABLE: Final = "unreadable"
 
 # What an imported post lacks or has differently. Clients have texts for these words, too.
 NOT_CROPPED: Final = "not_cropped"  # so it is a draft
+GUESTS_WAIT: Final = "guests_wait"  # photos of guests must be accepted again
 LIKES: Final = "likes"  # they stay behind
 QUOTED: Final = "quoted"  # comments of others are quoted by the importer
 OLDER_COMMENTS: Final = "older_comments"  # are left out
@@ -34,9 +39,12 @@ SHORTENED: Final = "shortened"  # the text
 SPLIT: Final = "split"  # the album has more files than one post may have
 DRAFT: Final = "draft"  # others saw it, or some of them; here only its author does
 
+NAMES_MAX: Final = 200  # of one list in settings: as many as a request to plan has items
 NULLS_DEPTH_MAX: Final = 6  # no field that is read is deeper
 
 T = TypeVar("T")
+Name = Annotated[str, Meta(max_length=400)]
+Names = Annotated[tuple[Name, ...], Meta(max_length=NAMES_MAX)]
 
 
 class PlannedCaptions(msgspec.Struct, frozen=True):
@@ -53,11 +61,33 @@ class PlannedFile(msgspec.Struct, frozen=True):
     url: str = ""  # where the other network has it, if it may not be in the archive
     focus: tuple[int, int] | None = None  # percent from the left and from the top
     captions: tuple[PlannedCaptions, ...] = ()
+    edit: PhotoEdit | None = None  # what others saw of the file; None: unknown
 
 
 class PlannedGuestPhoto(msgspec.Struct, frozen=True):
     path: str
     name: str  # of the guest who added it
+    waiting: bool = False  # until the author accepts it
+
+
+class PostChoices(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
+    """Further choices for a post. Clients send them back as they are, so a new one needs no new client."""
+
+    warning: Annotated[str, Meta(max_length=CAPTION_MAX)] = ""  # the first paragraph of a sensitive caption
+    comments_off: bool = False
+    reposts_off: bool = False
+    private: bool = False  # it becomes a draft unless the account is private
+    federates: bool = True  # False: it is local-only unless the account has opted out
+
+
+NO_CHOICES: Final = PostChoices()
+
+
+class Unguarded(msgspec.Struct, frozen=True):
+    """The state of a post that is a draft only because a client or cluster may lose a part of it."""
+
+    draft: bool
+    publish_at: str | None
 
 
 class PlannedPost(msgspec.Struct, frozen=True):
@@ -90,6 +120,60 @@ class PlannedPost(msgspec.Struct, frozen=True):
     # Another post with one of its files is the same one, from another document of the archive.
     has_own_files: bool = False
     other_key: str | None = None  # that of the same post in another format: it exists if either does
+    source_id: str | None = None  # by which other documents name the post
+    choices: PostChoices = NO_CHOICES
+    members_only: bool = False  # visitors could not see it
+    unguarded: Unguarded | None = None  # only between a format and the plan
+
+
+class PlannedChange(msgspec.Struct, frozen=True):
+    """Choices for a post of another document."""
+
+    source_id: str
+    choices: PostChoices
+
+
+class CollectedPost(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
+    post: Annotated[str, Meta(max_length=20)]  # its `source_id`, which clients replace by its id here
+    number: Annotated[int, Meta(ge=0)] = 0  # of a photo among the media of the post
+    cover: bool = False
+
+
+class PlannedCollection(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """An album, a highlight, or the pinned posts. Clients send it back after the posts."""
+
+    kind: Literal["album", "highlight", "pins"]
+    items: Annotated[
+        tuple[CollectedPost, ...], Meta(max_length=PHOTOS_MAX)
+    ]  # in the order in which they are shown
+    title: Annotated[str, Meta(max_length=TITLE_MAX)] = ""
+    text: Annotated[str, Meta(max_length=TEXT_MAX)] = ""
+    audience: AudienceName = "me"
+    open: bool = False
+    newest_first: bool = False
+
+
+class PlannedSettings(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
+    """Choices for the whole account. Clients send them back before any post. A default changes nothing."""
+
+    private: bool = False
+    audience: AudienceName = "everyone"  # this and the next three are the preferences for new posts
+    license: Annotated[str, Meta(max_length=40)] | None = None
+    show_facts: Annotated[tuple[Name, ...], Meta(max_length=20)] = ()
+    original_download: bool = False
+    downloads: Downloads = "profile"
+    keep_credits: bool = False
+    search_engines: bool = True
+    federates: bool = True
+    approve_tags: bool = False
+    read_receipts: bool = True
+    ranked_feed: bool = False
+    blocked: Names = ()
+    muted: Names = ()
+    hashtags: Names = ()  # that the person follows
+
+
+NO_SETTINGS: Final = PlannedSettings()
 
 
 class SkippedItem(msgspec.Struct, frozen=True):
@@ -110,9 +194,10 @@ class PlannedProfile(msgspec.Struct, frozen=True):
     display_name: str = ""
     bio: str = ""
     picture: PlannedFile | None = None
+    settings: PlannedSettings = NO_SETTINGS  # the plan lists them apart
 
 
-Planned = PlannedPost | SkippedItem | FollowedPerson | PlannedProfile
+Planned = PlannedPost | SkippedItem | FollowedPerson | PlannedProfile | PlannedChange | PlannedCollection
 
 
 def convert(item: Any, kind: type[T]) -> T | None:
@@ -151,6 +236,8 @@ def post(
     license: str | None = None,
     has_own_files: bool = False,
     other_identity: str = "",
+    choices: PostChoices = NO_CHOICES,
+    local_only: bool = False,
 ) -> Iterator[Planned]:
     """Yield one post, or several for an album with more than OLD_ALBUM_MAX files: as equal as possible, the
     first one on top. `source` and `identity` are for `import_mark`; `other_identity` is that of the same post
@@ -185,7 +272,16 @@ def post(
             license=license,
             notes=tuple(notes),
             has_own_files=has_own_files,
+            choices=msgspec.structs.replace(choices, warning="" if number else choices.warning[:CAPTION_MAX]),
+            local_only=local_only,
         )
+
+
+def settings(**choices: Any) -> Iterator[Planned]:
+    """Yield these fields of `PlannedSettings`, without those that have wrong values."""
+    valid = {name: value for name, value in choices.items() if convert({name: value}, PlannedSettings)}
+    if (planned := convert(valid, PlannedSettings)) and planned != NO_SETTINGS:
+        yield PlannedProfile(settings=planned)
 
 
 def name_of(caption: str, files: list[PlannedFile]) -> str:

@@ -1,0 +1,217 @@
+"""Brings back what an archive has besides posts: the settings of the account, albums, highlights and pins.
+
+No setting shows anything that exists to more people. Everything can be repeated. The actions raise Problem
+and Refused.
+"""
+
+from collections.abc import Awaitable, Callable, Iterable
+from contextlib import suppress
+from typing import Final, get_args
+
+import msgspec
+
+from cluster.partition.commands import Refused
+from node.features.accounts.actions import choose_indexing, update_profile
+from node.features.accounts.mention_reads import names_in
+from node.features.albums import actions as albums
+from node.features.albums.commands import ADDED_MAX, AddAlbumPhotos, AlbumChoices
+from node.features.albums.consent_rows import reach_of
+from node.features.albums.reads import Listed
+from node.features.albums.rows import ALBUMS, USER_ALBUMS, Album, stored_order
+from node.features.blocks.actions import block
+from node.features.checks.publishing import before_publishing
+from node.features.discovery.actions import choose_feed_order, follow_tag
+from node.features.follows.actions import mute
+from node.features.imports.formats.planned import CollectedPost, PlannedCollection, PlannedSettings
+from node.features.imports.restore_commands import ExpectForeignText, ImportHighlight, KeepFromServers
+from node.features.media.actions import set_rights
+from node.features.media.rights_commands import Downloads
+from node.features.messages.actions import set_read_receipts
+from node.features.people_tags.actions import require_approval
+from node.features.pins.actions import pin_post
+from node.features.pins.commands import PINS_MAX, pinned
+from node.features.posts import preference_commands
+from node.features.posts.actions import change_preferences
+from node.features.posts.choices import FACTS, LICENSES, NONE, Choices
+from node.features.posts.preference_commands import Preferences
+from node.runtime.caller import Caller
+from node.runtime.problems import Problem
+from node.social.album_uses import AlbumKey
+from node.social.audiences import AUDIENCES, BY_NAME
+from node.social.feature_levels import Level
+from node.social.keys import UserKey
+from node.social.publication import is_draft
+from node.social.records import USERS, UserMore
+from node.social.visibility import find_post
+from storage.ids import IdError, parse_id, partition_of
+from storage.rows import Reader
+
+DOWNLOADS: Final = get_args(Downloads)  # the widest first
+
+
+# --- settings ------------------------------------------------------------------------------------------
+async def take_settings(caller: Caller, settings: PlannedSettings) -> list[str]:
+    """Take over the settings, and return the names of those that people should be told of."""
+    caller.require_accepted_texts()
+    database, taken = caller.node.database, list[str]()
+    await database.require_current(caller.home)
+    with database.read() as rows:
+        account, usual = USERS.get(rows, UserKey(caller.user)), preference_commands.read(rows, caller.user)
+    if account is None:
+        raise Problem("not_found")
+    more = account.more or UserMore()
+    if settings.private and not account.private:
+        await update_profile(caller, private=True)
+        taken.append("private")
+    if not settings.federates and more.federates is None and database.level >= Level.CONSENT:
+        await caller.do(caller.home, KeepFromServers(caller.user))
+        taken.append("federation")
+    is_narrower = DOWNLOADS.index(settings.downloads) > DOWNLOADS.index(more.downloads)
+    await set_rights(caller, settings.downloads if is_narrower else None, settings.keep_credits or None)
+    if not settings.search_engines:
+        await choose_indexing(caller, is_allowed=False)
+    if (choices := _preferences(settings, usual)) != NONE:
+        await change_preferences(caller, choices)
+    if settings.approve_tags:
+        await require_approval(caller, is_required=True)
+    if not settings.read_receipts:
+        await set_read_receipts(caller, are_shown=False)
+    if settings.ranked_feed:
+        await choose_feed_order(caller, is_ranked=True)
+    for tag in settings.hashtags:
+        with suppress(Problem, Refused):  # this site has banned it, or the account follows too many
+            await follow_tag(caller, tag)
+    if await _with_people(caller, settings.blocked, block):
+        taken.append("blocks")
+    if await _with_people(caller, settings.muted, mute):
+        taken.append("mutes")
+    return taken
+
+
+def _preferences(settings: PlannedSettings, usual: Preferences) -> Choices:
+    """Return the narrower audience, and the other preferences if the account has none."""
+    audience = BY_NAME[settings.audience]
+    narrower = Choices(
+        audience=audience if AUDIENCES.index(audience) > AUDIENCES.index(usual.audience) else None
+    )
+    if usual != Preferences(audience=usual.audience):
+        return narrower
+    return msgspec.structs.replace(
+        narrower,
+        license=settings.license if settings.license in LICENSES and LICENSES[settings.license][1] else None,
+        shows=tuple(name for name in settings.show_facts if name in FACTS) or None,
+        offers_original=settings.original_download or None,
+    )
+
+
+async def _with_people(
+    caller: Caller, names: Iterable[str], act: Callable[[Caller, int], Awaitable[None]]
+) -> int:
+    """Block or mute those who have these names here, and return their number. A namesake loses less by that
+    than the caller would by being seen."""
+    node, count = caller.node, 0
+    with node.database.read() as rows:
+        users = {user for name in names if (user := node.find_user(rows, name))} - {caller.user}
+    for user in sorted(users):
+        try:
+            await act(caller, user)
+        except Refused as refusal:
+            if refusal.code != "not_found":  # otherwise the two do not see each other anyway
+                raise
+        else:
+            count += 1
+    return count
+
+
+async def expect_foreign_text(caller: Caller, album_id: int, text: str) -> None:
+    """Keep the next text of an album, or with 0 of the profile, from mentioning strangers."""
+    if names_in(text) and caller.node.database.level >= Level.CONSENT:
+        await caller.do(caller.home, ExpectForeignText(caller.user, album_id, text))
+
+
+# --- collections ---------------------------------------------------------------------------------------
+async def take_collection(caller: Caller, collection: PlannedCollection) -> bool:
+    """Create or complete an album, a highlight or the pins. Return whether it is new."""
+    caller.require_accepted_texts()
+    await caller.node.database.require_current(caller.home)
+    try:
+        items = [(parse_id(item.post), item) for item in collection.items]
+    except IdError as error:
+        raise Problem("invalid_field", f"post: {error}") from None
+    items = [(post, item) for post, item in items if partition_of(post) == caller.home]
+    if collection.kind == "album":
+        return await _take_album(caller, collection, items)
+    posts = tuple(dict.fromkeys(post for post, _ in items))
+    if collection.kind == "pins":
+        return await _take_pins(caller, posts)
+    if await before_publishing(caller, "", collection.title) is not None:
+        raise Problem("text_not_allowed", "the title has words that moderators of this site check")
+    cover = next((post for post, item in items if item.cover), 0)
+    is_new = await caller.do(caller.home, ImportHighlight(caller.user, collection.title, cover, posts), bool)
+    await caller.node.database.require_visible(caller.home)
+    return is_new
+
+
+async def _take_pins(caller: Caller, posts: tuple[int, ...]) -> bool:
+    """Pin as many as fit next to those that the account has pinned. Drafts cannot be pinned."""
+    with caller.node.database.read() as rows:
+        present = pinned(rows, caller.user, caller.user)
+        own = {post: row for post in posts[:PINS_MAX] if (row := find_post(rows, post, caller.user))}
+    new = [post for post, row in own.items() if post not in present and not is_draft(row)]
+    new = new[: PINS_MAX - len(present)]
+    for post in reversed(new):
+        await pin_post(caller, post, is_pinned=True)
+    return bool(new)
+
+
+async def _take_album(
+    caller: Caller, planned: PlannedCollection, items: list[tuple[int, CollectedPost]]
+) -> bool:
+    audience, database = BY_NAME[planned.audience], caller.node.database
+    with database.read() as rows:
+        found = [
+            (post, media, item.cover)
+            for post, item in items
+            if (media := _photo(rows, caller.user, post, item.number))
+        ]
+        known = _same_album(rows, caller.user, planned.title, {media for _, media, _ in found})
+        reach = reach_of(rows, *known) if known else None
+    if known and reach and (reach.audience != audience or reach.contributors or reach.newest_link):
+        if known[1].photos or not found:
+            return False  # its owner has changed who sees it, and would not expect more photos in it
+        known = None  # an empty namesake
+    choices = AlbumChoices(planned.title, None, audience, planned.open, planned.newest_first)
+    album_id, album = known or (await albums.create_album(caller, choices), Album(caller.user, planned.title))
+    photos = tuple((post, media) for post, media, _ in found[:: -1 if planned.newest_first else 1])
+    for start in range(0, len(photos), ADDED_MAX):
+        await caller.do(caller.home, AddAlbumPhotos(caller.user, album_id, photos[start : start + ADDED_MAX]))
+    text = None if album.text else planned.text or None
+    cover = None if album.cover else next((media for _, media, is_cover in found if is_cover), None)
+    await expect_foreign_text(caller, album_id, text or "")
+    await albums.change_album(caller, album_id, AlbumChoices(text=text, cover=cover))
+    return known is None
+
+
+def _photo(rows: Reader, user: int, post_id: int, number: int) -> int:
+    """Return the medium at this place in a post of the user; 0 if there is no such photo."""
+    post = find_post(rows, post_id, user)
+    if post is None or post.author != user or number >= len(post.media):
+        return 0
+    return post.media[number].media if post.media[number].type.startswith("image/") else 0
+
+
+def _same_album(rows: Reader, user: int, title: str, media: set[int]) -> Listed | None:
+    """Return the user's album with this title that has one of the photos, or that an interrupted import has
+    left empty."""
+    keys = [
+        AlbumKey(key.album)
+        for key, _ in USER_ALBUMS.scan(rows, user)
+        if partition_of(key.album) == partition_of(user)
+    ]
+    same = (
+        (key.album, album)
+        for key, album in ALBUMS.get_many(rows, keys).items()
+        if (album.owner, album.title) == (user, title)
+        and not (media and album.photos and media.isdisjoint(stored_order(rows, key.album)))
+    )
+    return max(same, key=lambda listed: listed[1].photos, default=None)
