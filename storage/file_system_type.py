@@ -18,24 +18,11 @@ _ESCAPED: Final = re.compile(r"\\([0-7]{3})")  # a space in a path is written \0
 
 def file_system_type(path: Path, mounts: str | None = None) -> str:
     """Return the type of the file system at `path`, such as `ext4`; empty if it is unknown."""
-    place, kind, depth = path.resolve(), "", -1
-    for point, its_kind in mounted(mounts):
+    place, kind, longest = f"{path.resolve()}/", "", 0
+    for line in mounts.splitlines():
+        before, _, after = line.partition(" - ")
+        point = _ESCAPED.sub(lambda code: chr(int(code[1], 8)), before.split(" ")[4]).rstrip("/") + "/"
         # Of two mounts at one place, the last one applies.
-        if place.is_relative_to(point) and len(point.parts) >= depth:
-            kind, depth = its_kind, len(point.parts)
+        if place.startswith(point) and len(point) >= longest:
+            kind, longest = after.split(" ")[0], len(point)
     return kind
-
-
-def mounted(mounts: str | None = None) -> list[tuple[Path, str]]:
-    """Return all mount points with their types; none if they are unknown."""
-    if mounts is None:
-        try:
-            mounts = MOUNTS.read_text(errors="surrogateescape")
-        except OSError:
-            return []
-    lines = (line.partition(" - ") for line in mounts.splitlines())
-    return [(unescaped(before.split(" ")[4]), after.split(" ")[0]) for before, _, after in lines]
-
-
-def unescaped(field: str) -> Path:
-    return Path(_ESCAPED.sub(lambda code: chr(int(code[1], 8)), field))
