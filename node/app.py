@@ -76,6 +76,8 @@ log = get_logger("node")
 # A busy thread delays the event loop by up to one switch interval; Python's default is 5 ms.
 SWITCH_INTERVAL_S: Final = 0.001
 BLOB_CHECK_INTERVAL_S: Final = 1.0
+STALL_CHECK_INTERVAL_S: Final = 1.0
+STALLS_MAX: Final = 5  # checks at which a command finds the disk full; releasing the reserve takes two
 # A page creates hundreds of short-lived objects and no cycles. With Python's default thresholds, looking for
 # cycles takes a fourteenth of a request's time. 50,000 objects occupy about 5 MB.
 GC_THRESHOLDS: Final = (50_000, 20, 100)
@@ -353,7 +355,7 @@ def _install_core(app: App) -> None:
     app.starts.append(partial(node.keys.run, is_new_site))
     storing.add_tasks(app.starts, app.tasks, app.partitions)
     app.tasks += node.disk_space.run, partial(_stop_on_failed_sync, blobs), partial(_count_blobs, blobs)
-    app.tasks.append(partial(_watch_lag, node))
+    app.tasks += partial(_watch_lag, node), partial(_answer_while_full, node)
     app.run(node.audit.run)
     app.closers.append(node.guarded_client.aclose)
 
@@ -361,6 +363,16 @@ def _install_core(app: App) -> None:
 async def _watch_lag(node: Node) -> None:
     if node.get(BlobServices).owners.is_edge(node.directory.node_id):
         await node.database.router.watch_lag()
+
+
+async def _answer_while_full(node: Node) -> None:
+    """Let no command wait for disk space without an end. In a cluster, each command has a timeout."""
+    changes = trio.lowlevel.ParkingLot()
+    node.disk_space.on_change(changes.unpark_all)
+    while node.database.is_single_node:
+        if lack := node.engine.lack:
+            node.engine.calls.note_stall(lack, STALLS_MAX)
+        await (sleep_until_next(STALL_CHECK_INTERVAL_S) if node.disk_space.full() else changes.park())
 
 
 async def _count_blobs(blobs: Blobs) -> None:

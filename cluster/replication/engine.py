@@ -116,9 +116,9 @@ class Engine:
         self._statuses = {number: LeaderStatus(Role.FOLLOWER, 0, None) for number in self.partitions}
         self._in_progress = 0
         self._bad_frames = 0
-        self._calls = PendingCalls()
-        self._commit_waiters = CommitWaiters(self._apply_threads, self.snapshot, self._calls)
-        self._cuts = ConsistentCut(self._apply_threads, self._calls)
+        self.calls = PendingCalls()
+        self._commit_waiters = CommitWaiters(self._apply_threads, self.snapshot, self.calls)
+        self._cuts = ConsistentCut(self._apply_threads, self.calls)
         self.outcomes = OutcomeTracker(
             {number: p.head.term for t in self._apply_threads for number, p in t.partitions.items()},
             lambda partition: self._apply_threads[partition & mask].tracked,
@@ -281,7 +281,7 @@ class Engine:
         or is not needed. Raises Stopped."""
         installed = trio.Event()
         self._raft_thread.install(sender, install, spool, installed.set)
-        await self._calls.until(installed)
+        await self.calls.until(installed)
 
     def set_unwanted(self, partitions: frozenset[int] | None) -> None:
         """Set the partitions that the layout gives to other nodes; None unless rows are distributed."""
@@ -295,7 +295,7 @@ class Engine:
             deleted, token = trio.Event(), trio.lowlevel.current_trio_token()
             deletion = Installation(partition, steps(*end), lambda: token.run_sync_soon(deleted.set))
             self._apply_threads[partition & self._mask].install(deletion)
-            await self._calls.until(deleted)
+            await self.calls.until(deleted)
         await self._ask(lambda groups, _: groups.deleted(partition))
         return True
 
@@ -328,8 +328,8 @@ class Engine:
 
     async def _ask(self, ask: Callable[[MultiRaft, Question], Any]) -> Any:
         """Run `ask` in the Raft thread, and return its answer or raise its error."""
-        self._calls.check_running()
-        done, failed, wait = self._calls.slot()
+        self.calls.check_running()
+        done, failed, wait = self.calls.slot()
         self._batches.flush()  # the question comes after earlier commands
         self._raft_thread.ask(Question(ask, done, failed))
         return await wait()
@@ -351,16 +351,16 @@ class Engine:
         self, partition: int, data: bytes, term: int = 0, early: bool = False
     ) -> Applied:
         """Like `propose`, for an encoded command."""
-        self._calls.check_running()
+        self.calls.check_running()
         status = self._statuses[partition]
         if status.role is not Role.LEADER:
             raise NotLeader(partition, status.leader)
-        if lack := self._apply_threads[partition & self._mask].lack:
+        if lack := self._raft_thread.stall or self._apply_threads[partition & self._mask].lack:
             raise StorageFull(f"earlier writes are waiting for space: {lack}")
         relay = self.leader_tasks.outbox_relay
         if self._in_progress >= PROPOSALS_MAX or relay.is_full:
             raise Overloaded(f"{self._in_progress} commands and {relay.queued} messages are in progress")
-        done, failed, wait = self._calls.slot()
+        done, failed, wait = self.calls.slot(is_command=True)
         self._submit(Proposal(partition, data, done, failed, term=term, early=early))
         applied: Applied = await wait()
         return applied
@@ -421,7 +421,7 @@ class Engine:
     async def read_index(self, partition: int) -> int:
         """Return the read index: a replica that has applied it shows all writes that were acknowledged before
         this call. A majority confirms it (§6.4 of Ongaro's dissertation). Raises NotLeader, Overloaded."""
-        self._calls.check_running()
+        self.calls.check_running()
         status = self._statuses[partition]
         if status.role is not Role.LEADER:
             raise NotLeader(partition, status.leader)
@@ -457,7 +457,7 @@ class Engine:
         wake = event.set
         if relay.on_delivery(message, wake):
             try:
-                await self._calls.until(event)
+                await self.calls.until(event)
             finally:
                 relay.remove_waiter(message, wake)
 
@@ -469,7 +469,7 @@ class Engine:
             self.leader_tasks.trim_now()
             self.task_runner.start_due()
             self._commit_waiters.commit_all()
-            await self._calls.until(event)
+            await self.calls.until(event)
 
     # --- starting and stopping -------------------------------------------------------------------------
     def recover(self) -> int:
@@ -533,7 +533,7 @@ class Engine:
         finally:
             stopped = Stopped("the Raft and apply threads stopped before there was a result")
             self.outcomes.stop(stopped)
-            self._calls.stop(stopped)
+            self.calls.stop(stopped)
 
     async def _release_segments(self) -> None:
         while True:

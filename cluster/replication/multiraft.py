@@ -64,7 +64,7 @@ Ticket = Any
 
 
 class Unknown(Exception):
-    """A snapshot has replaced the log, so this node cannot know whether the command took effect."""
+    """This node cannot know whether the command takes effect, mostly because a snapshot replaced the log."""
 
 
 class Proposal:

@@ -72,6 +72,7 @@ class RaftThread:
         self._frames_in = self._frame_bytes_in = 0  # put into the queue by the event loop
         self._frames_out = self._frame_bytes_out = 0  # taken out by this thread
         self.frames_dropped = 0
+        self.stall = ""  # the kind of space for which a batch is waiting; no request is processed meanwhile
         self._next_tick = self._aligned_tick = 0.0
         self._stopping = Event()
 
@@ -276,8 +277,10 @@ class RaftThread:
         while True:
             try:
                 self._journal.write(records)
+                self.stall = ""
                 return
             except JournalFull as full:
+                self.stall = str(full)
                 self._replicator.cannot_write(full)
                 if self._stopping.wait(FULL_RETRY_S):
                     raise

@@ -219,7 +219,7 @@ class Replicator:
             return
         if not self._has_room(proposals):
             self._held += [proposal for proposal in proposals if proposal.waits]
-            full = JournalFull(f"nothing was changed: {self.lack}")
+            full = JournalFull(f"the journal has no space for this write: {self.lack}")
             self._report.failed += [(proposal, full) for proposal in proposals if not proposal.waits]
             return
         self._submit(proposals)

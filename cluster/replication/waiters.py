@@ -49,12 +49,13 @@ class PendingCalls:
 
     def __init__(self) -> None:
         self._tasks: set[trio.lowlevel.Task] = set()  # those in `wait` of a slot
+        self._commands: dict[trio.lowlevel.Task, int] = {}  # those that wait for a command, with its stalls
         self._events: set[trio.Event] = set()  # those in `until`
         self._unanswered: set[trio.Event] = set()  # set because the threads stopped
         self._stopped = False
 
     def slot(
-        self,
+        self, *, is_command: bool = False
     ) -> tuple[Callable[[Any], None], Callable[[Exception], None], Callable[[], Awaitable[Any]]]:
         """Return `done`, `failed` and `wait` for one call of the current task. `wait` returns the value that
         `done` gets, or raises the error that `failed` gets."""
@@ -62,12 +63,12 @@ class PendingCalls:
         is_waiting = True
 
         def done(value: Any) -> None:
-            if is_waiting:
+            if is_waiting and task in self._tasks:
                 self._tasks.discard(task)
                 trio.lowlevel.reschedule(task, outcome.Value(value))
 
         def failed(error: Exception) -> None:
-            if is_waiting:
+            if is_waiting and task in self._tasks:
                 self._tasks.discard(task)
                 trio.lowlevel.reschedule(task, outcome.Error(translated(error)))
 
@@ -80,12 +81,24 @@ class PendingCalls:
         async def wait() -> Any:
             nonlocal is_waiting
             self._tasks.add(task)
+            if is_command:
+                self._commands[task] = 0
             try:
                 return await trio.lowlevel.wait_task_rescheduled(abort)
             finally:
                 is_waiting = False
+                self._commands.pop(task, None)
 
         return done, failed, wait
+
+    def note_stall(self, reason: str, stalls_max: int) -> None:
+        """Note that commands may be unable to go on now. The tasks of those that have waited through
+        `stalls_max` such moments get Unknown, and the commands stay in the log."""
+        for task in self._tasks.intersection(self._commands):
+            self._commands[task] += 1
+            if self._commands[task] >= stalls_max:
+                self._tasks.discard(task)
+                trio.lowlevel.reschedule(task, outcome.Error(Unknown(reason)))
 
     async def until(self, event: trio.Event) -> None:
         """Wait for the event. Raises Stopped if the threads stop first."""

@@ -154,7 +154,7 @@ class ReadIndexes:
             node: node is not None and links.reachable(node) for node in set(leaders)
         }
         if any(not links.reachable(node) for node in engine.peers):
-            return list(map(self._is_followed, partitions))
+            return list(map(self.is_followed, partitions))
         known[engine.me] = True
         return [known[leader] for leader in leaders]
 
@@ -165,14 +165,14 @@ class ReadIndexes:
         if self._forwarding.links is None:
             return True
         if partitions is not None:
-            return not self._engine.lack and all(map(self._is_followed, partitions))
+            return not self._engine.lack and all(map(self.is_followed, partitions))
         now = trio.current_time()
         if now >= self._check_at:
             self._check_at = now + CURRENT_CACHE_S
             self._all_current = all(self.current(self._engine.partitions))
         return self._all_current
 
-    def _is_followed(self, partition: int) -> bool:
+    def is_followed(self, partition: int) -> bool:
         """Return whether changes of the partition reach this node. A disconnected leader may not notice for a
         long time that it no longer leads, because idle groups send no heartbeats. So the reachable voters are
         counted."""

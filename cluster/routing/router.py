@@ -21,6 +21,8 @@ from cluster.raft.ready import Lost, NotLeader
 from cluster.random_bytes import RandomBytes
 from cluster.replication.engine import Engine, Undelivered
 from cluster.replication.engine import StorageFull as StorageFull  # raised by `execute`
+from cluster.replication.multiraft import Unknown
+from cluster.routing.footprint import note_command
 from cluster.routing.forwarding import Forwarded, Forwarding
 from cluster.routing.forwarding import Unavailable as Unavailable  # raised by `execute`
 from cluster.routing.read_index import CONFIRM_TIMEOUT_S, CURRENT_CACHE_S, READ_INDEX_TIMEOUT_S, ReadIndexes
@@ -56,6 +58,17 @@ class RouterStatistics(msgspec.Struct, frozen=True):
 
 class SpaceBeingFreed(StorageFull):
     """There is no space now, but there will be in a moment."""
+
+
+class WaitsForSpace(Unavailable):
+    """The disk has filled after the command entered the log. It takes effect when there is space."""
+
+    def __init__(self, partition: int, lack: str) -> None:
+        super().__init__(partition, 0, settled=False)
+        self._lack = lack
+
+    def __str__(self) -> str:
+        return f"the write is waiting for disk space: {self._lack}"
 
 
 class Copies(Protocol):
@@ -159,6 +172,15 @@ class Router:
         command = Execute(
             now_ms(), self.engine.level, random[:16], scope, command_id or random[16:], fingerprint, body
         )
+        try:
+            executed = await self._execute(partition, command, grows, early)
+        except BaseException as error:
+            note_command(error)
+            raise
+        note_command()
+        return executed
+
+    async def _execute(self, partition: int, command: Execute, grows: bool, early: bool) -> Executed:
         if self._links is None:
             if grows:
                 self._require_own_space()
@@ -166,6 +188,8 @@ class Router:
                 applied = await self.engine.propose(partition, command, early=early)
             except (NotLeader, Lost):
                 pass  # the node has just started, or other nodes have joined
+            except Unknown as error:
+                raise WaitsForSpace(partition, str(error)) from None
             else:
                 result = _result_of(applied.outcome)
                 messages = tuple(
@@ -182,6 +206,7 @@ class Router:
         """Execute a command of the cluster that may take effect twice. Raises Overloaded, StorageFull,
         Unavailable."""
         completed = await self._forwarding.execute_repeatable(partition, command)
+        note_command()
         self._note_response(partition, completed.index)
         return completed.outcome
 
@@ -380,6 +405,13 @@ class Router:
                 return self._is_all_current()
             return all(map(self.copies.is_current, own & absent)) and self._indexes.is_current(own - absent)
         return self._indexes.is_current(own)
+
+    def is_reachable(self, partition: int) -> bool:
+        """Return whether the partition has a reachable leader, so that a command is worth trying. Sends no
+        request."""
+        if partition in self.holdings.absent:
+            return self.copies.is_current(partition)
+        return self._links is None or self._indexes.is_followed(partition)
 
     def _is_all_current(self) -> bool:
         if (now := trio.current_time()) >= self._all_current[0]:

@@ -1,7 +1,8 @@
 """Tells caches of values whether the rows that are being read are the newest ones, and complete; pure.
 
-Only a node that lacks partitions ever says no. The state belongs to the code that runs now: it is reset
-before the event loop runs another task.
+Only a node that lacks partitions ever says no, or one that watches what a request reads
+(`cluster.routing.footprint`). The state belongs to the code that runs now: it is reset before the event loop
+runs another task.
 """
 
 

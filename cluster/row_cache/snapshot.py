@@ -1,8 +1,12 @@
-"""A snapshot of all partitions on a node that holds only some."""
+"""Snapshots for nodes that hold only some partitions, or have lost contact with some."""
 
 from collections.abc import Callable, Iterable, Iterator
 
+import trio
+
 from cluster.replication.holdings import partition_of_key
+from cluster.routing.footprint import Footprint
+from cluster.row_cache.exactness import exactness
 from cluster.row_cache.reading import Reading
 from storage.shard import Snapshot
 
@@ -58,3 +62,41 @@ class PartialSnapshot(Snapshot):
         if partition in self._absent:
             return self.reading.scan(partition, start, stop, reverse)
         return self._held.scan(start, stop, reverse=reverse)
+
+
+class WatchedSnapshot(Snapshot):
+    """Notes the partitions that are read. Caches are not used meanwhile, because they would hide reads."""
+
+    __slots__ = ("_note", "_rows", "_was_exact")
+
+    def __init__(self, rows: Snapshot, footprint: Footprint) -> None:
+        self._rows = rows
+        self._note = footprint.note_read
+        self._was_exact = trio.lowlevel.in_trio_run() and exactness.is_exact  # threads use no caches
+        if self._was_exact:
+            exactness.is_exact = False
+
+    def __exit__(self, kind: object, error: BaseException | None, trace: object) -> None:
+        if self._was_exact:
+            exactness.is_exact = not exactness.is_guess
+        self._rows.__exit__(kind, error, trace)
+
+    def close(self) -> None:
+        self.__exit__(None, None, None)
+
+    def commits(self) -> list[int]:
+        return self._rows.commits()
+
+    def get(self, key: bytes) -> bytes | None:
+        self._note(partition_of_key(key))
+        return self._rows.get(key)
+
+    def get_many(self, keys: Iterable[bytes]) -> dict[bytes, bytes]:
+        keys = list(keys)
+        for key in keys:
+            self._note(partition_of_key(key))
+        return self._rows.get_many(keys)
+
+    def scan(self, start: bytes, stop: bytes, *, reverse: bool = False) -> Iterator[tuple[bytes, bytes]]:
+        self._note(partition_of_key(start))
+        return self._rows.scan(start, stop, reverse=reverse)

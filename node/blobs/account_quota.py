@@ -7,6 +7,7 @@ from typing import Final
 import msgspec
 
 from cluster.clock import now_ms
+from cluster.routing.footprint import own_footprint
 from node.runtime.database import Database
 from node.social.blob_references import blob_partition
 from node.social.feature_levels import Level
@@ -48,7 +49,9 @@ class AccountQuota:
             if unclaimed := sum(sizes.values()) - sum(new.values()):
                 check_quota(rows, owner, unclaimed, bytes_max, now_ms())
         if new:
-            await self._database.do(partition_of(owner), ClaimSpace(owner, tuple(new.items()), bytes_max))
+            claim = ClaimSpace(owner, tuple(new.items()), bytes_max)
+            with own_footprint():  # it expires, and a retry uses it
+                await self._database.do(partition_of(owner), claim)
 
     async def check_room(self, owner: int, size: int) -> None:
         """Refuse a long upload before it is received. Raises Refused `quota_reached`, and the router's

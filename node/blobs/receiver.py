@@ -20,6 +20,7 @@ import trio
 
 from cluster.blob_replication.placement import Placement
 from cluster.clock import now_ms
+from cluster.routing.footprint import own_footprint
 from cluster.routing.router import StorageFull
 from node.blobs.account_quota import AccountQuota
 from node.images.probe import SNIFF_BYTES, SUPPORTED_TYPES, MediaType, name_of, sniff, sniff_video
@@ -207,15 +208,14 @@ class UploadReceiver:
 
         async def reserve(digest: bytes) -> None:
             command = Reserve(digest, now_ms() + RESERVED_MS)
-            done = await self._database.do(blob_partition(digest), command, Reserved)
-            indexes[digest] = done.result.index
+            indexes[digest] = (await self._prepare(blob_partition(digest), command, Reserved)).index
 
         async def refer(photo: Received, number: int) -> None:
             assert photo.type is not None
             digest, index, size = photo.hash, indexes[photo.hash], photo.size
             await self._placement.place(digest, size, index)
             command = Reference(digest, index, number, owner, size, photo.type.mime)
-            await self._database.do(blob_partition(digest), command)
+            await self._prepare(blob_partition(digest), command)
 
         stored = {digest: Stored(digest, photo.size, provisional_number()) for digest, photo in first.items()}
         try:
@@ -266,7 +266,7 @@ class UploadReceiver:
                     nursery.start_soon(place, file, part)
         except BaseExceptionGroup as failures:
             raise first_error(failures) from failures
-        await self._database.do(blob_partition(name), ReferenceParts(encoded, number, media, owner, mime))
+        await self._prepare(blob_partition(name), ReferenceParts(encoded, number, media, owner, mime))
         return name
 
     async def place(
@@ -279,7 +279,7 @@ class UploadReceiver:
                 if isinstance(source, Staged):
                     nursery.start_soon(_sync, source)  # takes as long as the command
                 reserve = Reserve(digest, now_ms() + RESERVED_MS)
-                index = (await self._database.do(home, reserve, Reserved)).result.index
+                index = (await self._prepare(home, reserve, Reserved)).index
         except BaseExceptionGroup as failures:
             raise first_error(failures) from failures
         try:
@@ -287,7 +287,12 @@ class UploadReceiver:
         except BlobsFull as error:
             raise StorageFull(str(error)) from None
         await self._placement.place(digest, size, index)
-        await self._database.do(home, Reference(digest, index, media, owner, size, mime))
+        await self._prepare(home, Reference(digest, index, media, owner, size, mime))
+
+    async def _prepare(self, partition: int, command: msgspec.Struct, result: Any = None) -> Any:
+        """Execute a command that nobody notices until a later one uses the blob."""
+        with own_footprint():
+            return (await self._database.do(partition, command, result)).result
 
 
 async def _in_background(

@@ -1,7 +1,8 @@
 """Read-your-writes: which writes a read has to show, and whether this node can show them.
 
 A write sends `Heliograph-Token`, which names it. A read that carries the token waits until this node shows
-the write. If no leader confirms that a read is current, the response says so with `Heliograph-Stale`.
+the write. If no leader confirms that a read is current, the response says so with `Heliograph-Stale`. So does
+a response for which any partition was read whose changes may not reach this node now.
 
 A signed-in read also asks the leader of the user's partition for the writes of their other clients. An edge
 node leaves that round trip out for browsers, and for clients that send `Heliograph-Consistency: session`.
@@ -13,9 +14,10 @@ from functools import partial
 from typing import Final
 
 from cluster.members import meta_rows
+from cluster.partition.keys import META_PARTITION
 from node.http.conditions import SAFE
 from node.http.request import STALE_HEADER, Request
-from node.runtime.database import Database, join_tokens
+from node.runtime.database import Database, Reads, join_tokens
 from node.runtime.logs import get_logger
 from node.runtime.node import Node, ReadNode
 from node.runtime.problems import Problem
@@ -118,19 +120,32 @@ async def catch_up_with_scripts(node: ReadNode, request: Request) -> None:
             log.debug("invalid_token_cookie")
 
 
-def mark_if_behind(node: ReadNode, request: Request) -> None:
-    """Mark the response as stale if changes of its data may not reach this node now."""
-    if request.method not in SAFE:
-        return
-    if not (node.database.is_single_node or node.database.is_current(_partitions(node, request))):
+def watch_reads(node: ReadNode, request: Request, *, has_viewer: bool) -> None:
+    """Have the response to a read marked as stale if changes of its data may not reach this node now.
+
+    While all partitions are current, it does not matter which ones are read. Otherwise they are noted, unless
+    the path decides already, which it can for routes that depend on the viewer (`has_viewer`)."""
+    database = node.database
+    if not database.is_current():
+        if request.is_behind or (has_viewer and not database.is_current(_partitions(node, request))):
+            return mark_stale(request)
+        request.footprint.watch()
+    request.last_headers = partial(_mark_by_reads, database, request)
+
+
+def _mark_by_reads(database: Reads, request: Request) -> list[tuple[str, str]]:
+    """Check again when the handler has finished, because it may have waited for long."""
+    partitions = request.footprint.partitions
+    if partitions != set() and not database.is_current(None if partitions is None else tuple(partitions)):
         mark_stale(request)
+    return []
 
 
 def _partitions(node: ReadNode, request: Request) -> list[int] | None:
-    """Return the partitions of the users and posts in the path; None (all) if it names none, as for a
-    feed."""
+    """Return the partitions of the site's settings and of the users and posts in the path; None (all) if it
+    names none, as for a feed."""
     named = request.parameters
     partitions = [partition_of(value) for value in named.values() if isinstance(value, int)]
     if "username" in named:
         partitions.append(node.partition_of_name(named["username"]))
-    return partitions or None
+    return [META_PARTITION, *partitions] if partitions else None

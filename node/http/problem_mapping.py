@@ -7,7 +7,7 @@ from cluster.blob_replication.placement import NotEnoughCopies
 from cluster.partition.commands import Refused
 from cluster.replication.engine import Overloaded, Stopped
 from cluster.replication.holdings import NotHeld
-from cluster.routing.router import SpaceBeingFreed, StorageFull, Unavailable
+from cluster.routing.router import SpaceBeingFreed, StorageFull, Unavailable, WaitsForSpace
 from cluster.row_cache.fetcher import NoHolder
 from node.http.problems import refusal
 from node.runtime.database import Behind
@@ -16,6 +16,12 @@ from storage.shard import DAMAGE
 
 MAJORITY_RETRY_AFTER_S: Final = "2"  # an election takes that long
 DAMAGE_RETRY_AFTER_S: Final = "5"  # a check starts at once, and a small repair takes seconds
+UNCHANGED: Final = "; nothing was changed, so try again"
+MAY_HAVE_CHANGED: Final = (
+    "this write may have taken effect, or may still do so: check before you retry, or retry with the same "
+    "Idempotency-Key"
+)
+PROMISE_NO_CHANGE: Final = ("unavailable", "storage_full")  # codes after which clients simply try again
 # Details of the state machine are stored rows, which must stay the same on all nodes. Where their wording is
 # hard to understand, clients get these instead: by code, or by the detail itself.
 DETAILS: Final = {
@@ -47,6 +53,8 @@ def problem_of(error: BaseException) -> Problem | None:
             return Problem("unavailable", str(error))
         case Stopped():
             return Problem("unavailable", "this node is stopping")
+        case WaitsForSpace():
+            return after_write(Problem("storage_full", str(error)))
         case Unavailable():
             return _without_majority(error)
         case BaseExceptionGroup():  # of tasks that a handler started
@@ -57,13 +65,18 @@ def problem_of(error: BaseException) -> Problem | None:
     return None
 
 
+def after_write(problem: Problem) -> Problem:
+    """Return the problem for a request that has already changed something, or may have."""
+    if problem.code not in PROMISE_NO_CHANGE:
+        return problem
+    cause = problem.detail.removesuffix(UNCHANGED)
+    unknown = Problem("outcome_unknown", f"{MAY_HAVE_CHANGED}. Cause: {cause}", problem.headers)
+    unknown.members = problem.members
+    return unknown
+
+
 def _without_majority(error: Unavailable) -> Problem:
     wait = {"Retry-After": MAJORITY_RETRY_AFTER_S}
     if error.settled:
-        detail = "too few nodes are reachable for this write; nothing was changed, so try again"
-        return Problem("unavailable", detail, wait)
-    detail = (
-        "too few nodes responded in time, so this write may have taken effect, or may still do so: check "
-        "before you retry, or retry with the same Idempotency-Key"
-    )
-    return Problem("outcome_unknown", detail, wait)
+        return Problem("unavailable", f"too few nodes are reachable for this write{UNCHANGED}", wait)
+    return Problem("outcome_unknown", f"too few nodes responded in time, so {MAY_HAVE_CHANGED}", wait)

@@ -11,6 +11,7 @@ from urllib.parse import parse_qsl
 
 import msgspec
 
+from cluster.routing.footprint import Footprint
 from node.runtime.caller import AuditNote
 from node.runtime.settings import Http
 from node.social.people import NOBODY, Signed
@@ -85,6 +86,7 @@ class Request:
         self.address = ""  # the client's address as a rate limit key
         self.counted: tuple[str, list[str]] | None = None  # a rate limit and its keys
         self.note = AuditNote()
+        self.footprint = Footprint()
         # Returns further headers, which are only known when the handler has finished.
         self.last_headers: Callable[[], list[tuple[str, str]]] | None = None
 

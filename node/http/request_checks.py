@@ -43,6 +43,8 @@ class RequestChecks:
         request.address = forwarded.client_key(self._node, request)
         if route.sign_in != "ignored":
             await self._identify(route, request)
+        if request.method in SAFE and not self._node.database.is_single_node:
+            consistency.watch_reads(self._node, request, has_viewer=route.sign_in != "ignored")
         self._count(route, request)
         if request.method not in SAFE:
             consistency.remember_write(self._node, request)
@@ -64,7 +66,6 @@ class RequestChecks:
                 if problem.code != "rate_limited":
                     self._count(route, request)  # against the address, so that guessing tokens is limited
                 raise
-        consistency.mark_if_behind(self._node, request)
 
     def _is_for_members(self, route: Route, request: Request) -> bool:
         """Return whether the route needs a session because only members may read the site. A signed URL of a

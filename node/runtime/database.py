@@ -16,8 +16,10 @@ from cluster.partition import mailbox
 from cluster.partition.commands import Refused
 from cluster.partition.keys import META_PARTITION
 from cluster.partition.outbox_relay import MessageId
+from cluster.routing.footprint import FOOTPRINT
 from cluster.routing.router import Router, SpaceBeingFreed, Unavailable
 from cluster.row_cache.cache import RowCache
+from cluster.row_cache.snapshot import WatchedSnapshot
 from node.runtime.activity import Activity
 from node.social.feature_levels import level_of
 from node.social.keys import TimelineHeadKey
@@ -233,6 +235,8 @@ class Database:
 
     def version(self, partition: int) -> int:
         """Return a number that changes when snapshots show a change of the partition."""
+        if (footprint := FOOTPRINT.get()) is not None and footprint.is_watched:
+            footprint.note_read(partition)  # a cache is about to answer for its rows
         if partition in self.holdings.absent:
             return self.router.copies.index(partition)
         return self.router.engine.committed_index(partition)
@@ -254,7 +258,9 @@ class Database:
     def read(self) -> Snapshot:
         """Return a snapshot of the last commit, for one `with` block without an await. If other nodes hold
         partitions, a read of them may let other tasks run, and raises Unavailable without a holder."""
-        return self.row_cache.read() if self.holdings.absent else self.router.read()
+        rows = self.row_cache.read() if self.holdings.absent else self.router.read()
+        footprint = FOOTPRINT.get()
+        return WatchedSnapshot(rows, footprint) if footprint is not None and footprint.is_watched else rows
 
     async def whole(self, function: Callable[[], T]) -> T:
         """Return the result of a function that only reads. If other nodes hold partitions, it runs several
@@ -379,6 +385,11 @@ class Database:
         """Return whether this node receives changes of these partitions (None: of all) without delay. Sends
         no requests to other nodes."""
         return self.router.is_current(partitions)
+
+    def is_reachable(self, partition: int) -> bool:
+        """Return whether the partition has a reachable leader, so that a command is worth trying. Sends no
+        requests to other nodes."""
+        return self.router.is_reachable(partition)
 
     @property
     def ready(self) -> bool:

@@ -5,8 +5,9 @@ from typing import Any
 
 import msgspec
 
+from cluster.routing.footprint import FOOTPRINT
 from node.http.conditions import SAFE
-from node.http.problem_mapping import problem_of
+from node.http.problem_mapping import after_write, problem_of
 from node.http.problems import answer
 from node.http.request import Request, Response
 from node.http.routes import Answer, Check, OnProblem, Route, Routes
@@ -39,8 +40,11 @@ class Endpoint(msgspec.Struct, frozen=True):
 
     async def respond(self, request: Request) -> Response:
         """Run the checks and the handler."""
+        footprint = request.footprint
+        token = FOOTPRINT.set(footprint)
         try:
             await self.check(self.route, request)
+            footprint.has_written = False  # renewing a session's cookie is not what the client asked for
             return await self.handle(request)
         except ForMainProcess:
             raise
@@ -52,7 +56,12 @@ class Endpoint(msgspec.Struct, frozen=True):
             elif problem.code == "not_found" and request.is_behind and request.method not in SAFE:
                 # Clients give up after a 404, and only responses to reads can be marked as stale.
                 problem = Problem("unavailable", BEHIND)
+            if footprint.has_written and request.method not in SAFE:
+                problem = after_write(problem)
             return self.on_problem(request, problem)
+        finally:
+            footprint.is_watched = False  # for tasks that the handler has left running
+            FOOTPRINT.reset(token)
 
 
 def endpoints_of(

@@ -16,6 +16,8 @@ from typing import Any, Final
 import msgspec
 import trio
 
+from node.http.conditions import SAFE
+from node.http.problem_mapping import after_write
 from node.runtime.problems import Problem
 from node.server.app_tasks import Send
 from node.server.early_answers import parts_of
@@ -120,7 +122,9 @@ async def relay(
     if is_open_stream and scope["type"] == "http":
         await send({"type": "http.response.body", "body": b""})
     elif not has_begun:
-        await send_problem(Problem("unavailable", "the request was not answered; try again"), scope, send)
+        problem = Problem("unavailable", "the request was not answered")
+        is_read = scope.get("method", "GET") in SAFE  # a WebSocket has no method
+        await send_problem(problem if is_read else after_write(problem), scope, send)
 
 
 # --- in the process that answers -----------------------------------------------------------------------

@@ -221,6 +221,8 @@ class Web:
                 heading, detail = t("forbidden"), t("forbidden_more")
             case "unavailable" if isinstance(problem, Restoring):
                 heading, detail = t("restoring"), t("restoring_more")
+            case "outcome_unknown" if request.method not in SAFE:
+                heading, detail = t("problem"), t("problem_outcome_unknown")
             case "rate_limited":
                 heading, detail = t("rate_limited"), ""
             case _:

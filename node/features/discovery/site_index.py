@@ -20,6 +20,7 @@ import trio
 from cluster.peers.links import Links, PeerRefused, PeerSilent, PeerUnreachable
 from cluster.peers.messages import IndexAnswer, QueryIndex
 from cluster.replication.waiters import Postponed
+from cluster.routing.footprint import note_read_of_all
 from cluster.row_cache.fetcher import NoHolder
 from node.features.discovery.index import DiscoveryIndex, NotReady
 from node.features.discovery.scope import ALL, Scope
@@ -99,6 +100,7 @@ class SiteIndex:
 
     # --- asking ----------------------------------------------------------------------------------------
     async def _from_holders(self, query: "partial[T]", timeout_s: float) -> list[T]:
+        note_read_of_all()
         pending = set(range(self._node.partitions))
         results: list[T] = []
 

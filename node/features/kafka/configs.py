@@ -19,7 +19,7 @@ from node.features.kafka.config_messages import (
     IncrementalAlterConfigsRequest,
     IncrementalAlterConfigsResource,
 )
-from node.features.kafka.errors import EXPECTED, Code, append_code
+from node.features.kafka.errors import EXPECTED, Code, append_code, one_write
 from node.features.kafka.messages import CreatableTopic
 from node.features.topics import actions
 from node.features.topics.actions import DEFAULTS
@@ -151,7 +151,8 @@ async def _alter(
             try:
                 settings = change(topic.settings, target)
                 if not validate_only:
-                    await actions.change_topic(server.caller(call), topic, topic.description, settings)
+                    with one_write():
+                        await actions.change_topic(server.caller(call), topic, topic.description, settings)
             except InvalidConfig as error:
                 code, detail = Code.INVALID_CONFIG, str(error)
             except EXPECTED as error:

@@ -4,12 +4,15 @@ Clients send a request again after some codes, but give up after others. So a wr
 effect gets another code than one that may have had one.
 """
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from enum import IntEnum
 from typing import Final
 
 from cluster.partition.commands import Refused
 from cluster.replication.engine import Overloaded, Stopped
 from cluster.replication.waiters import Postponed
+from cluster.routing.footprint import own_footprint
 from cluster.routing.router import StorageFull, Unavailable
 from node.features.topics.kafka_batches import BadBatch, InvalidRecords, InvalidTime, TooLarge
 from node.features.topics.state import kafka_groups
@@ -95,6 +98,24 @@ def batch_code(error: BadBatch) -> Code:
     return Code.CORRUPT_MESSAGE
 
 
+class OutcomeUnknown(Postponed):
+    """An action failed after one of its commands had taken effect, or may have."""
+
+
+@contextmanager
+def one_write() -> Iterator[None]:
+    """Surround an action with several steps. Raises OutcomeUnknown instead of errors whose codes say that
+    nothing was changed."""
+    with own_footprint() as footprint:
+        try:
+            yield
+        except EXPECTED as error:
+            is_final = isinstance(error, Refused) and error.code != "unavailable"
+            if footprint.has_written and not is_final:
+                raise OutcomeUnknown("the change may have taken effect; check before you retry") from error
+            raise
+
+
 def append_code(error: BaseException) -> Code:
     """Return the code for an append that failed."""
     match error:
@@ -109,7 +130,7 @@ def append_code(error: BaseException) -> Code:
             return Code.STORAGE_ERROR
         case Unavailable():
             return Code.NOT_LEADER if error.settled else Code.REQUEST_TIMED_OUT
-        case Stopped():
+        case Stopped() | OutcomeUnknown():
             return Code.REQUEST_TIMED_OUT
     return Code.STORAGE_ERROR
 

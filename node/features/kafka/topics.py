@@ -6,7 +6,7 @@ from cluster.partition.commands import Refused
 from node.features.kafka.brokers import Broker
 from node.features.kafka.calls import Call, KafkaServer, pause_at
 from node.features.kafka.configs import InvalidConfig, settings_of
-from node.features.kafka.errors import EXPECTED, Code, append_code
+from node.features.kafka.errors import EXPECTED, Code, append_code, one_write
 from node.features.kafka.messages import (
     NO_ID,
     CreatableTopicResult,
@@ -94,7 +94,8 @@ async def create_topics(
             settings = settings_of(topic)
             check_name(topic.name)
             if not request.validate_only:
-                await actions.create_topic(server.caller(call), topic.name, "", count, settings)
+                with one_write():
+                    await actions.create_topic(server.caller(call), topic.name, "", count, settings)
             result = CreatableTopicResult(
                 topic.name, NO_ID, Code.NONE, num_partitions=count, replication_factor=1
             )
@@ -128,7 +129,8 @@ async def delete_topics(
             code = topics.absence(Code.REQUEST_TIMED_OUT)
         else:
             try:
-                await actions.delete_topic(server.caller(call), topics[name])
+                with one_write():
+                    await actions.delete_topic(server.caller(call), topics[name])
             except EXPECTED as error:
                 code, detail = append_code(error), str(error)
         results.append(DeletableTopicResult(name, NO_ID, code, detail))

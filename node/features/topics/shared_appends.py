@@ -12,7 +12,8 @@ from typing import Final
 import trio
 
 from cluster.partition.commands import Refused
-from cluster.replication.engine import Overloaded
+from cluster.replication.engine import Overloaded, Stopped
+from cluster.routing.footprint import note_command
 from node.features.topics.state.logs import BATCHES_MAX, AppendBatch, AppendBatches, Appended, AppendOutcome
 from node.runtime.database import CommandResult
 
@@ -75,6 +76,7 @@ class SharedAppends:
         self._waiting += 1
         self._waiting_bytes += len(command.data)
         await waiting.done.wait()  # after a cancellation, the batch is appended all the same
+        note_command(waiting.error)  # another task has sent it
         if waiting.error is not None:
             raise waiting.error
         assert waiting.result is not None
@@ -115,6 +117,6 @@ class SharedAppends:
         finally:
             for queued in group:
                 if queued.result is None and queued.error is None:
-                    queued.error = Overloaded("the node is stopping")
+                    queued.error = Stopped("the node is stopping")
                 queued.done.set()
             self._continue(log)

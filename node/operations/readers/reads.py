@@ -13,6 +13,8 @@ import trio
 
 from cluster.partition.change_stream import StreamRecord
 from cluster.partition.keys import HEADS, HEADS_PARTITION, INBOX_CURSORS, HeadKey, InboxCursorKey
+from cluster.routing.footprint import FOOTPRINT
+from cluster.row_cache.snapshot import WatchedSnapshot
 from node.features.feeds.page_builder import Page
 from node.features.feeds.reader import Feeds
 from node.features.feeds.tag_places import TagPlaces
@@ -133,9 +135,12 @@ class ReaderDatabase:
         return self._memory.is_in_step and self._memory.is_fresh
 
     def read(self) -> Snapshot:
-        return Snapshot(self._shards)
+        rows, footprint = Snapshot(self._shards), FOOTPRINT.get()
+        return WatchedSnapshot(rows, footprint) if footprint is not None and footprint.is_watched else rows
 
     def version(self, partition: int) -> int:
+        if (footprint := FOOTPRINT.get()) is not None and footprint.is_watched:
+            footprint.note_read(partition)
         rows = self._shards[partition & self._mask].read()  # each shard has the heads of its partitions
         try:
             head = HEADS.get(rows, HeadKey(HEADS_PARTITION, partition))
@@ -149,11 +154,7 @@ class ReaderDatabase:
             return True
         if not memory.is_fresh:
             return False
-        return (
-            memory.is_current
-            if partitions is None
-            else all(memory.currency[partition] for partition in partitions)
-        )
+        return memory.is_current if partitions is None else all(map(memory.is_partition_current, partitions))
 
     def shows_all(self, own: Sequence[int]) -> bool:
         memory = self._memory

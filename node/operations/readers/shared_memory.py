@@ -31,7 +31,7 @@ CONNECTIONS_MAX: Final = 1 << 16  # that readers serve at the same time
 STATES_MS_MAX: Final = 1000  # then the main process hangs, and the states of the partitions are not used
 _WORDS: Final = 3 + SHARDS_MAX
 _PARTITIONS_AT: Final = 8 * _WORDS
-_CONNECTIONS_AT: Final = _PARTITIONS_AT + PARTITIONS_MAX
+_CONNECTIONS_AT: Final = _PARTITIONS_AT + PARTITIONS_MAX + 8  # the meta group follows the others
 _LIMIT_AT: Final = _CONNECTIONS_AT + CONNECTIONS_MAX
 
 
@@ -42,7 +42,7 @@ class SharedMemory:
         whole = memoryview(self._map)
         self._words = whole[:_PARTITIONS_AT].cast("Q")
         self.uncommitted = self._words[3:]
-        self.currency = whole[_PARTITIONS_AT:_CONNECTIONS_AT]  # of each partition: 1 if it is current
+        self._currency = whole[_PARTITIONS_AT:_CONNECTIONS_AT]  # of each partition: 1 if it is current
         self.answering = whole[_CONNECTIONS_AT:_LIMIT_AT]
         self.limit = whole[_LIMIT_AT:]
 
@@ -61,6 +61,9 @@ class SharedMemory:
         self._words[1] = _now_ms()
         self._words[2] = round(transit_s * 1000)
 
+    def set_partition_current(self, partition: int, is_current: bool) -> None:
+        self._currency[min(partition, PARTITIONS_MAX)] = is_current
+
     # --- read by readers -------------------------------------------------------------------------------
     @property
     def is_ready(self) -> bool:
@@ -73,6 +76,9 @@ class SharedMemory:
     @property
     def is_current(self) -> bool:
         return bool(self._words[0] & CURRENT)
+
+    def is_partition_current(self, partition: int) -> bool:
+        return bool(self._currency[min(partition, PARTITIONS_MAX)])
 
     @property
     def is_in_step(self) -> bool:

@@ -406,9 +406,9 @@ class Readers:
         """Tell the readers how the node is."""
         database, is_single = self._database, self._database.is_single_node
         if not is_single:
-            partitions = range(self._directory.identity.partition_count)
-            for partition, is_current in enumerate(database.router.current(partitions)):
-                self._memory.currency[partition] = is_current
+            partitions = self._engine.partitions
+            for partition, is_current in zip(partitions, database.router.current(partitions), strict=True):
+                self._memory.set_partition_current(partition, is_current)
         self._memory.set_node(
             is_ready=database.ready,
             is_single=is_single,

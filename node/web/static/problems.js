@@ -70,6 +70,7 @@ export function problemText(error) {
   if (error.code === "invalid_field" && RULES[name]) return t(RULES[name]);
   if (error.code === "invalid_field" && FIELDS[name]) return t("problem_field", { field: t(FIELDS[name]) });
   if (error.status === 503 && error.message.includes(UPGRADE)) return t("problem_upgrade");
+  if (error.code === "outcome_unknown") return t("problem_outcome_unknown");
   if (error.status >= 500 || error.code === "request_in_progress") return t("problem_more");
   return t("problem_other", { detail: error.message });
 }

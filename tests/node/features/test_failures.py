@@ -10,11 +10,18 @@ import pytest
 import trio
 from PIL import Image
 
+from cluster.replication.waiters import Overloaded, StorageFull
+from cluster.routing.footprint import FOOTPRINT
+from cluster.routing.router import Unavailable
+from cluster.row_cache.fetcher import NoHolder
 from node.features.media import job_runner
+from node.runtime.database import Database
 from node.social import media_jobs as jobs
+from storage.journal import Journal, JournalFull
 from tests.node.features.answers import problem
 from tests.node.images.sample_images import progressive_with_scans
 from tests.node.node_fixture import PASSWORD, picture, running
+from tests.node.web.visitors import Visitor
 
 
 def workers():
@@ -208,3 +215,57 @@ async def test_a_post_that_is_not_applied_yet_has_an_unknown_outcome(tmp_path, m
         assert made.status_code == 201, made.text
         grid = (await ada.ask("GET", f"/v1/users/{ada.id}/photos")).json()["photos"]
         assert [post["id"] for post in grid] == [made.json()["photo_id"]]
+
+
+async def test_no_response_denies_a_change_that_was_made(node, monkeypatch):
+    ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
+    do, failures = Database.do, []
+
+    async def do_and_fail(database, *command, **options):
+        """Fail as the next step of the request would, after the command if it is the last error."""
+        if FOOTPRINT.get() is None or not failures:
+            return await do(database, *command, **options)
+        if len(failures) == 1:
+            await do(database, *command, **options)
+        raise failures.pop()
+
+    async with Visitor(node) as visitor:
+        await visitor.sign_in("ada")
+        monkeypatch.setattr(Database, "do", do_and_fail)
+        for error, status, code in (
+            (NoHolder(1), 503, "unavailable"),
+            (Unavailable(1, 0, settled=True), 503, "unavailable"),
+            (Overloaded("busy"), 503, "unavailable"),
+            (StorageFull("full"), 507, "storage_full"),
+        ):
+            failures += error, error
+            problem(await ada.ask("PATCH", "/v1/users/me", json={"bio": code}), status, code)
+            answer = await ada.ask("PATCH", "/v1/users/me", json={"bio": code})
+            assert "nothing was changed" not in problem(answer, 503, "outcome_unknown")["detail"]
+        failures.append(NoHolder(1))
+        assert (await ada.ask("POST", f"/api/v1/accounts/{bob.id}/mute")).json()["code"] == "outcome_unknown"
+        failures.append(NoHolder(1))
+        page = await visitor.send("/settings/tags", "/settings/tags", approve_first="1")
+        assert page.status_code == 503 and "may have been saved" in page.text
+
+
+async def test_no_write_waits_for_disk_space_without_an_end(tmp_path, monkeypatch):
+    def full(*_):
+        raise JournalFull("another program has taken the reserve")
+
+    monkeypatch.setattr("node.runtime.disk_space.POLL_INTERVAL_S", 0.02)
+    monkeypatch.setattr("node.app.STALL_CHECK_INTERVAL_S", 0.02)
+    monkeypatch.setattr("cluster.replication.raft_thread.FULL_RETRY_S", 0.02)
+    async with running(tmp_path / "data") as node:
+        ada = await node.sign_up("ada")
+        paths = [f"/v1/posts/{(await ada.post_photo())['id']}" for _ in range(2)]
+        await node.settled()
+        with monkeypatch.context() as disk:
+            disk.setattr(Journal, "write", full)
+            waiting = problem(await ada.ask("DELETE", paths[0]), 503, "outcome_unknown")
+            assert "another program" in waiting["detail"]
+            problem(await ada.ask("DELETE", paths[1]), 507, "storage_full")
+        with trio.fail_after(10):
+            while (await ada.ask("GET", paths[0])).status_code != 404:
+                await trio.sleep(0.02)
+        await ada.call("DELETE", paths[1])

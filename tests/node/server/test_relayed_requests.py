@@ -83,13 +83,13 @@ async def test_a_body_is_received_only_as_far_as_it_is_read_and_its_end_ends_the
     await client.ended()
 
 
-async def test_a_request_without_a_response_is_unavailable(nursery):
+async def test_a_write_without_a_response_has_an_unknown_outcome(nursery):
     async def app(*_):
         pass
 
     client = Client(nursery, app)
     await client.ended()
-    assert client.received[0]["status"] == 503
+    assert client.received[0]["status"] == 503 and b'"outcome_unknown"' in client.received[1]["body"]
 
 
 async def test_a_request_is_rejected_during_overload(nursery):

@@ -2,9 +2,14 @@
 
 import pytest
 
+from cluster.partition.commands import Refused
+from cluster.replication.waiters import Overloaded, Stopped
+from cluster.routing.footprint import note_command
 from node.features.kafka.configs import InvalidConfig, settings_of
+from node.features.kafka.errors import EXPECTED, Code, append_code, one_write
 from node.features.kafka.messages import CreatableTopic, CreatableTopicConfig
 from node.features.topics.state.topics import KEEP_BYTES_MAX, KEEP_MS_MAX
+from node.runtime.database import Behind
 
 
 def settings(name, value):
@@ -23,3 +28,16 @@ def test_invalid_settings_are_named_in_a_short_error():
         with pytest.raises(InvalidConfig) as error:
             settings(name, value)
         assert len(str(error.value)) < 300
+
+
+@pytest.mark.parametrize("error", [Overloaded("busy"), Behind(1), Refused("unavailable", "being created")])
+def test_no_code_denies_a_change_that_was_made(error):
+    def code(commands):
+        with pytest.raises(EXPECTED) as failure, one_write():
+            for outcome in commands:
+                note_command(outcome)
+            raise error
+        return append_code(failure.value)
+
+    assert code([]) == code([Refused("conflict", "")]) != Code.REQUEST_TIMED_OUT
+    assert code([None]) == code([Stopped()]) == Code.REQUEST_TIMED_OUT
