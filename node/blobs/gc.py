@@ -181,6 +181,8 @@ class GarbageCollector:
     async def round(self, partition: int, *, is_hurried: bool = False) -> None:
         """Carry out everything that is due in one partition, bounded, if this node leads it. If this node is
         short of disk space, or an admin hurries it, also free blobs in partitions that it does not lead."""
+        if not self._database.is_reachable(partition):
+            return
         try:
             for _ in range(ROUNDS_PER_PARTITION_MAX):
                 due: list[msgspec.Struct] = []

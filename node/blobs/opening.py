@@ -8,14 +8,16 @@ from io import FileIO
 import trio
 
 from cluster.blob_replication.fetching import BlobArchived, BlobUnavailable
+from cluster.row_cache.fetcher import NoHolder
 from node.blobs.blob_index import had
 from node.blobs.restores import SITE
 from node.blobs.restoring import request_restore
 from node.blobs.services import BlobServices
+from node.membership.reachability import Reachability
 from node.runtime.logs import get_logger
 from node.runtime.node import ForMainProcess, Node, ReadNode
 from node.runtime.problems import Problem, Restoring
-from node.social.blob_references import object_of, part_list, served
+from node.social.blob_references import blob_partition, object_of, part_list, served
 from storage.blobs import BlobDamaged, BlobMissing
 from storage.shared_files import SharedFile
 
@@ -98,3 +100,20 @@ async def open_for_task(
         raise
     except Problem as problem:
         raise missing(problem.detail) from None
+
+
+async def open_or_postpone(
+    node: Node, missing: Callable[[str], Exception], digest: bytes
+) -> FileIO | SharedFile:
+    """Like `open_for_task`, for a task that would go on without the blob. Raises NoHolder instead while its
+    partition or one of its owners is unreachable."""
+
+    def error(detail: str) -> Exception:
+        partition = blob_partition(digest)
+        owners = node.get(BlobServices).fetching.owners(partition)
+        is_certain = node.database.is_reachable(partition) and all(
+            map(node.get(Reachability).is_reachable, owners)
+        )
+        return missing(detail) if is_certain else NoHolder(partition)
+
+    return await open_for_task(node, error, digest)

@@ -50,7 +50,8 @@ class DueTimes:
         )
 
     def due(self) -> list[int]:
-        """Return the partitions whose time has come."""
+        """Return the partitions whose time has come. Those without a majority are left out until it is back,
+        because each command would keep the others waiting."""
         database, known, now = self._database, self._known, now_ms()
         self._activity = database.activity.count
         leads, version = database.router.engine.leads, database.version
@@ -72,7 +73,8 @@ class DueTimes:
                         log.debug("due_time_unreadable", partition=partition, reason=str(damage))
         times = [(partition, known[partition][1]) for partition in led if partition in known]
         self._next_at_ms = min((at_ms for _, at_ms in times if at_ms is not None), default=None)
-        return [partition for partition, at_ms in times if at_ms is not None and at_ms <= now]
+        due = [partition for partition, at_ms in times if at_ms is not None and at_ms <= now]
+        return [partition for partition in due if database.is_reachable(partition)]
 
 
 async def sleep_until_check(database: Database, interval_s: float, idle_s: float) -> None:

@@ -396,3 +396,11 @@ class PartListKey(Key, kind=0x35):
 
     partition: U16
     hash: Hash
+
+
+# --- other servers ---------------------------------------------------------------------------------------
+class RemoteObjectKey(Key, kind=0x49):
+    """The origin of a post, comment or message."""
+
+    partition: U16
+    item: U64

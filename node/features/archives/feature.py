@@ -2,7 +2,7 @@
 
 from functools import partial
 
-from node.blobs.opening import open_for_task
+from node.blobs.opening import open_or_postpone
 from node.blobs.receiver import UploadReceiver
 from node.features.archives import api, downloads_api
 from node.features.archives.api import Plans
@@ -15,7 +15,7 @@ from node.features.installation import App
 def install(app: App) -> None:
     node = app.node
     modules_named("export")  # they register their sections
-    open_file = partial(open_for_task, node, FileMissing)
+    open_file = partial(open_or_postpone, node, FileMissing)
     app.add(Plans(), Checksums())
     app.lead(ArchiveBuilder(node.database, node.get(UploadReceiver), open_file, node.site.view))
     app.serve(api.routes, api.admin_routes, downloads_api.routes)

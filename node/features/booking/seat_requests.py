@@ -5,7 +5,8 @@ log of the event, which this node applies like every other one, whichever node l
 """
 
 from collections.abc import Collection, Iterable
-from contextlib import suppress
+from itertools import groupby
+from operator import itemgetter
 from typing import Final
 
 import msgspec
@@ -13,6 +14,7 @@ import trio
 
 from cluster.partition.commands import Refused
 from cluster.replication.waiters import Postponed
+from cluster.routing.footprint import note_command
 from cluster.routing.router import Unavailable
 from cluster.row_cache.exactness import exactness
 from node.features.booking.booking_commands import REQUESTS_MAX, AskForSeats
@@ -30,6 +32,7 @@ from node.features.booking.rows import (
     event_not_found,
 )
 from node.runtime.database import Database
+from node.runtime.supervision import Skipped
 from storage.ids import partition_of
 from storage.rows import Reader
 
@@ -92,6 +95,7 @@ class SeatRequests:
                 await waiter.done.wait()
         finally:
             self._forget(event, key, waiter)
+        note_command(waiter.error)  # another request may have sent it
         if waiter.error is not None:
             raise waiter.error
         if waiter.outcome is None:
@@ -142,8 +146,10 @@ class SeatRequests:
         while True:
             await self._has_unread.wait()
             self._has_unread, changes, self._unread = trio.Event(), self._unread, set()
-            with suppress(Postponed):  # the requests time out, and say so
-                self._read_outcomes(changes)
+            skipped = Skipped("booking")
+            for event, some in groupby(sorted(changes), itemgetter(0)):
+                with skipped.if_unavailable(partition_of(event)):  # its requests time out, and say so
+                    self._read_outcomes(list(some))
 
     def _note(self, keys: Iterable[bytes]) -> list[tuple[int, int, bytes]]:
         """Forget cached events, and return the changes for which requests wait."""

@@ -16,6 +16,7 @@ import trio
 from cluster.clock import now_ms
 from cluster.late_imports import LateModule
 from cluster.partition.commands import Refused
+from cluster.replication.waiters import Postponed
 from node.blobs.worker_files import HINDERED, ORIGINAL, PhotoFiles, remove_folder
 from node.features.checks.jobs import Classify
 from node.images.variant_specs import ImageRefused
@@ -162,7 +163,7 @@ class Classifier(LeaderTask):
                 self._failed += 1
                 reason = f"{type(error).__name__}: {error}"
                 log.warning("classifier_failed", media=str(media_id), reason=reason)
-                if now_ms() < waiting.since_ms + LIFE_MS:
+                if isinstance(error, Postponed) or now_ms() < waiting.since_ms + LIFE_MS:
                     self._delay(media_id)
                     return
                 self._passed_over += 1

@@ -114,12 +114,13 @@ class Explorer:
             await trio.sleep(STORE_INTERVAL_S)
             waiting, self._shown = self._shown, {}
             for viewer, shown in waiting.items():
+                if not self._database.is_reachable(partition_of(viewer)):
+                    continue
                 marks = reader_commands.marks(shown)[: reader_commands.NOTED_MAX * reader_commands.MARK_BYTES]
                 try:
                     await self._database.do(partition_of(viewer), NoteShown(viewer, marks))
                 except (Refused, Postponed) as error:
                     log.info("shown_posts_not_stored", reason=str(error))
-                    break
 
 
 @index_query("explore_tagged")

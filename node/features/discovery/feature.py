@@ -19,7 +19,7 @@ def install(app: App) -> None:
     node, engine = app.node, app.node.engine
     folder = node.directory.cache / "discovery"
     parts = index_parts(partial(reputations_for_thread, node.database))
-    index = DiscoveryIndex(folder, ShardSource(app.shards), node.partitions, parts)
+    index = DiscoveryIndex(folder, ShardSource(app.shards, engine.holdings), node.partitions, parts)
     site_index = SiteIndex(node, index)
     explorer = Explorer(site_index, node.database, TrendWatch(site_index, node.database))
     app.add(index, site_index, explorer, explorer.trends)

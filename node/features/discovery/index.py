@@ -35,6 +35,8 @@ import trio
 
 from cluster.partition.change_stream import StreamRecord
 from cluster.partition.keys import HEADS, HEADS_PARTITION, Head, HeadKey
+from cluster.replication.holdings import HeldSnapshot, Holdings, NotHeld
+from cluster.routing.footprint import note_read_of_all
 from node.features.discovery.index_file import RECORDS_MAX, IndexFile, IndexStatistics, Unusable
 from node.features.discovery.index_part import Feature
 from node.runtime.logs import get_logger
@@ -82,8 +84,9 @@ class Source(Protocol):
 
 
 class ShardSource:
-    def __init__(self, shards: Sequence[Shard]) -> None:
+    def __init__(self, shards: Sequence[Shard], holdings: Holdings) -> None:
         self._shards = shards
+        self._holdings = holdings
 
     def heads(self, partitions: Iterable[int]) -> list[tuple[int, Head]]:
         partition_ids, mask = tuple(partitions), len(self._shards) - 1
@@ -97,7 +100,9 @@ class ShardSource:
         return partition_heads
 
     def read(self) -> Snapshot:
-        return Snapshot(self._shards)
+        """Reads of an absent partition raise NotHeld."""
+        absent = self._holdings.absent
+        return HeldSnapshot(self._shards, (), absent) if absent else Snapshot(self._shards)
 
 
 class DiscoveryStatistics(msgspec.Struct, frozen=True):
@@ -213,6 +218,7 @@ class DiscoveryIndex:
     def read_now(self, query: Callable[[sqlite3.Connection], T]) -> T:
         """Call `query` in this thread, for at most a millisecond if it is the event loop's. Raises
         NotReady."""
+        note_read_of_all()
         if not self._files:
             raise NotReady(self._failure or "the search index has not been opened yet")
         path = self._files[0].path
@@ -283,6 +289,8 @@ class DiscoveryIndex:
                 is_busy = self._step()
                 self._failure = ""
             except Exception as error:  # the node works without the index; `heliograph doctor` reports it
+                if isinstance(error, NotHeld) and error.partition in self._lost:
+                    continue  # it has left during the step, and the next one drops it
                 log.error("search_index_failed", exc_info=error)
                 self._failure = str(error) or type(error).__name__
                 self._woken.wait(RETRY_DELAY_S)

@@ -19,7 +19,7 @@ from node.features.discovery.index_part import Batch, note_deleted_words
 from node.features.discovery.scope import Scope
 from node.features.discovery.text import TYPO_LETTERS_MIN, WORD_MAX, folded, words
 from node.social.audiences import ME, audience_of
-from node.social.keys import CommentKey, CommentPostKey, CountsKey, PostKey, UserKey
+from node.social.keys import CommentKey, CommentPostKey, CountsKey, PostKey, RemoteObjectKey, UserKey
 from node.social.publication import is_imported
 from node.social.records import COMMENT_POSTS, COMMENTS, COUNTS, POSTS, USERS, Post, PostMore, User
 from node.social.visibility import is_closed, is_gone, is_remote
@@ -351,8 +351,9 @@ class _Update:
         comment = COMMENTS.get(self._rows, CommentKey(of.post, number)) if of else None
         post = self._find_post(of.post) if of and comment else None
         old = self._words_of("comments", number)
-        author = USERS.get(self._rows, UserKey(comment.author)) if comment else None
-        if of is None or comment is None or post is None or (author and is_remote(author)):
+        # The author's partition may be absent, but that of the comment knows its origin too.
+        origin = self._rows.get(RemoteObjectKey(partition_of(number), number).encode())
+        if of is None or comment is None or post is None or origin is not None:
             if old is not None:
                 self._remove_comment(number, old)
         elif old is None:

@@ -25,7 +25,6 @@ from node.features.federation.rows import (
     Known,
     KnownKey,
     RemoteObject,
-    RemoteObjectKey,
     remote_object,
 )
 from node.features.messages import commands as messages
@@ -36,7 +35,7 @@ from node.features.posts.switch_rows import Switches, put_switches
 from node.social.audiences import checked_audience
 from node.social.conversation_rows import MESSAGES_SENT, MessageKey
 from node.social.findings import Review
-from node.social.keys import CommentKey, ImportKey, PostKey
+from node.social.keys import CommentKey, ImportKey, PostKey, RemoteObjectKey
 from node.social.media import check_text, replace
 from node.social.publication import NO_POST_MORE, PENDING
 from node.social.records import COMMENTS, IMPORTS, POSTS, Post, PostMore, PostOf

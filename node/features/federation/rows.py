@@ -8,6 +8,7 @@ from typing import Final
 
 import msgspec
 
+from node.social.keys import RemoteObjectKey
 from storage.ids import partition_of
 from storage.keys import U16, U64, Bytes16, Key, Text
 from storage.records import Codec
@@ -81,13 +82,6 @@ class RemoteAccount(_Record, frozen=True):
     marks: tuple[Mark, ...] = ()  # of the actor, then of its keys
     handle: str = ""
     handle_partition: int = 0
-
-
-class RemoteObjectKey(Key, kind=0x49):
-    """The origin of a post, comment or message."""
-
-    partition: U16
-    item: U64
 
 
 class RemoteObject(_Record, frozen=True):

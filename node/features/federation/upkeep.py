@@ -41,6 +41,7 @@ from node.features.federation.upkeep_commands import (
 from node.features.posts.reposter_rows import reposters_of
 from node.runtime.caller import Caller
 from node.runtime.node import Node
+from node.runtime.supervision import Skipped
 from node.social.conversation_rows import MESSAGES_SENT, MessageKey
 from node.social.keys import SITE_PARTITION, CommentPostKey, PostKey, UserKey
 from node.social.records import COMMENT_POSTS, COMMENTS, LIKES, POSTS, USERS
@@ -134,8 +135,9 @@ class Upkeep:
         await trio.sleep(min(interval_s, 600))  # a node that restarts daily still gets its turn
         while True:
             for partition in filter(self._node.engine.leads, range(self._node.partitions)):
-                await self.expire(partition, now_ms() - keep_ms)
-                await self.set_standings([partition])  # of accounts that were stored while a rule changed
+                with Skipped("federation upkeep").if_unavailable(partition):  # until the next round
+                    await self.expire(partition, now_ms() - keep_ms)
+                    await self.set_standings([partition])  # of accounts that came while a rule changed
             await trio.sleep(interval_s)
 
     async def expire(self, partition: int, before_ms: int) -> None:
@@ -143,7 +145,8 @@ class Upkeep:
         async for objects in pages(self._node, REMOTE_OBJECTS, partition):
             old = [(key.item, origin) for key, origin in objects if time_of(key.item) < before_ms]
             for item, origin in old:
-                with database.read() as rows:
+                command = None  # it stays if somebody's partition cannot be asked whether they use it
+                with Skipped("federation upkeep").if_unavailable(partition), database.read() as rows:
                     command = _expiry_of(rows, item, origin)
                 if command is not None:
                     await database.do(partition, command, grows=False)

@@ -22,7 +22,6 @@ from node.features.federation.rows import (
     SERVER_RULES,
     KnownKey,
     RemoteAccountKey,
-    RemoteObjectKey,
     ServerRule,
     ServerRuleKey,
     remote_account,
@@ -32,7 +31,7 @@ from node.features.feeds.repost_commands import reposts_of
 from node.features.posts.commands import begin_deletion
 from node.social import records
 from node.social.conversation_rows import MEMBERSHIPS
-from node.social.keys import PostKey, UserKey
+from node.social.keys import PostKey, RemoteObjectKey, UserKey
 from node.social.media import replace
 from node.social.records import POSTS, USERS
 from node.social.state_machine import encode

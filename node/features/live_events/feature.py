@@ -11,7 +11,7 @@ def install(app: App) -> None:
     holdings = node.database.holdings
     events = LiveEvents(
         node.database.read, node.avatar_url, event_secret(app.secret), node.partitions,
-        http.event_streams_max, holdings,
+        http.event_streams_max, holdings, node.database.is_reachable,
     )  # fmt: skip
     events.add_types(*social_events.EVENT_TYPES)
     app.add(events)

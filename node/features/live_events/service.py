@@ -2,10 +2,13 @@
 
 One task takes the records in their order. For each it finds the recipients who have a stream open here,
 checks what they may see now, and writes to their streams. So the position after a record is the same for all
-of them, and becomes the id of the event."""
+of them, and becomes the id of the event.
+
+If an event needs rows that cannot be read, the clients that may have missed it get `reload`: soon, and once
+more when the partition is back. Records that cannot be read are delivered later."""
 
 from collections import deque
-from collections.abc import Awaitable, Callable, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from itertools import islice
 from math import inf
@@ -20,6 +23,7 @@ from cluster.partition import change_stream
 from cluster.partition.change_stream import StreamRecord
 from cluster.replication.holdings import Holdings
 from cluster.replication.waiters import Postponed
+from cluster.routing.router import Unavailable
 from node.features.follows.following_index import read as read_following
 from node.features.live_events.event_types import EventType, FollowersOf, View
 from node.features.live_events.missed_events import TooMuch, find_missed
@@ -29,13 +33,15 @@ from node.features.live_events.recent_events import RecentEvent, RecentEvents
 from node.runtime.activity import sleep_until_next
 from node.runtime.logs import get_logger
 from node.runtime.problems import Problem
+from node.runtime.supervision import Skipped
 from node.server.event_streams import SLOW, EventStream, HeldSockets
 from node.social import changes
 from node.social.keys import CountsKey, FollowerKey
 from node.social.people import AvatarUrl, check_session
 from node.social.records import COUNTS, FOLLOWERS
+from storage.ids import partition_of
 from storage.rows import Reader
-from storage.shard import Snapshot
+from storage.shard import DAMAGE, Snapshot
 
 RECORDS_WAITING_MAX: Final = 50_000  # about 10 MB; later ones are read from the rows
 ROWS_PER_TURN: Final = 500  # of the event loop, about 2 ms
@@ -47,8 +53,11 @@ KEPT_AT_START: Final = 32  # records of each partition that are read when the no
 AHEAD_MAX: Final = 1000  # records that a client has seen and this node has not; more mean restored data
 RETRY_MS: Final = (1000, 4000)  # clients of a node that stops come to the others within this time
 STREAMS_PER_USER_MAX: Final = 20  # a browser needs one for all its tabs
+RELOAD_S: Final = 5.0  # between two `reload`s for events that were left out, because each causes requests
 BEAT: Final = b":\n\n"
 RELOAD: Final = b"event: reload\ndata: {}\n\n"
+
+UNREADABLE: Final = (Postponed, *DAMAGE)
 
 log = get_logger("events")
 EVENT_STREAM: Final = "text/event-stream"
@@ -75,12 +84,14 @@ class LiveEvents:
         partitions: int,
         streams_max: int,
         holdings: Holdings | None = None,
+        is_reachable: Callable[[int], bool] = lambda _: True,
     ) -> None:
         self.sockets = HeldSockets()
         self.streams_max = streams_max
         self.listeners: list[Callable[[Any], Awaitable[None]]] = []  # get each change while streams are open
         self._read = read
         self._holdings = holdings or Holdings()
+        self._is_reachable = is_reachable
         self._avatar_url = avatar_url
         self._ids = EventIds(secret, partitions)
         self._positions = Positions([1] * partitions)
@@ -90,6 +101,10 @@ class LiveEvents:
         self._changed_posts = ChangedPosts()
         self._records: deque[StreamRecord] = deque()
         self._unread: set[int] = set()  # partitions whose records must be read from the rows
+        self._postponed: set[int] = set()  # the same, after that has failed
+        self._left_out: set[EventStream] = set()  # they get nothing more before their `reload`
+        self._reload_at = 0.0
+        self._outages: dict[int, set[EventStream]] = {}  # by partition: the streams that needed it
         self._arrived = trio.Event()
         self._streams: dict[int, list[EventStream]] = {}  # by user
         self._beating: deque[EventStream] = deque()  # all streams, and some that have ended
@@ -176,7 +191,11 @@ class LiveEvents:
             if not self._streams or self._positions[partition] == 1 < end - KEPT_AT_START:
                 return self._skip_to(partition, max(end, self._positions[partition]))
         with errors_logged():
-            await self._read_on(partition)
+            try:
+                await self._read_on(partition)
+            except Postponed as error:
+                log.debug("events_postponed", partition=partition, reason=str(error))
+                self._postponed.add(partition)
 
     async def _read_on(self, partition: int) -> None:
         while True:
@@ -223,25 +242,69 @@ class LiveEvents:
         if self._streams:
             self._changed_posts.note(change)
         for kind in self._types.get(type(change), ()):
-            with self._read() as rows:
-                recipients = kind.recipients(rows, change)
-            self._number += 1
-            event = RecentEvent(self._number, record.partition, record.offset, kind, change)
-            self._recent.add(event, recipients)
-            if isinstance(recipients, FollowersOf):
-                users = await self.connected_followers(recipients.author)
-            else:
-                users = [user for user in recipients if user in self._streams]
-            for at in range(0, len(users), RECIPIENTS_PER_TURN):
-                if at:
-                    await trio.lowlevel.checkpoint()
-                with self._read() as rows:
-                    view = View(rows, self._avatar_url)
-                    for user in users[at : at + RECIPIENTS_PER_TURN]:
-                        self._deliver(view, event, user)
-        if self._streams:
-            for listener in self.listeners:
+            try:
+                await self._send_event(record, kind, change)
+            except UNREADABLE as error:  # anybody may be a recipient, also among those who return later
+                self._recent.skip_to(record.partition, record.offset + 1)
+                self.leave_out((stream for stream in self._all() if stream.GETS_EVENTS), error)
+        for listener in self.listeners if self._streams else ():
+            try:
                 await listener(change)
+            except UNREADABLE as error:
+                self.leave_out((stream for stream in self._all() if not stream.GETS_EVENTS), error)
+
+    async def _send_event(self, record: StreamRecord, kind: EventType, change: Any) -> None:
+        with self._read() as rows:
+            recipients = kind.recipients(rows, change)
+        self._number += 1
+        event = RecentEvent(self._number, record.partition, record.offset, kind, change)
+        self._recent.add(event, recipients)
+        if isinstance(recipients, FollowersOf):
+            users = await self.connected_followers(recipients.author)
+        else:
+            users = [user for user in recipients if user in self._streams]
+        for at in range(0, len(users), RECIPIENTS_PER_TURN):
+            if at:
+                await trio.lowlevel.checkpoint()
+            with self._read() as rows:
+                view = View(rows, self._avatar_url)
+                for user in users[at : at + RECIPIENTS_PER_TURN]:
+                    try:
+                        self._deliver(view, event, user)
+                    except UNREADABLE as error:
+                        self.leave_out((it for it in self._streams.get(user, ()) if it.GETS_EVENTS), error)
+
+    def leave_out(self, streams: Iterable[EventStream], error: Exception) -> None:
+        """Note that these streams may have missed an event because of the error. Until their `reload` they
+        get no ids either, so a client that connects again is still behind that event."""
+        missing = [stream for stream in streams if stream.begins < inf or not stream.GETS_EVENTS]
+        if missing and not self._left_out:
+            log.warning("events_left_out", reason=str(error))
+        self._hold_back(missing)
+        if isinstance(error, Unavailable):
+            self._outages.setdefault(error.partition, set()).update(missing)
+
+    def _hold_back(self, streams: Iterable[EventStream]) -> None:
+        for stream in streams:
+            stream.begins = inf
+            self._left_out.add(stream)
+
+    def _catch_up(self, now: float) -> None:
+        """Make up for what could not be read. Other protocols have no `reload`: their streams end, and apps
+        load everything again when they connect."""
+        if returned := set(filter(self._is_reachable, self._postponed)):
+            self._postponed -= returned
+            self._unread |= returned
+            self._arrived.set()
+        for partition in [*filter(self._is_reachable, self._outages)]:
+            self._hold_back(self._outages.pop(partition))  # their reloads may have failed meanwhile
+        if self._left_out and now >= self._reload_at:
+            self._reload_at, streams, self._left_out = now + RELOAD_S, self._left_out, set()
+            for stream in streams:
+                if stream.is_open and stream.GETS_EVENTS:
+                    self._tell_to_reload(stream)
+                else:
+                    stream.end()
 
     async def _send_counts(self) -> None:
         """Tell followers how many people like a post, every few seconds."""
@@ -257,7 +320,8 @@ class LiveEvents:
             with self._read() as rows:
                 view = View(rows, self._avatar_url)
                 for user in users[at : at + RECIPIENTS_PER_TURN]:
-                    self._send_count(view, post, user)
+                    with errors_logged():  # the next count replaces this one
+                        self._send_count(view, post, user)
             await trio.lowlevel.checkpoint()
 
     def _send_count(self, view: View, post: int, user: int) -> None:
@@ -379,10 +443,20 @@ class LiveEvents:
         if since is None:
             self._tell_to_reload(stream)
         elif self._recent.cover(since):
-            with errors_logged(stream):
+            with self._reloaded_if_unreadable(stream):
                 self._resume(stream, since)
         else:
             self._tasks.start_soon(self._search, stream, since)
+
+    @contextmanager
+    def _reloaded_if_unreadable(self, stream: EventStream) -> Iterator[None]:
+        """Surround the sending of missed events. Another attempt of the client would fail the same way."""
+        with errors_logged(stream):
+            try:
+                yield
+            except Unavailable as error:
+                self._tell_to_reload(stream)
+                self._outages.setdefault(error.partition, set()).add(stream)
 
     def _go_live(self, stream: EventStream) -> None:
         """From now on, the stream gets all events as they happen."""
@@ -428,7 +502,7 @@ class LiveEvents:
     async def _search(self, stream: EventStream, since: Positions) -> None:
         """Send what the client has missed, from the change streams."""
         async with self._searches:
-            with errors_logged(stream):
+            with self._reloaded_if_unreadable(stream):
                 await self._send_from_streams(stream, since)
 
     async def _send_from_streams(self, stream: EventStream, since: Positions) -> None:
@@ -452,6 +526,8 @@ class LiveEvents:
     def _ended(self, stream: EventStream, reason: str) -> None:
         self._count -= 1
         self._slow += reason == SLOW
+        for waiting in self._outages.values():
+            waiting.discard(stream)
         streams = self._streams[stream.user]
         streams.remove(stream)
         if not streams:
@@ -465,6 +541,7 @@ class LiveEvents:
         while True:
             await sleep_until_next(1)
             now = trio.current_time()
+            self._catch_up(now)
             while self._beating and self._beating[0].beats_at <= now:
                 with errors_logged():
                     self._beat_some(now)
@@ -480,8 +557,9 @@ class LiveEvents:
                     continue
                 stream.beats_at = now + BEAT_S
                 self._beating.append(stream)
-                if not self._check(rows, stream):
-                    continue
+                with Skipped("events").if_unavailable(partition_of(stream.user)):  # each event checks it too
+                    if not self._check(rows, stream):
+                        continue
                 stream.beats += 1
                 if stream.beats < BEATS_PER_ID or stream.begins == inf or self._is_delivering:
                     stream.write(BEAT)

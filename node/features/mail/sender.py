@@ -2,7 +2,7 @@
 
 The node that leads a partition sends its mails. Others wait a while first: it may have no mail server. Each
 mail is claimed with a command before it is sent (`queue_commands.py`), so two nodes do not send the
-same one.
+same one. Each partition has a task of its own, so one that is unreachable delays no other.
 """
 
 from collections.abc import Iterable
@@ -25,7 +25,6 @@ from node.runtime import supervision
 from node.runtime.database import Database
 from node.runtime.logs import get_logger
 from storage.ids import partition_of
-from storage.shard import DAMAGE
 
 POLL_INTERVAL_S: Final = 2.0  # reads one row of each partition: 2 ms for all 256
 TAKE_OVER_MS: Final = 10_000
@@ -56,6 +55,8 @@ class Sender:
         self._mailer = mailer
         self._database = database
         self._partitions = tuple(partitions)
+        self._busy: set[int] = set()  # partitions whose mails are being sent
+        self._connections = trio.CapacityLimiter(PARALLEL_MAX)
         self._counts = {"sent": 0, "retry": 0, "failed": 0}
         self.trouble = ""  # why the last mail could not be sent; empty if it was
 
@@ -66,13 +67,12 @@ class Sender:
         """Run until cancelled."""
         if not self._mailer.settings.host:
             return
-        while True:
-            self._mailer.queued = trio.Event()
-            if due_mails := self._due():
-                async with trio.open_nursery() as batch:
-                    for user, number, mail in due_mails[:PARALLEL_MAX]:
-                        batch.start_soon(self._send, user, number, mail)
-            if len(due_mails) <= PARALLEL_MAX:
+        async with trio.open_nursery() as nursery:
+            while True:
+                self._mailer.queued = trio.Event()
+                for partition, mails in self._due().items():
+                    self._busy.add(partition)
+                    nursery.start_soon(self._send_all, partition, mails)
                 with trio.move_on_after(POLL_INTERVAL_S):
                     await self._mailer.queued.wait()
 
@@ -86,28 +86,44 @@ class Sender:
                 self.trouble = f"mail.oauth_file: {error}"
                 log.warning("mail_token_not_renewed", reason=str(error))
 
-    def _due(self) -> list[tuple[int, int, Mail]]:
-        engine, now, due_mails = self._database.router.engine, now_ms(), []
-        with self._database.read() as rows:
+    def _due(self) -> dict[int, list[tuple[int, int, Mail]]]:
+        """Return the next mails of the partitions that are reachable and not busy."""
+        database, now, skipped = self._database, now_ms(), supervision.Skipped("mail")
+        due_mails: dict[int, list[tuple[int, int, Mail]]] = {}
+        with database.read() as rows:
             for partition in self._partitions:
-                since = now if engine.leads(partition) else now - TAKE_OVER_MS
-                try:
-                    due_mails += queue_commands.due(rows, partition, since, PARALLEL_MAX + 1)
-                except DAMAGE as damage:  # `shard_watch` reports it, and has it repaired
-                    log.debug("mails_unreadable", partition=partition, reason=str(damage))
+                if partition in self._busy or not database.is_reachable(partition):
+                    continue
+                since = now if database.router.engine.leads(partition) else now - TAKE_OVER_MS
+                with skipped.if_unavailable(partition):
+                    if mails := list(queue_commands.due(rows, partition, since, PARALLEL_MAX)):
+                        due_mails[partition] = mails
         return due_mails
 
-    async def _send(self, user: int, number: int, mail: Mail) -> None:
-        home = partition_of(user)
+    async def _send_all(self, partition: int, mails: list[tuple[int, int, Mail]]) -> None:
         try:
-            claim = ClaimMail(user, number, mail.due_ms)
-            attempt = (await self._database.do(home, claim, Claimed, grows=False)).result.attempt
+            async with trio.open_nursery() as batch:
+                for user, number, mail in mails:
+                    batch.start_soon(self._send, user, number, mail)
+        finally:
+            self._busy.discard(partition)
+        self._mailer.hurry()  # more may have come meanwhile
+
+    async def _send(self, user: int, number: int, mail: Mail) -> None:
+        home, claim = partition_of(user), ClaimMail(user, number, mail.due_ms)
+        try:
+            async with self._connections:  # before the claim, which lasts only for one attempt
+                attempt = (await self._database.do(home, claim, Claimed, grows=False)).result.attempt
+                report = await self._attempt(user, number, mail, attempt) if attempt else None
         except WRITE_ERRORS as error:
             log.info("mail_postponed", reason=str(error))
-            await trio.sleep(REPORT_RETRY_S)
-            return
-        if not attempt:
-            return
+            report = None
+        if report is None:
+            await trio.sleep(REPORT_RETRY_S)  # the rows of this node may still show the mail as due
+        else:
+            await self._report(home, report)
+
+    async def _attempt(self, user: int, number: int, mail: Mail, attempt: int) -> ReportMail:
         outcome, reason = "sent", ""
         try:
             await self.deliver(mail, user, f"{number:x}")
@@ -119,7 +135,7 @@ class Sender:
             outcome, reason = "failed", "the mail could not be composed"
         self.trouble = reason
         self._counts[outcome] += 1
-        await self._report(home, ReportMail(user, number, attempt, outcome, reason))
+        return ReportMail(user, number, attempt, outcome, reason)
 
     async def deliver(self, mail: Mail, user: int, id: str) -> None:
         """Raises Undeliverable."""

@@ -13,7 +13,7 @@ import trio
 
 from cluster.clock import now_ms
 from node.features.feeds import tag_rule_commands
-from node.features.live_events.service import RECIPIENTS_PER_TURN, LiveEvents, errors_logged
+from node.features.live_events.service import RECIPIENTS_PER_TURN, UNREADABLE, LiveEvents, errors_logged
 from node.features.mastodon.notification_reads import find_event, follow_event_id
 from node.features.mastodon.people_views import conversation_update, notification, suggested_statuses
 from node.features.mastodon.rendering import Rendering
@@ -280,9 +280,12 @@ class AppStreams:
         for at in range(0, len(receivers), RECIPIENTS_PER_TURN):
             with self._node.database.read() as rows:
                 for stream, channel in receivers[at : at + RECIPIENTS_PER_TURN]:
-                    rendering = Rendering(self._node, rows, stream.user, stream.root)
-                    if _check(rows, stream) and (payload := render(rendering)) is not None:
-                        stream.send(channel, event, msgspec.json.encode(payload))
+                    try:
+                        rendering = Rendering(self._node, rows, stream.user, stream.root)
+                        if _check(rows, stream) and (payload := render(rendering)) is not None:
+                            stream.send(channel, event, msgspec.json.encode(payload))
+                    except UNREADABLE as error:
+                        self._live.leave_out([stream], error)
             await trio.lowlevel.checkpoint()
 
 

@@ -27,6 +27,7 @@ from node.images.variant_specs import ImageRefused
 from node.images.worker_pool import FAILED_TRIES, Pool, PoolSettings
 from node.runtime.database import ALL_DESTINATIONS, Database
 from node.runtime.logs import get_logger
+from node.runtime.supervision import Skipped
 from node.social import changes
 from node.social import media as media_rows
 from node.social.keys import PostKey
@@ -145,8 +146,11 @@ class DerivedFiles:
                 continue
             post = self._queue.take_post(trio.current_time())
             if post is not None:
-                for photo, name in self._files_of(post):
-                    self.request(photo, name)
+                with Skipped("derived files").if_unavailable(
+                    partition_of(post)
+                ):  # a request makes them later
+                    for photo, name in self._files_of(post):
+                        self.request(photo, name)
 
     def _files_of(self, post_id: int) -> list[tuple[Photo, str]]:
         with self._database.read() as rows:

@@ -3,9 +3,11 @@
     await node.get(AdminAlerts).tell("certificate", "port 80 is closed", cause="connection")
 
 Call it after every failure: each admin gets one alert per topic and cause, and a reminder every three days.
+Admins in a partition that is unreachable get theirs when it is back.
 """
 
-from itertools import islice
+from functools import partial
+from itertools import groupby, islice
 from typing import Final, Literal
 
 import trio
@@ -13,12 +15,12 @@ from blake3 import blake3
 
 from cluster.partition.commands import Refused
 from cluster.replication.engine import Stopped
-from cluster.replication.waiters import Postponed
 from node.features.mail import address_commands
 from node.features.mail.mailer import Mailer
 from node.features.notifications.alert_commands import AlertAdmin
 from node.runtime.database import Database
 from node.runtime.logs import get_logger
+from node.runtime.supervision import Backlog, Skipped
 from node.social.keys import UserKey
 from node.social.records import NAMES, USERS
 from storage.ids import partition_of
@@ -29,6 +31,7 @@ Topic = Literal["backup", "certificate", "bucket", "cdn"]  # each has a notifica
 DETAIL_MAX: Final = 2000  # characters in the mail; the notification shows the first 200
 NAMES_AT_ONCE: Final = 200  # read without a pause for requests: 2 ms
 RECHECK_S: Final = 3600.0  # finding the admins reads all accounts, so a repeated cause waits this long
+WAITING_S_MAX: Final = 3 * 24 * 3600.0  # of an alert for a partition; then the reminder is due
 
 
 class AdminAlerts:
@@ -37,12 +40,13 @@ class AdminAlerts:
         self._mailer = mailer
         self._partitions = partitions
         self._told_at: dict[int, float] = {}  # by cause, within RECHECK_S
+        self.backlog = Backlog(database, "admin alert", WAITING_S_MAX)
 
     async def tell(self, topic: Topic, detail: str, *, cause: str = "") -> bool:
         """Alert all admins. `detail` says what happened and what to do, without secrets. `cause` is equal for
         repeats of one failure; add the time of the first one if a relapse should be reported at once.
 
-        Returns False, and logs why, if an admin could not be alerted; the next call tries again.
+        Returns False if some admins may not have been alerted yet.
         """
         digest = int.from_bytes(blake3(f"{topic}/{cause}".encode()).digest(length=7), "big")
         now = trio.current_time()
@@ -50,40 +54,60 @@ class AdminAlerts:
         if digest in self._told_at:
             return True
         detail = "".join(letter if letter.isprintable() else " " for letter in detail[:DETAIL_MAX])
-        results = [await self._alert(user, topic, digest, detail) for user in await self._admins()]
-        if results and all(results):
-            self._told_at[digest] = now
-        return all(results)
+        return await self.backlog.attempt(digest, partial(self._alert_all, topic, digest, detail))
 
-    async def _alert(self, user: int, topic: Topic, cause: int, detail: str) -> bool:
+    async def _alert_all(self, topic: Topic, cause: int, detail: str, skipped: Skipped) -> None:
+        admins = await self._admins(skipped)
+        for user in admins:
+            if not self._database.is_reachable(partition_of(user)):
+                skipped.add(partition_of(user))
+                continue
+            with skipped.if_unavailable(partition_of(user)):
+                try:
+                    await self._alert(user, topic, cause, detail)
+                except (Refused, Stopped) as error:
+                    log.warning("admin_not_alerted", topic=topic, reason=str(error))
+                    skipped.add(partition_of(user))
+        if admins and not skipped:
+            self._told_at[cause] = trio.current_time()
+
+    async def _alert(self, user: int, topic: Topic, cause: int, detail: str) -> None:
         kind = f"{topic}_failed"
         with self._database.read() as rows:
             language = address_commands.read(rows, user).language
         command = AlertAdmin(
             user, kind, cause, detail, self._mailer.letter(language, kind, user, detail=detail)
         )
-        try:
-            is_new = (await self._database.do(partition_of(user), command, bool, grows=False)).result
-        except (Refused, Postponed, Stopped) as error:
-            log.warning("admin_not_alerted", topic=topic, reason=str(error))
-            return False
-        if is_new:
+        if (await self._database.do(partition_of(user), command, bool, grows=False)).result:
             log.info("admin_alerted", topic=topic, user=user)
             await self._database.visible(partition_of(user))
             self._mailer.hurry()
-        return True
 
-    async def _admins(self) -> set[int]:
-        admins = set()
+    async def _admins(self, skipped: Skipped) -> set[int]:
+        """Return the admins of the partitions that can be read. The rows of a partition that has no leader
+        may lack a new admin, so it counts as skipped all the same."""
+        admins: set[int] = set()
         for partition in self._partitions:
-            last = None
-            while True:
-                with self._database.read() as rows:
-                    names = list(islice(NAMES.scan(rows, partition, beyond=last), NAMES_AT_ONCE))
-                    accounts = USERS.get_many(rows, {UserKey(name.user) for _, name in names if name.user})
-                admins |= {key.user for key, account in accounts.items() if account.role == "admin"}
-                await trio.lowlevel.checkpoint()
-                if len(names) < NAMES_AT_ONCE:
-                    break
-                last = names[-1][0]
+            if not self._database.is_reachable(partition):
+                skipped.add(partition)
+            with skipped.if_unavailable(partition):
+                await self._add_admins(partition, admins, skipped)
         return admins
+
+    async def _add_admins(self, partition: int, admins: set[int], skipped: Skipped) -> None:
+        """Add the admins whose names are in the partition. The account of a changed name is in another."""
+        last = None
+        while True:
+            with self._database.read() as rows:
+                names = list(islice(NAMES.scan(rows, partition, beyond=last), NAMES_AT_ONCE))
+                users = sorted((name.user for _, name in names if name.user), key=partition_of)
+                for home, some in groupby(users, partition_of):
+                    with skipped.if_unavailable(home):
+                        accounts = USERS.get_many(rows, set(map(UserKey, some)))
+                        admins.update(
+                            key.user for key, account in accounts.items() if account.role == "admin"
+                        )
+            await trio.lowlevel.checkpoint()
+            if len(names) < NAMES_AT_ONCE:
+                return
+            last = names[-1][0]

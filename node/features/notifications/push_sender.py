@@ -11,6 +11,7 @@ import re
 from collections import Counter
 from collections.abc import Callable, Iterable
 from functools import cached_property
+from itertools import groupby
 from typing import Final
 from urllib.parse import urlsplit
 
@@ -157,16 +158,23 @@ class PushSender:
             if key[_FAMILY_AT] == USER_ROWS and key[_KIND_AT : _KIND_AT + 1] == _MEMBERSHIP:
                 self._wake(MembershipKey.decode(key).user, now_ms())
 
+    def missed(self, _partition: int) -> None:
+        """Changes of a partition on other nodes were missed, so all devices are looked at again."""
+        self._led.clear()
+
     def _wake_members(self) -> None:
         """Skips people who know a message already, such as its sender: they have nothing unread."""
         if not self._spoken:
             return
-        now, keys = now_ms(), [ConversationKey(conversation) for conversation in self._spoken]
-        self._spoken.clear()
+        now, skipped = now_ms(), supervision.Skipped("push")
+        spoken, self._spoken = self._spoken, set()
         with self._database.read() as rows:
-            for conversation in CONVERSATIONS.get_many(rows, keys).values():
-                for member in conversation.members:
-                    self._wake(member.user, now)
+            for partition, ids in groupby(sorted(spoken, key=partition_of), partition_of):
+                with skipped.if_unavailable(partition):
+                    for conversation in CONVERSATIONS.get_many(rows, map(ConversationKey, ids)).values():
+                        for member in conversation.members:
+                            self._wake(member.user, now)
+        self._spoken.update(conversation for conversation in spoken if partition_of(conversation) in skipped)
 
     def _wake(self, user: int, at_ms: int) -> None:
         if not self._engine.leads(partition_of(user)):
@@ -203,7 +211,7 @@ class PushSender:
                 except DAMAGE as damage:  # `shard_watch` reports it, and has it repaired
                     log.debug("push_postponed", reason=str(damage))
                     continue
-                if not self._busy:
+                if not (self._busy or self._spoken):
                     await self._database.activity.wait(count, self._idle_s() - TICK_S)
 
     def _idle_s(self) -> float:

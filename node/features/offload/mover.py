@@ -33,6 +33,7 @@ from node.features.offload.store import ObjectStore
 from node.runtime.activity import sleep_until_next
 from node.runtime.logs import get_logger
 from node.runtime.node import Node
+from node.runtime.supervision import Skipped
 from node.social.blob_references import HASH_BYTES, blob_partition
 from node.social.feature_levels import Level
 from node.social.keys import LooseObjectKey
@@ -334,14 +335,17 @@ class Mover:
 
     async def _compare(self) -> Swept:
         async with self._sweeping:
-            swept = Swept()
+            swept, skipped = Swept(), Skipped("bucket listing")
             for bucket in self.store.buckets:
                 missing = swept.missing
                 for partition in self._partitions:
-                    if not await self._rules.compare(bucket, partition, swept):
-                        raise Refused("unavailable", str(self.store.last_error))
+                    with skipped.if_unavailable(partition):
+                        if not await self._rules.compare(bucket, partition, swept):
+                            raise Refused("unavailable", str(self.store.last_error))
                 if swept.missing > missing:
                     await self._alert_lost(bucket)
+            if skipped:
+                raise Refused("unavailable", f"{len(skipped)} partitions are unreachable, and were left out")
             await self._effects.set(LISTED, f"{await self._effects.lineage():x}")
             self._last_sweep = swept
             log.info("bucket_listed", **msgspec.structs.asdict(swept))

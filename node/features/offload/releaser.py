@@ -5,7 +5,8 @@ rows, and now and then. A restored node runs it even without a bucket, so that i
 """
 
 from collections.abc import Iterable
-from itertools import islice
+from contextlib import suppress
+from itertools import groupby, islice
 from typing import Final
 
 import trio
@@ -14,6 +15,8 @@ from cluster.partition.commands import Refused
 from cluster.replication.waiters import Postponed
 from node.features.offload.rules import OffloadRules
 from node.runtime.logs import get_logger
+from node.runtime.supervision import Skipped
+from node.social.blob_references import blob_partition
 from storage.blobs import DIGEST_BYTES, Blobs
 
 log = get_logger("storage")
@@ -76,5 +79,11 @@ class Releaser:
             await self._rules.release(files)
         except (Postponed, Refused) as error:
             log.info("release_postponed", reason=str(error))
+            skipped = Skipped("release")  # one partition that is unreachable must not hold up the others
+            for partition, digests in groupby(sorted(files, key=blob_partition), blob_partition):
+                with suppress(Refused), skipped.if_unavailable(partition):
+                    some = {digest: files[digest] for digest in digests}
+                    await self._rules.release(some)
+                    files = {digest: index for digest, index in files.items() if digest not in some}
             await trio.sleep(RETRY_S)
             self.rows_changed(files)

@@ -27,6 +27,7 @@ def install(app: App) -> None:
     app.add(sessions, forgotten, Passwords(node.settings.accounts))
     app.add(SecondSteps(node, sessions), AccountRecovery(node), AccountSecurity(node))
     app.run(forgotten.run)
+    app.run(forgotten.backlog.run)
     app.serve(
         admin_api.routes,
         admin_pages.routes,

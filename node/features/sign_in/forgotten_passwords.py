@@ -4,25 +4,26 @@ The response to such a request comes before anything is looked up. So neither it
 whether there is an account or an address.
 """
 
+from functools import partial
 from typing import Final
 
 import trio
 
 from cluster.partition.commands import Refused
 from cluster.replication.engine import Stopped
-from cluster.replication.waiters import Postponed
 from node.features.mail import address_commands
 from node.features.mail.mailer import LINK, Mailer
 from node.features.sign_in.recovery_commands import MailRecoveryLink
 from node.runtime.cluster_secret import partition_of_name
 from node.runtime.database import Behind, Database
 from node.runtime.logs import get_logger
+from node.runtime.supervision import Backlog, Skipped
 from node.social import people, validation
+from node.social.keys import SITE_PARTITION
 from storage.ids import partition_of
 
 WAITING_MAX: Final = 100  # requests
-BEHIND_RETRIES_MAX: Final = 5
-BEHIND_PAUSE_S: Final = 1.0
+POSTPONED_S_MAX: Final = 3600.0  # for an unreachable partition; later, nobody expects the mail
 
 log = get_logger("mail")
 
@@ -34,6 +35,7 @@ class ForgottenPasswords:
         self._name_key = name_key
         self._partitions = partitions
         self._requests, self._waiting = trio.open_memory_channel[str](WAITING_MAX)
+        self.backlog = Backlog(database, "recovery mail", POSTPONED_S_MAX)
 
     def request(self, account: str) -> bool:
         """Mail links to the accounts with this username or address. Returns False if too many requests
@@ -48,24 +50,22 @@ class ForgottenPasswords:
         """Run until cancelled."""
         async for account in self._waiting:
             try:
-                for user in await self._find_when_current(account):
-                    await self._mail(user)
-            except (Postponed, Stopped) as error:
+                await self.backlog.attempt(account, partial(self._mail_all, account, set()))
+            except Stopped as error:
                 log.warning("recovery_not_mailed", reason=str(error))
 
-    async def _find_when_current(self, account: str) -> list[int]:
-        """Wait for an election, because the client was told that a mail will come."""
-        for _ in range(BEHIND_RETRIES_MAX):
-            try:
-                return await self._find(account)
-            except Behind:
-                await trio.sleep(BEHIND_PAUSE_S)
-        return await self._find(account)
+    async def _mail_all(self, account: str, mailed: set[int], skipped: Skipped) -> None:
+        """The client was told that a mail will come, so the request outlasts an outage."""
+        with skipped.if_unavailable(SITE_PARTITION):  # the errors name the partition that is missing
+            for user in set(await self._find(account)) - mailed:
+                with skipped.if_unavailable(partition_of(user)):
+                    await self._mail(user)
+                    mailed.add(user)
 
     async def _find(self, account: str) -> list[int]:
         address = self._mailer.find_address(account)
         if address is not None:
-            await self._database.require_current(address.home)
+            await self._require_current(address.home)
             with self._database.read() as rows:
                 return address_commands.owners(rows, address.home, address.digest)
         try:
@@ -73,12 +73,19 @@ class ForgottenPasswords:
         except Refused:
             return []
         home = partition_of_name(account, self._name_key, self._partitions)
-        await self._database.require_current(home)
+        await self._require_current(home)
         with self._database.read() as rows:
             user = people.user_named(rows, home, account)
         return [user] if user else []
 
+    async def _require_current(self, partition: int) -> None:
+        """Raises Behind, without keeping other requests waiting if the partition is unreachable."""
+        if not self._database.is_reachable(partition):
+            raise Behind(partition)
+        await self._database.require_current(partition)
+
     async def _mail(self, user: int) -> None:
+        await self._require_current(partition_of(user))
         with self._database.read() as rows:
             language = address_commands.read(rows, user).language
         letter = self._mailer.letter(language, "recovery", user, link=LINK)

@@ -2,7 +2,7 @@
 
 The leader of a partition proposes the command that does it (`state/offsets.py`). If a node
 stops, the next leader continues. It gives each member a full new lease, because nobody could renew one
-meanwhile. The same happens after a node was suspended.
+meanwhile. The same happens after a node was suspended, or had no majority.
 """
 
 from collections.abc import Callable, Iterable
@@ -53,9 +53,12 @@ async def sweep_groups(database: Database, partitions: Iterable[int]) -> None:
     partitions = tuple(partitions)
     engine = database.router.engine
     times = DueTimes(database, partitions, next_due_ms)
-    leaderships = Leaderships(
-        lambda partition: engine.leader_status(partition).term if engine.leads(partition) else None
-    )
+
+    def term_of(partition: int) -> int | None:
+        can_renew = engine.leads(partition) and database.is_reachable(partition)
+        return engine.leader_status(partition).term if can_renew else None
+
+    leaderships = Leaderships(term_of)
     while True:
         await sleep_until_check(database, CHECK_INTERVAL_S, min(times.idle_s, IDLE_INTERVAL_S))
         leaderships.look(partitions, now_ms())

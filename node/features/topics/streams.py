@@ -14,6 +14,7 @@ from typing import Final
 import trio
 
 from cluster.partition.commands import Refused
+from cluster.replication.waiters import Postponed
 from node.features.topics.event_text import Chunk, Seal, chunks, id_line
 from node.features.topics.log_page import Page, read_page
 from node.features.topics.positions import Position
@@ -373,12 +374,13 @@ class TopicStreams:
                     with _errors_logged(), self._database.read() as rows:
                         beat = id_line(feed.position, feed.seal) if not feed.is_writing else b":\n\n"
                         for reader in readers[at : at + STREAMS_PER_TURN]:
-                            if (
-                                reader.stream.is_open
-                                and self._check(rows, reader)
-                                and not reader.stream.is_waiting
-                            ):
-                                reader.stream.write(beat if reader in feed.live else b":\n\n")
+                            with _errors_logged([reader]):
+                                if (
+                                    reader.stream.is_open
+                                    and self._check(rows, reader)
+                                    and not reader.stream.is_waiting
+                                ):
+                                    reader.stream.write(beat if reader in feed.live else b":\n\n")
                     await trio.lowlevel.checkpoint()
 
 
@@ -404,7 +406,7 @@ def _errors_logged(readers: "set[TopicReader] | list[TopicReader] | tuple[()]" =
     try:
         yield
     except Exception as error:
-        if isinstance(error, Refused):  # no node can supply older records now
+        if isinstance(error, Refused | Postponed):  # no node can supply the records or rows now
             log.info("topic_unavailable", error=str(error))
         else:
             log.error("topic_stream_failed", exc_info=error)

@@ -23,6 +23,7 @@ from node.features.webhooks.sending import HTTP_GONE, MessageSender
 from node.features.webhooks.stream_watch import StreamWatch
 from node.runtime.database import Database
 from node.runtime.logs import get_logger
+from node.runtime.supervision import CATCH_UP_S, Skipped
 from node.social.api_keys import API_KEYS, ApiKeyKey
 from node.social.keys import UserKey
 from node.social.records import USERS
@@ -40,7 +41,7 @@ FRESH_MS: Final = 5000  # afterwards a record is read again, with the access rig
 FRESH_BYTES_MAX: Final = 256 << 10  # of the records that a webhook keeps in memory; others are read again
 
 WRITE_ERRORS: Final = (Refused, Postponed, Stopped)
-UNREADABLE: Final = (*DAMAGE, Refused)
+UNREADABLE: Final = (*DAMAGE, Refused, Postponed)
 log = get_logger("webhooks")
 
 
@@ -115,20 +116,22 @@ class Delivery:
             return await self._look(topic, sending)
 
     async def _look(self, topic: TopicInfo, sending: trio.Nursery) -> bool:
+        skipped = Skipped("webhook")  # their logs keep their positions, and are read again soon
         try:
-            for number in self._logs_with_news(topic):
-                await self._read(topic, number)
-        except UNREADABLE as error:  # the damage, or the missing file, is reported elsewhere
+            for number in self._logs_with_news(topic, skipped):
+                with skipped.if_unavailable(_partition_of_log(topic, number)):
+                    await self._read(topic, number)
+        except Refused as error:  # the missing file is reported elsewhere
             log.info("webhook_topic_unreadable", hook=self._hook, reason=str(error))
             await trio.sleep(CHECK_S)
             return True
-        if topic.built_in and not self._is_watching and self._schedule.room >= ROOM_MIN:
+        if topic.built_in and not (self._is_watching or skipped) and self._schedule.room >= ROOM_MIN:
             return True  # only the watch wakes it, which it joins once nothing is left to read
         while (place := self._schedule.start(now_ms())) is not None:
             sending.start_soon(self._deliver, topic, place)
         if self._save_at() <= now_ms() and not await self._save():
             return False
-        with trio.move_on_after(self._pause_s()):
+        with trio.move_on_after(min(self._pause_s(), CATCH_UP_S if skipped else inf)):
             await self._wake.wait()
         return True
 
@@ -164,15 +167,18 @@ class Delivery:
         return True
 
     # --- reading ---------------------------------------------------------------------------------------
-    def _logs_with_news(self, topic: TopicInfo) -> list[int]:
+    def _logs_with_news(self, topic: TopicInfo, skipped: Skipped) -> list[int]:
         positions, ends = self._schedule.next, self._watch.ends
         if self._is_watching:
             for number, first in self._news.items():
                 positions[number] = max(positions[number], first)  # what lies between is for others
             return list(self._news)
         if topic.built_in is None:
+            ends = [*positions]
             with self._database.read() as rows:
-                ends = [self._topics.bounds(rows, topic, number).next for number in range(topic.logs)]
+                for number in range(topic.logs):
+                    with skipped.if_unavailable(_partition_of_log(topic, number)):
+                        ends[number] = self._topics.bounds(rows, topic, number).next
         numbers = [number for number, end in enumerate(ends) if end > positions[number]]
         if topic.built_in and not numbers:
             kinds = types_in(topic.name)
@@ -328,3 +334,7 @@ class Delivery:
         self._saves += 1
         self._saved_positions = positions
         return not command.paused
+
+
+def _partition_of_log(topic: TopicInfo, number: int) -> int:
+    return number if topic.built_in else partition_of(topic.log_id(number))

@@ -23,6 +23,7 @@ from node.features.webhooks.stream_watch import StreamWatch
 from node.runtime.database import Database
 from node.runtime.leader_tasks import IDLE_S_MAX
 from node.runtime.logs import get_logger
+from node.runtime.supervision import is_postponed
 from node.social.webhook_rows import WEBHOOKS, Webhook, WebhookKey
 from storage.shard import DAMAGE
 
@@ -172,8 +173,11 @@ class WebhookRunner:
                 try:
                     await delivery.run()
                 except Exception as error:  # must not end the node, nor other webhooks
-                    log.error("webhook_failed", hook=key.hook, exc_info=error)
-                    pause_s = FAILED_S
+                    if is_postponed(error):
+                        log.debug("webhook_postponed", hook=key.hook, reason=str(error))
+                    else:
+                        log.error("webhook_failed", hook=key.hook, exc_info=error)
+                        pause_s = FAILED_S
                 await trio.sleep(pause_s)
 
     def _is_current(self, key: WebhookKey, webhook: Webhook) -> bool:

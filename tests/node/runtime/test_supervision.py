@@ -1,8 +1,12 @@
 """An error in a background task is reported, and stops neither the node nor the work for other users."""
 
+from functools import partial
+from types import SimpleNamespace
+
 import pytest
 import trio
 
+from cluster.row_cache.fetcher import NoHolder
 from node.features.archives import builder
 from node.features.booking.window import RequestWindow
 from node.runtime import supervision
@@ -20,6 +24,28 @@ async def test_a_task_that_fails_is_started_again_less_and_less_often(autojump_c
     await supervision.supervised(fails)
     assert starts == [0, 1, 3, 7] and supervision.failures.total() == 3
     supervision.failures.clear()
+
+
+async def test_a_backlog_repeats_jobs_when_their_partitions_are_back(autojump_clock, nursery):
+    reachable, attempts = set(), []
+    backlog = supervision.Backlog(SimpleNamespace(is_reachable=reachable.__contains__), "test", life_s=100)
+    nursery.start_soon(backlog.run)
+
+    async def job(partition, skipped):
+        attempts.append(partition)
+        with skipped.if_unavailable(0):
+            if partition not in reachable:
+                raise NoHolder(partition)
+
+    for partition in (1, 2, 2, 3):
+        assert not await backlog.attempt(partition, partial(job, partition))
+    await trio.sleep(50)
+    assert attempts == [1, 2, 3]
+    reachable.add(2)
+    await trio.sleep(60)
+    reachable.add(3)  # too late
+    await trio.sleep(60)
+    assert attempts == [1, 2, 3, 2]
 
 
 async def test_requests_for_seats_are_served_again_after_an_error(autojump_clock):

@@ -5,6 +5,7 @@ more arrive, it only remembers where the unread part of the stream begins, so a 
 needs no more memory. A server gets one activity at a time, the oldest of all its lanes.
 """
 
+from collections.abc import Container
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
@@ -65,8 +66,9 @@ class Server:
     retry_ms: int = 0
     earliest_ms: int = 0  # for an attempt, even if the server shows that it is back
 
-    def next_lane(self) -> Lane | None:
-        return min(self.lanes.values(), key=lambda lane: lane.first.at_ms, default=None)
+    def next_lane(self, without: Container[Lane] = ()) -> Lane | None:
+        lanes = (lane for lane in self.lanes.values() if lane not in without)
+        return min(lanes, key=lambda lane: lane.first.at_ms, default=None)
 
 
 class Schedule:

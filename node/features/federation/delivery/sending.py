@@ -124,19 +124,24 @@ class Sender:
             client = GuardedClient(allowed, create_tls=self._tls, connections_max=IDLE_CONNECTIONS_PART)
             stack.push_async_callback(client.aclose)
             end_s = trio.current_time() + TURN_S
+            postponed: dict[Lane, Exception] = {}  # these need a partition that is unreachable
             while (
-                (lane := server.next_lane()) and server.retry_ms <= now_ms() and trio.current_time() < end_s
+                (lane := server.next_lane(postponed))
+                and server.retry_ms <= now_ms()
+                and trio.current_time() < end_s
             ):
                 try:
                     await (
                         self._send_first(client, host, lane) if lane.queue else self._read_again(host, lane)
                     )
-                except POSTPONED:
-                    raise
+                except POSTPONED as error:
+                    postponed[lane] = error
                 except Exception as error:  # noqa: BLE001  # one record must not stop all others
                     report("delivery", error, server=host, partition=lane.partition, offset=lane.first.offset)
                     self.schedule.skip(host, lane)
                 self._progressed(lane.partition)
+        if postponed:
+            raise postponed.popitem()[1]
 
     async def _read_again(self, host: str, lane: Lane) -> None:
         """Look for the server's next record in the part of the stream that its lane could not hold."""

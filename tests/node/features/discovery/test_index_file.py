@@ -4,13 +4,16 @@ import sqlite3
 
 import pytest
 
+from cluster.replication.holdings import partition_of_key
 from node.features.accounts import commands as accounts
 from node.features.discovery import index_file, search
 from node.features.discovery.index_file import IndexFile, Unusable
+from node.features.discovery.index_parts import index_parts
 from node.features.discovery.scope import Scope
 from node.features.imports.commands import ImportedComment
 from node.features.posts import comment_commands as comments
 from node.features.posts import like_commands as likes
+from node.runtime.derived_values import Recorder
 from storage.ids import partition_of
 from tests.node.features.discovery.index_fixture import (
     MediaNetwork,
@@ -76,6 +79,19 @@ def test_comments_of_imported_posts_are_found(network, tmp_path):
     network.settle()
     follow(network, index)
     assert content(index)["comments"] and content(index) == rebuilt(network, tmp_path)
+    index.close()
+
+
+def test_an_index_needs_only_the_rows_of_its_partitions(network, tmp_path):
+    ada, eve = network.sign_up("ada"), network.sign_up("eve")
+    post = network.post(ada, "Hafen")
+    network.run(post, comments.AddComment(eve, post, "Wunderbar"))
+    index, rows = IndexFile(tmp_path / "index.db", 1, index_parts()), Recorder(network.rows)
+    index.add_partitions([(partition_of(ada), network.head(partition_of(ada)))])
+    while not index.is_built:
+        index.build(rows)
+    assert partition_of(eve) != partition_of(ada) and len(content(index)["comments"]) == 1
+    assert set(map(partition_of_key, rows.keys)) == {partition_of(ada)}
     index.close()
 
 

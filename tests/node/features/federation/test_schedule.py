@@ -27,6 +27,12 @@ def scheduled(*offsets):
     return schedule, schedule.servers[HOST], schedule.servers[HOST].next_lane()
 
 
+def test_a_lane_that_needs_an_unreachable_partition_lets_the_others_pass():
+    schedule, server, oldest = scheduled(1)
+    schedule.add(HOST, NO_STATUS, 7, Entry(1, START + 1), is_read=True)
+    assert (server.next_lane(), server.next_lane({oldest}).partition) == (oldest, 7)
+
+
 @pytest.mark.parametrize("status", [200, 202, 301, 400, 401, 403, 404, 408, 410, 429, 500, 501, 502, 503])
 def test_only_temporary_errors_are_repeated(status):
     schedule, _, lane = scheduled(1)

@@ -7,6 +7,8 @@ import msgspec
 import pytest
 import trio
 
+from cluster.replication.holdings import partition_of_key
+from cluster.row_cache.fetcher import NoHolder
 from node.features.accounts import commands as accounts
 from node.features.live_events import social_events
 from node.features.live_events.service import LiveEvents
@@ -41,6 +43,28 @@ class Client(EventStream):
         return [name for name, _ in self.events]
 
 
+class HeldRows:
+    """The rows of a network, without the partitions that are `unreachable`."""
+
+    def __init__(self, site):
+        self._site = site
+
+    def _rows(self, *keys):
+        for partition in self._site.unreachable.intersection(map(partition_of_key, keys)):
+            raise NoHolder(partition)
+        return self._site.network.rows
+
+    def get(self, key):
+        return self._rows(key).get(key)
+
+    def get_many(self, keys):
+        keys = list(keys)
+        return self._rows(*keys).get_many(keys)
+
+    def scan(self, start, stop, *, reverse=False):
+        return self._rows(start).scan(start, stop, reverse=reverse)
+
+
 class Site:
     """The people and posts, and the nodes that show them."""
 
@@ -48,6 +72,7 @@ class Site:
         self.network = network
         self.nursery = nursery
         self.sessions = {}
+        self.unreachable = set()
         self.stopping = trio.Event()
 
     def sign_up(self, name):
@@ -60,11 +85,12 @@ class Site:
     async def node(self, *, lags=False):
         """Start a node. One that `lags` gets records only through `changed`."""
         node = LiveEvents(
-            lambda: nullcontext(self.network.rows),
+            lambda: nullcontext(HeldRows(self)),
             lambda *_: None,
             bytes(32),
             PARTITIONS,
             streams_max=100,
+            is_reachable=lambda partition: partition not in self.unreachable,
         )
         node.add_types(
             *social_events.EVENT_TYPES, *message_events.EVENT_TYPES, *notification_events.EVENT_TYPES

@@ -223,3 +223,38 @@ async def test_a_stopping_node_ends_its_streams(site, people):
     await trio.testing.wait_all_tasks_blocked()
     assert not client.is_open and not node.has_room
     assert node.statistics().slow_total == 0
+
+
+async def test_clients_that_miss_an_event_in_an_outage_reload(site, people, autojump_clock):
+    ann, bob = people
+    cem = site.sign_up("cem")
+    await site.run(ann, Follow(ann, cem))
+    node = await site.node()
+    of_ann, of_bob, of_cem = [await site.listen(node, user) for user in (ann, bob, cem)]
+    before = of_bob.last_id
+    site.unreachable.add(partition_of(bob))
+    post = site.network.post(ann)
+    await site.run(post, Like(cem, post))
+    assert (of_ann.names, of_bob.names, of_cem.names) == (["post", "like"], [], ["post"])
+    assert of_bob.last_id == before
+    returned = await site.listen(node, bob, before)
+    await trio.sleep(2 * BEAT_S)
+    assert of_bob.names == returned.names == ["reload"] and of_bob.is_open
+    assert "reload" not in of_ann.names + of_cem.names
+    site.unreachable.clear()
+    await trio.sleep(live_events.RELOAD_S)
+    assert of_bob.names == returned.names == ["reload", "reload"]  # the first may have failed
+
+
+async def test_records_that_cannot_be_read_are_delivered_when_they_can(site, people, autojump_clock):
+    ann, bob = people
+    node = await site.node(lags=True)
+    of_bob = await site.listen(node, bob)
+    site.unreachable.add(partition_of(ann))
+    site.network.post(ann)
+    node.installed(partition_of(ann))
+    await trio.sleep(5)
+    assert of_bob.names == []
+    site.unreachable.clear()
+    await trio.sleep(2)
+    assert of_bob.names == ["post"]
