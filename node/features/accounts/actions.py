@@ -1,11 +1,20 @@
 """What users change about their own profile."""
 
+from collections.abc import Awaitable, Callable
+from typing import NamedTuple
+
 from node.features.accounts.commands import AVATAR_KEPT, UpdateProfile
 from node.features.accounts.indexing_commands import SetIndexing, wants_indexing
 from node.features.checks.publishing import screen_text, use_allowance
 from node.runtime.caller import Caller
 from node.runtime.database import ALL_DESTINATIONS
 from node.social import validation
+
+
+class BeforeOpening(NamedTuple):
+    """The service with which a later feature can refuse that an account becomes public."""
+
+    check: Callable[[Caller], Awaitable[None]]
 
 
 async def update_profile(
@@ -24,6 +33,8 @@ async def update_profile(
     bio = None if bio is None else validation.plain_lines(bio)
     review = screen_text(caller.node, display_name, bio)
     await use_allowance(caller, "", (bio,))
+    if private is False:
+        await caller.node.get(BeforeOpening).check(caller)
     command = UpdateProfile(caller.user, display_name, bio, avatar, private, review)
     waits = private is not None or avatar != AVATAR_KEPT
     await caller.do(caller.home, command, retry=None, delivered_to=ALL_DESTINATIONS if waits else None)

@@ -21,7 +21,7 @@ from node.features.albums.commands import (
     SetContributor,
 )
 from node.features.albums.consent_rows import is_public, reach_of
-from node.features.albums.reads import uploads_of_others
+from node.features.albums.reads import own_albums, uploads_of_others
 from node.features.albums.rows import Album, album_not_found, require_open_album, require_own_album
 from node.features.checks.publishing import before_publishing, use_allowance
 from node.features.media.actions import wait_for_variants
@@ -29,11 +29,11 @@ from node.features.posts.actions import delete_post
 from node.runtime.caller import Caller
 from node.runtime.problems import Problem
 from node.social import newcomers
-from node.social.audiences import AUDIENCES
+from node.social.audiences import AUDIENCES, EVERYONE, FOLLOWERS
 from node.social.feature_levels import Level
-from node.social.keys import PostKey
+from node.social.keys import PostKey, UserKey
 from node.social.media import FAILED
-from node.social.records import POSTS
+from node.social.records import POSTS, USERS
 from node.social.visibility import account_access, require_local, require_own_post, user_not_found
 from storage.ids import partition_of
 
@@ -151,8 +151,21 @@ async def before_widening(caller: Caller, album_id: int, widens: Callable[[Album
         if is_wider and any(uploads_of_others(rows, (album_id, album))):
             raise Problem(
                 "conflict",
-                "this album has photos of others; all nodes must be upgraded before more people see it",
+                f"album {album_id} has photos of others; to show it to more people, upgrade all nodes first",
             )
+
+
+async def before_opening(caller: Caller) -> None:
+    """Call `before_widening` for the albums that get wider if the caller's account becomes public."""
+    database = caller.node.database
+    if database.level >= Level.CONSENT:
+        return
+    await database.require_current(caller.home)
+    with database.read() as rows:
+        account = USERS.get(rows, UserKey(caller.user))
+        albums = own_albums(rows, caller.user) if account and account.private else []
+    for album_id, _ in albums:
+        await before_widening(caller, album_id, lambda album: album.audience in (EVERYONE, FOLLOWERS))
 
 
 async def remove_photo(caller: Caller, album_id: int, media: int) -> None:

@@ -35,6 +35,7 @@ from node.social.visibility import (
     is_limited,
     muted,
 )
+from storage.ids import partition_of
 from storage.rows import Reader
 
 READ_MAX: Final = 300  # albums or photos read for one page; then it ends short, with a cursor
@@ -81,6 +82,15 @@ def user_albums(
     """Return the albums that a user owns; for the user also those that they were invited to."""
     scan = USER_ALBUMS.scan(rows, user, beyond=None if after is None else UserAlbumKey(user, after))
     return _page(rows, (key.album for key, _ in scan), viewer, limit, owner=0 if user == viewer else user)
+
+
+def own_albums(rows: Reader, user: int) -> list[Listed]:
+    """Return all albums that the user owns. Reads the user's partition only."""
+    ids = [
+        key.album for key, _ in USER_ALBUMS.scan(rows, user) if partition_of(key.album) == partition_of(user)
+    ]
+    albums = ALBUMS.get_many(rows, [AlbumKey(album) for album in ids])
+    return [(key.album, album) for key, album in albums.items() if album.owner == user]
 
 
 def _page(

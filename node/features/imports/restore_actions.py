@@ -16,8 +16,8 @@ from node.features.accounts.mention_reads import names_in
 from node.features.albums import actions as albums
 from node.features.albums.commands import ADDED_MAX, AddAlbumPhotos, AlbumChoices
 from node.features.albums.consent_rows import reach_of
-from node.features.albums.reads import Listed
-from node.features.albums.rows import ALBUMS, USER_ALBUMS, Album, stored_order
+from node.features.albums.reads import Listed, own_albums
+from node.features.albums.rows import Album, stored_order
 from node.features.blocks.actions import block
 from node.features.checks.publishing import before_publishing
 from node.features.discovery.actions import choose_feed_order, follow_tag
@@ -36,7 +36,6 @@ from node.features.posts.choices import FACTS, LICENSES, NONE, Choices
 from node.features.posts.preference_commands import Preferences
 from node.runtime.caller import Caller
 from node.runtime.problems import Problem
-from node.social.album_uses import AlbumKey
 from node.social.audiences import AUDIENCES, BY_NAME
 from node.social.feature_levels import Level
 from node.social.keys import UserKey
@@ -203,15 +202,10 @@ def _photo(rows: Reader, user: int, post_id: int, number: int) -> int:
 def _same_album(rows: Reader, user: int, title: str, media: set[int]) -> Listed | None:
     """Return the user's album with this title that has one of the photos, or that an interrupted import has
     left empty."""
-    keys = [
-        AlbumKey(key.album)
-        for key, _ in USER_ALBUMS.scan(rows, user)
-        if partition_of(key.album) == partition_of(user)
-    ]
     same = (
-        (key.album, album)
-        for key, album in ALBUMS.get_many(rows, keys).items()
-        if (album.owner, album.title) == (user, title)
-        and not (media and album.photos and media.isdisjoint(stored_order(rows, key.album)))
+        (album_id, album)
+        for album_id, album in own_albums(rows, user)
+        if album.title == title
+        and not (media and album.photos and media.isdisjoint(stored_order(rows, album_id)))
     )
     return max(same, key=lambda listed: listed[1].photos, default=None)

@@ -182,6 +182,7 @@ async def test_an_author_agrees_on_the_page_or_through_the_api(node):
     assert (await node.http.get(album)).json()["cover"]["id"] == photo["id"]
 
 
+@pytest.mark.slow
 async def test_an_album_gets_no_wider_while_older_nodes_would_show_everything(tmp_path, monkeypatch):
     monkeypatch.setattr(meta_rows, "supported_level", lambda _: 9)
     async with running(tmp_path / "node") as node:
@@ -192,5 +193,12 @@ async def test_an_album_gets_no_wider_while_older_nodes_would_show_everything(tm
             await ada.ask("PUT", f"{album}/contributors/{cem.id}"),
             await ada.ask("POST", "/v1/guest-links", json={"album_id": album_id}),
         ):
-            assert answer.status_code == 409 and "upgraded" in answer.text
+            assert answer.status_code == 409 and "upgrade all nodes" in answer.text
         await ada.call("PATCH", album, json={"title": "Hike", "audience": "me"})
+        await cem.call("PATCH", "/v1/users/me", json={"private": True})
+        await cem.call("PATCH", "/v1/users/me", json={"private": False})
+        made = await ada.call("POST", "/v1/albums", json={"title": "Family"})
+        await ada.call("PATCH", "/v1/users/me", json={"private": True})
+        await ada.call("PUT", f"/v1/albums/{made['id']}/contributors/{cem.id}")
+        await upload(cem, f"/v1/albums/{made['id']}", 0)
+        assert (await ada.ask("PATCH", "/v1/users/me", json={"private": False})).status_code == 409
