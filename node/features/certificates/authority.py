@@ -52,7 +52,7 @@ class OrderFailed(Exception):
 
 # The library's own steps hide `Retry-After` and the errors of pending challenges, so it only signs and sends.
 class _Challenge(msgspec.Struct):
-    type: str
+    type: str = ""
     status: str = "pending"
     url: str = ""
     token: str = ""
@@ -188,26 +188,31 @@ class Order:
 
     def _validate(self, offered: _Challenge, response: challenges.ChallengeResponse) -> None:
         if offered.status == "pending":  # After an order that was interrupted, the CA may be validating.
-            self._post(offered.url, response)
+            self._request_validation(offered.url, response)
         answered = monotonic()
-        if self._network.wait_s:
-            self._pause()
         while (authorization := self._read(self._authorization_url, _Authorization)).status != "valid":
             state = authorization.http or offered
-            if state.error:
-                self.trouble = explain(messages.Error.from_json(state.error), self._settings)
-                self._deadline = min(self._deadline, monotonic() + FAILING_TIMEOUT_S)
+            self._note_error(state)
             if authorization.status != "pending":
                 reason = self.trouble or f"the CA's authorization of the domain is {authorization.status!r}"
                 raise OrderFailed(reason, is_refused=True)
             self._pause()
             # Some CAs, such as Caddy's, only try again on request.
             if state.error and state.status == "pending" and monotonic() >= answered + ANSWER_AGAIN_S:
-                self._post(offered.url, response)
+                self._request_validation(offered.url, response)
                 answered = monotonic()
-                if self._network.wait_s:
-                    self._pause()
         self.trouble, self._deadline = "", monotonic() + ORDER_TIMEOUT_S
+
+    def _request_validation(self, url: str, response: challenges.ChallengeResponse) -> None:
+        state = self._read(url, _Challenge, response)
+        self._note_error(state)
+        if self._network.wait_s and state.status in ("pending", "processing"):
+            self._pause()
+
+    def _note_error(self, state: _Challenge) -> None:
+        if state.error:
+            self.trouble = explain(messages.Error.from_json(state.error), self._settings)
+            self._deadline = min(self._deadline, monotonic() + FAILING_TIMEOUT_S)
 
     def _download(self) -> bytes:
         csr = x509.load_pem_x509_csr(crypto_util.make_csr(self._key, [self._settings.domain]))

@@ -74,6 +74,11 @@ def test_the_error_of_a_pending_challenge_is_the_reason_unless_it_passes(ca, sle
     with pytest.raises(OrderFailed, match="open the port"):
         Order(ca.settings, new_key()).finish()
     assert sum(sleeps) == 30 and len(ca.requests["challenge"]) == 4
+    ca.script["authorization"] = [ca.pending()]
+    ca.script["challenge"] = [answer({"status": "processing", "error": fault("dns")}, wait=2 * HOUR_S)]
+    with pytest.raises(OrderFailed, match="the DNS has no address"):
+        Order(ca.settings, new_key()).finish()
+    ca.script["authorization"] = [ca.pending(), ca.pending(status="processing", error=fault("connection"))]
     order = Order(ca.settings, new_key())
     assert order.finish().startswith(ca.pem) and not order.trouble
 
