@@ -50,6 +50,9 @@ class Pebble:
     def issued(self):
         return self.log.read_text().count("Issued certificate serial")
 
+    def validations(self):
+        return self.log.read_text().count("Pulled a task")
+
     def dns(self, action, **arguments):
         url = f"http://127.0.0.1:{self.dns_management_port}/{action}"
         httpx.post(url, json=arguments, trust_env=False).raise_for_status()

@@ -58,6 +58,14 @@ class Site:
         answer = httpx.get(f"{self.node.admin_url}/v1/admin/diagnosis", headers=headers, trust_env=False)
         return next(finding for finding in answer.json()["findings"] if finding["check"] == "certificate")
 
+    def renew_with_challenge(self):
+        """Begin an order that the CA validates. Returns how many it has completed without that: pebble reuses
+        one authorization in a hundred, even if it is told to reuse none."""
+        counts = self.ca.validations(), self.node.words().count("certificate_in_use")
+        heliograph("node", "renew-certificate", "--data", self.data)
+        until(lambda: (self.ca.validations(), self.node.words().count("certificate_in_use")) != counts)
+        return 0 if self.ca.validations() > counts[0] else 1 + self.renew_with_challenge()
+
     def fails_with(self, words):
         self.node.process.send_signal(signal.SIGHUP)  # ends the delay after the last failure
         until(lambda: words in self.node.words())
@@ -126,15 +134,16 @@ def test_failures_name_their_cause_and_keep_the_old_certificate(tmp_path):
             assert httpx.get(f"http://127.0.0.1:{ca.http_port}/", trust_env=False).status_code == 503
             ca.dns("set-default-ipv4", ip="127.0.0.1")
             site.fails_with("certificate_in_use")
-            first = site.serial()
             assert site.finding()["ok"]
 
             ca.dns("set-default-ipv4", ip=ELSEWHERE)
-            heliograph("node", "renew-certificate", "--data", site.data)
+            spare = site.renew_with_challenge()
             until(lambda: "open the port" in site.finding()["found"])
             with serving((ELSEWHERE, ca.http_port), lambda _: b"It works!"):
-                site.fails_with("another server answers")
-            assert site.serial() == first and site.node.words().count("certificate_ordered") == 4
+                spare, first = spare + site.renew_with_challenge(), site.serial()
+                until(lambda: "another server answers" in site.node.words())
+            assert first and ca.issued() == 1 + spare
+            assert site.serial() == first and site.node.words().count("certificate_ordered") == 4 + spare
             assert site.node.stop() == 0
     with Site(tmp_path / "node", ca, words=()) as site:  # without the CA, and without being asked again
         assert site.serial() == first
@@ -214,11 +223,11 @@ def test_three_nodes_share_one_certificate_and_survive_the_death_of_the_orderer(
             until(site.serial)
         until(is_healthy)
         assert len({site.serial() for site in sites}) == ca.issued() == 1
-        first, clients = sites[0].serial(), [site.connect() for site in sites[1:]]
+        clients = [site.connect() for site in sites[1:]]
 
         stack.enter_context(serving((ELSEWHERE, ca.http_port), forward))
         ca.dns("set-default-ipv4", ip=ELSEWHERE)
-        heliograph("node", "renew-certificate", "--data", sites[0].data)
+        spare, first = sites[0].renew_with_challenge(), sites[-1].serial()
         seen = set()
 
         def is_renewed():
@@ -227,6 +236,6 @@ def test_three_nodes_share_one_certificate_and_survive_the_death_of_the_orderer(
             return all(map(answers, clients)) and first not in serials
 
         until(is_renewed, within_s=90)
-        assert killed and len(seen) == ca.issued() == 2
+        assert killed and len(seen) == ca.issued() - spare == 2
         for client in clients:
             client.close()
