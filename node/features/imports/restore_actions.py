@@ -173,12 +173,9 @@ async def _take_album(
             for post, item in items
             if (media := _photo(rows, caller.user, post, item.number))
         ]
-        known = _same_album(rows, caller.user, planned.title, {media for _, media, _ in found})
-        reach = reach_of(rows, *known) if known else None
-    if known and reach and (reach.audience != audience or reach.contributors or reach.newest_link):
-        if known[1].photos or not found:
+        known = _same_album(rows, caller.user, planned, {media for _, media, _ in found})
+        if known and not _has_reach(rows, known, audience):
             return False  # its owner has changed who sees it, and would not expect more photos in it
-        known = None  # an empty namesake
     choices = AlbumChoices(planned.title, None, audience, planned.open, planned.newest_first)
     album_id, album = known or (await albums.create_album(caller, choices), Album(caller.user, planned.title))
     photos = tuple((post, media) for post, media, _ in found[:: -1 if planned.newest_first else 1])
@@ -199,13 +196,18 @@ def _photo(rows: Reader, user: int, post_id: int, number: int) -> int:
     return post.media[number].media if post.media[number].type.startswith("image/") else 0
 
 
-def _same_album(rows: Reader, user: int, title: str, media: set[int]) -> Listed | None:
-    """Return the user's album with this title that has one of the photos, or that an interrupted import has
-    left empty."""
-    same = (
-        (album_id, album)
-        for album_id, album in own_albums(rows, user)
-        if album.title == title
-        and not (media and album.photos and media.isdisjoint(stored_order(rows, album_id)))
-    )
-    return max(same, key=lambda listed: listed[1].photos, default=None)
+def _same_album(rows: Reader, user: int, planned: PlannedCollection, media: set[int]) -> Listed | None:
+    """Return the user's album with this title that has one of the photos and is none of the `namesakes`, or
+    that an interrupted import has left empty."""
+    titled = sorted(listed for listed in own_albums(rows, user) if listed[1].title == planned.title)
+    same = [listed for listed in titled if not media or not media.isdisjoint(stored_order(rows, listed[0]))]
+    if planned.namesakes < len(same):
+        return same[planned.namesakes]
+    empty = (listed for listed in titled if media and not listed[1].photos)
+    return next((listed for listed in empty if _has_reach(rows, listed, BY_NAME[planned.audience])), None)
+
+
+def _has_reach(rows: Reader, listed: Listed, audience: str) -> bool:
+    """Return whether this audience sees the album, and nobody else."""
+    reach = reach_of(rows, *listed)
+    return reach.audience == audience and not reach.contributors and not reach.newest_link

@@ -1,7 +1,7 @@
 """Archives of Heliograph itself (`archives/documents.py`); pure."""
 
 import re
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator
 from typing import Any, Final
 
@@ -226,8 +226,9 @@ def pins(_document: str, items: list[Any]) -> Iterator[Planned]:
 
 
 def albums(_document: str, items: list[Any]) -> Iterator[Planned]:
-    """Yield the person's own albums, with their own photos."""
-    for item in items:
+    """Yield the person's own albums, with their own photos. The oldest comes first, unlike in archives."""
+    older = defaultdict[str, list[set[tuple[str, int]]]](list)  # the photos of the albums with a title
+    for item in reversed(items):
         album = convert(item, _Album)
         if album is None or album.audience is None:
             continue
@@ -237,9 +238,12 @@ def albums(_document: str, items: list[Any]) -> Iterator[Planned]:
                 number = seen[photo.post] if photo.number is None else photo.number
                 photos.append(CollectedPost(_source_id(photo.post), number, photo.cover))
                 seen[photo.post] += 1
+        own = {(photo.post, photo.number) for photo in photos}
+        namesakes = sum(not own or not own.isdisjoint(other) for other in older[album.title])
+        older[album.title].append(own)
         yield PlannedCollection(
             "album", tuple(photos), album.title, album.text, album.audience, album.open,
-            album.order == "newest_first",
+            album.order == "newest_first", namesakes,
         )  # fmt: skip
 
 

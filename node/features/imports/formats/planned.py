@@ -151,6 +151,7 @@ class PlannedCollection(msgspec.Struct, frozen=True, forbid_unknown_fields=True)
     audience: AudienceName = "me"
     open: bool = False
     newest_first: bool = False
+    namesakes: Annotated[int, Meta(ge=0)] = 0  # older albums of the archive that could be taken for this one
 
 
 class PlannedSettings(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):

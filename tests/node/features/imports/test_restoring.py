@@ -225,6 +225,20 @@ async def test_what_a_client_would_lose_makes_a_draft(node):
     assert (await ada.call("GET", f"/v1/posts/{result['post_id']}"))["draft"]
 
 
+async def test_albums_with_one_title_stay_apart_and_in_order(node):
+    ada = await node.sign_up("ada")
+    post = await ada.post_photo()
+    photos = [{"post": f"/p/{post['id']}"}]
+    albums = [("everyone", photos), ("me", photos), ("me", photos), ("followers", []), ("close_friends", [])]
+    items = [{"title": "Walk", "audience": audience, "photos": photos} for audience, photos in albums]
+    plan = await planned(ada, items, "data/albums.json", "", restores=True)
+    for state in ("imported", "exists"):
+        for album in plan["collections"]:
+            assert (await ada.call("POST", "/v1/imports/collections", json=album))["state"] == state
+    made = (await ada.call("GET", f"/v1/users/{ada.id}/albums"))["albums"]
+    assert [(one["audience"], bool(one["cover"])) for one in made] == [(a, bool(p)) for a, p in albums]
+
+
 def halves():
     """A photo whose right half is cropped away."""
     image, file = Image.new("RGB", (64, 48), "blue"), BytesIO()
