@@ -191,6 +191,12 @@ def federation_on_ms(rows: Reader) -> int:
     return int(_setting(rows, _FEDERATION_ON) or 0)
 
 
+def welcome_changed_ms(rows: Reader) -> int:
+    """Return when the text of the front page was written."""
+    row = SETTINGS.get(rows, SettingKey(META_PARTITION, _WELCOME))
+    return row.at_ms if row else 0
+
+
 def _setting(rows: Reader, name: str) -> str:
     """Return the value of a cluster setting; empty if it is not set."""
     row = SETTINGS.get(rows, SettingKey(META_PARTITION, name))

@@ -12,7 +12,8 @@ import msgspec
 
 from node.features.accounts.mention_rows import ELSEWHERE, mention_times
 from node.features.accounts.username_commands import name_times
-from node.social.keys import CommentKey, PostKey, UserKey
+from node.social import site_texts
+from node.social.keys import SITE_PARTITION, CommentKey, PostKey, UserKey
 from node.social.mentions import COMMENT_LINKS, POST_MENTIONS, CommentLinksKey, PostMentionsKey
 from node.social.people import UserView
 from node.social.records import COMMENTS, POSTS, USERS, Post
@@ -30,7 +31,7 @@ CLOCKS_APART_MS: Final = 5000  # between the nodes that stamped a name and a tex
 class Written(NamedTuple):
     """The mentions of one text."""
 
-    item: int
+    item: int  # 0: a text of the site
     names: tuple[str, ...]  # in lower case
     created_ms: int | None = None  # None: the text may have been written at any time
     post: int = 0  # the item itself, or the post of a comment
@@ -83,6 +84,24 @@ def in_description(rows: Reader, find_user: FindUser, item: int, text: str) -> t
     return unlinked(rows, find_user, Written(item, names_in(text)))
 
 
+def in_site_text(rows: Reader, find_user: FindUser, name: str, text: str) -> tuple[str, ...]:
+    """Return the unlinked names of the text in force, such as the rules. A name is as old as the first of the
+    versions that have had it since."""
+    since: dict[str, int | None] = dict.fromkeys(names_in(text))
+    kept = set(since)
+    for _, version in site_texts.versions(rows, SITE_PARTITION) if kept else ():
+        if version.name == name:
+            kept.intersection_update(names_in(version.text))
+            since |= dict.fromkeys(kept, version.at_ms)
+    texts = [Written(0, (one,), at_ms) for one, at_ms in since.items()][:NAMES_MAX]
+    return (*(one for written in texts for one in unlinked(rows, find_user, written)), *[*since][NAMES_MAX:])
+
+
+def in_welcome(rows: Reader, find_user: FindUser, text: str, changed_ms: int) -> tuple[str, ...]:
+    """Return the unlinked names of the front page's text, which has no versions."""
+    return unlinked(rows, find_user, Written(0, names_in(text), changed_ms))
+
+
 def with_unlinked(rows: Reader, find_user: FindUser, user: UserView) -> UserView:
     """Return a user with the unlinked names of their bio."""
     names = in_description(rows, find_user, int(user.id), user.bio)
@@ -93,7 +112,7 @@ def unlinked(rows: Reader, find_user: FindUser, written: Written) -> tuple[str, 
     """Return the names that lead to an account which the author did not mean. A name that nobody has is not
     among them, so readers do not learn whether it is free or its holder is hidden from them."""
     holders = {name: user for name in written.names[:NAMES_MAX] if (user := find_user(rows, name))}
-    times = mention_times(rows, written.item) if holders else {}
+    times = mention_times(rows, written.item) if holders and written.item else {}
     users = list(holders.values())
     wrong = (
         name

@@ -5,6 +5,7 @@ from typing import Any
 
 from blake3 import blake3
 
+from node.features.accounts.mention_reads import in_site_text
 from node.features.accounts.waiting_account_commands import ANSWER_MAX
 from node.features.mail.mailer import Mailer
 from node.features.sign_in.entering import device_of, enter
@@ -31,7 +32,7 @@ from node.runtime.site_settings import (
     SiteChanges,
     SiteView,
 )
-from node.social.site_texts import ACCEPTED
+from node.social.site_texts import ACCEPTED, RULES
 from node.web.shell import Web, safe_path, version_in
 
 routes = Routes(WEB)
@@ -131,6 +132,8 @@ def sign_up_form(
         "site_sign_up": fields.get("site_sign_up", site.sign_up),
         "site_readers": fields.get("site_readers", site.readers),
     }
+    with web.node.database.read() as rows:
+        values["unlinked_in_rules"] = in_site_text(rows, web.node.find_user, RULES, site.rules)
     response = web.page(request, "sign_up.html", 403 if closed else status, **values)
     return response.add("Set-Cookie", set_cookie) if set_cookie else response
 

@@ -1,8 +1,9 @@
 """The pages of the site's texts: for everybody, for users who must accept them, and for admins."""
 
-from typing import Final
+from typing import Any, Final
 
 from cluster.partition.commands import Refused
+from node.features.accounts.mention_reads import in_site_text
 from node.features.site.actions import accept_version, publish_version
 from node.features.site.views import SiteTextView, TextVersion, read_text, version_views
 from node.http.request import Request, Response
@@ -30,9 +31,14 @@ routes = Routes(WEB)
 )
 def show_text(node: ReadNode, web: Web, request: Request, rows: Reader, name: str) -> Response:
     text = find_text(rows, node.site.view(), name)
-    return web.page(
-        request, "site_text.html", rows=rows, texts=[text], accepting=False, next="/", indexable=True
-    )
+    return _texts_page(node, web, request, rows, [text], accepting=False, next="/", indexable=True)
+
+
+def _texts_page(
+    node: ReadNode, web: Web, request: Request, rows: Reader, texts: list[SiteTextView], **values: Any
+) -> Response:
+    unlinked = {text.name: in_site_text(rows, node.find_user, text.name, text.text) for text in texts}
+    return web.page(request, "site_text.html", rows=rows, texts=texts, unlinked=unlinked, **values)
 
 
 def find_text(rows: Reader, site: SiteView, name: str) -> SiteTextView:
@@ -50,9 +56,7 @@ def accept_page(node: ReadNode, web: Web, request: Request, rows: Reader) -> Res
     site = node.site.view()
     texts = [find_text(rows, site, name) for name in ACCEPTED if name in site.texts]
     following = safe_path(request.query.get("next", "/"))
-    return web.page(
-        request, "site_text.html", rows=rows, texts=texts, accepting=web.must_accept(request), next=following
-    )
+    return _texts_page(node, web, request, rows, texts, accepting=web.must_accept(request), next=following)
 
 
 @routes.add("POST", ACCEPT, "Accept the site's texts")

@@ -5,6 +5,7 @@ from typing import Any, Final
 
 from cluster.clock import now_ms
 from cluster.row_cache.exactness import exactness
+from node.features.accounts.mention_reads import in_site_text, in_welcome
 from node.features.feeds.reader import Feeds
 from node.features.follows import reads as listings
 from node.features.posts import reads as post_pages
@@ -12,9 +13,10 @@ from node.features.posts.views import PostView, decode_post
 from node.features.sign_up.invitations import SiteInvitations
 from node.http.request import Request, Response
 from node.runtime.node import ReadNode
-from node.runtime.site_settings import CHOSEN, MEMBERS, SiteView
+from node.runtime.site_settings import CHOSEN, MEMBERS, SiteView, welcome_changed_ms
 from node.social import visibility
 from node.social.people import NOBODY
+from node.social.site_texts import RULES
 from node.web.rendering import OpenGraph, shortened
 from node.web.shell import Web
 from storage.rows import Reader
@@ -70,6 +72,9 @@ def welcome(
     is_empty = not posts and not is_preview and not node.site.has_accounts()
     is_new = is_empty and node.get(SiteInvitations).first_admin_invitation() is not None
     is_indexable = not is_preview and all(visibility.allows_indexing(rows, int(p.user.id)) for p in posts)
+    changed_ms = welcome_changed_ms(rows) if site.welcome == node.site.view().welcome else now_ms()
+    values["unlinked_in_welcome"] = in_welcome(rows, node.find_user, site.welcome, changed_ms)
+    values["unlinked_in_rules"] = in_site_text(rows, node.find_user, RULES, site.rules)
     return web.page(
         request, "welcome.html", tiles=posts, og=graph, goodbye=GOODBYE in request.query, site=site,
         is_new=is_new, preview=is_preview, indexable=is_indexable, **values,

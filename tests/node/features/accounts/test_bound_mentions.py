@@ -20,6 +20,7 @@ from node.features.posts.comment_commands import AddComment, Added
 from node.social.keys import UserKey
 from node.social.people import user_named
 from node.social.records import COMMENTS, USERS
+from tests.node.features.booking.test_api import new_event
 from tests.node.features.federation.peers import actor_of, federating, note_of
 from tests.node.features.stories.test_api import uploaded
 from tests.node.node_fixture import PASSWORD
@@ -142,6 +143,30 @@ def test_names_in_imported_texts_mean_nobody_here(network, ann):
         files = (network.imported_file(author),)
         command = ImportPost(author, b"c" * 16, at_ms, "@ben", "", (), files, False)
         assert in_caption(network, network.run(author, command, Imported).post) == unlinked
+
+
+@pytest.mark.slow
+async def test_texts_of_the_site_and_of_events_do_not_lead_to_the_next_holder(node, monkeypatch):
+    monkeypatch.setattr(deletion, "NAME_RESTS_MS", 1)
+    ada, ben = await node.sign_up("ada"), await node.sign_up("ben")
+    text = "Ask @ben or @ada"
+    (await node.admin.post("/v1/admin/site", json={"rules": text, "welcome": text})).raise_for_status()
+    (await node.admin.post("/v1/admin/announcements", json={"title": "Hi", "text": text})).raise_for_status()
+    event = await ada.call("POST", "/v1/booking/events", json=new_event(text=text, seats=5))
+
+    async def links():
+        pages = ("/", "/sign-up", "/docs/site/rules", f"/events/{event['id']}")
+        html = [(await node.http.get(page)).text for page in pages]
+        [announcement] = (await ada.call("GET", "/v1/announcements"))["announcements"]
+        assert all('/@ada">@ada' in body for body in html)
+        return [body.count('/@ben"') for body in html], announcement["unlinked_mentions"]
+
+    assert await links() == ([2, 1, 1, 1], [])
+    await ben.call("POST", "/v1/users/me/delete", json={"password": PASSWORD})
+    await node.settled()
+    await node.sign_up("ben")
+    (await node.admin.post("/v1/admin/site", json={"rules": text + "!", "welcome": text})).raise_for_status()
+    assert await links() == ([0] * 4, ["ben"])
 
 
 @pytest.mark.slow
