@@ -19,7 +19,7 @@ from node.social.keys import POST_ROWS, PostKey
 from node.social.records import POSTS
 from node.social.visibility import require_own_post
 from storage.keys import U64, Id, Key
-from storage.records import Codec
+from storage.records import GrownCodec
 from storage.rows import Reader, Table
 
 PHOTOS_MAX: Final = 500  # of a post: its page shows them all
@@ -43,9 +43,10 @@ class GuestPhoto(msgspec.Struct, array_like=True, frozen=True):
     added_ms: int
     state: str  # SHOWN | WAITING | HELD
     before: str = ""  # the state of a held photo before a check has found it
+    reach: str = ""  # for whom it was added (`posts/guest_consent_rows.py`)
 
 
-GUEST_PHOTOS: Final = Table(GuestPhotoKey, Codec(GuestPhoto))
+GUEST_PHOTOS: Final = Table(GuestPhotoKey, GrownCodec(GuestPhoto))
 
 
 class AcceptGuestPhoto(msgspec.Struct, array_like=True, frozen=True, tag=423):

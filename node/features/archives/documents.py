@@ -14,6 +14,7 @@ from node.features.messages.reads import kept_messages
 from node.features.posts import views as post_views
 from node.features.posts.choices import ALL_RIGHTS_RESERVED
 from node.features.posts.draft_commands import drafts
+from node.features.posts.guest_consent_rows import FOR_FOLLOWERS, is_given_for, reach_of
 from node.features.posts.reads import visible_users
 from node.features.posts.switch_rows import switches_of
 from node.features.posts.warning_rows import split_caption
@@ -29,7 +30,7 @@ from node.social.publication import is_hidden, is_imported
 from node.social.records import COMMENTS, MEDIA, POSTS, USERS, Media, PhotoEdit, Post, User
 from node.social.story_rows import every_story
 from node.social.validation import IMPORT_MARK_BYTES
-from node.social.visibility import is_closed, is_gone, may_federate
+from node.social.visibility import NOBODY, is_closed, is_gone, may_federate
 from storage.ids import ID_MAX, time_of
 from storage.rows import Reader
 
@@ -62,7 +63,7 @@ class ArchivedMedium(msgspec.Struct, frozen=True):
     preview: str | None = None  # a JPEG file, of photos that browsers do not show, and of edited ones
     added_by: str = ""  # the name of the guest who added it
     edit: PhotoEdit | None = None  # what others saw of `file`, which is the whole original
-    accepted: bool | None = None  # of a guest's photo: others see it. Null in older archives
+    accepted: bool | None = None  # of a guest's photo: all readers of the post see it. Null in older archives
 
 
 class ArchivedComment(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -230,7 +231,7 @@ def _archived(rows: Reader, post_id: int, post: Post) -> tuple[ArchivedPost, lis
         comments=tuple(reversed(list(islice(comments_of(rows, post_id, post.author), COMMENTS_MAX)))),
         comment_count=post.comments,
         all_comments=f"comments/{post_id}.json" if post.comments > COMMENTS_MAX else None,
-        guest_photos=_guest_photos(rows, post_id, post.author, files),
+        guest_photos=_guest_photos(rows, post_id, post, files),
         warning=split_caption(rows, post_id, post)[0],
         comments_off=switches.comments_off,
         reposts_off=switches.reposts_off,
@@ -285,15 +286,18 @@ def sent_photos(rows: Reader, owner: int, beyond: int, limit: int) -> tuple[list
 
 
 def _guest_photos(
-    rows: Reader, post_id: int, author: int, files: list[OriginalFile]
+    rows: Reader, post_id: int, post: Post, files: list[OriginalFile]
 ) -> tuple[ArchivedMedium, ...]:
     """Return the photos that guests added, without forbidden ones."""
     photos = []
     for media_id, photo in guest_photos.photos_of(rows, post_id):
-        medium = get_medium(rows, author, media_id)
+        medium = get_medium(rows, post.author, media_id)
         if medium is not None and photo.state != guest_photos.HELD:
             archived = archived_medium(media_id, medium, "", files)
-            accepted = photo.state == guest_photos.SHOWN
+            accepted = photo.state == guest_photos.SHOWN and (
+                reach_of(rows, post) == FOR_FOLLOWERS
+                or is_given_for(rows, post.author, media_id, photo, NOBODY)
+            )
             photos.append(msgspec.structs.replace(archived, added_by=photo.name, accepted=accepted))
     return tuple(photos)
 

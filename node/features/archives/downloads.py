@@ -11,6 +11,7 @@ from typing import Final, NamedTuple
 from node.features.archives.bundle import BundledFile
 from node.features.archives.documents import EXTENSIONS
 from node.features.media.derived_queue import Photo
+from node.features.posts.guest_consent_rows import is_given_for
 from node.social import blob_references
 from node.social import media as media_rows
 from node.social.guest_photos import HELD, SHOWN, photos_of
@@ -59,6 +60,7 @@ def _of_post(
             media_id
             for media_id, photo in photos_of(rows, post_id)
             if photo.state == SHOWN or (post.author == viewer and photo.state != HELD)
+            if is_given_for(rows, post.author, media_id, photo, viewer)
         ]
         names |= {media_id: f"{name}-guest-{number}" for number, media_id in enumerate(seen, 1)}
     media = MEDIA.get_many(rows, [MediaKey(post.author, media_id) for media_id in names])

@@ -25,6 +25,7 @@ from node.features.guests import actions
 from node.features.guests.links import LINK_PATH, Guest, find_guest
 from node.features.guests.views import view_guest_photos
 from node.features.posts import reads as post_pages
+from node.features.posts.guest_consent_rows import reach_of
 from node.features.posts.photo_form import OVERHEAD_BYTES, file_chunks
 from node.features.posts.reads import GridCursor, SeenPost
 from node.features.posts.views import PostView, Renderer
@@ -142,11 +143,12 @@ def shared_album(node: Node, rows: Reader, guest: Guest) -> tuple[Listed, AlbumV
 
 
 def post_page(node: Node, web: Web, request: Request, rows: Reader, guest: Guest, post_id: int) -> Response:
-    view = view_post(node, guest, post_pages.post_page(rows, post_id, GUESTS))
+    seen = post_pages.post_page(rows, post_id, GUESTS)
+    view = view_post(node, guest, seen)
     return guest_page(
         web, request, "guest_post.html", guest=guest, view=view, told=told(web, request),
         photos=view_guest_photos(node, rows, post_id, guest.user, GUESTS),
-        at_once_max=AT_ONCE_MAX, name_max=NAME_MAX,
+        at_once_max=AT_ONCE_MAX, name_max=NAME_MAX, reach=reach_of(rows, seen.post),
     )  # fmt: skip
 
 

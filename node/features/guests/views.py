@@ -6,6 +6,7 @@ import msgspec
 
 from cluster.clock import now_ms
 from node.features.guests.links import LINK_PATH, token_of
+from node.features.posts.guest_consent_rows import is_given_for
 from node.features.posts.views import Renderer
 from node.http.media_files import MODERATORS
 from node.runtime.node import Node, ReadNode
@@ -67,6 +68,8 @@ def view_guest_photos(
         state = _state(photo, medium)
         is_new = state == "processing" and photo.state == SHOWN
         if medium is None or not (sees_all or state == SHOWN or (sees_new and is_new)):
+            continue
+        if not (sees_all or is_given_for(rows, author, media_id, photo, viewer)):
             continue
         small = large = None
         if medium.variants and (state != HELD or viewer == MODERATORS):

@@ -22,6 +22,7 @@ from node.features.media.upload_commands import UPLOAD_PROMISE_MS, Promised, pro
 from node.features.posts.choices import Choices, changed_more, new_more
 from node.features.posts.comment_commands import end_comments
 from node.features.posts.draft_commands import plan, planned
+from node.features.posts.guest_consent_rows import keep_earlier_reach
 from node.features.posts.like_commands import end_likes
 from node.features.posts.reposter_rows import forget_reposters, reposters_of
 from node.features.posts.switch_rows import put_switches, switches_of
@@ -317,6 +318,8 @@ def edit_post(apply: Apply, command: EditPost) -> None:
         if not is_draft(post):
             grids.move(apply, command.post, post, edited)
         POSTS.put(apply, PostKey(command.post), edited)
+    if audience_of(edited) != audience_of(post):
+        keep_earlier_reach(apply, command.post, post)
     if post.published and audience_of(edited) != audience_of(post):
         change_audience(apply, command.post, post, edited)
         _send_anew(apply, command.post, post, edited)
