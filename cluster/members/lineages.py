@@ -16,6 +16,7 @@ PREFIX: Final = "lineage/"
 CURRENT: Final = "current"  # for new objects; nodes that begin at the same time may each make one
 INHERITED: Final = "inherited"
 ADOPTED: Final = "adopted"
+UNMARKED: Final = "unmarked"  # owned, but a copy of version 1.0 may use it too, and leaves no mark
 
 
 class Lineages(NamedTuple):
@@ -23,6 +24,7 @@ class Lineages(NamedTuple):
     owned: frozenset[int] = frozenset()
     inherited: frozenset[int] = frozenset()
     adopted: frozenset[int] = frozenset()  # of the owned ones
+    unmarked: frozenset[int] = frozenset()  # likewise
 
 
 def setting(lineage: int) -> str:
@@ -38,7 +40,8 @@ def read(rows: Reader) -> Lineages:
     inherited = frozenset(lineage for lineage, state in states.items() if state == INHERITED)
     current = max((lineage for lineage, state in states.items() if state == CURRENT), default=0)
     adopted = frozenset(lineage for lineage, state in states.items() if state == ADOPTED)
-    return Lineages(current, frozenset(states) - inherited, inherited, adopted)
+    unmarked = frozenset(lineage for lineage, state in states.items() if state == UNMARKED)
+    return Lineages(current, frozenset(states) - inherited, inherited, adopted, unmarked)
 
 
 def inherit(rows: Writer, now_ms: int) -> None:

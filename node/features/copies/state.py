@@ -113,8 +113,8 @@ class Copies:
             await self._database.require_current(META_PARTITION)
             with self._database.read() as rows:
                 owned = lineages.read(rows).owned
-            for lineage in owned:  # first, because a copy deletes what it owns without asking the bucket
-                await self._set(lineages.setting(lineage), lineages.INHERITED)
+            # First, because a copy deletes what it owns without asking the bucket.
+            await self.set_lineages(owned, lineages.INHERITED)
             await self._set(COPY, f"{secrets.token_hex(4)} {evidence}")
             await self.settle()
 
@@ -148,6 +148,10 @@ class Copies:
                 log.warning("origin_not_saved", reason=str(error))
                 return False
             return True
+
+    async def set_lineages(self, numbers: Iterable[int], state: str) -> None:
+        for lineage in numbers:
+            await self._set(lineages.setting(lineage), state)
 
     async def _set(self, setting: str, value: str) -> None:
         command = meta.encode(meta.SetSetting(setting, value))

@@ -317,9 +317,10 @@ class Mover:
         if adopts:
             await copies.adopt()
             await self._effects.require_current(META_PARTITION)
-            for lineage in self._effects.lineages().inherited:
+            known = self._effects.lineages()
+            for lineage in known.inherited | known.unmarked:
                 await self._effects.set(lineages.setting(lineage), lineages.ADOPTED)
-        if not await self._node.get(Ownership).confirm(renews=True):
+        if not await self._node.get(Ownership).confirm(renews=True, searches=True):
             reason = self.store.last_error or "too few nodes are reachable"
             raise Refused("unavailable", f"it is unknown whether the bucket belongs to this site: {reason}")
         before = self._effects.deleted
@@ -357,8 +358,8 @@ class Mover:
             while not self._is_possible():
                 await trio.sleep(TICK_S)
             try:
-                if self._is_listing_due():
-                    await self._compare()
+                if self._is_listing_due() and (await self._compare()).kept:
+                    await self._node.get(Ownership).confirm(searches=True)
             except (Postponed, Refused) as error:
                 log.warning("bucket_not_listed", reason=str(error))
             await trio.sleep(random.uniform(0.5, 1.5) * LISTING_CHECK_S)
@@ -371,7 +372,7 @@ class Mover:
         if last is None or int(last.value, 16) not in known.owned:
             if known.inherited:
                 return True
-            last = stored.get(lineages.setting(known.current))
+            last = stored.get(lineages.setting(known.current or max(known.unmarked, default=0)))
         return last is not None and now_ms() - last.at_ms >= LISTING_INTERVAL_MS
 
     # --- alerts ----------------------------------------------------------------------------------------

@@ -6,11 +6,13 @@ does so second finds a mark that it has not written, and its site becomes a copy
 replaces the marks of all nodes that are not its members, so the original notices that too.
 
 Earlier versions write no marks. So before the first one, the bucket is searched for objects that the rows do
-not know, which only another site with the same lineage can have uploaded.
+not know, which only another site with the same lineage can have uploaded. That site may also upload
+later. So the lineage ends, its unknown objects are never deleted, and each sweep searches for them again.
 """
 
 import math
 import secrets
+from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
@@ -23,6 +25,7 @@ from cluster.partition.keys import META_PARTITION
 from cluster.replication.waiters import Postponed
 from node.blobs.services import BlobServices
 from node.buckets.errors import BucketError
+from node.buckets.retries import patiently
 from node.features.copies.state import Copies
 from node.features.offload.rules import OffloadRules
 from node.runtime.logs import get_logger
@@ -75,12 +78,12 @@ class Ownership:
         await trio.sleep(FIRST_CHECK_S_MAX)
         self._copies.await_bucket(False)
 
-    async def confirm(self, *, renews: bool = False) -> bool:
+    async def confirm(self, *, renews: bool = False, searches: bool = False) -> bool:
         """Return whether the rows now say truly which objects are this site's; False if that is unknown."""
         async with self._checking:
             if self._copies.origin.pending:
                 return False
-            if not renews and trio.current_time() < self._trusted_until:
+            if not (renews or searches) and trio.current_time() < self._trusted_until:
                 return True
             try:
                 # Peers refuse the copy of a single member, which must leave the member's mark alone.
@@ -90,6 +93,8 @@ class Ownership:
                 results = [await self._check_bucket(it, renews, is_adopted) for it in self._store.buckets]
                 if is_adopted and all(results):
                     await self._copies.note(adoption=adoption)
+                if searches and not adoption:
+                    await self._search()
             except (BucketError, Refused, Postponed) as error:
                 log.info("bucket_owner_unknown", reason=str(error))
                 return False
@@ -101,11 +106,11 @@ class Ownership:
         copies, bucket = self._copies, self._store.buckets[number]
         if copies.standing().copy:  # it owns only what it has uploaded itself
             return False
-        mark = await self._store.call(number, partial(self._read, bucket))
+        mark = await patiently(partial(self._store.call, number, partial(self._read, bucket)))
         # One bucket may have two URLs, so the marks of all count.
         is_own = any(mark in marks for marks in copies.origin.marks.values())
         if not (is_adopted or is_own or (not mark and await self._is_unused(number))):
-            await copies.become_copy(f"another copy of it has used the bucket {bucket.url}")
+            await self._give_way(number)
             return False
         try:
             return renews and await self._renew(number, mark, is_adopted)
@@ -143,21 +148,43 @@ class Ownership:
 
     async def _marks(self, number: int) -> list[str]:
         bucket = self._store.buckets[number]
-        return await self._store.call(number, lambda: list(bucket.children(self._folder)))
+        return await patiently(partial(self._store.call, number, lambda: list(bucket.children(self._folder))))
 
     async def _is_unused(self, number: int) -> bool:
         """Return whether no other copy seems to have used a bucket in which this node has no mark."""
-        with self._node.database.read() as rows:
-            has_uploaded = bool(lineages.read(rows).owned)
-        if has_uploaded and number not in self._searched and not await self._marks(number):
-            for partition in range(self._node.get(BlobServices).index.partitions):
-                has_strangers = await self._rules.has_strangers(number, partition)
-                if has_strangers is None:
-                    raise Refused("unavailable", str(self._store.last_error))
-                if has_strangers:
-                    return False
+        known = self._lineages()
+        if known.owned and number not in self._searched and not await self._marks(number):
+            if await self._has_strangers(number, known.owned):
+                return False
+            if not self._copies.origin.marks:
+                await self._copies.set_lineages(known.owned, lineages.UNMARKED)
         self._searched.add(number)
         return True
+
+    def _lineages(self) -> lineages.Lineages:
+        with self._node.database.read() as rows:
+            return lineages.read(rows)
+
+    async def _search(self) -> None:
+        for number in self._store.buckets:
+            unmarked = self._lineages().unmarked
+            if unmarked and await self._has_strangers(number, unmarked):
+                await self._give_way(number)
+                with suppress(BucketError):  # or the original would become a copy when it is upgraded
+                    await self._store.call(number, partial(self._store.buckets[number].delete, self._name))
+
+    async def _has_strangers(self, number: int, among: frozenset[int]) -> bool:
+        for partition in range(self._node.get(BlobServices).index.partitions):
+            has_strangers = await self._rules.has_strangers(number, partition, among)
+            if has_strangers is None:
+                raise Refused("unavailable", str(self._store.last_error))
+            if has_strangers:
+                return True
+        return False
+
+    async def _give_way(self, number: int) -> None:
+        url = self._store.buckets[number].url
+        await self._copies.become_copy(f"another copy of it has used the bucket {url}")
 
 
 def _with_checksum(text: str) -> str:

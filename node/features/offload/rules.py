@@ -77,7 +77,7 @@ class Swept(msgspec.Struct):
     listed: int = 0
     deleted: int = 0
     missing: int = 0  # or of a wrong size
-    kept: int = 0  # unused, but inherited
+    kept: int = 0  # unused, but inherited or unmarked
     foreign: int = 0  # of a restored copy of this site
 
 
@@ -295,8 +295,8 @@ class OffloadRules:
             await self._effects.rest()
         return True
 
-    async def has_strangers(self, bucket: int, partition: int) -> bool | None:
-        """Return whether the bucket has objects of this site's lineages that no row names; None if the
+    async def has_strangers(self, bucket: int, partition: int, among: frozenset[int]) -> bool | None:
+        """Return whether the bucket has objects of these lineages that no row names; None if the
         listing fails. An object that is deleted meanwhile loses its row afterwards, so a second listing lacks
         it."""
         strangers: set[Entry] | None = None
@@ -308,7 +308,7 @@ class OffloadRules:
             suspects, strangers = [it for it in listed if strangers is None or it in strangers], set()
             for entries in _portions(suspects):
                 with self._effects.read() as rows:
-                    owned = lineages.read(rows).owned
+                    owned = lineages.read(rows).owned & among
                     strangers.update(
                         it for it in entries if it[1].lineage in owned and not _has_row(rows, *it)
                     )
@@ -343,7 +343,7 @@ class OffloadRules:
                 elif is_earlier and blob and not loose and not is_replaced:
                     if blob.size == stored.size:
                         found.append((digest, stored))
-                elif stored.lineage in known.owned:
+                elif stored.lineage in known.owned and (loose or stored.lineage not in known.unmarked):
                     orphans.append((digest, stored))
                 else:
                     swept.kept += 1

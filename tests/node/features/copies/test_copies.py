@@ -2,12 +2,13 @@
 
 import json
 import shutil
-from contextlib import AsyncExitStack
+from contextlib import AsyncExitStack, asynccontextmanager
 from functools import partial
 
 import pytest
 import trio
 
+from node.buckets import retries
 from node.features.offload import ownership
 from node.operations.backups.restore import restore
 from node.operations.backups.sites import find_backup
@@ -138,6 +139,37 @@ async def test_a_copy_deletes_nothing_from_the_bucket_until_it_is_adopted(tmp_pa
 
 
 @pytest.mark.slow
+async def test_a_clone_that_tries_the_upgrade_keeps_what_the_earlier_version_uploads_later(
+    tmp_path, store, monkeypatch
+):
+    @asynccontextmanager
+    async def earlier_version():
+        with monkeypatch.context() as patch:
+            patch.setattr(ownership.Ownership, "_check_bucket", lambda *_: trio.sleep(0))  # it has no marks
+            async with running(tmp_path / "site", *store.flags, *AT_ONCE) as node:
+                yield node
+                await until(lambda: not files(node))
+
+    async with earlier_version() as node:
+        await (await node.sign_up("ada")).post_photo()
+    clone = partial(running, cloned(node.data, tmp_path / "clone"), *store.flags, *AT_ONCE)
+    async with clone() as node:
+        await sweep(node)
+        assert await evidence(node) == ""
+    async with earlier_version() as node:
+        await (await node.sign_in("ada")).post_photo(picture((1, 2, 3)))
+    live = names(store)
+    async with clone() as node:
+        with monkeypatch.context() as patch:  # as if the objects had come after the search
+            patch.setattr(ownership.Ownership, "_search", lambda _: trio.sleep(0))
+            assert (await sweep(node))["kept"] and names(store) == live
+        assert (await sweep(node))["kept"] and names(store) == live
+        assert "has used the bucket" in await evidence(node)
+    async with running(tmp_path / "site", *store.flags, *AT_ONCE) as node:
+        assert (await sweep(node))["missing"] == 0 and await evidence(node) == ""
+
+
+@pytest.mark.slow
 async def test_a_full_bucket_stays_the_site_s_own_and_an_unreadable_mark_stops_deletions(tmp_path, store):
     site = partial(running, tmp_path / "site", *store.flags, *AT_ONCE)
     async with site() as node:
@@ -153,6 +185,9 @@ async def test_a_full_bucket_stays_the_site_s_own_and_an_unreadable_mark_stops_d
         for _ in range(ownership.MARKS_KEPT + 1):
             await sweep(node)
         assert not names(store) and await evidence(node) == ""
+        refusals = [error(503, "SlowDown") for _ in range(2 * retries.ATTEMPTS)]
+        store.fault = lambda request: refusals.pop() if refusals else None
+        await sweep(node)  # it waits for the mark
 
 
 @pytest.mark.slow
