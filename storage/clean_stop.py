@@ -33,13 +33,15 @@ def is_marked(data: Path) -> bool:
 
 
 def describes_other_files(data: Path) -> bool:
-    """Return whether there is a mark, and none of the shards' files is one that it describes."""
+    """Return whether there is a mark, and the shards' files are copies of those that it describes. Files of
+    other sizes come from a compaction."""
     try:
         _, *lines = (data / STOPPED).read_text(errors="replace").splitlines()
     except (OSError, ValueError):
         return False
-    inodes = {line.partition(" ")[0] for line in lines}
-    return bool(inodes) and inodes.isdisjoint(str(path.stat().st_ino) for path in data.glob(_SHARD_FILES))
+    before, now = ([line.split()[:2] for line in it] for it in (lines, _describe(data).splitlines()))
+    has_same_sizes = bool(before) and [it[1:] for it in before] == [it[1:] for it in now]
+    return has_same_sizes and {it[0] for it in before}.isdisjoint(it[0] for it in now)
 
 
 def take(directory: DataDirectory) -> bool:

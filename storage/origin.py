@@ -52,7 +52,7 @@ def load(data: Path) -> Origin:
     try:
         stored = msgspec.json.decode((data / ORIGIN).read_bytes(), type=Origin)
     except (FileNotFoundError, msgspec.DecodeError):  # earlier versions have no such file
-        stored = Origin(COPIED if clean_stop.describes_other_files(data) else "")
+        stored = Origin(COPIED if _has_inodes(data) and clean_stop.describes_other_files(data) else "")
     here = _place_of(data)
     if stored.place == here:
         return stored
@@ -79,8 +79,12 @@ def _difference(before: Place, now: Place) -> str:
     return CLONED if has_other_id or has_other_cards else ""
 
 
+def _has_inodes(data: Path) -> bool:
+    return not file_system_type(data).startswith(WITHOUT_INODES)
+
+
 def _place_of(data: Path) -> Place:
-    has_inodes = not file_system_type(data).startswith(WITHOUT_INODES)
+    has_inodes = _has_inodes(data)
     cards = (
         _digest(card / "address")
         for card in sorted(INTERFACES.glob("*"))

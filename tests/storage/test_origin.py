@@ -55,6 +55,15 @@ def test_a_cloned_machine_is_noticed(data, machine_id, cards, pending):
     assert origin.load(data).pending == pending
 
 
+@pytest.mark.parametrize("cause", ["compaction", "a file system without lasting inodes"])
+def test_an_earlier_version_s_directory_is_no_copy_only_because_of_other_inodes(data, monkeypatch, cause):
+    (data / "new").write_bytes(b"rows" if cause == "compaction" else b"")
+    (data / "new").rename(data / "shards/00/data.mdb")
+    if cause != "compaction":
+        monkeypatch.setattr(origin, "file_system_type", lambda _: "fuse.mergerfs")
+    assert origin.load(data).pending == ""
+
+
 def test_a_damaged_file_is_replaced(data):
     (data / ORIGIN).write_text("{")
     assert origin.load(data).pending == "" and origin.load(data).place
