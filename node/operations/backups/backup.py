@@ -181,7 +181,7 @@ async def create(
         manifest = Manifest(
             format=FORMAT_VERSION,
             node_id=identity.node_id,
-            cluster=site_name(source.secret),
+            cluster=site_name(source.secret, source.copy),  # version 1.0 prunes by this field
             began=_rfc3339(began),
             ended=_rfc3339(time.time()),
             shard_count=identity.shard_count,

@@ -10,7 +10,7 @@ import pytest
 import trio
 
 from node.operations.admin.backup_check import CheckRequest, check_backup
-from node.operations.backups.backup_format import backups_in, listed_names, read_summary
+from node.operations.backups.backup_format import backups_in, listed_names, open_backup, read_summary
 from node.operations.backups.restore import restore
 from node.operations.backups.verification import Rotation, verify
 from tests.node.features.copies.test_copies import adopt, evidence
@@ -51,6 +51,8 @@ async def test_a_site_prunes_only_its_own_backups_and_a_restore_chooses_among_no
         refused = run("backup", "restore", destination, *words, status=1).output
         assert all(str(newest) in refused for newest in (live[1], *others)) and f"{live[0]} " not in refused
     assert len({it["site"] for it in json.loads((await command("list", destination, "--json")).stdout)}) == 4
+    clusters = {open_backup(it, PASSPHRASE).manifest.cluster for it in backups_in(destination)}
+    assert len(clusters) == 4  # an original that still runs version 1.0 prunes by them
     await adopt(tmp_path / "practice")
     async with running(tmp_path / "practice") as node:
         await evidence(node)
