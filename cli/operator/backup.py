@@ -1,10 +1,12 @@
 """`heliograph backup …`: `create`, `status` and `restore-photos` call the node, the others need none."""
 
 import os
+import signal
 import sys
+import threading
 import time
-from collections.abc import Iterator
-from contextlib import closing, contextmanager, redirect_stdout
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, closing, contextmanager, redirect_stdout
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
@@ -72,6 +74,22 @@ def _given_access(key_file: str | None, region: str | None) -> "Access":
 
 
 @contextmanager
+def _interruption() -> Iterator[Callable[[], bool]]:
+    """Yield a function that tells threads that wait for a bucket of Ctrl-C, which reaches only this one."""
+    interrupted = threading.Event()
+
+    def interrupt(*_: object) -> None:
+        interrupted.set()
+        raise KeyboardInterrupt
+
+    is_main = threading.current_thread() is threading.main_thread()
+    with ExitStack() as stack:
+        if is_main and signal.getsignal(signal.SIGINT) is signal.default_int_handler:
+            stack.callback(signal.signal, signal.SIGINT, signal.signal(signal.SIGINT, interrupt))
+        yield interrupted.is_set
+
+
+@contextmanager
 def located(
     name: str, key_file: str | None, region: str | None, file: Path | None, flags: tuple[str, ...]
 ) -> Iterator["Location"]:
@@ -85,8 +103,10 @@ def located(
         of_service = service_option(installation_root(), "--config")
         file = of_service if of_service and os.access(of_service, os.R_OK) else None
     try:
-        with redirect_stdout(sys.stderr):  # log lines must not become part of the JSON
-            yield locate(name, access_to(name, loaded(file, flags), access) if is_url(name) else access)
+        # Log lines must not become part of the JSON.
+        with redirect_stdout(sys.stderr), _interruption() as is_interrupted:
+            access = access_to(name, loaded(file, flags), access) if is_url(name) else access
+            yield locate(name, access, is_interrupted)
     except FAILURES as error:
         fail(describe(error, name))
 

@@ -5,6 +5,8 @@ import os
 import signal
 import subprocess
 import sys
+import threading
+import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from functools import partial
@@ -15,6 +17,7 @@ from click.testing import CliRunner
 from werkzeug.wrappers import Response
 
 from cli.main import main
+from cli.operator.backup import located
 from node.buckets.client import Bucket
 from node.buckets.errors import BucketError
 from node.buckets.signature import read_key
@@ -24,6 +27,7 @@ from node.operations.backups.bucket_access import Access, access_to, locate
 from node.operations.backups.bucket_lock import BucketLock
 from node.operations.backups.bucket_store import BucketStore
 from node.operations.backups.locations import PIECE_BYTES, open_file
+from node.operations.backups.parallel import in_threads
 from node.runtime.settings_sources import load
 from storage.directory import DataDirectory, DirectoryForeign
 from storage.part_list import PART_BYTES
@@ -69,6 +73,27 @@ def test_the_key_of_the_photos_is_only_for_their_host(store):
     assert access_to("http://127.0.0.1:1/other", settings) == Access()
     assert "--key-file" in run("backup", "list", store.url, status=1).output
     assert "hunter2" not in run("backup", "list", store.url.replace("//", "//id:hunter2@"), status=1).output
+
+
+def test_ctrl_c_ends_the_waiting_of_a_command_s_threads(store, monkeypatch):
+    monkeypatch.setattr("node.buckets.retries.PATIENCE_S", 5)
+    requests = []
+
+    def throttle(request):
+        if not requests:
+            time.sleep(0.05)  # until the command waits for its thread
+            signal.pthread_kill(threading.main_thread().ident, signal.SIGINT)
+        requests.append(request)
+        return Response(status=503, headers={"Retry-After": "1"})
+
+    store.fault = throttle
+    before = signal.signal(signal.SIGINT, signal.default_int_handler)
+    try:
+        with pytest.raises(KeyboardInterrupt), located(store.url, store.key_file, None, None, ()) as root:
+            list(in_threads(lambda name: (root / name).read_bytes(), "a"))
+    finally:
+        signal.signal(signal.SIGINT, before)
+    assert len(requests) == 1
 
 
 @pytest.mark.parametrize("size", [0, 99, 100, 101, 750])
