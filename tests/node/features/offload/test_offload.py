@@ -117,6 +117,9 @@ async def test_earlier_photos_move_to_a_bucket_to_another_and_back(tmp_path, sto
         store.bucket().delete(lost)
         assert (await sweep(node))["missing"] == 1
         await until(lambda: len(names(store)) == len(before))  # from the cache
+        with trio.fail_after(10):  # the rows must name the new object before the cache is deleted
+            while (await sweep(node))["missing"]:
+                pass
     shutil.rmtree(data / "cache")
     with running_moto(tmp_path / "other") as other:
         async with running(data, *other.flags, *as_old(store), *AT_ONCE) as node:
