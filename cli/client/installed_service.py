@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Final
 
 UNIT: Final = "etc/systemd/system/heliograph.service"  # below the root
+USUAL_DATA: Final = "var/lib/heliograph"  # below the root
 ROOT_VARIABLE: Final = "HELIOGRAPH_ROOT"
 
 

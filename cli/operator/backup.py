@@ -14,7 +14,7 @@ import click
 import msgspec
 
 from cli.client.admin_client import AdminClient, Target, admin, data_option, target_options
-from cli.client.installed_service import installation_root, service_data, service_option
+from cli.client.installed_service import USUAL_DATA, installation_root, service_data, service_option
 from cli.client.node_names import ID_SHOWN
 from cli.client.output import (
     called,
@@ -425,9 +425,7 @@ def restore(
             "blobs": f"{restored.blobs} ({size(restored.bytes)})",
         }
         print_fields(shown)
-        is_service = data.absolute() == service_data(installation_root())
-        start = "sudo heliograph setup --yes" if is_service else f"{called()} node run --data {restored.data}"
-        note(f"start it with: {start}")
+        note(f"start it with: {_start_command(data.absolute())}")
         if not adopt:
             note(
                 "it is a copy, which sends no mail or other messages. If the original will never run again: "
@@ -533,3 +531,11 @@ def change_passphrase(
 def _described(manifest: Any) -> dict[str, Any]:
     fields = ("began", "node_id", "blobs", "blob_bytes", "missing_count", "site")
     return {name: getattr(manifest, name) for name in fields}
+
+
+def _start_command(data: Path) -> str:
+    """Return the command that starts a restored site. On a new server, the service is not installed yet."""
+    root = installation_root()
+    if (service := service_data(root)) is None and data == root / USUAL_DATA:
+        return "sudo heliograph setup"
+    return "sudo heliograph setup --yes" if data == service else f"{called()} node run --data {data}"

@@ -97,10 +97,13 @@ def examine(target: Target) -> list[Finding]:
 
 def _stopped(data: Path, reason: str) -> list[Finding]:
     """Return what can be said about a node that does not answer."""
+    service = service_data(installation_root())
+    is_service = service == data.absolute()
+    other = "" if service is None or is_service else f"; for the service, add --data {service}"
     if not (data / "node.json").exists():
-        return [problem("node", f"{data} has no data of a node", "name its directory with --data")]
-    advice = "start it, and look at the last lines of its log"
-    if service_data(installation_root()) == data.absolute():
+        return [problem("node", f"{data} has no data of a node", f"name its directory with --data{other}")]
+    advice = f"start the node of {data}, and look at the last lines of its log{other}"
+    if is_service:
         advice = "run `sudo systemctl start heliograph`; `sudo journalctl -u heliograph -n 20` shows its log"
     finding = problem("node", reason.rstrip(".?"), advice)
     space = check_free_space(disk_usage(data).free)
@@ -126,6 +129,8 @@ def from_outside(url: str, photo_bytes_max: int) -> list[Finding]:
         return [problem("certificate", f"{url}: {error.verify_message}", advice)]
     except (OSError, HTTPException) as error:
         advice = "check the DNS name, the proxy and the firewall; some routers only reach it from outside"
+        if isinstance(error, ssl.SSLError):
+            advice = "a server is there, but offers no HTTPS: see that it has a certificate for this name"
         return [problem("address", f"{url} does not answer from this machine ({error})", advice)]
     try:
         seen = msgspec.json.decode(body, type=Connection)

@@ -13,7 +13,7 @@ import msgspec
 
 from cli.client.admin_client import DATA, Target, admin
 from cli.client.confirmation import confirm
-from cli.client.installed_service import ROOT_VARIABLE, UNIT, service_data
+from cli.client.installed_service import ROOT_VARIABLE, UNIT, USUAL_DATA, service_data
 from cli.client.output import (
     FAILED,
     UNREACHABLE,
@@ -59,7 +59,7 @@ class Places:
     def of(cls, root: Path) -> "Places":
         if root == Path("/") and not systemd.is_root():
             return cls(absolute("heliograph.toml"), absolute("heliograph-secrets"), absolute(DATA))
-        data = service_data(root) or root / "var/lib/heliograph"
+        data = service_data(root) or root / USUAL_DATA
         return cls(root / "etc/heliograph.toml", root / "etc/heliograph", data)
 
 

@@ -11,7 +11,9 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
+from cli.client.installed_service import UNIT, USUAL_DATA
 from cli.main import main
+from cli.operator.backup import _start_command
 from cli.operator.doctor import described, from_outside
 from node.operations.maintenance.diagnosis import problem
 from tests.cli.live import running
@@ -128,3 +130,27 @@ def test_no_answer():
         port = closed.getsockname()[1]
     [finding] = from_outside(f"http://127.0.0.1:{port}", 1 << 20)
     assert "does not answer" in finding.found
+
+
+def test_a_server_without_a_certificate_is_no_matter_of_the_firewall():
+    def refuse():
+        with listener.accept()[0] as link:
+            link.recv(1 << 16)
+
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        threading.Thread(target=refuse, daemon=True).start()
+        (finding,) = from_outside(f"https://127.0.0.1:{listener.getsockname()[1]}", 1)
+    assert "has a certificate" in finding.advice
+
+
+def test_advice_leads_to_the_service(tmp_path, monkeypatch):
+    monkeypatch.setenv("HELIOGRAPH_ROOT", str(tmp_path))
+    monkeypatch.chdir(tmp_path)
+    data = tmp_path / USUAL_DATA
+    assert _start_command(data) == "sudo heliograph setup"
+    (tmp_path / UNIT).parent.mkdir(parents=True)
+    (tmp_path / UNIT).write_text(f"ExecStart=heliograph node run --data {data}")
+    assert _start_command(data) == "sudo heliograph setup --yes"
+    assert "node run" in _start_command(tmp_path / "practice")
+    (tmp_path / "heliograph-data").mkdir()  # left by a trial, and preferred to the service's
+    assert f"for the service, add --data {data}" in CliRunner().invoke(main, ["doctor"]).output
