@@ -27,6 +27,7 @@ def install(app: App) -> None:
     node.get(LiveEvents).add_types(*events.EVENT_TYPES)
     node.engine.on_rows(push.rows_changed, USER_ROWS)
     node.engine.on_changes(push.changed)
+    node.engine.on_leader_status(push.leader_changed)
     node.database.holdings.change_listeners.append(push.changed)
     node.database.holdings.reset_listeners.append(push.missed)
     app.run(node.get(Copies).while_original, push.run)

@@ -22,6 +22,7 @@ from blake3 import blake3
 from cluster.clock import now_ms
 from cluster.partition.change_stream import StreamRecord
 from cluster.partition.commands import Refused
+from cluster.raft.ready import LeaderStatus
 from cluster.replication.engine import Stopped
 from cluster.replication.waiters import Postponed
 from node.features.accounts import push_subscription_commands
@@ -157,6 +158,10 @@ class PushSender:
         for key in keys:
             if key[_FAMILY_AT] == USER_ROWS and key[_KIND_AT : _KIND_AT + 1] == _MEMBERSHIP:
                 self._wake(MembershipKey.decode(key).user, now_ms())
+
+    def leader_changed(self, partition: int, _status: LeaderStatus) -> None:
+        """This node may lose a partition and lead it again between two looks, having missed its news."""
+        self._led.discard(partition)
 
     def missed(self, _partition: int) -> None:
         """Changes of a partition on other nodes were missed, so all devices are looked at again."""
