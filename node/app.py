@@ -367,12 +367,13 @@ async def _watch_lag(node: Node) -> None:
 
 async def _answer_while_full(node: Node) -> None:
     """Let no command wait for disk space without an end. In a cluster, each command has a timeout."""
-    changes = trio.lowlevel.ParkingLot()
-    node.disk_space.on_change(changes.unpark_all)
+    changed = trio.Event()
+    node.disk_space.on_change(lambda: changed.set())
     while node.database.is_single_node:
+        changed = trio.Event()
         if lack := node.engine.lack:
             node.engine.calls.note_stall(lack, STALLS_MAX)
-        await (sleep_until_next(STALL_CHECK_INTERVAL_S) if node.disk_space.full() else changes.park())
+        await (sleep_until_next(STALL_CHECK_INTERVAL_S) if node.disk_space.full() else changed.wait())
 
 
 async def _count_blobs(blobs: Blobs) -> None:
