@@ -181,11 +181,12 @@ async def test_tasks_go_on_with_the_reachable_partitions_and_catch_up(tmp_path, 
                 await streams.start(events_of, user, names)
             alone = await site.sign_up("alone", site.near)
             await alone.post_photo(original := picture((7, 8, 9)))
-            for path in site.here.files_of(blake3(original).hexdigest()):
-                path.unlink()  # only other nodes have it
-            blobs, sent = site.here.blobs(), len(mails.mails)
+            sent = len(mails.mails)
 
             await site.cut_off()
+            for path in [*site.here.data.rglob(f"{blake3(original).hexdigest()}*")]:
+                path.unlink()  # only now, because a repair would fetch it again
+            blobs = site.here.blobs()
             services.database.row_cache.fetcher.forget()  # as a full cache would
             for user in (far, near):
                 await forgot(node, user.name)
