@@ -195,7 +195,10 @@ class Fetching:
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
         async with trio.open_nursery() as self._nursery:
             task_status.started()
-            await trio.sleep_forever()
+            try:
+                await trio.sleep_forever()
+            finally:  # a caller that returns from a thread has not seen its cancellation yet
+                self._nursery = None
 
     @property
     def links(self) -> Links | None:

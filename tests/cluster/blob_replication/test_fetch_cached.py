@@ -37,6 +37,13 @@ async def test_readers_share_one_fetch_and_the_blob_stays_in_the_cache(tmp_path)
         assert not a.has(digest) and content(a.cache.share(digest)) == DATA
 
 
+async def test_a_fetch_that_begins_while_the_node_stops_is_unavailable(tmp_path):
+    async with cluster(tmp_path, "ab") as (a, _):
+        digest = a.rows.refer(DATA)
+    with pytest.raises(BlobUnavailable):
+        await a.fetching.fetch_cached(digest)
+
+
 async def test_a_cached_blob_helps_other_nodes_and_is_taken_over_by_an_owner(tmp_path):
     async with cluster(tmp_path, "abc") as (a, b, c):
         digest = b.put(DATA)
