@@ -6,7 +6,7 @@ import pytest
 import trio
 from werkzeug.wrappers import Response
 
-from node.features.offload import effects, rules
+from node.features.offload import effects, mover, rules
 from node.features.offload.ownership import OWNERS
 from node.operations.backups.restore import restore
 from node.operations.backups.sites import find_backup
@@ -25,7 +25,8 @@ AT_ONCE = ("storage.bucket_after_days=0", "storage.cache_bytes=1")
 def store(tmp_path, monkeypatch):
     monkeypatch.setattr(blob_references, "COLLECT_SOON_AFTER_MS", 0)
     monkeypatch.setattr(effects, "PAUSE_S_MAX", 0.2)
-    monkeypatch.setattr(rules, "RETRY_MS", 200)  # of uploads that failed while the bucket recovered
+    for module in (mover, rules):  # for uploads and scans that a failure of the bucket has interrupted
+        monkeypatch.setattr(module, "RETRY_MS", 200)
     with running_moto(tmp_path / "store") as store:
         yield store
 
