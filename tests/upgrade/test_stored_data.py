@@ -58,7 +58,11 @@ class StoredSite:
             return max(member.mtime for member in archive)
 
     def run(self, *flags, ports=None):
-        return NodeProcess(self.data, *FLAGS, *flags, env=environment(ports, self.shift_s))
+        """Start a node, and wait for its search index, which it may have to build."""
+        node = NodeProcess(self.data, *FLAGS, *flags, env=environment(ports, self.shift_s))
+        while node.status()["search_index"] != "current":
+            time.sleep(0.02)
+        return node
 
     @contextmanager
     def run_with_servers(self):
