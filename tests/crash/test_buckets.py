@@ -7,6 +7,7 @@ import time
 import httpx
 import pytest
 
+from node.features.offload.ownership import OWNERS
 from node.operations.maintenance.check import check
 from node.social.records import VARIANTS
 from storage.part_list import PART_BYTES
@@ -64,8 +65,11 @@ def flags_of(store, old, new):
 
 
 def counts(store, data):
-    """Return the number of files on the disk and of objects in each bucket, without the empty ones."""
-    found = {prefix: len(list(store.bucket(f"/{prefix}").list())) for prefix in "ab"}
+    """Return the number of blobs on the disk and in each bucket, without the empty ones."""
+    found = {
+        prefix: sum(not listed.name.startswith(OWNERS) for listed in store.bucket(f"/{prefix}").list())
+        for prefix in "ab"
+    }
     found[""] = len(list(data.glob("blobs/*/*/*")))
     return {place: count for place, count in found.items() if count}
 
