@@ -24,7 +24,8 @@ async def test_a_disconnected_node_lets_no_cache_store_data_that_may_be_deleted(
         paths = (
             *(f"/v1/posts/{post['id']}", f"/v1/posts/{post['id']}/comments", f"/v1/posts/{post['id']}/likes"),
             *(f"/v1/users/{ada.id}", f"/v1/users/{ada.id}/photos", f"/v1/users/{ada.id}/followers"),
-            *("/v1/users/by-name/ada", "/v1/users", "/", "/people", f"/p/{post['id']}", "/@ada", image),
+            *("/v1/users/by-name/ada", "/v1/users", "/", "/people", f"/p/{post['id']}", "/@ada"),
+            *("/manifest.webmanifest", image),
         )
         with trio.fail_after(READY_S):
             for path in paths:  # until the node has the post and its leader
@@ -46,7 +47,7 @@ async def test_a_disconnected_node_lets_no_cache_store_data_that_may_be_deleted(
             assert part.status_code == 206 and is_uncertain(part)
             gone = await alone.http.get("/v1/users/by-name/nobody")
             assert gone.status_code == 404 and is_uncertain(gone)  # the user may exist by now
-            for path in ("/assets/x/app.js", "/healthz", "/manifest.webmanifest"):
+            for path in ("/assets/x/app.js", "/healthz"):
                 assert STALE not in (await alone.http.get(path)).headers
 
 
