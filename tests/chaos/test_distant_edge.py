@@ -3,6 +3,7 @@
 import pytest
 import trio
 
+from node.operations.admin.cluster_gauges import NODE_LETTERS
 from tests.chaos.small_site import small_site
 from tests.node.web.visitors import Elements, Visitor
 
@@ -17,6 +18,11 @@ READS = 20
 async def questions(edge):
     """Return how often the node has asked a leader. Its check of its own lag does so once a second."""
     return await trio.to_thread.run_sync(edge.process.metric, "heliograph_read_questions_total")
+
+
+def round_trip_s(node, peer):
+    name = peer.process.status()["node_id"][:NODE_LETTERS]
+    return node.process.metric(f'heliograph_peer_round_trip_seconds{{peer="{name}"}}', 0.0)
 
 
 async def asks_for_reads(edge, read):
@@ -34,9 +40,12 @@ async def test_reads_at_a_distant_edge_node_are_current_and_need_no_round_trip(t
         await site.cluster.healthy()
         site.cluster.proxy.delay(ONE_WAY_S, *site.cluster.pairs(edge))
         ada = await site.sign_up(core, "ada")
+        # With a part of the distance in its timeouts, the node confirms some reads and gives up on others.
+        while await trio.to_thread.run_sync(round_trip_s, edge, core) < 2 * ONE_WAY_S:
+            await trio.sleep(0.2)
         feed = f"{edge.url}/v1/feed"
         while (answer := await http.get(feed, headers=ada)).status_code != 200 or STALE in answer.headers:
-            await trio.sleep(0.2)  # until the node has measured its distance
+            await trio.sleep(0.2)  # until the node has caught up
 
         for number in range(3):  # without the header, the writes of other clients are shown
             await http.patch(f"{core.url}/v1/users/me", json={"bio": f"other {number}"}, headers=ada)

@@ -95,12 +95,13 @@ class NodeProcess:
         answer.raise_for_status()
         return answer.json()
 
-    def metric(self, name):
+    def metric(self, name, *default):
         """Return a value of /metrics by its full name, including labels."""
         token = (self.data / "keys" / "admin.token").read_text().strip()
         headers = {"Authorization": f"Bearer {token}"}
         text = httpx.get(f"{self.admin_url}/metrics", headers=headers, trust_env=False, timeout=20).text
-        return next(float(line.split()[-1]) for line in text.splitlines() if line.startswith(name + " "))
+        values = (float(line.split()[-1]) for line in text.splitlines() if line.startswith(name + " "))
+        return next(values, *default)
 
     def settle(self, within_s=60.0):
         """Return the status when no command, message, work or media job is pending."""
