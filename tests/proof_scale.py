@@ -16,6 +16,7 @@ LONGEST = (
     "test_a_cluster_with_distributed_rows_is_upgraded_node_by_node_under_load",
     "test_layouts_change_under_load_while_nodes_fail",
     "test_a_cluster_is_upgraded_node_by_node_under_load",
+    "test_a_cluster_switches_over_and_back_while_nodes_write_restart_and_join",
 )
 
 
@@ -32,8 +33,7 @@ def in_order(tests):
     def place(numbered):
         number, test = numbered
         rank = ranks.get(test.originalname)
-        return test.path.parent.name == "bench", number / len(tests) if rank is None else rank / len(
-            ranks
-        ) - 0.1
+        position = number / len(tests) if rank is None else rank / len(ranks) - 0.1
+        return test.path.parent.name == "bench", position
 
     return [test for _, test in sorted(enumerate(tests), key=place)]
