@@ -389,6 +389,9 @@ class NodeCollector:
         skipped.add_metric(["pictures"], pictures.unchecked)
         skipped.add_metric(["classifier"], classified.passed_over)
         yield skipped
+        yield GaugeMetricFamily(
+            "heliograph_hash_lists_waiting", "Lists of pictures that have no index yet", pictures.waiting
+        )
         yield CounterMetricFamily(
             "heliograph_classifier_failures", "Attempts at which the classifier failed", classified.failed
         )

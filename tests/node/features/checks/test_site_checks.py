@@ -43,7 +43,8 @@ async def import_list(node, text, **query):
         folder = node.data / "cache" / "hash-lists"
 
         async def is_indexed():
-            return (folder / f"{found['list']['id']}.index").exists()
+            has_file = (folder / f"{found['list']['id']}.index").exists()
+            return has_file and "heliograph_hash_lists_waiting 0.0" in (await node.admin.get("/metrics")).text
 
         await eventually(is_indexed)
     return found
