@@ -92,6 +92,7 @@ def test_the_first_steps(node, tmp_path):
             got = ""
 
 
+@pytest.mark.slow
 @needs_curl
 def test_the_examples_for_clients(node, tmp_path):
     fences = FENCE.findall((ROOT / "docs/developers/api.md").read_text())
@@ -189,5 +190,6 @@ def test_what_differs_is_known():
     )
 
 
+@pytest.mark.slow
 def test_the_capacity_is_what_the_script_calculates():
     assert capacity.table() in (ROOT / "docs/operators/capacity.md").read_text()

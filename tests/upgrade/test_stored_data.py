@@ -172,6 +172,7 @@ def test_everybody_sees_what_they_saw_in_an_early_release(name, tmp_path):
     heliograph("node", "check", "--data", site.data)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", [LEVEL_1, LEVEL_8])
 def test_a_backup_of_an_early_release_is_restored(name, tmp_path):
     site = StoredSite(name, tmp_path)

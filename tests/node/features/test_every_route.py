@@ -10,6 +10,7 @@ import sys
 from functools import cache
 
 import msgspec.inspect as types
+import pytest
 import trio
 
 from node.http.request_checks import WEB
@@ -173,6 +174,7 @@ def path_of(route, ids):
     return PARAMETER.sub(lambda match: ids.get(match[2], "1"), route.path)
 
 
+@pytest.mark.slow
 async def test_no_route_fails_without_a_session_or_without_a_body(node):
     ada, ids = await populated(node)
     failed = []
@@ -190,6 +192,7 @@ async def test_no_route_fails_without_a_session_or_without_a_body(node):
     assert failed == []
 
 
+@pytest.mark.slow
 async def test_the_largest_lists_and_texts_cause_little_work(node, monkeypatch):
     ada, ids = await populated(node)
     work, wrong, accepted = Work(), [], 0

@@ -165,6 +165,7 @@ class Requests:
         return found
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("part", range(PARTS))
 async def test_each_repeated_request_takes_effect_once(node, monkeypatch, part):
     monkeypatch.setattr(ArchiveBuilder, "_due", lambda *_: [])  # archives stay as requested

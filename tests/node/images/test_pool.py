@@ -396,6 +396,7 @@ ENDLESS_RESPONSE = "os.write(1, (60_000).to_bytes(4, 'big'))\n" + BUSY_LOOP.form
     ],
     ids=["cpu", "clock"],
 )
+@pytest.mark.slow
 async def test_the_node_ends_a_worker_that_ignores_its_limits(
     program, limits, blame, words, original, tmp_path, replace_worker, monkeypatch
 ):

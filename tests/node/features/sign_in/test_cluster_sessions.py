@@ -59,6 +59,7 @@ async def ask_until_renewed(node, cookie, path):
             assert STALE in answer.headers or answer.status_code == 503
 
 
+@pytest.mark.slow
 async def test_an_old_cookie_is_renewed_by_every_node_and_a_much_older_one_ends_the_session(tmp_path):
     async with running_cluster(tmp_path, "abc", *SHORT) as members, Visitor(members[0].node) as ada:
         nodes = [member.node for member in members]

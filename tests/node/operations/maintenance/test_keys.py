@@ -43,6 +43,7 @@ async def refuses(data, words):
             pass
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("has_fingerprint", [pytest.param(True, marks=pytest.mark.slow), False])
 async def test_a_node_does_not_start_with_a_wrong_secret(tmp_path, has_fingerprint):
     data = tmp_path / "node"
