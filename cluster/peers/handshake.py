@@ -15,6 +15,7 @@ import trio
 from cluster.peers import frames, hello
 from cluster.peers.frames import Frame, FrameError, Reader
 from cluster.peers.hello import Admits, Hello, Name, Refusal
+from cluster.tls import TlsStream
 
 HANDSHAKE_TIMEOUT_S: Final = 5.0  # for TLS, and again for Hello: two round trips and 1 ms of computation
 LINGER_S: Final = 1.0  # after a refusal, for the peer to read it and close
@@ -55,11 +56,12 @@ class Wire:
     """A TLS connection that transports frames. One task reads and one writes. After a cancelled `send` it is
     unusable."""
 
-    def __init__(self, stream: trio.SSLStream[trio.abc.Stream], reader: Reader, name: Name | None) -> None:
+    def __init__(self, stream: TlsStream, reader: Reader, name: Name | None) -> None:
         self._stream = stream
         self.reader = reader
         self.transferred_bytes = 0  # bytes in both directions
         self.name = name  # the node in the peer's certificate; None if there is no certificate
+        self.early: list[Frame] = []  # a refusal that has arrived together with the peer's Hello
         self.peer: Hello  # set by `open_wire` and `accept_wire`
 
     async def send(self, data: bytes) -> None:
@@ -72,6 +74,8 @@ class Wire:
 
     async def receive(self) -> list[Frame]:
         """Return the next frames; none if the received piece completed none. Raises LinkBroken."""
+        if self.early:
+            return [self.early.pop()]
         try:
             data = await self._stream.receive_some()
         except (trio.BrokenResourceError, trio.ClosedResourceError) as error:
@@ -80,7 +84,7 @@ class Wire:
             raise LinkBroken(BROKEN, "the peer closed the connection")
         self.transferred_bytes += len(data)
         try:
-            return self.reader.feed(bytes(data))  # makes no copy, since they are bytes already
+            return self.reader.feed(data)
         except FrameError as error:
             raise LinkBroken(BAD_FRAME, str(error)) from None
 
@@ -194,12 +198,13 @@ def _check_acceptor(
 
 
 async def _start_tls(transport: trio.abc.Stream, context: ssl.SSLContext, *, server_side: bool) -> Wire:
-    stream = trio.SSLStream(transport, context, server_side=server_side, https_compatible=True)
+    stream = TlsStream(transport, context, server_side=server_side)
     try:
         with trio.fail_after(HANDSHAKE_TIMEOUT_S):
             await stream.do_handshake()
-        name = hello.name_of(stream.getpeercert())
-        if name is None and stream.getpeercert(binary_form=True) and context.verify_mode != ssl.CERT_NONE:
+        name = hello.name_of(stream.session.getpeercert())
+        has_certificate = bool(stream.session.getpeercert(binary_form=True))
+        if name is None and has_certificate and context.verify_mode != ssl.CERT_NONE:
             raise LinkBroken(FOREIGN_CERTIFICATE, "the certificate names no node")
     except trio.TooSlowError:
         await trio.aclose_forcefully(stream)
@@ -226,7 +231,8 @@ async def _first_frame(wire: Wire) -> Hello:
         raise LinkBroken(
             BAD_FRAME, f"a {frames.KINDS[frame.kind]} frame that cannot be decoded: {error}"
         ) from None
-    if len(received) > 1 or wire.reader.kept:
+    wire.early = [frame for frame in received[1:2] if frame.kind == frames.REFUSAL]
+    if len(received) > 1 + len(wire.early) or wire.reader.kept:
         raise LinkBroken(BAD_FRAME, "there was data before the response to Hello")
     return theirs
 

@@ -6,6 +6,7 @@ from typing import Any, Final
 import trio
 from prometheus_client import Gauge
 
+from cluster.tls import TlsStream
 from node.features.kafka.brokers import Brokers
 from node.features.kafka.calls import KafkaServer
 from node.features.kafka.connection import Connection
@@ -112,7 +113,7 @@ class Listener:
         stream: Any = tcp
         try:
             if self._tls is not None:
-                stream = trio.SSLStream(tcp, self._tls.context, server_side=True, https_compatible=True)
+                stream = TlsStream(tcp, self._tls.context, server_side=True)
                 with trio.fail_after(HANDSHAKE_S):
                     await stream.do_handshake()
         except (OSError, trio.BrokenResourceError, trio.TooSlowError) as error:

@@ -374,10 +374,10 @@ async def test_a_revoked_node_is_disconnected(tmp_path, autojump_clock):
 
 async def test_a_renewed_certificate_is_used_for_the_next_link(tmp_path, autojump_clock):
     async with wired(tmp_path) as (network, a, b):
-        first = b.links._acceptor._links[A].wire._stream.getpeercert()["serialNumber"]
+        first = b.links._acceptor._links[A].wire._stream.session.getpeercert()["serialNumber"]
         a.links.use_credentials(credentials(tmp_path, A))
         await trio.sleep(5)
         assert a.links.statistics().peers[B].links_made == 1
         await network.cables[0].cut()
         await trio.sleep(1)
-        assert b.links._acceptor._links[A].wire._stream.getpeercert()["serialNumber"] != first
+        assert b.links._acceptor._links[A].wire._stream.session.getpeercert()["serialNumber"] != first
