@@ -161,6 +161,7 @@ EDGE_CORES = (
     "node/runtime/cursors.py",
     "node/http/moments.py",
     "node/server/http1_parser.py",
+    *(f"node/server/http2/{name}.py" for name in ("frames", "header_blocks", "request_heads")),
     "node/features/posts/pictures.py",
 )
 SHELL_ONLY = {  # modules that bring in time, randomness, threads, files or the network

@@ -29,7 +29,7 @@ class FilePart:
         self.file = file
         self.start = start
         self.length = length
-        self._at = start
+        self.left = length  # bytes that `read` has not returned yet
 
     def close(self) -> None:
         """Close the file. Can be called several times."""
@@ -39,19 +39,26 @@ class FilePart:
         return self
 
     async def __anext__(self) -> bytes:
-        left = self.start + self.length - self._at
-        if not left:
+        if not self.left:
             raise StopAsyncIteration
-        data = await read_at(self.file.fileno(), min(READ_BYTES, left), self._at)
+        return await self.read(READ_BYTES)
+
+    async def read(self, bytes_max: int) -> bytes:
+        """Return the next bytes, at least one. Raises OSError."""
+        count, at = min(bytes_max, self.left), self.start + self.length - self.left
+        if count == self.length and _was_just_read(self, trio.current_time()):
+            data = os.pread(self.file.fileno(), count, at)
+        else:
+            data = await read_at(self.file.fileno(), count, at)
         if not data:
             # The status has been sent. The client notices the error, because bytes are missing at the end.
-            raise OSError(errno.EIO, f"the file ends {left} bytes early")
-        self._at += len(data)
+            raise OSError(errno.EIO, f"the file ends {self.left} bytes early")
+        self.left -= len(data)
         return data
 
 
 async def send_file(
-    sock: trio.socket.SocketType, head: bytes, part: FilePart, stall_s: float, stall_bytes: int
+    sock: socket.socket, head: bytes, part: FilePart, stall_s: float, stall_bytes: int
 ) -> None:
     """Send `head`, then the file. Is a checkpoint only if it must wait.
 
@@ -110,7 +117,7 @@ def _was_just_read(part: FilePart, now: float) -> bool:
     return now - before < CACHED_S
 
 
-async def _wait_writable(sock: trio.socket.SocketType, due: float) -> None:
+async def _wait_writable(sock: socket.socket, due: float) -> None:
     """Wait until the socket accepts data. Raises trio.TooSlowError after `due`."""
     with trio.CancelScope(deadline=due):
         await trio.lowlevel.wait_writable(sock)

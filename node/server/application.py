@@ -2,7 +2,7 @@
 
 Every request gets an id, metrics, CORS and security headers (`response_rules.py`). `RequestHandler` does this
 between the server and Quart, because each of Quart's hooks would take tens of microseconds. Most requests
-over HTTP/1.1 do not come here at all (`direct_routes.py`).
+do not come here at all (`direct_routes.py`).
 """
 
 from collections.abc import AsyncGenerator, Mapping
@@ -24,11 +24,11 @@ from node.runtime.logs import get_logger
 from node.runtime.problems import Problem
 from node.runtime.settings import Http
 from node.server import response_rules
+from node.server.asgi import END_TURN
 from node.server.direct_routes import DirectRoutes, Match
 from node.server.early_answers import parts_of
 from node.server.endpoints import Observe, answer_problem, check_nothing, endpoints_of
 from node.server.event_streams import ENDS_TURN, EventBody
-from node.server.http1 import END_TURN
 from node.server.quart_adapter import from_quart, install_problems, mount_endpoints, to_quart
 from node.server.request_body import LimitedBody
 from node.server.request_target import SERVER, in_origin_form, overridden_method
@@ -66,11 +66,6 @@ class RequestHandler(TrioASGIHTTPConnection):
             problem = Problem("headers_too_large", f"the request's headers may have {bytes_max} bytes")
             await self._reject(problem, send)
             return
-        # An HTTP/2 connection carries many requests, so the limit on connections does not limit them.
-        if self.app.in_flight > self.app.http.connections_max:
-            problem = Problem("unavailable", "too many requests at once", {"Retry-After": "5"})
-            await self._reject(problem, send)
-            return
         request: Any = self._create_request_from_scope(send)
         if self._has_no_body():
             # Most requests have no body and a short response, so they need no task that watches the client.
@@ -80,7 +75,7 @@ class RequestHandler(TrioASGIHTTPConnection):
             await self.handle_request(None, request, send, receive)
             return
         if self.scope["http_version"] >= "2":
-            request.body.unread_max = 0  # flow control limits the unread bytes (http2.py)
+            request.body.unread_max = 0  # flow control limits the unread bytes (http2/frames.py)
         async with trio.open_nursery() as nursery:
             nursery.start_soon(self.handle_messages, nursery, request, receive)
             nursery.start_soon(self.handle_request, nursery, request, send)
@@ -248,7 +243,6 @@ class Application(QuartTrio):
         self.http = http
         self.observe = observe
         self.direct = DirectRoutes(http, observe)
-        self.in_flight = 0  # running requests
         # The routes limit bodies (http/bodies.py), and connections have timeouts for sending
         # (connections.py).
         self.config.update(MAX_CONTENT_LENGTH=None, BODY_TIMEOUT=None, RESPONSE_TIMEOUT=None)
@@ -277,11 +271,7 @@ class Application(QuartTrio):
     async def __call__(self, scope: Any, receive: Any, send: Any) -> None:
         if self.http.path and "path" in scope:
             scope = {**scope, "path": self.http.within(scope["path"])}
-        self.in_flight += 1
-        try:
-            await super().__call__(scope, receive, send)
-        finally:
-            self.in_flight -= 1
+        await super().__call__(scope, receive, send)
 
 
 def make_application(http: Http, observe: Observe | None = None) -> Application:

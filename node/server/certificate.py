@@ -7,7 +7,6 @@ from pathlib import Path
 from typing import Final
 
 import trio
-from hypercorn.config import Config
 
 from node.runtime.logs import get_logger
 from node.runtime.memory_file import memory_file
@@ -84,13 +83,14 @@ def _version(path: str) -> tuple[int, int, int] | None:
 
 def tls_context(pem: bytes) -> ssl.SSLContext:
     """Return a context that offers HTTP/2 and HTTP/1.1. Raises ssl.SSLError."""
-    if not pem:
-        return ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    config = Config()
-    config.keyfile_password = ""  # OpenSSL would ask on the terminal, and the node would wait
-    with os.fdopen(memory_file("heliograph-tls"), "wb", buffering=0) as file:  # `ssl` only reads files
-        file.write(pem)
-        config.certfile = config.keyfile = f"/proc/self/fd/{file.fileno()}"
-        context = config.create_ssl_context()
-    assert context is not None
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.minimum_version = ssl.TLSVersion.TLSv1_2  # these three as HTTP/2 demands (RFC 9113 §9.2)
+    context.options |= ssl.OP_NO_COMPRESSION | ssl.OP_NO_RENEGOTIATION
+    context.set_ciphers("ECDHE+AESGCM")
+    context.set_alpn_protocols(["h2", "http/1.1"])
+    if pem:
+        with os.fdopen(memory_file("heliograph-tls"), "wb", buffering=0) as file:  # `ssl` only reads files
+            file.write(pem)
+            # Without a password, OpenSSL would ask for one on the terminal, and the node would wait.
+            context.load_cert_chain(f"/proc/self/fd/{file.fileno()}", password="")
     return context

@@ -4,36 +4,35 @@ No client can hurt the others: everything it can delay has a deadline, and an ex
 connection.
 """
 
-import os
-import select
+import socket
 from collections.abc import Awaitable, Callable
 from functools import partial
 from math import inf
-from typing import Any, Final
+from typing import Final, Protocol
 
 import trio
-from hypercorn.config import Config
-from hypercorn.trio.worker_context import WorkerContext
-from hypercorn.typing import AppWrapper
-from hypercorn.utils import parse_socket_addr
 
-from node.runtime.settings import Http
+from node.server.asgi import Ends
+from node.server.client_socket import ClientSocket, has_left
 from node.server.early_answers import target_of
 from node.server.guarded_stream import GuardedStream
-from node.server.http1 import App, Endpoints, Http1
-from node.server.hypercorn_session import HypercornSession
+from node.server.http1 import Http1
+from node.server.http2.connection import Http2Connection
+from node.server.outlets import Outlet, SocketOutlet
 from node.server.overload import STARTED, Start
-from node.server.waiting_room import WaitingRoom
+from node.server.serving import Serving
 
 REJECTED_PAUSE_S: Final = 0.1  # before the next request of a rejected client is read
 BODY_RECEIVE_BYTES: Final = 1024 * 1024  # large reads make uploads cheap
 
 
-def has_left(sock: Any) -> bool:
-    """Return whether the client has closed the connection, or its side of it."""
-    poll = select.poll()
-    poll.register(sock.fileno(), select.POLLRDHUP)
-    return bool(poll.poll(0))
+def ends_of(sock: socket.socket, scheme: str) -> Ends:
+    """Raises OSError if the client has left."""
+    return Ends(scheme, sock.getpeername()[:2], sock.getsockname()[:2])
+
+
+class OtherSession(Protocol):
+    def stop(self) -> None: ...
 
 
 class Connection:
@@ -42,36 +41,33 @@ class Connection:
 
     def __init__(
         self,
-        app: App,
-        wrapped: AppWrapper,
-        config: Config,
-        context: WorkerContext,
-        settings: Http,
-        stream: Any,
-        room: WaitingRoom,
+        serving: Serving,
+        sock: ClientSocket,
         first: bytes = b"",
         turn: Start | None = None,
+        *,
+        ends: Ends | None = None,
         give: Callable[[int], bool] | None = None,
         should_move: Callable[["Connection"], bool] | None = None,
     ) -> None:
-        """`first` are bytes that were received before, and `turn` is the turn of their request. `give` lets
-        another process continue with a descriptor, or returns False. That is impossible with TLS, so between
-        requests `should_move` says whether to ask the client to connect again."""
-        self._give = give
+        """Takes over the socket. `first` are bytes that were received before, and `turn` is the turn of their
+        request. `ends` are those of a client whose request another process relays. `give` lets another
+        process continue with a descriptor, or returns False. That is impossible with TLS, so between requests
+        `should_move` says whether to ask the client to connect again."""
+        self._serving = serving
+        self._socket = sock
+        self._ends = ends
+        self._give = give if sock.tls is None else None
         self._should_move = should_move
-        self._is_given = False
+        self._is_given = self._is_held = False
         self._http1: Http1 | None = None
-        self._app = app
-        self._wrapped = wrapped
-        self._config = config
-        self._context = context
-        self._settings = settings
-        self._room = room
-        self._load = room.load
-        self._turn = turn  # of the current request; HTTP/2 requests take their turns in AppTasks
-        self._stream = GuardedStream(stream, settings.send_stall_s, first)
+        self._other: OtherSession | None = None
+        self._settings = serving.settings
+        self._room = serving.room
+        self._load = serving.load
+        self._turn = turn  # of the current request of HTTP/1.1
+        self._stream = GuardedStream(sock, serving.settings.send_stall_s, first)
         self.send, self.send_file = self._stream.send, self._stream.send_file
-        self._http2: HypercornSession | None = None
         self._is_idle = True  # between two requests of HTTP/1.1
         self._is_closing = False
 
@@ -84,77 +80,66 @@ class Connection:
         """Serve until either side ends it. Raises whatever the protocols raise; the server handles that."""
         try:
             with self._stream.scope:
-                await self._serve()
+                if await self._serve():
+                    self._end_turn()
+                    await self._stream.linger()
         except OSError as error:
             self._stream.reason = self._stream.reason or str(error)
         finally:
             self._end_turn()
-            with trio.CancelScope(shield=True):
-                await trio.aclose_forcefully(self._stream.stream)
+            self._http1 = self._other = None  # they refer to this object, and would wait for the collector
+            if not self._is_held:
+                self._socket.close()
 
-    def end_if_idle(self) -> None:
-        """For shutdown: end an idle connection now, and a busy one after its response."""
-        if self._http2 is not None and self._http2.is_idle:
-            self._http2.close()
-        elif self._http2 is None and self._is_idle:
+    def stop(self) -> None:
+        """For shutdown: end an idle connection now, and a busy one after its responses."""
+        if self._other is not None:
+            self._other.stop()
+        elif self._is_idle and not self._stream.first:
             self._is_closing = True
             self._stream.stop_reading()
 
-    async def _serve(self) -> None:
-        stream, is_http2, scheme = self._stream.stream, False, "http"
-        sock = self._socket = (
-            stream.socket if isinstance(stream, trio.SocketStream) else stream.transport_stream.socket
-        )
-        if isinstance(stream, trio.SSLStream):
-            scheme = "https"
-            try:
-                with trio.fail_after(self._settings.handshake_s):
-                    await stream.do_handshake()
-            except (trio.BrokenResourceError, trio.TooSlowError):
-                self._stream.reason = "no TLS handshake"
-                return
-            is_http2 = stream.selected_alpn_protocol() == "h2"
-        client = parse_socket_addr(sock.family, sock.getpeername())
-        server = parse_socket_addr(sock.family, sock.getsockname())
-        ends = Endpoints(scheme, client, server)
-        first = b""
-        if not is_http2:
-            is_last = self._context.terminated.is_set if self._should_move is None else self._is_last
-            self._http1 = Http1(self, self._app, ends, self._settings, is_last)
+    async def _serve(self) -> bool:
+        """Return whether the connection is to be closed in order."""
+        stream, tls = self._stream, self._socket.tls
+        ends = self._ends or ends_of(self._socket.socket, "http" if tls is None else "https")
+        if tls is not None and not await stream.handshake(self._settings.handshake_s):
+            return False
+        if tls is None or tls.session.selected_alpn_protocol() != "h2":
+            self._http1 = Http1(self, self._serving, ends, self._is_last)
             other = await self._http1.serve()
-            if other is not None:
-                first, is_http2 = other.data, other.is_http2
-        if is_http2 or first:
+            self._http1 = None
             self._end_turn()  # the connection may stay for hours
-            self._http2 = HypercornSession(
-                self._stream,
-                self._wrapped,
-                self._config,
-                self._context,
-                self._load,
-                ends,
-                self._settings,
-            )
-            await self._http2.serve(first, is_http2=is_http2, should_move=self._moves)
-        self._end_turn()
-        if not self._is_given:
-            await self._stream.linger()
+            if other is None:
+                return not (self._is_given or self._is_held)
+            if not other.is_http2:
+                from node.server.hypercorn_session import HypercornSession  # few nodes ever need it
+
+                session = self._other = HypercornSession(stream, self._serving.app, ends, self._settings)
+                await session.serve(other.data)
+                return True
+            stream.first = other.data
+            del other
+        http2 = self._other = Http2Connection(self._serving, self._socket, ends, self._moves)
+        await http2.run(stream.take_first())
+        stream.reason = http2.reason
+        return http2.is_drained
 
     def _moves(self) -> bool:
         return self._should_move is not None and self._should_move(self)
 
     def _is_last(self) -> bool:
         """Return whether the current response of HTTP/1.1 must end the connection."""
-        return self._context.terminated.is_set() or self._moves()
+        return self._serving.is_stopping or (self._should_move is not None and self._should_move(self))
 
     # --- for HTTP/1.1 ----------------------------------------------------------------------------------
     async def receive_request(self) -> bytes:
         """Return the first bytes of a request; b"" if there are none in time."""
-        if not self._stream.has_first:
+        if not self._stream.first:
             self._end_turn()
             if self._gives_away():
                 return b""
-        while not self._is_closing and (self._stream.has_first or not self._context.terminated.is_set()):
+        while not self._is_closing and (self._stream.first or not self._serving.is_stopping):
             self._is_idle = True
             data = await self._receive_beginning()
             self._is_idle = False
@@ -169,19 +154,16 @@ class Connection:
     def _gives_away(self) -> bool:
         """Let another process continue, if the last request was one that it could have answered too. If not,
         the next one would probably come back."""
-        descriptor, give = self._stream.descriptor, self._give
-        if give is None or descriptor is None or self._http1 is None or not self._http1.has_read:
+        if self._give is None or self._http1 is None or not self._http1.has_read:
             return False
-        self._is_given = not self._is_closing and give(descriptor)
+        self._is_given = not self._is_closing and self._give(self._socket.descriptor)
         return self._is_given
 
     def _receive_beginning(self) -> Awaitable[bytes]:
         """Wait for the next request: during overload with all other connections, otherwise by itself."""
         deadline = trio.current_time() + self._settings.idle_s
-        if self._stream.descriptor is not None and self._room.is_needed():
-            return self._stream.receive_with(
-                partial(self._room.receive, self._stream.descriptor, self._queue), deadline
-            )
+        if self._room.is_needed():
+            return self._stream.receive_with(partial(self._room.receive, self._socket, self._queue), deadline)
         return self._stream.receive(deadline)
 
     def _queue(self, data: bytes, started: trio.Event) -> None:
@@ -196,7 +178,7 @@ class Connection:
 
         def start() -> bool:
             started.set()
-            if has_waited and has_left(self._socket):
+            if has_waited and has_left(self._socket.descriptor):
                 self._turn, self._is_closing = None, True
                 return False
             return True
@@ -228,7 +210,7 @@ class Connection:
         self._load.add(start, target)
         if not turn.is_set():
             await turn.wait()
-            if has_left(self._socket):
+            if has_left(self._socket.descriptor):
                 self._load.abandoned += 1
                 self._is_closing = True
         return not self._is_closing
@@ -250,8 +232,8 @@ class Connection:
         """Let other requests run: this response will take hours."""
         self._end_turn()
 
-    def give_up(self, take: Callable[[int], None]) -> None:
-        """Let `take` continue with a copy of the socket, which stays open when this connection ends."""
-        assert self._stream.descriptor is not None
-        take(os.dup(self._stream.descriptor))
-        self._is_given = True
+    def hold(self) -> Outlet:
+        """Return the socket, which stays open when this connection's task ends."""
+        outlet = SocketOutlet(self._socket, self._serving.watch)
+        self._is_held = True
+        return outlet

@@ -1,9 +1,9 @@
 """Requests that a connection answers itself, without the web framework, whose routing and objects take longer
 than a cached page of a feed.
 
-These are requests over HTTP/1 with an ordinary path, if they have no body or a JSON body. Their endpoints,
-checks and response headers are the same as for all other requests. Uploads, forms and HTTP/2 pass through
-ASGI, but are routed here as well. The framework routes the rest: HEAD, OPTIONS, and unusual or unknown paths.
+These are requests with an ordinary path, if they have no body or a JSON body. Their endpoints, checks and
+response headers are the same as for all other requests. Uploads and forms pass through ASGI, but are routed
+here as well. The framework routes the rest: HEAD, OPTIONS, and unusual or unknown paths.
 """
 
 import re
@@ -19,6 +19,7 @@ from node.http.routes import PARAMETER
 from node.runtime.problems import Problem
 from node.runtime.settings import Http
 from node.server import response_rules
+from node.server.asgi import Ends
 from node.server.endpoints import Endpoint, Observe
 from node.server.http1_parser import WEBSOCKET, RequestHead
 from node.server.request_target import OVERRIDE
@@ -30,11 +31,12 @@ METHODS: Final = frozenset({"GET", "POST", "PUT", "PATCH", "DELETE"})  # not OPT
 RECENT_PATHS_MAX: Final = 1000  # of each method: thousands of people ask for the same event or post
 RECENT_PATH_MAX: Final = 200  # characters
 CONVERTERS: Final = {"": "([^/]+)", "id": "(0|[1-9][0-9]{0,18})"}  # as in application.py
+CLIENT_LEFT: Final = 499  # the status in metrics if there was no response
 
 Match = tuple[Endpoint, dict[str, Any]]  # with the parameters in the path
 
 
-class Found(msgspec.Struct, frozen=True):
+class Found(msgspec.Struct):
     """The endpoint of a request, and the parameters in its path."""
 
     endpoint: Endpoint
@@ -149,8 +151,7 @@ class DirectRoutes:
         self,
         matched: Found,
         head: RequestHead,
-        scheme: str,
-        peer: str,
+        ends: Ends,
         body: AsyncIterable[bytes] | None = None,
         end_turn: Callable[[], None] = lambda: None,
     ) -> Response:
@@ -162,8 +163,8 @@ class DirectRoutes:
             headers=head.headers,
             parameters=matched.parameters,
             body=body,
-            peer=peer,
-            scheme=scheme,
+            peer=ends.client[0],
+            scheme=ends.scheme,
             http=self._http,
             end_turn=end_turn,
         )
@@ -172,10 +173,8 @@ class DirectRoutes:
         return response_rules.finish(request, await self.answer(matched.endpoint, request))
 
     async def _upgrade(self, endpoint: Endpoint, request: Request) -> Response:
-        """Answer the handshake of a WebSocket. With TLS, it is valid only if Hypercorn has parsed it."""
+        """Answer the handshake of a WebSocket."""
         try:
-            if request.scheme != "http":
-                raise Problem("malformed_request", "open the WebSocket on a new connection")
             headers = handshake_headers(dict(request.headers))
         except Problem as problem:
             return response_rules.finish(request, endpoint.on_problem(request, problem))
@@ -195,7 +194,7 @@ class DirectRoutes:
         self._observe("none", "GET", 503, 0.0)
 
     def end(self, matched: Found, status: int) -> None:
-        """Count the request, whose response was sent. `status` is 499 if the client left before."""
+        """Count the request, whose response was sent. `status` is CLIENT_LEFT if the client left before."""
         self._observe(
             matched.endpoint.route.path, matched.endpoint.route.method, status, perf_counter() - matched.began
         )

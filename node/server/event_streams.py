@@ -1,27 +1,20 @@
-"""The open event streams of clients. Each costs about a kilobyte while nothing happens.
+"""The open event streams of clients. Besides TLS, each costs about a kilobyte while nothing happens.
 
-An ordinary connection has a task, a parser and buffers, which take some 50 KB. So the server gives up the
-connection after the head of the response, and only its socket stays (`HeldStream`): one epoll instance
-watches all of them. That works for HTTP/1.1 without TLS, as proxies use it. Over TLS and HTTP/2, the response
-reads from a queue instead (`QueuedStream`).
+After the head of the response, only the way to the client stays (`HeldStream`, `outlets.py`). A response that
+passes through the web framework reads from a queue instead (`QueuedStream`).
 
 A client that does not read its events fills its bounded queue and is disconnected. It then continues after
 the last event that it got."""
 
-import os
-import select
-import socket
 from collections.abc import AsyncIterator, Callable
-from contextlib import suppress
 from math import inf
 from typing import Final, Protocol
 
 import trio
 
+from node.server.outlets import HeldBody, Outlet
+
 WAITING_BYTES_MAX: Final = 64 * 1024  # some 50 events that a client has not read yet
-KERNEL_BYTES: Final = 32 * 1024  # of the socket's send buffer; the kernel would allow a slow client megabytes
-UNANSWERED_MS_MAX: Final = 45_000  # then the kernel ends the connection of a client that has vanished
-READY_MAX: Final = 256  # sockets per turn of the event loop
 # In the first ASGI message of a response that takes hours: other requests may run meanwhile.
 ENDS_TURN: Final = "ends_turn"
 SLOW: Final = "the client does not read its events"
@@ -65,103 +58,35 @@ class EventStream:
 
 
 class HeldStream(EventStream):
-    """Writes to a socket that has no task."""
+    """Writes to a client that has no task."""
 
-    __slots__ = ("_descriptor", "_sockets", "_waiting")
-    WATCHED = select.EPOLLRDHUP  # not EPOLLIN: whatever the client sends now is not read
+    __slots__ = ("_outlet",)
 
-    def __init__(self, user: int, session: int, descriptor: int, sockets: "HeldSockets") -> None:
-        """Takes over the descriptor."""
+    def __init__(self, user: int, session: int, outlet: Outlet) -> None:
         super().__init__(user, session)
-        self._descriptor = descriptor
-        self._sockets = sockets
-        self._waiting: bytes | None = None
-        sockets.add(descriptor, self)
+        self._outlet = outlet
+        outlet.holder = self
 
     @property
     def is_waiting(self) -> bool:
-        return self._waiting is not None
+        return bool(self._outlet.waiting_bytes)
 
     def write(self, data: bytes) -> None:
-        if not self.is_open:
-            return
-        if self._waiting is None:
-            try:
-                data = data[os.write(self._descriptor, data) :]
-            except BlockingIOError:
-                pass
-            except OSError:
-                self.end()
-                return
-            if data:
-                self._waiting = data
-                self._sockets.watch(self._descriptor, is_full=True)
-        elif len(self._waiting) + len(data) > WAITING_BYTES_MAX:
+        if (waiting := self._outlet.waiting_bytes) and waiting + len(data) > WAITING_BYTES_MAX:
             self.end(SLOW)
         else:
-            self._waiting += data
+            self._outlet.write(data)
 
-    def receive(self) -> None:
-        """The client has sent something, and WATCHED has EPOLLIN."""
+    def receive(self, data: bytes) -> None:
+        self.end("the client sends data on an event stream")
 
-    def flush(self) -> None:
-        """The socket has room again."""
-        data, self._waiting = self._waiting, None
-        self._sockets.watch(self._descriptor, is_full=False)
-        if data:
-            HeldStream.write(self, data)  # a subclass has encoded it already
-        if self._waiting is None and self.on_room is not None:
+    def drained(self) -> None:
+        if self.on_room is not None:
             self.on_room()
 
     def end(self, reason: str = "") -> None:
-        if self.is_open:
-            self._sockets.remove(self._descriptor)
+        self._outlet.close()
         super().end(reason)
-
-
-class HeldSockets:
-    """Watches the sockets of all HeldStreams with one task."""
-
-    def __init__(self) -> None:
-        self._poll = select.epoll()
-        self._streams: dict[int, HeldStream] = {}
-
-    def add(self, descriptor: int, stream: HeldStream) -> None:
-        with socket.socket(fileno=descriptor) as sock:
-            with suppress(OSError):  # the client has left
-                sock.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, KERNEL_BYTES)
-                sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, UNANSWERED_MS_MAX)
-            sock.detach()
-        self._streams[descriptor] = stream
-        self._poll.register(descriptor, stream.WATCHED)
-
-    def watch(self, descriptor: int, *, is_full: bool) -> None:
-        self._poll.modify(descriptor, self._streams[descriptor].WATCHED | (select.EPOLLOUT if is_full else 0))
-
-    def remove(self, descriptor: int) -> None:
-        del self._streams[descriptor]
-        self._poll.unregister(descriptor)
-        os.close(descriptor)
-
-    async def run(self) -> None:
-        """Notice clients that leave, and sockets that have room again."""
-        try:
-            while True:
-                await trio.lowlevel.wait_readable(self._poll.fileno())
-                for descriptor, events in self._poll.poll(0, READY_MAX):
-                    stream = self._streams.get(descriptor)
-                    if stream is None:
-                        continue
-                    if events & select.EPOLLIN:
-                        stream.receive()
-                    if events & ~(select.EPOLLOUT | select.EPOLLIN):
-                        stream.end()
-                    elif events & select.EPOLLOUT and stream.is_open:
-                        stream.flush()
-        finally:
-            for stream in list(self._streams.values()):
-                stream.end()
-            self._poll.close()
 
 
 class QueuedStream(EventStream):
@@ -203,13 +128,10 @@ class QueuedStream(EventStream):
 class Events(Protocol):
     """The source of the streams' events: `live_events.LiveEvents`."""
 
-    @property
-    def sockets(self) -> HeldSockets: ...
-
     def begin(self, stream: EventStream, last_id: str) -> None: ...
 
 
-class EventBody:
+class EventBody(HeldBody):
     """The body of the response to `GET /v1/events`. The server sends its head, then either calls `hold` or
     iterates."""
 
@@ -220,10 +142,8 @@ class EventBody:
         self._last_id = last_id
         self._stream: QueuedStream | None = None
 
-    def hold(self, descriptor: int) -> None:
-        """Continue on a socket. Takes over the descriptor."""
-        stream = HeldStream(self._user, self._session, descriptor, self._events.sockets)
-        self._events.begin(stream, self._last_id)
+    def hold(self, outlet: Outlet) -> None:
+        self._events.begin(HeldStream(self._user, self._session, outlet), self._last_id)
 
     def __aiter__(self) -> AsyncIterator[bytes]:
         self._stream = QueuedStream(self._user, self._session)

@@ -1,13 +1,12 @@
-"""Serves HTTP/1.1 on one connection: reads requests, calls the application through ASGI, writes responses.
+"""Serves HTTP/1.1 on one connection: reads requests, calls their endpoints, and writes responses.
 
 One task does everything for a connection, one request after the other. The application pulls the body from
 the socket when it needs it, so a client cannot send more than the node processes, and no queue is needed.
 """
 
-from collections.abc import Awaitable, Callable
+from collections.abc import AsyncIterable, Callable
 from contextlib import aclosing
 from typing import Any, Final, Protocol
-from urllib.parse import unquote
 
 import msgspec
 import trio
@@ -17,25 +16,22 @@ from node.http.request import Response
 from node.http.sendfile import FilePart
 from node.runtime.logs import get_logger
 from node.runtime.problems import Problem
-from node.runtime.settings import Http as HttpSettings
 from node.server.arriving_body import ArrivingBody
-from node.server.direct_routes import DirectRoutes
+from node.server.asgi import App, Ends, scope_of
+from node.server.direct_routes import CLIENT_LEFT
 from node.server.early_answers import parts_of
-from node.server.event_streams import EventBody
+from node.server.event_streams import ENDS_TURN
 from node.server.http1_parser import END, WEBSOCKET, BodyPart, Malformed, RequestHead, RequestParser
 from node.server.http1_response import ResponseWriter, encode_head, encode_text_head
+from node.server.http2.frames import PREFACE
+from node.server.outlets import HeldBody, Outlet
 from node.server.response_rules import encode_headers
-from node.server.websockets import SocketBody
+from node.server.serving import Serving
+from node.server.websockets import SWITCHING
 
-HTTP2_PREFACE: Final = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 REQUESTS_MAX: Final = 100_000  # per connection. Then the client reconnects, which distributes load again
 
-END_TURN: Final = "end_turn"  # in the scope of a request: a function that lets others run meanwhile
-CLIENT_LEFT: Final = 499  # the status in metrics if there was no response
-
 log = get_logger("http")
-
-App = Callable[[Any, Any, Any], Awaitable[None]]
 
 
 class Wire(Protocol):
@@ -59,8 +55,8 @@ class Wire(Protocol):
     def end_turn(self) -> None:
         """Let other requests run: this response will take long."""
 
-    def give_up(self, take: Callable[[int], None]) -> None:
-        """Let `take` continue with the socket. Only without TLS."""
+    def hold(self) -> Outlet:
+        """Return the socket, which stays open when the connection's task ends."""
 
 
 class OtherProtocol(msgspec.Struct, frozen=True):
@@ -68,14 +64,6 @@ class OtherProtocol(msgspec.Struct, frozen=True):
 
     data: bytes
     is_http2: bool
-
-
-class Endpoints(msgspec.Struct, frozen=True):
-    """Both ends of a connection, as ASGI describes them."""
-
-    scheme: str
-    client: tuple[str, int] | None
-    server: tuple[str, int] | None
 
 
 def _has_length(response: Response) -> bool:
@@ -86,16 +74,14 @@ def _has_length(response: Response) -> bool:
 class Http1:
     """The requests of one connection."""
 
-    def __init__(
-        self, wire: Wire, app: App, ends: Endpoints, settings: HttpSettings, is_stopping: Callable[[], bool]
-    ) -> None:
+    def __init__(self, wire: Wire, serving: Serving, ends: Ends, is_stopping: Callable[[], bool]) -> None:
         self._wire = wire
-        self._app = app
+        self._app = serving.app
         self._ends = ends
         self._is_stopping = is_stopping
-        self._direct: DirectRoutes | None = getattr(app, "direct", None)
-        self._header_s = settings.header_s
-        self._parser = RequestParser(settings.header_bytes_max)
+        self._direct = serving.direct
+        self._header_s = serving.settings.header_s
+        self._parser = RequestParser(serving.settings.header_bytes_max)
         self._requests = 0
         self.has_read = False  # the last request was a read that was answered without the framework
 
@@ -116,9 +102,9 @@ class Http1:
         """Return whether the connection can be used for another request."""
         self._requests += 1
         keeps_open = head.keep_alive and self._requests < REQUESTS_MAX
-        matched = self._direct.find(head) if self._direct is not None else None
+        matched = self._direct.find(head)
         self.has_read = matched is not None and head.method == b"GET" and not matched.endpoint.route.is_polled
-        if self._direct is None or matched is None:
+        if matched is None:
             exchange = Exchange(self._wire, self._parser, head, keeps_open, self._is_stopping)
             return await exchange.run(self._app, self._ends)
         body = None
@@ -128,67 +114,48 @@ class Http1:
         else:
             end = self._parser.events.popleft()
             assert end is END, "the request has no body"
-        peer = self._ends.client[0] if self._ends.client else ""
-        response, status, is_counted = None, CLIENT_LEFT, False
+        response, status = None, CLIENT_LEFT
         try:
-            response = await self._direct.respond(
-                matched, head, self._ends.scheme, peer, body, self._wire.end_turn
-            )
+            response = await self._direct.respond(matched, head, self._ends, body, self._wire.end_turn)
             status = response.status
             if body is not None and not body.is_complete:
                 keeps_open = await body.finish() and keeps_open
-            if isinstance(response.body, (EventBody, SocketBody)):
-                self._direct.end(matched, status)  # its duration means nothing
-                is_counted = True
-                return await self._send_events(response, response.body, head)
             return await self._send(response, head, keeps_open and not self._is_stopping())
         finally:
-            if not is_counted:
-                self._direct.end(matched, status)
+            self._direct.end(matched, status)
             if response is not None:
                 response.close()
-
-    async def _send_events(
-        self, response: Response, body: EventBody | SocketBody, request: RequestHead
-    ) -> bool:
-        """Send events until either side ends the connection. Without TLS, only its socket is needed for
-        that."""
-        self._wire.end_turn()
-        if self._ends.scheme == "http":
-            is_socket = isinstance(body, SocketBody)  # its headers say what becomes of the connection
-            await self._wire.send(
-                encode_text_head(response.status, response.headers, request.version, keeps_open=is_socket)
-            )
-            self._wire.give_up(body.hold)
-            return False
-        return await self._send(response, request, keeps_open=False)
 
     async def _send(self, response: Response, request: RequestHead, keeps_open: bool) -> bool:
         """Send a response. Returns whether the connection can be used again."""
         body = response.body
+        if not isinstance(body, (bytes, FilePart, HeldBody)) and not (
+            isinstance(body, SpansBody) and _has_length(response)
+        ):
+            return await self._send_parts(response, body, request, keeps_open)
+        if isinstance(body, HeldBody):  # the headers of a WebSocket say what becomes of the connection
+            keeps_open = response.status == SWITCHING
+        first = encode_text_head(response.status, response.headers, request.version, keeps_open=keeps_open)
         if isinstance(body, bytes):
-            first = encode_text_head(
-                response.status, response.headers, request.version, keeps_open=keeps_open
-            )
             await self._wire.send(first, body)
-            return keeps_open
-        if isinstance(body, FilePart) and self._ends.scheme == "http":
-            first = encode_text_head(
-                response.status, response.headers, request.version, keeps_open=keeps_open
-            )
+        elif isinstance(body, FilePart):
             await self._wire.send_file(first, body)
-            return keeps_open
-        if isinstance(body, SpansBody) and self._ends.scheme == "http" and _has_length(response):
-            first = encode_text_head(
-                response.status, response.headers, request.version, keeps_open=keeps_open
-            )
+        elif isinstance(body, HeldBody):
+            await self._wire.send(first)
+            body.hold(self._wire.hold())
+            return False
+        else:
             async with aclosing(body.files()) as files:
                 async for file in files:
                     await self._wire.send_file(first, file)
                     first = b""
                     # With a fast client, nothing else here waits, and other requests must run, too.
                     await trio.lowlevel.checkpoint()
-            return keeps_open
+        return keeps_open
+
+    async def _send_parts(
+        self, response: Response, body: AsyncIterable[bytes], request: RequestHead, keeps_open: bool
+    ) -> bool:
         writer = ResponseWriter(request)
         headers = encode_headers(response.headers)
         before = writer.begin(response.status, headers, whole_length=None, keeps_open=keeps_open)
@@ -215,9 +182,9 @@ class Http1:
             beginning += data
             unparsed += data
             if self._requests == 0:
-                if unparsed.startswith(HTTP2_PREFACE):
+                if unparsed.startswith(PREFACE):
                     return OtherProtocol(unparsed, is_http2=True)
-                if HTTP2_PREFACE.startswith(unparsed):
+                if PREFACE.startswith(unparsed):
                     continue  # the rest will show whether it is HTTP/2 or, for example, a POST
             self._parser.feed(unparsed)
             unparsed = b""
@@ -226,10 +193,8 @@ class Http1:
             await reject(self._wire, event)
             return None
         assert isinstance(event, RequestHead), "an exchange takes all events of its request"
-        if event.upgrade == WEBSOCKET and beginning and not is_cut:
-            is_held = self._ends.scheme == "http" and self._direct is not None and self._direct.find(event)
-            if not is_held:  # Hypercorn parses the head again
-                return OtherProtocol(beginning, is_http2=False)
+        if event.upgrade == WEBSOCKET and beginning and not is_cut and self._direct.find(event) is None:
+            return OtherProtocol(beginning, is_http2=False)  # Hypercorn parses the head again
         return event
 
 
@@ -257,10 +222,10 @@ class Exchange:
         self._writer: ResponseWriter | None = None  # once the response has begun
         self._is_sent = False  # the response is complete
 
-    async def run(self, app: App, ends: Endpoints) -> bool:
+    async def run(self, app: App, ends: Ends) -> bool:
         """Call the application. Return whether the connection can be used for another request."""
         try:
-            await app(self._scope(ends), self.receive, self.send)
+            await app(scope_of(self._head, ends, self._wire.end_turn), self.receive, self.send)
         except Exception as error:
             log.error("request_failed", exc_info=error)
             if self._writer is None:
@@ -272,27 +237,6 @@ class Exchange:
             return False
         self._take()
         return self._writer.keeps_open and self._is_received
-
-    def _scope(self, ends: Endpoints) -> dict[str, Any]:
-        head = self._head
-        path, _, query = head.target.partition(b"?")
-        return {
-            "type": "http",
-            "asgi": {"version": "3.0", "spec_version": "2.1"},
-            "http_version": head.version,
-            "method": head.method.decode("ascii"),
-            "scheme": ends.scheme,
-            "path": unquote(path.decode("ascii")),
-            "raw_path": path,
-            "query_string": query,
-            "root_path": "",
-            "headers": head.headers,
-            "client": ends.client,
-            "server": ends.server,
-            END_TURN: self._wire.end_turn,
-            "state": {},
-            "extensions": {},
-        }
 
     # --- the request -----------------------------------------------------------------------------------
     async def receive(self) -> dict[str, Any]:
@@ -331,6 +275,8 @@ class Exchange:
         """ASGI's `send`. The head is sent with the first part of the body."""
         if message["type"] == "http.response.start":
             self._start = message
+            if message.get(ENDS_TURN):
+                self._wire.end_turn()
             return
         body, is_last = message.get("body", b""), not message.get("more_body", False)
         data = b""

@@ -6,38 +6,32 @@ requests before it stops.
 """
 
 import errno
-import logging
 import os
 import socket
 import ssl
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 from typing import Any, Protocol
 
 import msgspec
 import trio
-from hypercorn.config import Config
-from hypercorn.trio.worker_context import WorkerContext
-from hypercorn.typing import AppWrapper
-from hypercorn.utils import wrap_app
 
 from node.runtime.listeners import SPARE_FILES, allow_files, open_listeners
 from node.runtime.logs import get_logger
 from node.runtime.problems import Problem
 from node.runtime.rate_limits import ConnectionLimiter, Proxies
 from node.runtime.settings import Http
+from node.server.asgi import Ends
 from node.server.certificate import Certificate, CertificateFiles
-from node.server.connections import Connection, has_left
+from node.server.client_socket import ClientSocket, has_left
+from node.server.connections import Connection
 from node.server.early_answers import http1_answer, target_of
-from node.server.guarded_stream import RECEIVE_BYTES
-from node.server.overload import Load, Start, starting_when_idle
-from node.server.relayed_requests import RelayedRequest
-from node.server.waiting_room import WaitingRoom
-from node.server.websockets import MESSAGE_BYTES_MAX, PING_S
+from node.server.overload import Load, Start
+from node.server.serving import Serving
 
-REQUESTS_PER_CONNECTION_MAX = 100_000  # then clients reconnect, and a proxy can distribute them again
-STREAMS_PER_CONNECTION_MAX = 100  # concurrent HTTP/2 requests
 ACCEPTED_AT_ONCE_MAX = 64  # connections per turn of the event loop
+HANDSHAKES_WHILE_BUSY_MAX = 1  # per turn, while requests wait: each takes as long as several requests
 OUT_OF_RESOURCES = (errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.ENOBUFS)
 ACCEPT_RETRY_DELAY_S = 0.1  # after an error for lack of file descriptors or memory
 REJECTION_TIMEOUT_S = 1.0  # for sending 503 to a client beyond the limit
@@ -45,6 +39,7 @@ REJECTION_TIMEOUT_S = 1.0  # for sending 503 to a client beyond the limit
 log = get_logger("http")
 
 TakeSocket = Callable[[socket.socket], None]
+TakeRelayed = Callable[[socket.socket, Ends], None]
 
 
 class Statistics(msgspec.Struct, frozen=True):
@@ -82,7 +77,7 @@ class OtherProcesses(Protocol):
 
     def use_certificate(self, pem: bytes) -> None: ...
 
-    async def run(self, take_back: TakeSocket, answer_relayed: TakeSocket) -> None: ...
+    async def run(self, take_back: TakeSocket, answer_relayed: TakeRelayed) -> None: ...
 
     async def leave(self) -> None: ...
 
@@ -98,9 +93,8 @@ class Server:
         certificate: Certificate | None = None,
     ) -> None:
         """`certificate` takes the place of the files in `settings`. Raises SettingsError for bad files."""
-        self._app = app
+        self._serving = Serving(app, settings)
         self._settings = settings
-        self._wrapped, self._config, self._context = hypercorn_parts(app, settings)
         self._open: set[Connection] = set()
         self._others = others
         self._moving: set[Connection] = set()  # their clients were asked to connect again
@@ -114,9 +108,10 @@ class Server:
         most_each = settings.connections_per_address_max or settings.connections_max
         self._limiter = ConnectionLimiter(most_each, Proxies(settings.trusted_proxies))
         self._accepted = self._refused = self._failed = self._cut = 0
-        self.load = Load()
-        self._observe = getattr(app, "observe", lambda _route, _method, _status, _seconds: None)
-        self._room = WaitingRoom(self.load, settings.cors_origins, self._observe)
+
+    @property
+    def load(self) -> Load:
+        return self._serving.load
 
     def statistics(self) -> Statistics:
         return Statistics(self._connections_open, self._accepted, self._refused, self._failed, self._cut)
@@ -128,6 +123,10 @@ class Server:
     @property
     def _connections_open(self) -> int:
         return len(self._open) + (self._others.connections if self._others is not None else 0)
+
+    def _is_full(self, more: int = 0) -> bool:
+        """Connections with an event stream count against `event_streams_max` instead."""
+        return self._connections_open + more - self._serving.http2_listeners >= self._settings.connections_max
 
     async def run(
         self,
@@ -149,21 +148,20 @@ class Server:
         listeners = await open_listeners(host, port)
         bound = listeners[0].socket.getsockname()
         address = Address("https" if self._tls else "http", bound[0], bound[1])
-        with starting_when_idle(self.load):
-            async with trio.open_nursery() as processes:
-                if self._others is not None:
-                    processes.start_soon(self._others.run, self.take_back, self.answer_relayed)
-                async with trio.open_nursery() as self._connections:
-                    self._is_serving = True
-                    try:
-                        await self._serve(listeners, shutdown, lambda: task_status.started(address))
-                    finally:
-                        self._is_serving = False
-                processes.cancel_scope.cancel()
+        async with self._serving.running(), trio.open_nursery() as processes:
+            if self._others is not None:
+                processes.start_soon(self._others.run, self.take_back, self.answer_relayed)
+            async with trio.open_nursery() as self._connections:
+                self._is_serving = True
+                try:
+                    await self._serve(listeners, shutdown, lambda: task_status.started(address))
+                finally:
+                    self._is_serving = False
+            processes.cancel_scope.cancel()
 
     async def _serve(self, listeners: list[Any], shutdown: trio.Event, started: Callable[[], None]) -> None:
         async with trio.open_nursery() as accepting:
-            accepting.start_soon(self._room.run)
+            accepting.start_soon(self._serving.room.run)
             if self._certificate is not None:
                 accepting.start_soon(self._certificate.watch)
             for listener in listeners:
@@ -172,9 +170,9 @@ class Server:
             await shutdown.wait()
             await trio.sleep(self._settings.ready_delay_s)
             accepting.cancel_scope.cancel()
-        await self._context.terminated.set()
+        self._serving.is_stopping = True
         for connection in list(self._open):
-            connection.end_if_idle()
+            connection.stop()
         self._connections.cancel_scope.deadline = trio.current_time() + self._settings.graceful_s
         if self._others is not None:
             await self._others.leave()
@@ -186,14 +184,15 @@ class Server:
                 waiting.setblocking(False)
                 while True:
                     await trio.lowlevel.wait_readable(waiting)
-                    for sock in await _accepted(waiting):
+                    is_sparing = self._tls is not None and self.load.is_busy
+                    for sock in await _accepted(waiting, is_sparing):
                         if self._give(sock, is_new=True):
                             continue
-                        is_full = self._connections_open + self._room.new >= self._settings.connections_max
-                        if self._tls is None and self._room.is_needed() and not is_full:
-                            self._room.enter_new(sock.fileno(), partial(self._leave_room, sock, connections))
+                        client, room = ClientSocket(sock, self._tls), self._serving.room
+                        if self._tls is None and room.is_needed() and not self._is_full(room.new):
+                            room.enter_new(client, partial(self._leave_room, client, connections))
                         else:
-                            connections.start_soon(self._guard, stream_of(sock, self._tls))
+                            connections.start_soon(self._guard, client)
 
     # --- other processes -------------------------------------------------------------------------------
     def _give(self, sock: socket.socket, *, is_new: bool) -> bool:
@@ -205,8 +204,7 @@ class Server:
             peer = sock.getpeername()[0]
         except OSError:
             return False
-        is_full = is_new and self._connections_open >= self._settings.connections_max
-        if is_full or not self._limiter.enter(peer):
+        if (is_new and self._is_full()) or not self._limiter.enter(peer):
             return False
 
         def ended(reason: str) -> None:
@@ -240,54 +238,40 @@ class Server:
             self._moving.add(connection)
         return connection in self._moving
 
-    def answer_relayed(self, sock: socket.socket) -> None:
-        """Answer a request of a connection that stays in another process."""
-        if self._is_serving:
-            self._connections.start_soon(self._guard_relayed, sock)
+    def answer_relayed(self, sock: socket.socket, ends: Ends) -> None:
+        """Answer a request of a connection that stays in another process, which also bounds their number."""
+        client = ClientSocket(sock)
+        if self._is_serving and (first := client.read()):
+            self._connections.start_soon(self._run, Connection(self._serving, client, first, ends=ends))
         else:
-            sock.close()
-
-    async def _guard_relayed(self, sock: socket.socket) -> None:
-        request = RelayedRequest(sock, self.load)
-        try:
-            await request.answer(self._app, lambda method: self._observe("none", method, 503, 0.0))
-        except Exception as error:
-            self._failed += 1
-            log.warning("a relayed request failed", exc_info=error)
+            client.close()
 
     def take_back(self, sock: socket.socket) -> None:
         """Continue with a connection that another process cannot serve, usually with a request that has
         arrived. That is answered even if the server has begun to stop. With TLS, the handshake must not have
         begun."""
-        first = b""
-        try:
-            peer = sock.getpeername()[0]
-            first = b"" if self._tls else sock.recv(RECEIVE_BYTES)
-            has_ended = not first and not self._tls
-        except BlockingIOError:
-            has_ended = False
-        except OSError:
-            has_ended = True
+        client = ClientSocket(sock, self._tls)
+        peer, first = _peer_of(sock), None if self._tls else client.read()
         # The connection has just left the limiter, so it gets its place back.
-        if has_ended or not self._is_serving or not self._limiter.enter(peer):
-            sock.close()
+        if not peer or first == b"" or not self._is_serving or not self._limiter.enter(peer):
+            client.close()
             return
-        self._connections.start_soon(partial(self._guard, stream_of(sock, self._tls), first, peer=peer))
+        self._connections.start_soon(partial(self._guard, client, first or b"", peer=peer))
 
     # --- connections -----------------------------------------------------------------------------------
-    def _leave_room(self, sock: socket.socket, connections: trio.Nursery, data: bytes | None) -> None:
+    def _leave_room(self, client: ClientSocket, connections: trio.Nursery, data: bytes | None) -> None:
         """Serve a new connection in its turn. `data` is what `Leave` describes (waiting_room.py)."""
         if data == b"":
-            sock.close()
+            client.close()
         elif not data or self.load.rejects(target_of(data)):
-            connections.start_soon(self._guard, stream_of(sock), data or b"")
+            connections.start_soon(self._guard, client, data or b"")
         else:
 
             def start() -> bool:
-                if has_left(sock):
-                    sock.close()
+                if has_left(client.descriptor):
+                    client.close()
                     return False
-                connections.start_soon(self._guard, stream_of(sock), data, start)
+                connections.start_soon(self._guard, client, data, start)
                 return True
 
             self.load.add(start, target_of(data))
@@ -298,53 +282,31 @@ class Server:
             self.load.end(turn, trio.current_time())
 
     async def _guard(
-        self, stream: Any, first: bytes = b"", turn: Start | None = None, *, peer: str = ""
+        self, client: ClientSocket, first: bytes = b"", turn: Start | None = None, *, peer: str = ""
     ) -> None:
-        """Run one connection. Its errors are counted and logged, and end no other connection.
+        """Run one connection, within the limits.
 
         `first` are bytes that were already read, and `turn` is the turn of their request. `peer` is the
         address of a connection from another process, which already has its place in the limiter.
         """
         is_new = not peer
-        try:
-            peer = peer or _peer_of(stream)
-        except OSError:  # the client left before the connection was accepted
+        peer = peer or _peer_of(client.socket)
+        if not peer:  # the client left before the connection was accepted
             self._end_turn(turn)
-            await trio.aclose_forcefully(stream)
+            client.close()
             return
-        is_full = self._connections_open >= self._settings.connections_max
-        if is_new and (is_full or not self._limiter.enter(peer)):
+        if is_new and (self._is_full() or not self._limiter.enter(peer)):
             self._refused += 1
             self._end_turn(turn)
-            await _reject(stream)
+            await _reject(client)
             return
         self._accepted += is_new
-        connection = Connection(
-            self._app,
-            self._wrapped,
-            self._config,
-            self._context,
-            self._settings,
-            stream,
-            self._room,
-            first,
-            turn,
-            self._give_copy if self._others is not None else None,
-            self._should_move if self._others is not None and self._tls is not None else None,
-        )
+        give = self._give_copy if self._others is not None else None
+        should_move = self._should_move if self._others is not None and self._tls is not None else None
+        connection = Connection(self._serving, client, first, turn, give=give, should_move=should_move)
         self._open.add(connection)
         try:
-            await connection.run()
-        except Exception as error:
-            self._failed += 1
-            log.warning("a connection failed and was closed", exc_info=error)
-        except BaseExceptionGroup as group:
-            cancelled, rest = group.split(trio.Cancelled)
-            if rest is not None:
-                self._failed += 1
-                log.warning("a connection failed and was closed", exc_info=rest)
-            if cancelled is not None:
-                raise cancelled from None
+            await self._run(connection)
         finally:
             self._limiter.leave(peer)
             self._open.discard(connection)
@@ -352,6 +314,14 @@ class Server:
             if connection.reason:
                 self._cut += 1
                 log.debug("a connection was cut", reason=connection.reason)
+
+    async def _run(self, connection: Connection) -> None:
+        """Errors are counted and logged, and end no other connection."""
+        try:
+            await connection.run()
+        except* Exception as errors:
+            self._failed += 1
+            log.warning("a connection failed and was closed", exc_info=errors)
 
 
 async def serve(
@@ -368,37 +338,20 @@ async def serve(
     await Server(app, settings).run(host=host, port=port, shutdown=shutdown, task_status=task_status)
 
 
-def hypercorn_parts(app: Any, settings: Http) -> tuple[AppWrapper, Config, WorkerContext]:
-    """Return what the connections of one process share for HTTP/2 and WebSockets."""
-    return wrap_app(app, 0, "asgi"), _hypercorn_config(settings), WorkerContext(None)
-
-
-def _hypercorn_config(settings: Http) -> Config:
-    config = Config()
-    config.h11_max_incomplete_size = settings.header_bytes_max
-    config.h2_max_header_list_size = settings.header_bytes_max
-    config.h2_max_concurrent_streams = STREAMS_PER_CONNECTION_MAX
-    config.keep_alive_max_requests = REQUESTS_PER_CONNECTION_MAX
-    config.websocket_max_message_size = MESSAGE_BYTES_MAX
-    config.websocket_ping_interval = PING_S
-    config.include_server_header = False
-    config.errorlog = logging.getLogger("heliograph.http")
-    return config
-
-
-def stream_of(sock: socket.socket, tls: ssl.SSLContext | None = None) -> Any:
-    stream = trio.SocketStream(trio.socket.from_stdlib_socket(sock))
-    return stream if tls is None else trio.SSLStream(stream, tls, server_side=True, https_compatible=True)
-
-
-async def _accepted(waiting: socket.socket) -> list[socket.socket]:
-    """Accept several waiting connections. One per turn of a busy event loop would be too slow."""
+async def _accepted(waiting: socket.socket, is_sparing: bool) -> list[socket.socket]:
+    """Accept several waiting connections. One per turn of a busy event loop would be too slow, unless the
+    server `is_sparing` with handshakes."""
     accepted: list[socket.socket] = []
-    while len(accepted) < ACCEPTED_AT_ONCE_MAX:
+    for _ in range(ACCEPTED_AT_ONCE_MAX):
         try:
             sock = waiting.accept()[0]
+            if is_sparing and has_left(sock.fileno()):
+                sock.close()
+                continue
             sock.setblocking(False)
             accepted.append(sock)
+            if is_sparing and len(accepted) >= HANDSHAKES_WHILE_BUSY_MAX:
+                break
         except BlockingIOError:
             break
         except OSError as error:
@@ -409,23 +362,23 @@ async def _accepted(waiting: socket.socket) -> list[socket.socket]:
     return accepted
 
 
-def _peer_of(stream: Any) -> str:
-    """Return the address of the client. Raises OSError if it has disconnected."""
-    below = stream.transport_stream if isinstance(stream, trio.SSLStream) else stream
-    peer: str = below.socket.getpeername()[0]
-    return peer
+def _peer_of(sock: socket.socket) -> str:
+    """Return the address of the client; empty if it has disconnected."""
+    try:
+        return str(sock.getpeername()[0])
+    except OSError:
+        return ""
 
 
-async def _reject(stream: Any) -> None:
+async def _reject(client: ClientSocket) -> None:
     """Close a connection beyond the limit, after a 503 response unless that needs a TLS handshake."""
-    with trio.CancelScope(shield=True, deadline=trio.current_time() + REJECTION_TIMEOUT_S):
-        try:
-            if isinstance(stream, trio.SocketStream):
-                problem = Problem("unavailable", "too many connections", {"Retry-After": "5"})
-                await stream.send_all(http1_answer(problem, b"", (), closes=True))
-                await stream.send_eof()
-                await stream.receive_some(1)
-        except (trio.BrokenResourceError, trio.ClosedResourceError):
-            log.debug("a rejected client had already left")
-        finally:
-            await trio.aclose_forcefully(stream)
+    try:
+        if client.tls is None:
+            problem = Problem("unavailable", "too many connections", {"Retry-After": "5"})
+            with trio.move_on_after(REJECTION_TIMEOUT_S), suppress(OSError):  # the client has left
+                client.write(http1_answer(problem, b"", (), closes=True))
+                client.send_eof()
+                await trio.lowlevel.wait_readable(client.descriptor)
+                client.read()
+    finally:
+        client.close()

@@ -5,7 +5,6 @@ So one task watches all these connections with its own epoll instance. It reads 
 rejects it at once or passes it to the connection. New connections get a task only then.
 """
 
-import os
 import select
 from collections.abc import Callable
 from functools import lru_cache
@@ -15,10 +14,10 @@ from typing import Final
 import trio
 
 from node.http.request import new_request_id
+from node.server.client_socket import ClientSocket
 from node.server.early_answers import http1_answer, is_whole, origin_of, target_of, wants_close
 from node.server.overload import Load, overloaded
 
-READ_BYTES: Final = 64 * 1024
 READS_MAX: Final = 16  # per turn of the event loop, so that running requests get most of its time
 POLL_INTERVAL_S: Final = 0.5  # between checks whether the overload is over
 TASKLESS_MAX_S: Final = 5.0  # then a new connection gets a task, which applies timeouts and limits
@@ -35,7 +34,7 @@ class WaitingRoom:
         self.load = load
         self._cors_origins = cors_origins
         self._observe = observe
-        self._waiting: dict[int, Leave] = {}  # by file descriptor
+        self._waiting: dict[int, tuple[ClientSocket, Leave]] = {}  # by file descriptor
         self._new: dict[int, float] = {}  # when connections without a task entered, in this order
         self._poll = select.epoll()
         self._is_open = False
@@ -50,7 +49,7 @@ class WaitingRoom:
         """Return whether connections should wait here instead of in their own tasks."""
         return self._is_open and self.load.is_busy
 
-    async def receive(self, descriptor: int, queue: Callable[[bytes, trio.Event], None]) -> bytes:
+    async def receive(self, sock: ClientSocket, queue: Callable[[bytes, trio.Event], None]) -> bytes:
         """Wait for the next request that is not rejected, and for its turn. Returns its first bytes, or
         nothing at the end of the connection.
 
@@ -66,18 +65,18 @@ class WaitingRoom:
             else:
                 arrived.set()
 
-        self._enter(descriptor, leave)
+        self._enter(sock, leave)
         try:
             await arrived.wait()
         finally:
-            self._forget(descriptor)
+            self._forget(sock.descriptor)
         return received[0]
 
-    def enter_new(self, descriptor: int, leave: Leave) -> None:
+    def enter_new(self, sock: ClientSocket, leave: Leave) -> None:
         """Add a new connection. `leave` is called when it needs a task: for a request, after TASKLESS_MAX_S,
         or when the overload ends."""
-        self._new[descriptor] = trio.current_time()
-        self._enter(descriptor, leave)
+        self._new[sock.descriptor] = trio.current_time()
+        self._enter(sock, leave)
 
     def reject(self, request: bytes) -> tuple[bytes, bool]:
         """Count a rejected request. Returns the response, and whether to close the connection after it."""
@@ -116,10 +115,10 @@ class WaitingRoom:
             self._read(descriptor, events)
         return len(ready)
 
-    def _enter(self, descriptor: int, leave: Leave) -> None:
-        self._waiting[descriptor] = leave
+    def _enter(self, sock: ClientSocket, leave: Leave) -> None:
+        self._waiting[sock.descriptor] = sock, leave
         self._entered.set()
-        self._poll.register(descriptor, select.EPOLLIN | select.EPOLLRDHUP)
+        self._poll.register(sock.descriptor, select.EPOLLIN | select.EPOLLRDHUP)
 
     def _forget(self, descriptor: int) -> None:
         if self._waiting.pop(descriptor, None) is not None:
@@ -127,19 +126,16 @@ class WaitingRoom:
             self._poll.unregister(descriptor)
 
     def _read(self, descriptor: int, events: int) -> None:
-        try:
-            data = os.read(descriptor, READ_BYTES)
-        except BlockingIOError:
+        sock = self._waiting[descriptor][0]
+        if (data := sock.read()) is None:
             return
-        except OSError:
-            data = b""
         if data and events & select.EPOLLRDHUP:  # the client sent a request and left
             self.load.abandoned += 1
             data = b""
         if self.load.rejects(target_of(data)) and is_whole(data):
             answer, closes = self.reject(data)
             try:
-                closes = os.write(descriptor, answer) < len(answer) or closes
+                closes = bool(sock.write(answer)) or closes
             except OSError:
                 closes = True  # the client has left, or does not read its responses
             if not closes:
@@ -148,7 +144,7 @@ class WaitingRoom:
         self._release(descriptor, data)
 
     def _release(self, descriptor: int, data: bytes | None) -> None:
-        leave = self._waiting[descriptor]
+        leave = self._waiting[descriptor][1]
         self._forget(descriptor)
         leave(data)
 

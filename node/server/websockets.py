@@ -1,24 +1,23 @@
 """WebSockets (RFC 6455) that send events, and receive short texts.
 
-A route that answers 101 returns a `SocketBody`. Over HTTP/1.1 without TLS, only the connection's socket
-stays, as for other event streams (`event_streams.py`). Over TLS and HTTP/2, Hypercorn speaks the protocol.
+A route that answers 101 returns a `SocketBody`. Only the way to the client stays, as for other event streams
+(`event_streams.py`), also over HTTP/2 (RFC 8441). Hypercorn speaks the protocol for unusual paths.
 """
 
-import os
-import select
 from base64 import b64encode
-from collections.abc import AsyncIterator, Callable
+from collections.abc import Callable
 from hashlib import sha1
 from typing import Any, Final
 
 import trio
 from wsproto import events
-from wsproto.connection import Connection, ConnectionType
+from wsproto.connection import Connection, ConnectionState, ConnectionType
 
 from node.http.request import Request, Response
 from node.runtime.problems import Problem
 from node.server import response_rules
-from node.server.event_streams import ENDS_TURN, SLOW, WAITING_BYTES_MAX, EventStream, HeldSockets, HeldStream
+from node.server.event_streams import ENDS_TURN, SLOW, WAITING_BYTES_MAX, EventStream, HeldStream
+from node.server.outlets import HeldBody, Outlet
 
 SWITCHING: Final = 101
 MESSAGE_BYTES_MAX: Final = 4096  # from a client; a longer message ends the connection
@@ -27,25 +26,21 @@ ACCEPT_SUFFIX: Final = b"258EAFA5-E914-47DA-95CA-C5AB0DC85B11"  # RFC 6455 §1.3
 PROTOCOL: Final = "sec-websocket-protocol"
 GOING_AWAY: Final = 1001
 TOO_LARGE: Final = 1009
+MAY_CLOSE: Final = (ConnectionState.OPEN, ConnectionState.REMOTE_CLOSING)
 
 OnText = Callable[[str], None]
 Begin = Callable[[EventStream], OnText]  # each `write` to the stream is a message; b"" is a heartbeat
 
 
-class SocketBody:
+class SocketBody(HeldBody):
     """The body of a response with the status 101."""
 
-    def __init__(self, sockets: HeldSockets, begin: Begin) -> None:
-        self._sockets = sockets
+    def __init__(self, begin: Begin) -> None:
         self.begin = begin
 
-    def hold(self, descriptor: int) -> None:
-        """Continue on a socket. Takes over the descriptor."""
-        stream = HeldSocket(descriptor, self._sockets)
+    def hold(self, outlet: Outlet) -> None:
+        stream = HeldSocket(outlet)
         stream.on_text = self.begin(stream)
-
-    def __aiter__(self) -> AsyncIterator[bytes]:
-        raise TypeError("a WebSocket has no body")
 
 
 def accept(request: Request, body: SocketBody) -> Response:
@@ -73,10 +68,9 @@ class HeldSocket(HeldStream):
     """A WebSocket without a task."""
 
     __slots__ = ("_frames", "_text", "on_text")
-    WATCHED = select.EPOLLRDHUP | select.EPOLLIN
 
-    def __init__(self, descriptor: int, sockets: HeldSockets) -> None:
-        super().__init__(0, 0, descriptor, sockets)
+    def __init__(self, outlet: Outlet) -> None:
+        super().__init__(0, 0, outlet)
         self._frames = Connection(ConnectionType.SERVER)
         self._text = ""  # the beginning of a message
         self.on_text: OnText = lambda _: None
@@ -84,16 +78,7 @@ class HeldSocket(HeldStream):
     def write(self, data: bytes) -> None:
         self._send(events.TextMessage(data.decode()) if data else events.Ping())
 
-    def receive(self) -> None:
-        try:
-            data = os.read(self._descriptor, MESSAGE_BYTES_MAX)
-        except BlockingIOError:
-            return
-        except OSError:
-            data = b""
-        if not data:
-            super().end()
-            return
+    def receive(self, data: bytes) -> None:
         self._frames.receive_data(data)
         for event in self._frames.events():
             if not self.is_open:
@@ -121,11 +106,8 @@ class HeldSocket(HeldStream):
             super().write(self._frames.send(event))
 
     def _close(self, frame: events.CloseConnection, reason: str = "") -> None:
-        if self.is_open and not self.is_waiting:
-            try:
-                os.write(self._descriptor, self._frames.send(frame))
-            except OSError:
-                reason = reason or "the client has left"
+        if self.is_open and not self.is_waiting and self._frames.state in MAY_CLOSE:
+            self._outlet.write(self._frames.send(frame))
         super().end(reason)
 
 

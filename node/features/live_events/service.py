@@ -34,7 +34,7 @@ from node.runtime.activity import sleep_until_next
 from node.runtime.logs import get_logger
 from node.runtime.problems import Problem
 from node.runtime.supervision import Skipped
-from node.server.event_streams import SLOW, EventStream, HeldSockets
+from node.server.event_streams import SLOW, EventStream
 from node.social import changes
 from node.social.keys import CountsKey, FollowerKey
 from node.social.people import AvatarUrl, check_session
@@ -86,7 +86,6 @@ class LiveEvents:
         holdings: Holdings | None = None,
         is_reachable: Callable[[int], bool] = lambda _: True,
     ) -> None:
-        self.sockets = HeldSockets()
         self.streams_max = streams_max
         self.listeners: list[Callable[[Any], Awaitable[None]]] = []  # get each change while streams are open
         self._read = read
@@ -147,7 +146,6 @@ class LiveEvents:
             for partition in range(len(self._positions.offsets)):
                 await self._read_records(partition)
             async with trio.open_nursery() as self._tasks:
-                self._tasks.start_soon(self.sockets.run)
                 self._tasks.start_soon(self._beat)
                 self._tasks.start_soon(self._follow)
                 self._tasks.start_soon(self._send_counts)

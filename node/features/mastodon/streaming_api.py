@@ -15,7 +15,7 @@ from node.http.routes import Route
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.server import websockets
-from node.server.event_streams import EventBody, EventStream, HeldSockets
+from node.server.event_streams import EventBody, EventStream
 from node.social.people import Signed
 from node.web.shell import Web
 
@@ -31,8 +31,7 @@ STREAM: Final[dict[str, Any]] = {**UNCHECKED, "answers": {websockets.SWITCHING: 
 class _Source:
     """Connects the response of one request to the streams."""
 
-    def __init__(self, sockets: HeldSockets, begin: Callable[[EventStream], object]) -> None:
-        self.sockets = sockets
+    def __init__(self, begin: Callable[[EventStream], object]) -> None:
         self._begin = begin
 
     def begin(self, stream: EventStream, last_id: str) -> None:
@@ -73,8 +72,8 @@ async def _open(node: Node, request: Request, name: str) -> Response:
         node.get(AppStreams).begin, signed, base_of(node, request), channel, is_socket=request.is_socket
     )
     if request.is_socket:
-        return websockets.accept(request, websockets.SocketBody(live.sockets, begin))
-    body = EventBody(_Source(live.sockets, begin), signed.user, signed.session, "")
+        return websockets.accept(request, websockets.SocketBody(begin))
+    body = EventBody(_Source(begin), signed.user, signed.session, "")
     return Response(200, body, [*STREAM_HEADERS])
 
 

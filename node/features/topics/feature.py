@@ -23,7 +23,7 @@ def install(app: App) -> None:
     topics = Topics(database, node.partition_of_name, lambda: node.site.view().readers != MEMBERS)
     topics.logs.open_file = partial(open_for_task, node, FileMissing)
     appends = BackgroundAppends(topics)
-    streams = TopicStreams(topics, database, events.sockets, events.has_room_beside)
+    streams = TopicStreams(topics, database, events.has_room_beside)
     app.add(topics, appends, streams, QueueTaker(topics, database))
     node.engine.on_rows(topics.signals.rows_changed)
     node.engine.on_changes(topics.signals.changed)

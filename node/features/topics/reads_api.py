@@ -95,7 +95,6 @@ class _Opening:
     """Connects the stream of a response to its topic (`event_streams.Events`)."""
 
     def __init__(self, streams: TopicStreams, begin: Callable[[EventStream], None]) -> None:
-        self.sockets = streams.sockets
         self._begin = begin
 
     def begin(self, stream: EventStream, last_id: str) -> None:

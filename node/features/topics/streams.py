@@ -21,7 +21,7 @@ from node.features.topics.positions import Position
 from node.features.topics.service import TopicInfo, Topics
 from node.runtime.database import Database
 from node.runtime.logs import get_logger
-from node.server.event_streams import SLOW, EventStream, HeldSockets
+from node.server.event_streams import SLOW, EventStream
 from storage.ids import partition_of
 from storage.rows import Reader as Rows
 
@@ -97,17 +97,15 @@ class TopicFeed:
 
 
 class TopicStreams:
-    """The streams of this node. `sockets` has the connections without a task."""
+    """The streams of this node."""
 
     def __init__(
         self,
         topics: Topics,
         database: Database,
-        sockets: HeldSockets,
         has_room: Callable[[int], bool],
     ) -> None:
         """`has_room`: returns whether another stream is accepted if there are so many here."""
-        self.sockets = sockets
         self.count = 0
         self._topics = topics
         self._database = database

@@ -16,10 +16,11 @@ from node.http.request import Response
 from node.http.sendfile import FilePart
 from node.runtime.node import ForMainProcess
 from node.runtime.settings import Http
-from node.server.connections import REJECTED_PAUSE_S, has_left
+from node.server.client_socket import RECEIVE_BYTES, ClientSocket, has_left
+from node.server.connections import REJECTED_PAUSE_S, ends_of
 from node.server.direct_routes import DirectRoutes
 from node.server.early_answers import http1_answer, is_lone_read, is_whole, origin_of
-from node.server.guarded_stream import RECEIVE_BYTES, GuardedStream
+from node.server.guarded_stream import GuardedStream
 from node.server.http1_parser import END, RequestHead, RequestParser
 from node.server.http1_response import encode_text_head
 from node.server.overload import WAIT_MAX_S, is_probe, overloaded
@@ -57,13 +58,11 @@ class ReaderConnection:
         self._reads = reads
         self._settings = settings
         self._set_answering = set_answering
-        self._stream = GuardedStream(
-            trio.SocketStream(trio.socket.from_stdlib_socket(sock)), settings.send_stall_s
-        )
+        self._stream = GuardedStream(ClientSocket(sock), settings.send_stall_s)
         self._parser = RequestParser(settings.header_bytes_max)
         self._is_idle = False
         self._must_leave = False
-        self._peer: str = sock.getpeername()[0]
+        self._ends = ends_of(sock, "http")
 
     @property
     def reason(self) -> str:
@@ -86,7 +85,7 @@ class ReaderConnection:
                     return self._must_leave
                 data, head = request
                 if (waited_s := self._times.waited_s()) > LEFT_AFTER_S:
-                    if has_left(self._socket):
+                    if has_left(self._socket.fileno()):
                         return False
                     if waited_s > WAIT_MAX_S and head is not None and not is_probe(head.target):
                         if await self._reject(data, head):
@@ -97,7 +96,7 @@ class ReaderConnection:
                 if head is None or matched is None:
                     return True
                 try:
-                    response = await self._reads.respond(matched, head, "http", self._peer)
+                    response = await self._reads.respond(matched, head, self._ends)
                 except ForMainProcess:
                     return True
                 status = 499  # the client left before the response

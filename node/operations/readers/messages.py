@@ -3,6 +3,7 @@
 import msgspec
 
 from node.runtime.settings import Settings
+from node.server.asgi import Ends
 
 
 # --- from the main process -----------------------------------------------------------------------------
@@ -77,6 +78,8 @@ class Returned(msgspec.Struct, frozen=True, tag=True, array_like=True):
 
 class Relayed(msgspec.Struct, frozen=True, tag=True, array_like=True):
     """Answer a request of a connection with TLS, over the socket that comes with this message."""
+
+    ends: Ends
 
 
 class Ended(msgspec.Struct, frozen=True, tag=True, array_like=True):

@@ -210,7 +210,8 @@ class Reader:
             log.error("connection_failed", exc_info=error)
         finally:
             self._connections.pop(number, None)
-            sock.close()
+            if not self._memory.answering[number] or self._tls is None:  # else the socket was taken over
+                sock.close()
             is_returned = is_returned and not self._memory.answering[number]  # half a response cannot go on
             self._channel.send(Returned(number) if is_returned else Ended(number, reason))
             self._serving -= 1

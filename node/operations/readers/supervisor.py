@@ -45,6 +45,7 @@ from node.runtime.rate_limits import Limits
 from node.runtime.settings import Settings
 from node.runtime.tokens import load_secret
 from node.server.endpoints import Observe
+from node.server.server import TakeRelayed
 from storage.directory import DataDirectory
 
 INTERVAL_S: Final = 0.5  # between decisions about the number of readers
@@ -139,7 +140,7 @@ class Readers:
         self._free: list[int] = []  # numbers of connections that have ended
         self._unused = iter(range(CONNECTIONS_MAX))
         self._take_back: TakeBack = socket.socket.close
-        self._answer_relayed: TakeBack = socket.socket.close
+        self._answer_relayed: TakeRelayed = lambda sock, _ends: sock.close()
         self._is_stopping = False
         self._start_at = 0.0  # when another reader may start
         self._started = 0
@@ -220,7 +221,7 @@ class Readers:
     def _take(self, reader: ReaderProcess, message: ToMain, descriptor: int) -> None:
         match message:
             case Relayed() if descriptor >= 0:  # else none was free, and the reader sees a closed socket
-                self._answer_relayed(socket.socket(fileno=descriptor))
+                self._answer_relayed(socket.socket(fileno=descriptor), message.ends)
             case Returned():
                 self._take_back(self._release(reader, message.connection))
             case Ended():
@@ -296,7 +297,7 @@ class Readers:
                 reader.channel.send(Cleared(tuple(self._commits)))
 
     # --- processes -------------------------------------------------------------------------------------
-    async def run(self, take_back: TakeBack, answer_relayed: TakeBack) -> None:
+    async def run(self, take_back: TakeBack, answer_relayed: TakeRelayed) -> None:
         """Start and replace readers. `take_back` serves a connection that a reader cannot continue with, and
         `answer_relayed` the socket of a request that a reader relays."""
         self._take_back, self._answer_relayed = take_back, answer_relayed

@@ -124,7 +124,7 @@ class H2:
                 return None
             for event in self.h2.receive_data(data):
                 seen.append(event)
-                if isinstance(event, kind) and stream_id in (None, event.stream_id):
+                if isinstance(event, kind) and (stream_id is None or event.stream_id == stream_id):
                     await self.flush()
                     return seen
             await self.flush()

@@ -4,17 +4,19 @@ import socket
 
 import trio
 
-from node.server.event_streams import SLOW, WAITING_BYTES_MAX, HeldSockets, HeldStream
+from node.server.client_socket import ClientSocket
+from node.server.event_streams import SLOW, WAITING_BYTES_MAX, HeldStream
+from node.server.outlets import SocketOutlet
+from node.server.socket_watch import SocketWatch
 
 BLOCK = b"event: like\ndata: " + b"x" * 1000 + b"\n\n"
 
 
 def held(nursery):
-    sockets = HeldSockets()
-    nursery.start_soon(sockets.run)
+    watch = SocketWatch()
+    nursery.start_soon(watch.run)
     client, server = socket.socketpair()
-    server.setblocking(False)
-    stream = HeldStream(1, 1, server.detach(), sockets)
+    stream = HeldStream(1, 1, SocketOutlet(ClientSocket(server), watch))
     reasons = []
     stream.on_end = lambda _, reason: reasons.append(reason)
     return client, stream, reasons
@@ -23,7 +25,7 @@ def held(nursery):
 async def test_a_client_that_reads_later_gets_everything(nursery):
     client, stream, reasons = held(nursery)
     count = 0
-    while stream._waiting is None or len(stream._waiting) < WAITING_BYTES_MAX / 2:
+    while stream._outlet.waiting_bytes < WAITING_BYTES_MAX / 2:
         stream.write(BLOCK)
         count += 1
     got = b""

@@ -7,7 +7,7 @@ import trio
 from quart import request
 
 from node.server.application import make_application
-from node.server.http2 import STREAM_WINDOW_BYTES
+from node.server.http2.frames import STREAM_WINDOW_BYTES
 from tests.node.server.servers import H2, make_settings, running_server
 
 DELAY_S = 0.01  # one way

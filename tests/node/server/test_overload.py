@@ -10,7 +10,7 @@ import trio
 import trio.testing
 from quart import request
 
-from node.server import waiting_room
+from node.server import client_socket, waiting_room
 from node.server.application import make_application
 from node.server.early_answers import is_whole
 from node.server.guarded_stream import LINGER_S
@@ -201,7 +201,7 @@ async def test_nothing_follows_a_part_of_a_rejection(running, monkeypatch):
     fill(running, True)
     stream = await running.connect()
     full = SimpleNamespace(read=os.read, write=lambda descriptor, data: os.write(descriptor, data[:10]))
-    monkeypatch.setattr(waiting_room, "os", full)
+    monkeypatch.setattr(client_socket, "os", full)
     await stream.send_all(GET % (b"/ok", b""))
     with trio.fail_after(5):
         assert await read_all(stream) == b"HTTP/1.1 5"

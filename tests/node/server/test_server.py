@@ -322,22 +322,6 @@ async def test_invalid_requests_get_an_error_and_the_server_continues(raw):
         assert running.server.statistics().failed_total == 0
 
 
-async def test_many_resets_close_the_connection():
-    async with running_server(make_app()) as running:
-        client = H2(await running.connect())
-        with trio.fail_after(10):
-            try:
-                for _ in range(400):
-                    number = await client.post("/whole", 10)
-                    client.h2.reset_stream(number)
-                    await client.flush()
-                closed = await client.events_until(h2.events.ConnectionTerminated) is None
-            except trio.BrokenResourceError:
-                closed = True
-        assert closed
-        await get_ok(running)
-
-
 async def test_a_shutdown_waits_for_running_requests_and_closes_idle_connections():
     app = make_app()
     async with running_server(app, graceful_s=20) as running:

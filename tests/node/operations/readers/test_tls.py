@@ -141,7 +141,7 @@ async def test_a_node_that_stops_finishes_an_upload_in_a_reader(tmp_path, reader
         ada = await site.node.sign_up("ada")
         (reader,) = site.readers._readers
         has_arrived, answer = trio.Event(), site.readers._answer_relayed
-        site.readers._answer_relayed = lambda sock: (has_arrived.set(), answer(sock))
+        site.readers._answer_relayed = lambda *relayed: (has_arrived.set(), answer(*relayed))
 
         async def body():
             yield b'{"bio": '

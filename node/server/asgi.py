@@ -1,0 +1,42 @@
+"""What HTTP/1.1 and HTTP/2 share when they call an ASGI application."""
+
+from collections.abc import Awaitable, Callable
+from typing import Any, Final
+from urllib.parse import unquote
+
+import msgspec
+
+from node.server.http1_parser import RequestHead
+
+END_TURN: Final = "end_turn"  # in the scope of a request: a function that lets others run meanwhile
+
+App = Callable[[Any, Any, Any], Awaitable[None]]
+
+
+class Ends(msgspec.Struct, frozen=True):
+    """Both ends of a connection, as ASGI describes them."""
+
+    scheme: str
+    client: tuple[str, int]
+    server: tuple[str, int]
+
+
+def scope_of(head: RequestHead, ends: Ends, end_turn: Callable[[], None]) -> dict[str, Any]:
+    path, _, query = head.target.partition(b"?")
+    return {
+        "type": "http",
+        "asgi": {"version": "3.0", "spec_version": "2.1"},
+        "http_version": head.version,
+        "method": head.method.decode("ascii"),
+        "scheme": ends.scheme,
+        "path": unquote(path.decode("ascii")),
+        "raw_path": path,
+        "query_string": query,
+        "root_path": "",
+        "headers": head.headers,
+        "client": ends.client,
+        "server": ends.server,
+        END_TURN: end_turn,
+        "state": {},
+        "extensions": {},
+    }

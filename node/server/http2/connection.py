@@ -1,0 +1,259 @@
+"""One HTTP/2 connection: moves bytes between the socket and `Frames`, shares the way to the client among the
+responses, and ends the connection in order.
+
+All of that happens in calls that never wait, from the socket's watch and from the requests. The connection's
+task only keeps the deadlines.
+"""
+
+import select
+from collections.abc import Callable
+from math import inf
+from typing import Final
+
+import trio
+
+from node.runtime.problems import Problem
+from node.server.asgi import Ends
+from node.server.client_socket import RECEIVE_BYTES, ClientSocket
+from node.server.guarded_stream import NO_REQUEST, SEND_BYTES, STALLED
+from node.server.http1_parser import Malformed, RequestHead
+from node.server.http2.exchange import Exchange
+from node.server.http2.frames import NUMBER_MAX, STREAMS_MAX, ClientFault, Code, Frames, Stream
+from node.server.http2.sending import Sender, StreamOutlet, send_problem
+from node.server.overload import overloaded
+from node.server.serving import Serving
+
+UPLOAD_RECEIVE_BYTES: Final = 512 * 1024  # large reads make uploads cheap
+RUNNING_MAX: Final = 2 * STREAMS_MAX  # requests, with those that were reset and whose handlers still run
+# Some clients give up their running requests at GOAWAY, so a node that stops lets short ones end before.
+GO_AWAY_DELAY_S: Final = 1.0
+OVERLOADED: Final = overloaded()
+TOO_MANY: Final = Problem("unavailable", "too many requests at once", {"Retry-After": "5"})
+
+
+class Http2Connection:
+    """States: open → going away (no new requests) → closed. `reason` says why the server ended it, if the
+    client did not want that."""
+
+    __slots__ = (
+        *(
+            "_failure",
+            "_frames",
+            "_go_away_at",
+            "_head",
+            "_idle_at",
+            "_is_closed",
+            "_outlets",
+            "_receive_bytes",
+        ),
+        *(
+            "_requests",
+            "_sender",
+            "_serving",
+            "_should_move",
+            "_socket",
+            "_timer",
+            "_watched",
+            "ends",
+            "reason",
+        ),
+    )
+
+    def __init__(
+        self, serving: Serving, sock: ClientSocket, ends: Ends, should_move: Callable[[], bool]
+    ) -> None:
+        """`should_move` says whether the client should connect again, to reach another process."""
+        self.ends = ends
+        self.reason = ""
+        self._serving = serving
+        self._socket = sock
+        self._should_move = should_move
+        self._idle_at = trio.current_time()
+        self._frames = Frames(serving.settings.header_bytes_max, self._idle_at)
+        self._sender = Sender(self._frames, sock, serving.settings.send_stall_s, self)
+        self._requests: dict[int, Exchange] = {}  # by stream; until their handlers have ended
+        self._outlets: dict[int, StreamOutlet] = {}
+        self._head = 0, inf  # the stream whose headers are arriving, and their deadline
+        self._go_away_at = inf
+        self._timer = trio.CancelScope()
+        self._watched = select.EPOLLIN
+        self._receive_bytes = RECEIVE_BYTES
+        self._is_closed = False
+        self._failure: Exception | None = None
+
+    @property
+    def is_drained(self) -> bool:
+        """Whether all that was written has gone into the socket."""
+        return not self._sender.unsent
+
+    async def run(self, first: bytes) -> None:
+        """Serve until the connection ends, and its handlers too. `first` was received before."""
+        self._serving.watch.add(self._socket.descriptor, self, self._watched)
+        try:
+            self._receive(first)
+            del first
+            if self._serving.is_stopping:
+                self.stop()
+            while (deadline := self._check_deadlines(trio.current_time())) is not None:
+                with trio.CancelScope(deadline=deadline) as self._timer:
+                    await trio.sleep_forever()
+        finally:
+            self.abort()
+            for stream in list(self._frames.streams.values()):
+                self._frames.reset(stream, Code.CANCEL)
+            for exchange in list(self._requests.values()):
+                exchange.notice()
+            for outlet in list(self._outlets.values()):
+                outlet.notice()
+        while self._requests:
+            with trio.CancelScope() as self._timer:
+                await trio.sleep_forever()
+        if self._failure is not None:
+            raise self._failure
+
+    def stop(self) -> None:
+        """For shutdown: accept no further requests, and end after the running ones."""
+        self._go_away_at = min(self._go_away_at, trio.current_time() + GO_AWAY_DELAY_S)
+        self._timer.cancel()
+
+    def abort(self, error: Exception | None = None) -> None:
+        if not self._is_closed:
+            self._is_closed = self._sender.is_closed = True
+            self._failure = error
+            self._serving.watch.remove(self._socket.descriptor)
+            self._timer.cancel()
+
+    def cut(self, reason: str, code: Code = Code.NO_ERROR) -> None:
+        """End the connection, and tell the client why."""
+        if not self._is_closed:
+            self.reason = reason
+            if reason or self._frames.last_accepted == NUMBER_MAX:
+                self._frames.go_away(code, reason)
+            self._sender.flush()
+            self.abort()
+
+    # --- deadlines -------------------------------------------------------------------------------------
+    def _check_deadlines(self, now: float) -> float | None:
+        """Return when to check again; None if the connection has ended."""
+        self._sender.flush()
+        is_idle = not (self._requests or self._outlets)
+        if self._is_ending() and is_idle and self.is_drained:
+            self.cut("")
+        elif now >= self._go_away_at and self._frames.last_accepted == NUMBER_MAX:
+            self._frames.go_away()
+            self._sender.flush()
+        idle_until = self._idle_at + self._serving.settings.idle_s if is_idle and self.is_drained else inf
+        if now >= self._sender.due:
+            self.cut(STALLED)
+        elif now >= min(idle_until, self._head[1]):
+            self.cut(NO_REQUEST)
+        go_away_at = self._go_away_at if now < self._go_away_at else inf
+        return None if self._is_closed else min(idle_until, self._head[1], self._sender.due, go_away_at)
+
+    def _is_ending(self) -> bool:
+        return self._go_away_at < inf or self._frames.last_accepted < NUMBER_MAX
+
+    def _check_by(self, deadline: float) -> None:
+        if deadline < self._timer.deadline:
+            self._timer.deadline = deadline
+
+    def _note_idle(self) -> None:
+        """Begin the idle time, if no request is left."""
+        if not (self._requests or self._outlets):
+            self._idle_at = trio.current_time()
+            self._check_by(-inf if self._is_ending() else self._idle_at + self._serving.settings.idle_s)
+
+    # --- the socket ------------------------------------------------------------------------------------
+    def on_ready(self, events: int) -> None:
+        if events & select.EPOLLOUT:
+            self._sender.write_unsent()
+        if events & ~select.EPOLLOUT and not self._is_closed:
+            data = self._socket.read(self._receive_bytes)
+            if data:
+                is_upload = len(data) >= SEND_BYTES // 2 and bool(self._requests)
+                self._receive_bytes = UPLOAD_RECEIVE_BYTES if is_upload else RECEIVE_BYTES
+                self._receive(data)
+            if data == b"" or self._socket.has_ended:
+                self.abort()
+
+    def on_unsent(self) -> None:
+        """The sender has begun or ceased to wait for the socket."""
+        sender = self._sender
+        # A client that reads nothing must not make the server write more.
+        watched = (select.EPOLLOUT if sender.unsent else 0) | (0 if sender.is_full else select.EPOLLIN)
+        if watched != self._watched:
+            self._watched = watched
+            self._serving.watch.change(self._socket.descriptor, watched)
+        self._check_by(sender.due)
+        if not sender.unsent:
+            self._note_idle()
+
+    def _receive(self, data: bytes) -> None:
+        frames, now = self._frames, trio.current_time()
+        try:
+            news = frames.receive(data, now)
+        except ClientFault as fault:
+            return self.cut(str(fault), fault.code)
+        for stream in news:
+            if (head := stream.head) is not None:
+                stream.head = None
+                if not stream.is_reset:
+                    self._begin(stream, head)
+            elif (user := self._requests.get(stream.number) or self._outlets.get(stream.number)) is not None:
+                user.notice()
+        if (unfinished := frames.unfinished_head) != self._head[0]:
+            self._head = unfinished, now + self._serving.settings.header_s if unfinished else inf
+            self._check_by(self._head[1])
+        self._sender.flush()
+
+    # --- requests --------------------------------------------------------------------------------------
+    def _begin(self, stream: Stream, head: RequestHead | Malformed) -> None:
+        serving, frames = self._serving, self._frames
+        is_idle = stream.number > 1 and not (self._requests or self._outlets)
+        if self._go_away_at < inf or (is_idle and self._should_move()):
+            frames.go_away(before=stream.number)
+            self._note_idle()
+        elif len(self._requests) >= RUNNING_MAX:
+            frames.reset(stream, Code.REFUSED_STREAM)
+        elif isinstance(head, Malformed):
+            send_problem(frames, stream, Problem(head.code, head.detail), None, ())
+        elif (is_late := serving.load.rejects(head.target)) or (
+            serving.http2_requests >= serving.settings.connections_max
+        ):
+            serving.observe("none", head.method.decode(), 503, 0.0)
+            send_problem(
+                frames, stream, OVERLOADED if is_late else TOO_MANY, head, serving.settings.cors_origins
+            )
+            self._idle_at = trio.current_time()
+        else:
+            serving.http2_requests += 1
+            exchange = self._requests[stream.number] = Exchange(serving, self, self._sender, stream, head)
+            exchange.wait_for_turn()
+
+    def end_request(self, stream: Stream) -> None:
+        """Forget a request whose handler has ended, or never began."""
+        del self._requests[stream.number]
+        self._serving.http2_requests -= 1
+        if not self._is_closed:
+            self._note_idle()
+        elif not self._requests:
+            self._timer.cancel()
+
+    def end_stalled(self, stream: Stream) -> None:
+        """Give up a response that its client does not take, such as a paused video."""
+        self._frames.reset(stream, Code.CANCEL)
+        if not self._frames.streams:
+            self.cut(STALLED)
+
+    def hold(self, stream: Stream) -> StreamOutlet:
+        """Keep a stream open after its request has ended."""
+        if not self._outlets:
+            self._serving.http2_listeners += 1
+            self._socket.expect_silence()
+        outlet = self._outlets[stream.number] = StreamOutlet(self._sender, stream, self._end_outlet)
+        return outlet
+
+    def _end_outlet(self, stream: Stream) -> None:
+        del self._outlets[stream.number]
+        self._serving.http2_listeners -= not self._outlets
+        self._note_idle()

@@ -1,0 +1,439 @@
+"""The server's side of an HTTP/2 connection (RFC 9113): frames, streams and flow control. Pure.
+
+`receive` takes the client's bytes, and returns the streams that have news. Everything to send is added to
+`output`. Priorities are ignored, and nothing is pushed.
+
+Flow control bounds the memory. A client may send STREAM_WINDOW_BYTES of a body before anybody reads them, and
+CONNECTION_WINDOW_BYTES of all bodies, so reading from the connection never waits for one slow request.
+"""
+
+import struct
+from enum import IntEnum
+from typing import Final
+
+from node.server.http1_parser import Malformed, RequestHead
+from node.server.http2.header_blocks import NO_TABLE, BadBlock, Decoder, field_error
+from node.server.http2.request_heads import head_of, malformed
+
+PREFACE: Final = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
+HEAD: Final = struct.Struct("!IBI")  # length and kind, flags, stream
+SETTING: Final = struct.Struct("!HI")
+DATA, HEADERS, PRIORITY, RST_STREAM, SETTINGS, PUSH_PROMISE, PING, GOAWAY, WINDOW_UPDATE, CONTINUATION = (
+    range(10)
+)
+END_STREAM, ACK, END_HEADERS, PADDED, HAS_PRIORITY = 1, 1, 4, 8, 32
+TABLE_SIZE, ENABLE_PUSH, STREAMS, INITIAL_WINDOW, FRAME_SIZE, HEADER_LIST_SIZE, ENABLE_CONNECT = (
+    1,
+    2,
+    3,
+    4,
+    5,
+    6,
+    8,
+)
+LENGTHS: Final = {PRIORITY: 5, RST_STREAM: 4, PING: 8, WINDOW_UPDATE: 4}  # of the kinds that have a fixed one
+NUMBER_MAX: Final = 2**31 - 1  # of a stream, and of a window
+FRAME_BYTES: Final = 16_384  # the largest frame that every peer accepts, and that this server accepts
+FIRST_WINDOW_BYTES: Final = 65_535
+
+STREAMS_MAX: Final = 100  # concurrent requests
+STREAM_WINDOW_BYTES: Final = 2 * 1024 * 1024  # per round trip of one upload: 160 Mbit/s at 100 ms
+CONNECTION_WINDOW_BYTES: Final = 4 * 1024 * 1024  # so that an upload that nobody reads leaves room for others
+CREDIT_BYTES: Final = 256 * 1024  # a window is enlarged by at least this, unless it is nearly used up
+DROPPED_BYTES_MAX: Final = 16 * 1024 * 1024  # of a body after its response: some clients read only afterwards
+# Resets are cheap only for clients (CVE-2023-44487), also those that they provoke (CVE-2025-8671).
+RESETS_MAX: Final = 2 * STREAMS_MAX
+RESETS_PER_S: Final = 50
+# Frames that carry no request. Besides these, a client earns some with each request and with data.
+OTHER_FRAMES_MAX: Final = 1000
+OTHER_FRAMES_PER_S: Final = 100
+EARNED_BY_REQUEST: Final = 8
+BYTES_PER_EARNED: Final = 256
+
+
+class Code(IntEnum):
+    """The reasons for ending a stream or the connection (§7)."""
+
+    NO_ERROR = 0
+    PROTOCOL_ERROR = 1
+    INTERNAL_ERROR = 2
+    FLOW_CONTROL_ERROR = 3
+    STREAM_CLOSED = 5
+    FRAME_SIZE_ERROR = 6
+    REFUSED_STREAM = 7
+    CANCEL = 8
+    COMPRESSION_ERROR = 9
+    ENHANCE_YOUR_CALM = 11
+
+
+class ClientFault(Exception):
+    """The client has broken a rule, and the connection must end."""
+
+    def __init__(self, code: Code, detail: str) -> None:
+        super().__init__(detail)
+        self.code = code
+
+
+class Stream:
+    """One request and its response. It is closed when it neither receives nor sends."""
+
+    __slots__ = (
+        *("body", "credit", "dropped", "head", "is_receiving", "is_reset", "is_sending", "length_left"),
+        *("number", "receive_window", "send_window"),
+    )
+
+    def __init__(
+        self, number: int, head: RequestHead | Malformed, length: int | None, send_window: int
+    ) -> None:
+        self.number = number
+        self.head: RequestHead | Malformed | None = head  # until the shell has taken it
+        self.body = bytearray()  # has arrived, and is not taken yet
+        self.length_left = length  # of the body, if it was announced
+        self.is_receiving = self.is_sending = True
+        self.is_reset = False
+        self.send_window = send_window
+        self.receive_window = STREAM_WINDOW_BYTES
+        self.credit = 0  # bytes that were taken, and not yet added to the window
+        self.dropped = 0
+
+
+class Frames:
+    """The state of one connection."""
+
+    __slots__ = (
+        *("_block", "_block_of", "_credit", "_decoder", "_earned", "_first_window", "_greeting", "_news"),
+        *("_header_bytes_max", "_newest", "_other_frames", "_own_resets", "_receive_window", "_refilled_at"),
+        *("_resets", "_rest", "_table_update", "last_accepted", "output", "send_window", "streams"),
+    )
+
+    def __init__(self, header_bytes_max: int, now: float) -> None:
+        self.streams: dict[int, Stream] = {}  # that are not closed
+        self.send_window = self._first_window = FIRST_WINDOW_BYTES
+        self.last_accepted = NUMBER_MAX  # later streams are ignored, after GOAWAY
+        self.output: list[bytes | memoryview] = []
+        self._header_bytes_max = header_bytes_max
+        self._decoder = Decoder()
+        self._greeting = 2  # the preface and the first SETTINGS are still to come
+        self._rest = b""  # the beginning of a frame
+        self._block: bytearray | None = None  # headers that will be continued
+        self._block_of = 0, 0  # their stream, and the flags of their first frame
+        self._table_update = b""  # for the next block of a response
+        self._newest = 0  # stream
+        self._own_resets: tuple[int, ...] = ()  # the latest ones, for which frames may still be on their way
+        self._news: dict[Stream, None] = {}
+        self._receive_window, self._credit = CONNECTION_WINDOW_BYTES, 0
+        self._resets: float = RESETS_MAX
+        self._other_frames: float = OTHER_FRAMES_MAX
+        self._earned, self._refilled_at = 0, now
+        settings = {
+            STREAMS: STREAMS_MAX,
+            INITIAL_WINDOW: STREAM_WINDOW_BYTES,
+            HEADER_LIST_SIZE: header_bytes_max,
+            ENABLE_CONNECT: 1,
+        }
+        self._send(SETTINGS, 0, 0, b"".join(SETTING.pack(*setting) for setting in settings.items()))
+        self._send(WINDOW_UPDATE, 0, 0, (CONNECTION_WINDOW_BYTES - FIRST_WINDOW_BYTES).to_bytes(4))
+
+    @property
+    def unfinished_head(self) -> int:
+        """The stream whose headers have arrived in part, or 0."""
+        if self._block is not None:
+            return self._block_of[0]
+        return int.from_bytes(self._rest[5:9]) if len(self._rest) >= 9 and self._rest[3] == HEADERS else 0
+
+    # --- from the client -------------------------------------------------------------------------------
+    def receive(self, data: bytes, now: float) -> list[Stream]:
+        """Return the streams that are new, have more of their body, or were reset. Raises ClientFault."""
+        if now - self._refilled_at >= 1 / RESETS_PER_S:
+            seconds, self._refilled_at = now - self._refilled_at, now
+            self._resets = min(RESETS_MAX, self._resets + seconds * RESETS_PER_S)
+            self._other_frames = min(OTHER_FRAMES_MAX, self._other_frames + seconds * OTHER_FRAMES_PER_S)
+        data, at = self._rest + data, 0
+        if self._greeting == 2:
+            if not PREFACE.startswith(data[: len(PREFACE)]):
+                raise ClientFault(Code.PROTOCOL_ERROR, "the connection does not begin with HTTP/2's preface")
+            if len(data) >= len(PREFACE):
+                self._greeting, at = 1, len(PREFACE)
+        view, size = memoryview(data), len(data) if self._greeting < 2 else 0
+        while at + 9 <= size:
+            first, flags, number = HEAD.unpack_from(data, at)
+            if first >> 8 > FRAME_BYTES:
+                raise ClientFault(Code.FRAME_SIZE_ERROR, f"a frame has more than {FRAME_BYTES} bytes")
+            if (end := at + 9 + (first >> 8)) > size:
+                break
+            self._frame(first & 0xFF, flags, number & NUMBER_MAX, view[at + 9 : end])
+            at = end
+        self._rest = data[at:]
+        news = [*self._news]
+        self._news.clear()
+        return news
+
+    def _frame(self, kind: int, flags: int, number: int, payload: memoryview) -> None:
+        is_in_block = self._block is not None
+        if is_in_block != (kind == CONTINUATION) or (self._greeting and (kind != SETTINGS or flags & ACK)):
+            raise ClientFault(Code.PROTOCOL_ERROR, f"a frame of the kind {kind} is out of order")
+        if kind == HEADERS:
+            block = _unpadded(payload, flags, 5 if flags & HAS_PRIORITY else 0)
+            if flags & END_HEADERS:
+                return self._headers(number, flags, bytes(block))
+            self._block, self._block_of = bytearray(block), (number, flags)
+            return None
+        if kind == DATA:
+            return self._data(flags, number, payload)
+        if len(payload) != LENGTHS.get(kind, len(payload)) or (kind == GOAWAY and len(payload) < 8):
+            raise ClientFault(Code.FRAME_SIZE_ERROR, f"a frame of the kind {kind} has the wrong length")
+        if kind == PUSH_PROMISE or (
+            number if kind in (SETTINGS, PING, GOAWAY) else kind == PRIORITY and not number
+        ):
+            raise ClientFault(Code.PROTOCOL_ERROR, f"a frame of the kind {kind} on the stream {number}")
+        self._count_other_frame()
+        if kind == WINDOW_UPDATE:
+            self._window_update(number, int.from_bytes(payload) & NUMBER_MAX)
+        elif kind == RST_STREAM:
+            self._count_reset()
+            if (stream := self._stream(number)) is not None:
+                self._close(stream, is_reset=True)
+                self._news[stream] = None
+        elif kind == SETTINGS:
+            self._settings(flags, payload)
+        elif kind == PING and not flags & ACK:
+            self._send(PING, ACK, 0, bytes(payload))
+        elif kind == CONTINUATION:
+            self._continuation(flags, number, payload)
+        return None
+
+    def _stream(self, number: int) -> Stream | None:
+        """Return a stream; None if it is closed."""
+        if not number & 1 or number > self._newest:
+            raise ClientFault(Code.PROTOCOL_ERROR, f"the stream {number} has not been opened")
+        return self.streams.get(number)
+
+    def _continuation(self, flags: int, number: int, payload: memoryview) -> None:
+        assert self._block is not None
+        self._block += payload
+        if number != self._block_of[0]:
+            raise ClientFault(Code.PROTOCOL_ERROR, "headers are continued on another stream")
+        if len(self._block) > 2 * self._header_bytes_max + FRAME_BYTES:  # smaller ones get 431
+            raise ClientFault(Code.ENHANCE_YOUR_CALM, "the headers of a request are far too large")
+        if flags & END_HEADERS:
+            block, self._block = bytes(self._block), None
+            self._headers(*self._block_of, block)
+
+    def _headers(self, number: int, flags: int, block: bytes) -> None:
+        try:
+            fields = self._decoder.decode(block)
+        except BadBlock as error:
+            raise ClientFault(Code.COMPRESSION_ERROR, f"invalid headers: {error}") from None
+        if number <= self._newest or not number & 1:
+            return self._trailers(number, flags)
+        self._newest = number
+        if number > self.last_accepted:
+            return self._count_reset()
+        if len(self.streams) >= STREAMS_MAX:
+            return self._reject(number, Code.REFUSED_STREAM)
+        head, length = head_of(fields, not flags & END_STREAM, self._header_bytes_max)
+        if self._decoder.has_invalid_field and isinstance(head, RequestHead):
+            head = next((malformed(text) for field in fields if (text := field_error(*field))), head)
+        stream = self.streams[number] = Stream(number, head, length, self._first_window)
+        stream.is_receiving = not flags & END_STREAM
+        self._earned += EARNED_BY_REQUEST
+        self._news[stream] = None
+        return None
+
+    def _trailers(self, number: int, flags: int) -> None:
+        """End a body. Nothing uses trailers, so they are dropped (RFC 9110 §6.5.1)."""
+        stream = self._stream(number)
+        self._count_other_frame()
+        if stream is None:
+            if number not in self._own_resets and number <= self.last_accepted:
+                raise ClientFault(Code.PROTOCOL_ERROR, f"the stream {number} is closed")
+        elif not stream.is_receiving or not flags & END_STREAM:
+            self._reject(number, Code.PROTOCOL_ERROR if stream.is_receiving else Code.STREAM_CLOSED)
+        else:
+            self._end_body(stream)
+
+    def _data(self, flags: int, number: int, payload: memoryview) -> None:
+        stream, data = self._stream(number), _unpadded(payload, flags)
+        if not data:
+            self._count_other_frame()
+        self._earned += len(data) // BYTES_PER_EARNED
+        self._receive_window -= len(payload)
+        if self._receive_window < 0:
+            raise ClientFault(Code.FLOW_CONTROL_ERROR, "more data than the connection's window allows")
+        if stream is None or not stream.is_receiving:
+            self._acknowledge(None, len(payload))
+            if number not in self._own_resets and number <= self.last_accepted:
+                self._reject(number, Code.STREAM_CLOSED)
+            return
+        stream.body += data
+        stream.receive_window -= len(payload)
+        self._news[stream] = None
+        if len(data) < len(payload):
+            self._acknowledge(stream, len(payload) - len(data))
+        if stream.length_left is not None:
+            stream.length_left -= len(data)
+        if stream.receive_window < 0 or (stream.length_left or 0) < 0:
+            self._reject(
+                number, Code.FLOW_CONTROL_ERROR if stream.receive_window < 0 else Code.PROTOCOL_ERROR
+            )
+        elif flags & END_STREAM:
+            self._end_body(stream)
+        elif not stream.is_sending:
+            stream.dropped += len(self.take(stream))
+            if stream.dropped > DROPPED_BYTES_MAX:
+                self.reset(stream, Code.NO_ERROR)
+
+    def _end_body(self, stream: Stream) -> None:
+        if stream.length_left and stream.is_sending:  # after the response, clients may cut the body short
+            return self._reject(stream.number, Code.PROTOCOL_ERROR)
+        stream.is_receiving = False
+        self._news[stream] = None
+        return None if stream.is_sending else self._close(stream)
+
+    def _window_update(self, number: int, increment: int) -> None:
+        owner = self._stream(number) if number else self
+        if owner is None:
+            return
+        owner.send_window += increment
+        if not increment or owner.send_window > NUMBER_MAX:
+            code = Code.FLOW_CONTROL_ERROR if increment else Code.PROTOCOL_ERROR
+            if not number:
+                raise ClientFault(code, "an invalid window")
+            self._reject(number, code)
+
+    def _settings(self, flags: int, payload: memoryview) -> None:
+        if len(payload) % SETTING.size or (flags & ACK and payload):
+            raise ClientFault(Code.FRAME_SIZE_ERROR, "settings have the wrong length")
+        if flags & ACK:
+            return
+        self._greeting = 0
+        self._count_other_frame(len(payload) // 64)
+        window = self._first_window
+        for name, value in SETTING.iter_unpack(payload):
+            if (name == ENABLE_PUSH and value > 1) or (
+                name == FRAME_SIZE and not FRAME_BYTES <= value < 2**24
+            ):
+                raise ClientFault(Code.PROTOCOL_ERROR, f"the setting {name} has an invalid value")
+            if name == INITIAL_WINDOW and (window := value) > NUMBER_MAX:
+                break
+            if name == TABLE_SIZE:
+                self._table_update = NO_TABLE
+        for stream in self.streams.values():
+            stream.send_window += window - self._first_window
+        if max([window, *(stream.send_window for stream in self.streams.values())]) > NUMBER_MAX:
+            raise ClientFault(Code.FLOW_CONTROL_ERROR, "an invalid window")
+        self._first_window = window
+        self._send(SETTINGS, ACK, 0, b"")
+
+    def _reject(self, number: int, code: Code) -> None:
+        """Reset a stream because of its client."""
+        self._count_reset()
+        self._send_reset(number, code)
+        if (stream := self.streams.get(number)) is not None:
+            self._close(stream, is_reset=True)
+            self._news[stream] = None
+
+    def _count_reset(self) -> None:
+        self._resets -= 1
+        if self._resets < 0:
+            raise ClientFault(Code.ENHANCE_YOUR_CALM, "too many streams were reset")
+
+    def _count_other_frame(self, count: int = 1) -> None:
+        if self._earned >= count:
+            self._earned -= count
+            return
+        self._other_frames -= count
+        if self._other_frames < 0:
+            raise ClientFault(Code.ENHANCE_YOUR_CALM, "too many frames without a request")
+
+    # --- from the server -------------------------------------------------------------------------------
+    def take(self, stream: Stream) -> bytes:
+        """Return what has arrived of a body, and let the client send as much again."""
+        data = bytes(stream.body)
+        stream.body.clear()
+        self._acknowledge(stream, len(data))
+        return data
+
+    def _acknowledge(self, stream: Stream | None, count: int) -> None:
+        self._credit += count
+        if self._credit >= CREDIT_BYTES or self._credit > self._receive_window:
+            self._send(WINDOW_UPDATE, 0, 0, self._credit.to_bytes(4))
+            self._receive_window, self._credit = self._receive_window + self._credit, 0
+        if stream is not None and stream.is_receiving:
+            stream.credit += count
+            if stream.credit >= CREDIT_BYTES:
+                self._send(WINDOW_UPDATE, 0, stream.number, stream.credit.to_bytes(4))
+                stream.receive_window, stream.credit = stream.receive_window + stream.credit, 0
+
+    def send_headers(self, stream: Stream, block: bytes, *, is_last: bool) -> None:
+        assert stream.is_sending
+        if self._table_update:
+            block, self._table_update = self._table_update + block, b""
+        kind, flags = HEADERS, END_STREAM if is_last else 0
+        while len(block) > FRAME_BYTES:
+            self._send(kind, flags, stream.number, block[:FRAME_BYTES])
+            kind, flags, block = CONTINUATION, 0, block[FRAME_BYTES:]
+        self._send(kind, flags | END_HEADERS, stream.number, block)
+        if is_last:
+            self._end_response(stream)
+
+    def send_data(self, stream: Stream, data: bytes | memoryview, *, is_last: bool) -> None:
+        """Send data for which the stream's and the connection's windows have room."""
+        size, number, output = len(data), stream.number, self.output
+        assert stream.is_sending and (not size or size <= min(stream.send_window, self.send_window))
+        stream.send_window -= size
+        self.send_window -= size
+        self._earned += 2 + size // BYTES_PER_EARNED
+        if size > FRAME_BYTES:
+            data, full = memoryview(data), HEAD.pack(FRAME_BYTES << 8 | DATA, 0, number)
+            while len(data) > FRAME_BYTES:
+                output += full, data[:FRAME_BYTES]
+                data = data[FRAME_BYTES:]
+        output += HEAD.pack(len(data) << 8 | DATA, END_STREAM if is_last else 0, number), data
+        if is_last:
+            self._end_response(stream)
+
+    def reset(self, stream: Stream, code: Code) -> None:
+        """End a stream at once, unless it is closed."""
+        if stream.number in self.streams:
+            self._send_reset(stream.number, code)
+            self._close(stream, is_reset=True)
+
+    def go_away(self, code: Code = Code.NO_ERROR, detail: str = "", *, before: int | None = None) -> None:
+        """Accept no further streams, nor those from `before` on. Clients repeat them elsewhere (§6.8)."""
+        last = self._newest if before is None else max(0, before - 2)
+        self.last_accepted = min(self.last_accepted, last)
+        for stream in [stream for number, stream in self.streams.items() if number > last]:
+            self._close(stream, is_reset=True)
+        self._send(GOAWAY, 0, 0, struct.pack("!II", self.last_accepted, code) + detail.encode())
+
+    def _end_response(self, stream: Stream) -> None:
+        stream.is_sending = False
+        if not stream.is_receiving:
+            self._close(stream)
+        elif stream.body:
+            self.take(stream)
+
+    def _close(self, stream: Stream, *, is_reset: bool = False) -> None:
+        del self.streams[stream.number]
+        stream.is_receiving = stream.is_sending = False
+        stream.is_reset = is_reset
+        if stream.body:
+            self.take(stream)
+
+    def _send_reset(self, number: int, code: Code) -> None:
+        self._own_resets = (*self._own_resets[-RESETS_MAX:], number)
+        self._send(RST_STREAM, 0, number, code.to_bytes(4))
+
+    def _send(self, kind: int, flags: int, number: int, payload: bytes) -> None:
+        self.output += HEAD.pack(len(payload) << 8 | kind, flags, number), payload
+
+
+def _unpadded(payload: memoryview, flags: int, skipped: int = 0) -> memoryview:
+    """Return the content of a frame, without its padding and the first `skipped` bytes."""
+    start, end = skipped, len(payload)
+    if flags & PADDED:
+        start, end = start + 1, end - (payload[0] if payload else 0)
+    if start > end:
+        raise ClientFault(Code.PROTOCOL_ERROR, "a frame is shorter than its padding")
+    return payload[start:end]

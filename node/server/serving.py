@@ -1,0 +1,43 @@
+"""What the connections of one listener share in one process."""
+
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+
+import trio
+
+from node.runtime.settings import Http
+from node.server.asgi import App
+from node.server.direct_routes import DirectRoutes
+from node.server.endpoints import Observe
+from node.server.overload import Load, starting_when_idle
+from node.server.socket_watch import SocketWatch
+from node.server.waiting_room import WaitingRoom
+from node.server.workers import Workers
+
+
+class Serving:
+    watch: SocketWatch  # these two exist while it is `running`
+    workers: Workers
+
+    def __init__(self, app: App, settings: Http) -> None:
+        self.app = app
+        self.settings = settings
+        self.observe: Observe = getattr(app, "observe", lambda _route, _method, _status, _seconds: None)
+        self.direct: DirectRoutes = getattr(app, "direct", None) or DirectRoutes(settings, self.observe)
+        self.load = Load()
+        self.room = WaitingRoom(self.load, settings.cors_origins, self.observe)
+        self.is_stopping = False
+        self.http2_requests = 0  # that wait or run
+        self.http2_listeners = 0  # connections with an event stream
+
+    @asynccontextmanager
+    async def running(self) -> AsyncIterator[None]:
+        """Serve connections in this block. Event streams end with it."""
+        with starting_when_idle(self.load):
+            async with trio.open_nursery() as nursery:
+                self.watch, self.workers = SocketWatch(), Workers(nursery)
+                nursery.start_soon(self.watch.run)
+                try:
+                    yield
+                finally:
+                    nursery.cancel_scope.cancel()

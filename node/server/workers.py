@@ -1,0 +1,76 @@
+"""Runs the requests of HTTP/2 connections, without a task for each.
+
+Most requests never wait. So one task runs request after request, and it stays with the first one that does
+wait. For that case, a second task has been woken before: it runs only once the first one lets it, and goes on
+with whatever is left.
+"""
+
+from collections import deque
+from collections.abc import Awaitable
+from typing import Final, Protocol
+
+import trio
+
+JOBS_AT_ONCE_MAX: Final = 16  # then other tasks run
+IDLE_MAX: Final = 16  # tasks that are kept for later requests
+
+
+class Output(Protocol):
+    def flush(self) -> None: ...
+
+
+class Job(Protocol):
+    @property
+    def connection(self) -> Output:
+        """Is flushed after the job, together with what the jobs right after it have written there."""
+
+    def run(self) -> Awaitable[None]:
+        """Must not raise."""
+
+
+class Workers:
+    def __init__(self, nursery: trio.Nursery) -> None:
+        self._nursery = nursery
+        self._jobs: deque[Job] = deque()
+        self._idle = trio.lowlevel.ParkingLot()
+        self._is_called = False  # a worker is about to look for jobs
+        self._unflushed: Output | None = None
+
+    def submit(self, job: Job) -> None:
+        """Run a job soon. `Load` bounds how many are submitted."""
+        self._jobs.append(job)
+        self._call()
+
+    def _call(self) -> None:
+        if not self._is_called and not self._nursery.cancel_scope.cancel_called:
+            self._is_called = True
+            if not self._idle.unpark():
+                self._nursery.start_soon(self._work)
+
+    async def _work(self) -> None:
+        jobs = self._jobs
+        while True:
+            self._is_called = False
+            self._flush()
+            for _ in range(JOBS_AT_ONCE_MAX):
+                if not jobs:
+                    break
+                job = jobs.popleft()
+                if jobs or self._unflushed is not None:
+                    self._call()
+                await job.run()
+                if self._unflushed is not job.connection:
+                    self._flush()
+                    self._unflushed = job.connection
+                if not jobs or jobs[0].connection is not job.connection:
+                    self._flush()
+                del job
+            self._flush()
+            if len(self._idle) >= IDLE_MAX:
+                return
+            await self._idle.park()
+
+    def _flush(self) -> None:
+        if (connection := self._unflushed) is not None:
+            self._unflushed = None
+            connection.flush()
