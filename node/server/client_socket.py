@@ -76,10 +76,10 @@ class ClientSocket:
         with suppress(OSError):  # the client has left, or is another process
             self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, UNANSWERED_MS_MAX)
 
-    def send_eof(self) -> None:
-        """Tell the client that nothing was cut off (RFC 9112 §9.8). Call it only if all was sent."""
+    def send_eof(self, *, is_whole: bool = True) -> None:
+        """Close our side. If all was sent (`is_whole`), TLS says so (RFC 9112 §9.8)."""
         with suppress(OSError):  # the client has left
-            if self.tls is not None:
+            if self.tls is not None and is_whole:
                 self.write_rest(self.tls.closure_alert())
             self.socket.shutdown(socket.SHUT_WR)
 

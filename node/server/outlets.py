@@ -97,8 +97,7 @@ class SocketOutlet:
     def close(self) -> None:
         if self._socket.descriptor >= 0:
             self._watch.remove(self._socket.descriptor)
-            if not self._waiting:
-                self._socket.send_eof()
+            self._socket.send_eof(is_whole=not self._waiting)
             self._socket.close()
 
     def on_ready(self, events: int) -> None:

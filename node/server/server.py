@@ -105,7 +105,9 @@ class Server:
             certificate.on_change = others.use_certificate
             others.use_certificate(certificate.pem)
         self._is_serving = False
-        most_each = settings.connections_per_address_max or settings.connections_max
+        most_each = (
+            settings.connections_per_address_max or settings.connections_max + settings.event_streams_max
+        )
         self._limiter = ConnectionLimiter(most_each, Proxies(settings.trusted_proxies))
         self._accepted = self._refused = self._failed = self._cut = 0
 

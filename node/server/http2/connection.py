@@ -105,6 +105,7 @@ class Http2Connection:
                 exchange.notice()
             for outlet in list(self._outlets.values()):
                 outlet.notice()
+        self._socket.send_eof(is_whole=self.is_drained)
         while self._requests:
             with trio.CancelScope() as self._timer:
                 await trio.sleep_forever()
