@@ -12,9 +12,12 @@ from quart import request
 
 from node.server import client_socket, waiting_room
 from node.server.application import make_application
+from node.server.connections import Connection
 from node.server.early_answers import is_whole
 from node.server.guarded_stream import LINGER_S
 from node.server.overload import CALM_S, RUNNING_MAX, WAIT_MAX_S, IdleInstrument, Load, is_probe
+from node.server.workers import Workers
+from tests.node.server.http2.raw_client import RawClient, tls_server, tls_stream
 from tests.node.server.servers import H2, exchange, make_settings, read_all, running_server
 
 GET = b"GET %s HTTP/1.1\r\nHost: x\r\n%s\r\n"
@@ -240,6 +243,23 @@ async def test_a_new_connection_that_waits_for_its_turn_is_served_despite_a_shut
         assert (await answer(stream))[2] == b"fine"
         await upload.send_all(b"x")
         assert (await answer(upload))[2] == b"1"
+
+
+async def test_requests_with_tls_are_rejected_before_they_wake_a_task(tmp_path, monkeypatch):
+    async with tls_server(tmp_path, cors_origins=(ORIGIN,)) as running:
+        fill(running, True)
+        http1, http2 = await tls_stream(running, "http/1.1"), await RawClient.connect(running)
+        monkeypatch.setattr(Connection, "_take_turn", None)
+        monkeypatch.setattr(Workers, "submit", None)
+        for _ in range(3):
+            await http1.send_all(GET % (b"/bytes/1", b""))
+            assert (await answer(http1))[0] == 503
+            status, body = await http2.get("/bytes/1", headers=[("origin", ORIGIN)])
+            assert (status, json.loads(body)["code"]) == (503, "unavailable")
+        assert http2.headers[1].items() >= {("retry-after", "2"), ("access-control-allow-origin", ORIGIN)}
+        assert http2.headers[1]["x-request-id"] != http2.headers[3]["x-request-id"]
+        assert await http2.get("/bytes/1", "HEAD") == (503, b"")
+        fill(running, False)
 
 
 class Requests:

@@ -1,4 +1,4 @@
-"""`GET /v1/events` over HTTP/1.1, with the socket alone, and over HTTP/2, through the framework."""
+"""`GET /v1/events` over HTTP/1.1 and HTTP/2."""
 
 import httpx
 import trio

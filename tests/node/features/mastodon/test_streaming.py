@@ -33,7 +33,7 @@ async def subscribe(socket, **stream):
 async def test_a_websocket_gets_what_its_user_may_see_until_the_token_ends(node, monkeypatch, is_held):
     ada, bob, eve = [await node.sign_up(name) for name in ("ada", "bob", "eve")]
     await bob.follow(ada)
-    if not is_held:  # as with TLS
+    if not is_held:  # as for an unusual path
         find = DirectRoutes.find
         monkeypatch.setattr(
             DirectRoutes, "find", lambda self, head: None if head.upgrade else find(self, head)

@@ -4,16 +4,22 @@ import os
 import signal
 import ssl
 from contextlib import asynccontextmanager
+from types import SimpleNamespace
 
 import httpx
 import pytest
 import trio
+from wsproto.connection import Connection, ConnectionType
+from wsproto.events import TextMessage
 
 from node.operations.readers.messages import Leave
 from node.server.certificate import reload_requests
+from node.server.http2 import frames
 from tests.node.node_fixture import User, large_picture
 from tests.node.operations.readers.test_readers import readers as readers
 from tests.node.operations.readers.test_readers import ready, with_reader
+from tests.node.server.http2.raw_client import RawClient, frame
+from tests.node.server.http2.test_open_responses import WEBSOCKET
 from tests.node.server.test_server import make_certificate
 
 pytestmark = pytest.mark.slow
@@ -82,6 +88,49 @@ async def test_one_connection_of_a_reader_does_everything(tmp_path, readers, htt
         assert (await node.http.head("/v1/users")).status_code == 200
         await until(lambda: site.readers.statistics().answered >= 10)
         assert (site.readers.connections, site.readers.statistics().died) == (1, 0)
+
+
+async def test_a_reader_passes_websockets_on_and_asks_for_a_body_only_if_it_is_wanted(tmp_path, readers):
+    async with site_with_reader(tmp_path, readers, http2=True) as site:
+        ada, bob = await site.node.sign_up("ada"), await site.node.sign_up("bob")
+        running = SimpleNamespace(address=site.node.addresses.http, cert=tmp_path / "cert.pem", clients=[])
+        signed = [("authorization", f"Bearer {ada.access_token}")]
+        with trio.fail_after(20):
+            while site.readers.connections < 2:
+                client = await RawClient.connect(running)
+                await client.get("/healthz")
+            headers = [("expect", "100-continue"), ("content-type", "application/json")]
+            assert (await client.get("/v1/users/me", "PATCH", headers))[0] == 401
+            number = await client.request("/v1/users/me", "PATCH", headers + signed)
+            await client.read_until(lambda: number in client.headers)
+            assert client.headers[number][":status"] == "100"
+            await client.send(frame(frames.DATA, frames.END_STREAM, number, b'{"bio": "asked for"}'))
+            assert b"asked for" in (await client.response(number))[1]
+
+            cut = await client.request("/v1/users/me", "PATCH", headers[1:] + signed)
+            await client.send(frame(frames.DATA, 0, cut, b'{"bio": "cut off"}'))
+            socket = await client.request("/api/v1/streaming", "CONNECT", WEBSOCKET[:2] + signed)
+            await client.read_until(lambda: socket in client.headers)
+            await client.send(frame(frames.RST_STREAM, 0, cut, bytes(4)))
+            for text in ('{"type": "subscribe", "stream": "user"}', "{"):
+                message = Connection(ConnectionType.CLIENT).send(TextMessage(text))
+                await client.send(frame(frames.DATA, 0, socket, message))
+            await client.read_until(lambda: b"error" in client.bodies[socket])
+            await bob.follow(ada)
+            await client.read_until(lambda: b"notification" in client.bodies[socket])
+            assert (await ada.call("GET", "/v1/users/me"))["bio"] == "asked for"
+            for stream in running.clients:
+                await stream.transport_stream.aclose()
+            while "heliograph_event_streams 0.0" not in (await site.node.admin.get("/metrics")).text:
+                await trio.sleep(0.02)
+
+
+@both_protocols
+async def test_a_relayed_write_without_a_response_has_an_unknown_outcome(tmp_path, readers, http2):
+    async with site_with_reader(tmp_path, readers, http2) as site:
+        site.readers._answer_relayed = lambda sock, _ends: sock.close()
+        assert (await site.node.http.post("/v1/users", json={})).json()["code"] == "outcome_unknown"
+        assert (await site.node.http.get("/v1/posts/1")).json()["code"] == "unavailable"
 
 
 @both_protocols
