@@ -91,6 +91,12 @@ class Reader:
         """Bytes of an incomplete frame."""
         return len(self._rest)
 
+    @property
+    def missing(self) -> int:
+        """Bytes until the end of the next frame's head, or of that frame."""
+        has_head = len(self._rest) >= HEAD_BYTES
+        return HEAD_BYTES + (self._checked_length(self._rest, 0) if has_head else 0) - len(self._rest)
+
     def feed(self, data: bytes) -> list[Frame]:
         """Return the frames that `data` completes, in order. Raises FrameError at the first bytes that are
         not a frame, and in every later call. Frames before them in the same piece are lost with the link."""

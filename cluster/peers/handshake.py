@@ -61,7 +61,6 @@ class Wire:
         self.reader = reader
         self.transferred_bytes = 0  # bytes in both directions
         self.name = name  # the node in the peer's certificate; None if there is no certificate
-        self.early: list[Frame] = []  # a refusal that has arrived together with the peer's Hello
         self.peer: Hello  # set by `open_wire` and `accept_wire`
 
     async def send(self, data: bytes) -> None:
@@ -72,12 +71,10 @@ class Wire:
         except (trio.BrokenResourceError, trio.ClosedResourceError) as error:
             raise _broken(error) from None
 
-    async def receive(self) -> list[Frame]:
+    async def receive(self, bytes_max: int | None = None) -> list[Frame]:
         """Return the next frames; none if the received piece completed none. Raises LinkBroken."""
-        if self.early:
-            return [self.early.pop()]
         try:
-            data = await self._stream.receive_some()
+            data = await self._stream.receive_some(bytes_max)
         except (trio.BrokenResourceError, trio.ClosedResourceError) as error:
             raise _broken(error) from None
         if not data:
@@ -132,7 +129,7 @@ async def open_wire(
     async with _closed_on_error(wire):
         with trio.fail_after(HANDSHAKE_TIMEOUT_S):
             await wire.send(frames.encode(frames.HELLO, hello.encode(mine)))
-            theirs = await _first_frame(wire)
+            theirs = await _first_frame(wire, is_answer=True)
             refusal = _check_acceptor(mine, theirs, wire.name, node, admits)
         if refusal is not None:
             await wire.refuse(refusal)
@@ -219,8 +216,9 @@ async def _start_tls(transport: trio.abc.Stream, context: ssl.SSLContext, *, ser
     return Wire(stream, Reader(frames.HELLO_BYTES_MAX, opening), name)
 
 
-async def _first_frame(wire: Wire) -> Hello:
-    while not (received := await wire.receive()):
+async def _first_frame(wire: Wire, *, is_answer: bool = False) -> Hello:
+    """Other frames may follow an answer at once. They stay unread, because other rules apply to them."""
+    while not (received := await wire.receive(wire.reader.missing if is_answer else None)):
         pass
     frame = received[0]
     try:
@@ -231,8 +229,7 @@ async def _first_frame(wire: Wire) -> Hello:
         raise LinkBroken(
             BAD_FRAME, f"a {frames.KINDS[frame.kind]} frame that cannot be decoded: {error}"
         ) from None
-    wire.early = [frame for frame in received[1:2] if frame.kind == frames.REFUSAL]
-    if len(received) > 1 + len(wire.early) or wire.reader.kept:
+    if len(received) > 1 or wire.reader.kept:
         raise LinkBroken(BAD_FRAME, "there was data before the response to Hello")
     return theirs
 

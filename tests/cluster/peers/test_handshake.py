@@ -3,10 +3,11 @@
 import msgspec
 import pytest
 import trio
+import trio.testing
 
 from cluster.peers import certificates, frames, handshake, hello, messages
 from cluster.peers.frames import HELLO, RAFT, REQUEST
-from cluster.peers.handshake import LinkBroken, LinkRefused, open_wire
+from cluster.peers.handshake import LinkBroken, LinkRefused, accept_wire, open_wire
 from cluster.peers.hello import Name, Refusal
 from cluster.peers.links import introduction, tcp
 from cluster.peers.messages import Describe, Described, Failed, Index, NodeStatus, ReadIndex
@@ -339,3 +340,24 @@ async def test_handshakes_of_one_address_are_limited(tmp_path, monkeypatch):
         await passed(lambda: not b.links._acceptor._handshakes)
         wire = await dial(b, credentials(tmp_path, A))
         await wire.aclose()
+
+
+async def test_frames_may_arrive_together_with_the_hello_of_the_acceptor(tmp_path):
+    near, far = trio.testing.memory_stream_pair()
+    mine, theirs = (introduction(CLUSTER, node, 1, bytes(8), 1) for node in (A, B))
+
+    async def accept():
+        wire = await accept_wire(
+            far, certificates.server_context(credentials(tmp_path, B)), theirs, lambda _: None
+        )
+        await wire.send(frames.encode(frames.GOSSIP, b"news"))
+
+    async def receive_late(size, receive=near.receive_some):
+        await trio.testing.wait_all_tasks_blocked()
+        return await receive(size)
+
+    near.receive_some = receive_late
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(accept)
+        wire = await open_wire(near, certificates.client_context(credentials(tmp_path, A)), mine, B, None)
+    assert (await first_of(wire)).body == b"news"
