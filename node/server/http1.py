@@ -142,7 +142,7 @@ class Http1:
             await self._wire.send_file(first, body)
         elif isinstance(body, HeldBody):
             await self._wire.send(first)
-            body.hold(self._wire.hold())
+            body.take_over(self._wire.hold())
             return False
         else:
             async with aclosing(body.files()) as files:

@@ -35,6 +35,19 @@ class Holder(Protocol):
         """Close the outlet. `reason` is empty if the client has left."""
 
 
+class _Nobody:
+    """The holder of an outlet that is new, or closed: then it and its holder need no garbage collector."""
+
+    def receive(self, data: bytes) -> None: ...
+
+    def drained(self) -> None: ...
+
+    def end(self, reason: str = "") -> None: ...
+
+
+NOBODY: Final = _Nobody()
+
+
 class Outlet(Protocol):
     """An open response. No method waits."""
 
@@ -54,8 +67,17 @@ class HeldBody:
     """The body of a response that stays open."""
 
     def hold(self, outlet: Outlet) -> None:
-        """Become the outlet's holder, or give it one."""
+        """Give the outlet a holder."""
         raise NotImplementedError
+
+    def take_over(self, outlet: Outlet) -> None:
+        """Call `hold`, and close the outlet if that fails."""
+        try:
+            self.hold(outlet)
+        except BaseException:
+            outlet.holder.end()
+            outlet.close()
+            raise
 
     def __aiter__(self) -> AsyncIterator[bytes]:
         raise TypeError("this body needs an outlet")
@@ -65,10 +87,10 @@ class SocketOutlet:
     """A connection of HTTP/1.1, whose end is the end of the body."""
 
     __slots__ = ("_socket", "_waiting", "_watch", "holder")
-    holder: Holder
 
     def __init__(self, sock: ClientSocket, watch: SocketWatch) -> None:
         """Takes over the socket."""
+        self.holder: Holder = NOBODY
         self._socket = sock
         self._watch = watch
         self._waiting = b""  # as they go into the socket
@@ -95,6 +117,7 @@ class SocketOutlet:
             self.abort()
 
     def close(self) -> None:
+        self.holder = NOBODY
         if self._socket.descriptor >= 0:
             self._watch.remove(self._socket.descriptor)
             self._socket.send_eof(is_whole=not self._waiting)
@@ -121,5 +144,6 @@ class SocketOutlet:
     def abort(self, error: Exception | None = None) -> None:
         if error is not None:
             log.warning("an event stream failed and was closed", exc_info=error)
+        holder = self.holder
         self.close()
-        self.holder.end()
+        holder.end()

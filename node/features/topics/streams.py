@@ -178,6 +178,9 @@ class TopicStreams:
         self.count += 1
         self._by_client[who] = self._by_client.get(who, 0) + 1
         stream.on_end = reader.ended
+        if not stream.is_open:  # the client has left during the read
+            reader.ended(stream, "")
+            return
         stream.write(b"retry: %d\n%b" % (uniform(*RETRY_MS), id_line(position, seal)))
         self._tasks.start_soon(self._catch_up, reader)
 

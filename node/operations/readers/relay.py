@@ -154,6 +154,7 @@ class Relay:
     def detach(self) -> ClientSocket:
         """Hand the socket over."""
         sock, self._socket = self._socket, None
+        del self._parser  # it refers to this object
         assert sock is not None
         return sock
 

@@ -35,30 +35,6 @@ class Http2Connection:
     """States: open → going away (no new requests) → closed. `reason` says why the server ended it, if the
     client did not want that."""
 
-    __slots__ = (
-        *(
-            "_failure",
-            "_frames",
-            "_go_away_at",
-            "_head",
-            "_idle_at",
-            "_is_closed",
-            "_outlets",
-            "_receive_bytes",
-        ),
-        *(
-            "_requests",
-            "_sender",
-            "_serving",
-            "_should_move",
-            "_socket",
-            "_timer",
-            "_watched",
-            "ends",
-            "reason",
-        ),
-    )
-
     def __init__(
         self, serving: Serving, sock: ClientSocket, ends: Ends, should_move: Callable[[], bool]
     ) -> None:
@@ -78,7 +54,7 @@ class Http2Connection:
         self._timer = trio.CancelScope()
         self._watched = select.EPOLLIN
         self._receive_bytes = RECEIVE_BYTES
-        self._is_closed = False
+        self._is_closed = self._has_answered = False
         self._failure: Exception | None = None
 
     @property
@@ -119,7 +95,8 @@ class Http2Connection:
 
     def abort(self, error: Exception | None = None) -> None:
         if not self._is_closed:
-            self._is_closed = self._sender.is_closed = True
+            self._is_closed = True
+            self._sender.close()
             self._failure = error
             self._serving.watch.remove(self._socket.descriptor)
             self._timer.cancel()
@@ -210,7 +187,7 @@ class Http2Connection:
     # --- requests --------------------------------------------------------------------------------------
     def _begin(self, stream: Stream, head: RequestHead | Malformed) -> None:
         serving, frames = self._serving, self._frames
-        is_idle = stream.number > 1 and not (self._requests or self._outlets)
+        is_idle = self._has_answered and not (self._requests or self._outlets)
         if self._go_away_at < inf or (is_idle and self._should_move()):
             frames.go_away(before=stream.number)
             self._note_idle()
@@ -235,6 +212,9 @@ class Http2Connection:
         """Forget a request whose handler has ended, or never began."""
         del self._requests[stream.number]
         self._serving.http2_requests -= 1
+        self._has_answered = True
+        if (stream.is_reset or stream.body) and stream.number in self._outlets:  # while the handler waited
+            self._outlets[stream.number].notice()
         if not self._is_closed:
             self._note_idle()
         elif not self._requests:

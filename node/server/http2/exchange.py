@@ -173,12 +173,7 @@ class Exchange(ArrivedBody):
     def _hold(self, response: Response, body: HeldBody) -> None:
         headers = [line for line in response.headers if line[0].lower() not in NOT_OF_HTTP2]
         self._send_head(200 if response.status == SWITCHING else response.status, headers, is_last=False)
-        outlet = self._owner.hold(self.stream)
-        try:
-            body.hold(outlet)
-        except BaseException:
-            outlet.close()
-            raise
+        body.take_over(self._owner.hold(self.stream))
 
     # --- the request's body ----------------------------------------------------------------------------
     def take_whole(self) -> bytes | None:

@@ -49,6 +49,8 @@ OTHER_FRAMES_MAX: Final = 1000
 OTHER_FRAMES_PER_S: Final = 100
 EARNED_BY_REQUEST: Final = 8
 BYTES_PER_EARNED: Final = 256
+FIELDS_PER_FRAME: Final = 16  # count as much as one such frame
+TINY_DATA_BYTES: Final = 32  # less than this counts as one
 
 
 class Code(IntEnum):
@@ -224,6 +226,8 @@ class Frames:
             fields = self._decoder.decode(block)
         except BadBlock as error:
             raise ClientFault(Code.COMPRESSION_ERROR, f"invalid headers: {error}") from None
+        if len(fields) > 2 * FIELDS_PER_FRAME:
+            self._count_other_frame(len(fields) // FIELDS_PER_FRAME)
         if number <= self._newest or not number & 1:
             return self._trailers(number, flags)
         self._newest = number
@@ -254,7 +258,7 @@ class Frames:
 
     def _data(self, flags: int, number: int, payload: memoryview) -> None:
         stream, data = self._stream(number), _unpadded(payload, flags)
-        if not data:
+        if len(data) < TINY_DATA_BYTES:
             self._count_other_frame()
         self._earned += len(data) // BYTES_PER_EARNED
         self._receive_window -= len(payload)

@@ -18,6 +18,7 @@ Field = tuple[bytes, bytes]
 
 TABLE_BYTES_MAX: Final = 4096  # of the dynamic table: the protocol's default
 ENTRY_BYTES: Final = 32  # what each entry counts besides its name and value (§4.1)
+LITERALS_MAX: Final = 1000  # fields of a block after which none may be text, which takes time to decode
 STATIC: Final[list[Field]] = [
     (name, value) for name, value in hpack.Decoder().decode(bytes(range(0x81, 0x81 + 61)), raw=True)
 ]
@@ -82,6 +83,8 @@ class Decoder:
         return fields
 
     def _literal(self, block: bytes, at: int, fields: list[Field]) -> int:
+        if len(fields) >= LITERALS_MAX:
+            raise BadBlock("far too many fields")
         is_kept = block[at] & 0x40
         index, at = _integer(block, at, 0x3F if is_kept else 0x0F)
         name, at = (self._entry(index)[0], at) if index else _text(block, at)
@@ -132,6 +135,7 @@ def _text(block: bytes, at: int) -> tuple[bytes, int]:
 # as Python. DEFLATE allows codes of 15 bits. HPACK's longer ones all begin with 15 ones, which here mean the
 # end of the block.
 _CODE_BITS: Final = bytes(bits if bits <= 15 else 0 for bits in REQUEST_CODES_LENGTH[:256])
+_SHORT_BYTES: Final = 16  # are decoded sooner than zlib has read the header
 _MIRRORED: Final = bytes(int(f"{byte:08b}"[::-1], 2) for byte in range(256))
 
 
@@ -151,10 +155,11 @@ _HEADER, _HEADER_BITS = _deflate_header()
 
 def unpack(codes: bytes) -> bytes:
     """Decode Huffman codes. Raises BadBlock."""
-    bits = int.from_bytes(codes.translate(_MIRRORED) + b"\xff" * 4, "little") << _HEADER_BITS | _HEADER
-    text = zlib.decompress(bits.to_bytes(len(codes) + 5 + _HEADER_BITS // 8, "little"), -15, 2 * len(codes))
-    if 0 <= 8 * len(codes) - sum(text.translate(_CODE_BITS)) < 8:  # all but the padding was decoded
-        return text
+    if len(codes) > _SHORT_BYTES:
+        bits = int.from_bytes(codes.translate(_MIRRORED) + b"\xff" * 4, "little") << _HEADER_BITS | _HEADER
+        text = zlib.decompress(bits.to_bytes(len(codes) + 5 + _HEADER_BITS // 8, "little"), -15, len(codes))
+        if 0 <= 8 * len(codes) - sum(text.translate(_CODE_BITS)) < 8:  # all but the padding was decoded
+            return text
     try:
         return decode_huffman(codes)
     except hpack.HPACKError as error:

@@ -41,7 +41,7 @@ def head_of(
     if (
         len(pseudo) < count
         or not NOT_ALLOWED.isdisjoint(by_name)
-        or by_name.get(b"te", b"trailers") != b"trailers"
+        or by_name.get(b"te", b"trailers").lower() != b"trailers"
     ):
         return malformed("the request has a header that HTTP/2 does not allow, or not in this place"), None
     method, target = pseudo.get(b":method", b""), pseudo.get(b":path", b"")

@@ -22,15 +22,15 @@ from node.server.http1_parser import RequestHead
 from node.server.http1_response import date_line
 from node.server.http2 import header_blocks
 from node.server.http2.frames import Code, Frames, Stream
-from node.server.outlets import Holder
+from node.server.outlets import NOBODY, Holder
 from node.server.response_rules import cors_headers
 
 SMALL_BYTES: Final = 32 * 1024  # a response that need not wait, and a piece for a slow client
 PIECE_BYTES_MAX: Final = 256 * 1024  # pieces double up to this while the socket takes them at once
 UNSENT_BYTES_MAX: Final = 2 * PIECE_BYTES_MAX  # then small responses wait too, and no request is read
 # Of responses that are in memory and wait for the client; then further requests are postponed. Each counts at
-# most one piece, so that a few large ones do not hold up all others.
-WAITING_BYTES_MAX: Final = 8 * PIECE_BYTES_MAX
+# most one piece, so that large ones do not hold up all others.
+WAITING_BYTES_MAX: Final = 32 * PIECE_BYTES_MAX
 MESSAGES_BYTES_MAX: Final = 32 * 1024  # that a WebSocket's client may send at once
 
 
@@ -150,6 +150,11 @@ class Sender:
         self._marked = self.written_bytes
         self._connection.on_unsent()
 
+    def close(self) -> None:
+        """Write nothing more. Without the reference to the connection, both are freed at once."""
+        self.is_closed = True
+        del self._connection
+
     def count_waiting(self, change: int) -> None:
         self.waiting_bytes += change
         if self.postponed and self.waiting_bytes < WAITING_BYTES_MAX:
@@ -162,9 +167,9 @@ class StreamOutlet:
     """A stream as an `outlets.Outlet`."""
 
     __slots__ = ("_on_close", "_sender", "_waiting", "holder", "stream")
-    holder: Holder
 
     def __init__(self, sender: Sender, stream: Stream, on_close: Callable[[Stream], None]) -> None:
+        self.holder: Holder = NOBODY
         self.stream = stream
         self._sender = sender
         self._waiting = b""
@@ -205,11 +210,12 @@ class StreamOutlet:
         elif stream.body:
             self.holder.receive(self._sender.frames.take(stream))
         if not stream.is_receiving:
+            holder = self.holder
             self.close()
-            self.holder.end()
+            holder.end()
 
     def close(self) -> None:
-        on_close, self._on_close = self._on_close, None
+        on_close, self._on_close, self.holder = self._on_close, None, NOBODY
         if on_close is None:
             return
         sender, stream = self._sender, self.stream

@@ -55,9 +55,9 @@ def test_huffman_codes_are_decoded_as_the_library_does(data, text):
         assert result(unpack, codes + b"\xff") is None  # padding of a whole byte
 
 
-def test_all_short_codes_agree_and_ordinary_text_needs_no_library(monkeypatch):
-    for number in (*range(256), *range(0, 65536, 37)):
-        codes = number.to_bytes(1 + (number > 255))
+def test_all_endings_agree_and_ordinary_text_needs_no_library(monkeypatch):
+    for number in range(0, 65536, 37):
+        codes = HUFFMAN.encode(b"a" * 32) + number.to_bytes(2)
         assert result(unpack, codes) == result(decode_huffman, codes)
     monkeypatch.delattr(header_blocks, "decode_huffman")
     text = bytes(range(32, 127)).replace(b"\\", b"")

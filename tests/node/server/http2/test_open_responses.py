@@ -1,12 +1,14 @@
 """Event streams and WebSockets with TLS need no task of their own, over either protocol."""
 
+import greenback
 import pytest
 import trio
 from wsproto import events
 from wsproto.connection import Connection, ConnectionType
 
-from node.server.event_streams import SLOW
+from node.server.event_streams import SLOW, EventBody
 from node.server.http2 import frames
+from node.server.http2.exchange import Exchange
 from node.server.http2.frames import Code
 from tests.node.server.http2.raw_client import RawClient, frame, tls_server, tls_stream, until
 from tests.node.server.servers import read_all
@@ -82,3 +84,36 @@ async def test_http1_keeps_only_the_socket_and_ends_with_a_closure_alert(tmp_pat
         with trio.move_on_after(0.1):
             await second.unwrap()  # an alert, without the end of the connection
         await until(lambda: not running.state.streams[1].is_open)
+
+
+@pytest.mark.parametrize("protocol", ["h2", "http/1.1"])
+async def test_a_stream_that_cannot_begin_is_closed(tmp_path, protocol):
+    async with tls_server(tmp_path) as running:
+        running.state.streams = ()  # so `begin` raises
+        if protocol == "h2":
+            assert await (await RawClient.connect(running)).get("/events") == (200, b"")
+        else:
+            stream = await tls_stream(running, protocol)
+            await stream.send_all(b"GET /events HTTP/1.1\r\nHost: x\r\n\r\n")
+            assert (await read_all(stream)).endswith(b"\r\n\r\n")
+            await until(lambda: running.server.statistics().failed_total)
+            running.server._failed = 0
+
+
+async def test_a_reset_while_the_source_waits_for_rows_ends_the_stream(tmp_path, monkeypatch):
+    async def hold_late(body, outlet):
+        await until(lambda: outlet.stream.is_reset)
+        hold(body, outlet)
+
+    async def with_portal(exchange):
+        await greenback.with_portal_run(run, exchange)
+
+    hold, run = EventBody.hold, Exchange.run
+    monkeypatch.setattr(EventBody, "hold", lambda *given: greenback.await_(hold_late(*given)))
+    monkeypatch.setattr(Exchange, "run", with_portal)
+    async with tls_server(tmp_path) as running:
+        client = await RawClient.connect(running)
+        number = await client.request("/events")
+        await until(lambda: running.server._serving.http2_listeners)
+        await client.send(frame(frames.RST_STREAM, 0, number, bytes(4)))
+        await until(lambda: running.state.streams and not running.state.streams[0].is_open)

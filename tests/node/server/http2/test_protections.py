@@ -1,8 +1,10 @@
 """What keeps one client of HTTP/2 with TLS from hurting the node, or its own other requests."""
 
+import gc
 import os
 import ssl
 import tracemalloc
+import weakref
 
 import pytest
 import trio
@@ -39,6 +41,10 @@ FLOODS = {
     "windows": lambda _: frame(frames.WINDOW_UPDATE, payload=b"\0\0\0\1") * 2000,
     "unknown frames": lambda _: frame(77) * 2000,
     "empty data": lambda client: client.head("/count", "PUT")[1] + frame(frames.DATA, 0, 1) * 2000,
+    "tiny data": lambda client: client.head("/count", "PUT")[1] + frame(frames.DATA, 0, 1, b"x") * 2000,
+    "many fields": lambda client: b"".join(
+        client.head("/slow", headers=[("a", "")] * 900)[1] for _ in range(30)
+    ),
     "empty continuations": lambda _: frame(frames.HEADERS, 0, 1) + frame(frames.CONTINUATION, 0, 1) * 2000,
     "large continuations": lambda client: client.head("/slow", headers=[("x", "x" * 300_000)])[1],
 }
@@ -112,7 +118,7 @@ async def test_a_client_that_reads_nothing_takes_little_memory_and_is_cut_off(tm
             peak_bytes = tracemalloc.get_traced_memory()[1]
         finally:
             tracemalloc.stop()
-        assert peak_bytes < 20 * PIECE_BYTES_MAX
+        assert peak_bytes < 50 * PIECE_BYTES_MAX
         await until(lambda: not running.server._serving.http2_requests)
         client.stream.transport_stream.socket.close()
         await until(lambda: running.server.statistics().cut_total == 1)
@@ -122,11 +128,11 @@ async def test_a_client_that_reads_nothing_takes_little_memory_and_is_cut_off(tm
 async def test_postponed_responses_all_arrive_once_the_client_reads(tmp_path):
     async with tls_server(tmp_path) as running:
         client = await RawClient.connect(running, is_narrow=True)
-        numbers = [await client.request("/bytes/200000") for _ in range(30)]
+        numbers = [await client.request("/bytes/270000") for _ in range(50)]
         await trio.testing.wait_all_tasks_blocked(0.02)
-        assert running.state.answered < 20
+        assert running.state.answered < 45
         for number in numbers:
-            assert await client.response(number) == (200, b"x" * 200_000)
+            assert await client.response(number) == (200, b"x" * 270_000)
 
 
 async def test_opening_a_window_byte_by_byte_does_not_keep_a_response(tmp_path):
@@ -140,14 +146,17 @@ async def test_opening_a_window_byte_by_byte_does_not_keep_a_response(tmp_path):
         assert 1 < len(client.bodies[number]) < 100
 
 
-async def test_a_paused_download_ends_alone(tmp_path):
+async def test_paused_downloads_hold_up_nothing_and_end_alone(tmp_path):
     async with tls_server(tmp_path, send_stall_s=0.2) as running:
         client = await RawClient.connect(running, window=100_000)
         await client.request("/events")
         paused = await client.request("/file")
-        assert await client.get("/bytes/90000") == (200, b"x" * 90_000)
-        await client.read_until(lambda: client.resets)
-        assert client.resets == {paused: Code.CANCEL} and client.bodies[paused] == FILE[:100_000]
+        others = [await client.request("/bytes/400000") for _ in range(20)]
+        small = await client.request("/bytes/90000")
+        await client.read_until(lambda: small in client.headers or client.resets)
+        assert small in client.headers and await client.response(small) == (200, b"x" * 90_000)
+        await client.read_until(lambda: client.resets.keys() == {paused, *others})
+        assert client.resets[paused] == Code.CANCEL and client.bodies[paused] == FILE[:100_000]
         assert await client.get("/file", headers=[("range", "bytes=100000-100009")]) == (
             206,
             FILE[100_000:100_010],
@@ -253,3 +262,22 @@ async def test_a_server_that_stops_says_which_requests_it_finishes(tmp_path, mon
             await client.stream.transport_stream.aclose()
         await running.ended.wait()
         assert running.state.answered == 1 and running.server.statistics().cut_total == 0
+
+
+async def test_a_closed_connection_needs_no_garbage_collector(tmp_path):
+    async with tls_server(tmp_path) as running:
+        client = await RawClient.connect(running)
+        await client.request("/events")
+        await client.get("/bytes/100000")
+        (served,) = running.server._open
+        session = weakref.ref(served._socket.tls.session)
+        del served
+        running.state.streams.clear()
+        gc.disable()
+        try:
+            await client.stream.aclose()
+            await until(lambda: not running.server.statistics().connections)
+            await (await RawClient.connect(running)).get("/bytes/1")  # the watch knows its last connection
+            assert session() is None
+        finally:
+            gc.enable()
