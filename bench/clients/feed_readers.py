@@ -14,6 +14,7 @@ READERS_PER_NODE: Final = 10  # each has its own connection, so that a slow resp
 REQUEST_INTERVAL_S: Final = 0.4  # per reader: 25 pages per second and node, which is a small load
 TIMEOUT_S: Final = 30.0
 SEED: Final = 5
+OVERLOADED: Final = b"this node has more requests than it can answer"
 
 
 class Response(NamedTuple):
@@ -24,7 +25,7 @@ class Response(NamedTuple):
 
 class Readers:
     """A context manager; the clients run until the end of its block. Latencies count from the intended start
-    of a request."""
+    of a request, which is repeated while an overloaded node rejects it."""
 
     def __init__(self, nodes: Sequence[ClusterNode], tokens: list[str]) -> None:
         self.responses: list[Response] = []
@@ -68,9 +69,13 @@ class Readers:
             if (wait_s := due - time.monotonic()) > 0:
                 time.sleep(wait_s)
             headers = {"authorization": f"Bearer {randomness.choice(self._tokens)}"}
-            connection.request("GET", "/v1/feed?limit=20", headers=headers)
-            response = connection.getresponse()
-            body = response.read()
+            while True:
+                connection.request("GET", "/v1/feed?limit=20", headers=headers)
+                response = connection.getresponse()
+                body = response.read()
+                if OVERLOADED not in body or time.monotonic() > due + TIMEOUT_S:
+                    break
+                time.sleep(REQUEST_INTERVAL_S)
             if response.status != 200:
                 self.errors.append(f"{response.status} {body[:200]!r}")
             stale = response.headers.get("heliograph-stale") is not None
