@@ -5,14 +5,17 @@
 
 import itertools
 import json
+import ssl
 import tempfile
-from contextlib import asynccontextmanager
+from functools import partial
 from pathlib import Path
 
+import httpx
 import trio
 
 from tests.budgets.counter import Counter, Counts
 from tests.node.node_fixture import running
+from tests.node.server.test_server import make_certificate
 
 BUDGETS = Path(__file__).with_name("requests.json")
 POSTS = 20
@@ -21,22 +24,24 @@ WARM_UPS = 3  # a feed is cached at its second request
 RECORDED_SAMPLES = 31
 SILENCE_S = 0.03  # after a write: by then its commit, its messages and their subscribers have run
 SILENCE_TRIES = 10
+WITH_TLS = {"HTTP/2": ("feed as JSON", "home page", "variant"), "HTTP/1.1": ("feed as JSON",)}
 
 
 class Requests:
     """Sends requests to a node with a few people and posts, one at a time."""
 
-    def __init__(self, node, counter, author, readers, posts):
-        self._http, self._counter = node.http, counter
+    def __init__(self, http, version, counter, author, readers, posts):
+        self._http, self._version, self._counter = http, version, counter
+        cookie = ("__Host-" if http.base_url.scheme == "https" else "") + "heliograph-session"
         api = {"Authorization": f"Bearer {readers[0].access_token}"}
-        browser = {"Cookie": f"heliograph-session={readers[0].access_token}~", "Accept-Encoding": "gzip"}
+        browser = {"Cookie": f"{cookie}={readers[0].access_token}~", "Accept-Encoding": "gzip"}
         post = f"/v1/posts/{posts[0]['id']}"
         reads = {
             "feed as JSON": (f"/v1/feed?limit={POSTS}", api),
             "home page": ("/", browser),
             "profile grid as JSON": (f"/v1/users/{author.id}/photos", api),
             "profile page": (f"/@{author.name}", browser),
-            "variant": (posts[0]["photo_url"], {}),
+            "variant": (httpx.URL(posts[0]["photo_url"]).raw_path.decode(), {}),
             "one post": (post, api),
         }
         self._next = {name: itertools.repeat(("GET", *read, None)) for name, read in reads.items()}
@@ -71,7 +76,7 @@ class Requests:
         answer = await self._http.request(
             method, path, headers={"Accept-Encoding": "identity", **headers}, json=body
         )
-        assert answer.is_success, answer.text
+        assert answer.is_success and answer.http_version == self._version, answer.text
 
     async def _count_until_silent(self, name, counts):
         for _ in range(SILENCE_TRIES if name in ("like", "comment") else 0):
@@ -83,19 +88,41 @@ class Requests:
         return counts
 
 
-@asynccontextmanager
-async def common_requests(folder):
+async def measure_each(folder, measure):
+    """Return the result of `measure(budget, count)` by the name of each budget. `count` sends its request."""
+    results = {}
+
+    async def measure_over(http, version, names=None, suffix=""):
+        requests = Requests(http, version, counter, *content)
+        for name in names or requests.names:
+            await requests.warm_up(name)
+            results[name + suffix] = await measure(name + suffix, partial(requests.count, name))
+
+    cert, key = folder / "cert.pem", folder / "key.pem"
+    make_certificate(cert, key)
+    trusting = ssl.create_default_context(cafile=cert)
     with Counter() as counter:
         async with running(folder / "node") as node:
-            author = await node.sign_up("ada")
-            readers = [await node.sign_up(f"reader{number}") for number in range(READERS)]
-            await readers[0].follow(author)
-            posts = [await author.post_photo(caption="A bridge at dusk #river")]
-            album = {"caption": "The same bridge #river", "media_ids": [posts[0]["media"][0]["id"]]}
-            posts += [await author.call("POST", "/v1/posts", json=album) for _ in range(POSTS - 1)]
-            await node.settled()
-            assert len((await readers[0].call("GET", f"/v1/feed?limit={POSTS}"))["posts"]) == POSTS
-            yield Requests(node, counter, author, readers, posts)
+            content = await create_content(node)
+            await measure_over(node.http, "HTTP/1.1")
+        async with running(folder / "node", f"http.tls_cert={cert}", f"http.tls_key={key}") as node:
+            for version, names in WITH_TLS.items():
+                options = {"verify": trusting, "http2": version == "HTTP/2", "trust_env": False}
+                async with httpx.AsyncClient(base_url=node.url, timeout=20, **options) as http:
+                    await measure_over(http, version, names, f", {version} with TLS")
+    return results
+
+
+async def create_content(node):
+    author = await node.sign_up("ada")
+    readers = [await node.sign_up(f"reader{number}") for number in range(READERS)]
+    await readers[0].follow(author)
+    posts = [await author.post_photo(caption="A bridge at dusk #river")]
+    album = {"caption": "The same bridge #river", "media_ids": [posts[0]["media"][0]["id"]]}
+    posts += [await author.call("POST", "/v1/posts", json=album) for _ in range(POSTS - 1)]
+    await node.settled()
+    assert len((await readers[0].call("GET", f"/v1/feed?limit={POSTS}"))["posts"]) == POSTS
+    return author, readers, posts
 
 
 def load_budgets():
@@ -103,15 +130,14 @@ def load_budgets():
 
 
 async def record(folder):
-    lines = []
-    async with common_requests(folder) as requests:
-        for name in requests.names:
-            await requests.warm_up(name)
-            samples = [await requests.count(name) for _ in range(RECORDED_SAMPLES)]
-            calls, reads, wake_ups = map(sorted, zip(*samples, strict=True))
-            # Timers add calls and reads to many samples. Two wake-ups sometimes coincide.
-            usual = Counts(calls[len(calls) // 4], reads[len(reads) // 4], wake_ups[len(wake_ups) // 2])
-            lines.append(f"  {json.dumps(name)}: {json.dumps(usual._asdict())}")
+    async def usual(_budget, count):
+        samples = [await count() for _ in range(RECORDED_SAMPLES)]
+        calls, reads, wake_ups = map(sorted, zip(*samples, strict=True))
+        # Timers add calls and reads to many samples. Two wake-ups sometimes coincide.
+        return Counts(calls[len(calls) // 4], reads[len(reads) // 4], wake_ups[len(wake_ups) // 2])
+
+    found = await measure_each(folder, usual)
+    lines = [f"  {json.dumps(name)}: {json.dumps(counts._asdict())}" for name, counts in found.items()]
     return "{\n" + ",\n".join(lines) + "\n}\n"
 
 

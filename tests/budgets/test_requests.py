@@ -6,7 +6,7 @@ from queue import SimpleQueue
 from storage.ids import partition_of
 from storage.shard import Shard
 from tests import late
-from tests.budgets.common_requests import common_requests, load_budgets
+from tests.budgets.common_requests import load_budgets, measure_each
 from tests.budgets.counter import Counter, Counts
 
 TOLERANCE = 1.1
@@ -18,16 +18,21 @@ SAMPLES_MAX = 100
 
 async def test_the_commonest_requests_stay_within_their_budgets(tmp_path):
     late.switch(False)
-    budgets, exceeded = load_budgets(), []
-    async with common_requests(tmp_path) as requests:
-        assert list(budgets) == requests.names
-        for name, budget in budgets.items():
-            await requests.warm_up(name)
-            samples = []
-            while exceeds(samples, budget) and len(samples) < SAMPLES_MAX:
-                samples.append(await requests.count(name))
-            if exceeds(samples, budget):
-                exceeded.append(f"{name}: {lowest(samples)}, but the budget is {budget}")
+    budgets = load_budgets()
+
+    async def sample(name, count):
+        samples = []
+        while exceeds(samples, budgets[name]) and len(samples) < SAMPLES_MAX:
+            samples.append(await count())
+        return samples
+
+    found = await measure_each(tmp_path, sample)
+    assert list(found) == list(budgets)
+    exceeded = [
+        f"{name}: {lowest(samples)}, but the budget is {budgets[name]}"
+        for name, samples in found.items()
+        if exceeds(samples, budgets[name])
+    ]
     assert not exceeded, "make them cheaper, or raise the budgets as CONTRIBUTING.md says"
 
 
