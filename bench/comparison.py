@@ -1,7 +1,6 @@
 """Compares two running servers with the same requests, in alternating rounds."""
 
 import itertools
-import os
 import statistics
 import time
 from collections.abc import Callable, Iterator, Sequence
@@ -10,10 +9,11 @@ from typing import Final
 
 import msgspec
 
-from bench.clients.load import Batches, Load, Protocol
+from bench.clients.connections import Protocol
+from bench.clients.load import Batches, Load, LoadResult
 from bench.clients.load import run as run_load
-from bench.machine import CLIENT_CORE, pin
-from bench.measure import CpuMeter, cpu_seconds, with_children
+from bench.machine import as_client
+from bench.measure import CpuMeter
 from bench.registry import Run
 from bench.results import Goal, Row
 from bench.servers.cli_node import CliNode
@@ -30,7 +30,7 @@ Requests = Callable[[int], list[bytes]]  # by the number of the round
 
 class Round(msgspec.Struct, frozen=True):
     rate: float  # responses per second
-    cpu_us: float  # CPU time of the node per response
+    cpu_us: float  # CPU time of the server per response
 
 
 class Contender(msgspec.Struct, frozen=True):
@@ -63,7 +63,7 @@ def compare_cpu(
     goal: Goal | None = None,
 ) -> Row:
     """Measure how many times more CPU time the first contender needs for a request than the second."""
-    theirs, ours = costs(contenders, requests, run.size(41, quick=15), per_round)
+    theirs, ours = costs(contenders, requests, *run.size((41, per_round), quick=(15, per_round)))
     ratio = statistics.median(a.cpu_us / b.cpu_us for a, b in zip(theirs.rounds, ours.rounds, strict=True))
     details = (
         f"{ours.describe()}; {other_name}: {theirs.describe()}; "
@@ -83,8 +83,7 @@ def costs(
     cpu_s: list[list[float]] = [[] for _ in contenders]
     wall_s: list[list[float]] = [[] for _ in contenders]
     with ExitStack() as stack:
-        stack.callback(os.sched_setaffinity, 0, os.sched_getaffinity(0))
-        pin(CLIENT_CORE)
+        stack.enter_context(as_client())
         _wait_until_quiet(meters)
         clients = [stack.enter_context(closing(Batches(each.port, CONNECTIONS))) for each in contenders]
         for _ in range(WARM_ROUNDS + rounds):
@@ -100,6 +99,11 @@ def costs(
         measured = [Round(per_round / seconds, used / per_round * 1e6) for seconds, used in laps]
         results.append(Cost(measured, statistics.mean(each.cpu_us for each in measured), client.body_bytes))
     return results
+
+
+def settle(*pids: int) -> None:
+    """Return when these servers have finished the work that follows their start."""
+    _wait_until_quiet([CpuMeter(pids)])
 
 
 def _wait_until_quiet(meters: Sequence[CpuMeter]) -> list[float]:
@@ -138,30 +142,31 @@ def alternate_loads(
     requests: Requests,
     connections: int,
     protocol: Protocol = "http",
-) -> list[tuple[Round, Round]]:
+) -> list[tuple[LoadResult, LoadResult]]:
     """Let the load client use each of two nodes in turn. Returns the rounds."""
-    rounds, seconds = run.size((5, 2.0), quick=(3, 1.5))
-    warm_s = run.size(WARM_S, quick=WARM_S)
+    rounds, seconds = run.size((5, 2.0), quick=(3, 1.5), tiny=(1, 0.1))
+    warm_s = run.size(WARM_S, quick=WARM_S, tiny=0.3)
     for node in nodes:
         run_load(Load(node.port, requests(0), connections, warm_s, protocol=protocol)).require()
     results = []
     for number in range(1, rounds + 1):
         sent = requests(number)
-        first, second = (
-            _measure(node, Load(node.port, sent, connections, seconds, protocol=protocol)) for node in nodes
-        )
+        loads = [
+            Load(node.port, sent, connections, seconds, protocol=protocol, pids=[node.pid]) for node in nodes
+        ]
+        first, second = (run_load(load).require() for load in loads)
         results.append((first, second))
     return results
 
 
-def _measure(node: CliNode, load: Load) -> Round:
-    processes = with_children(node.pid)
-    before = cpu_seconds(processes)
-    result = run_load(load).require()
-    return Round(result.rate, (cpu_seconds(processes) - before) / result.answers * 1e6)
+def same_cipher(*results: LoadResult) -> str:
+    """Return the version of TLS and the cipher of some loads. Raises RuntimeError if they differ."""
+    if len(ciphers := {result.cipher for result in results}) > 1:
+        raise RuntimeError(f"the servers use different ciphers: {sorted(ciphers)}")
+    return ciphers.pop()
 
 
-def describe(rounds: Sequence[Round]) -> str:
+def describe(rounds: Sequence[Round | LoadResult]) -> str:
     rate = statistics.median(measured.rate for measured in rounds)
     cpu_us = statistics.median(measured.cpu_us for measured in rounds)
     return f"{rate:,.0f}/s, {cpu_us:,.0f} µs of CPU"

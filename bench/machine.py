@@ -1,8 +1,11 @@
 """Describes the machine of a run, and assigns its cores: one to the measured server, another to the
 client."""
 
+import gc
 import os
 import platform
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
 
@@ -23,6 +26,20 @@ def describe() -> str:
 
 def pin(core: int, pid: int = 0) -> None:
     os.sched_setaffinity(pid, {core})
+
+
+@contextmanager
+def as_client(core: int = CLIENT_CORE) -> Iterator[None]:
+    """Pin this thread during the block, without the pauses of the garbage collector over the benchmark's
+    data."""
+    before = os.sched_getaffinity(0)
+    pin(core)
+    gc.freeze()
+    try:
+        yield
+    finally:
+        gc.unfreeze()
+        os.sched_setaffinity(0, before)
 
 
 def _processor() -> str:

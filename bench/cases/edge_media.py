@@ -19,7 +19,7 @@ from blake3 import blake3
 from bench.cases.serve_media import call_api, download, publish
 from bench.clients.load import Load, request
 from bench.clients.load import run as run_load
-from bench.content.pictures import photograph_of
+from bench.content.pictures import CAMERA, TINY_CAMERA, photograph_of
 from bench.machine import SERVER_CORE
 from bench.registry import Run
 from bench.results import Row, at_least
@@ -52,7 +52,8 @@ def _serving(run: Run, folder: Path) -> Row:
             token = call_api(
                 owner.port, "POST", "/v1/users", "", msgspec.json.encode(account), "application/json"
             )
-            path = publish(owner.port, token["access_token"], photograph_of(PHOTO_BYTES))["variant"]
+            photo = photograph_of(PHOTO_BYTES, TINY_CAMERA if run.tiny else CAMERA)
+            path = publish(owner.port, token["access_token"], photo)["variant"]
             size = len(download(edge.port, path))
             rates: list[list[float]] = [[], []]
             for _ in range(rounds):

@@ -1,4 +1,4 @@
-"""Measures a mixed load over HTTP: 90 feed pages and 10 variants to 5 likes and one photo of 8 MB.
+"""Measures a mixed load over HTTP/2 with TLS: 90 feed pages and 10 variants to 5 likes and a photo of 8 MB.
 
 32 clients without pauses find the maximum rate. Half of it then runs as an open loop, in which latencies
 count from the intended start of each request. Node and client share all cores. At the end, the memory of the
@@ -10,11 +10,12 @@ from typing import Final
 from bench.clients import open_load
 from bench.clients.open_load import Author, Mix, Mixed
 from bench.content import bench_data
-from bench.content.pictures import photograph_of
+from bench.content.pictures import CAMERA, TINY_CAMERA, photograph_of
 from bench.measure import resident_bytes
 from bench.registry import Run
 from bench.results import Goal, Row, at_most
 from bench.servers import single_node
+from bench.servers.certificate import tls_flags, write_certificate
 from bench.servers.in_process import copied_data
 
 READERS: Final = 2000
@@ -35,8 +36,9 @@ WITHOUT_GOAL: Final = ("like",)
 def measure(run: Run) -> list[Row]:
     manifest = bench_data.ensure(run)
     members = manifest.members
-    photo = photograph_of(PHOTO_BYTES)
-    with copied_data(run) as data, single_node.running(data) as node:
+    photo = photograph_of(PHOTO_BYTES, TINY_CAMERA if run.tiny else CAMERA)
+    flags = tls_flags(write_certificate(run.folder))
+    with copied_data(run) as data, single_node.running(data, flags=flags) as node:
         tokens = single_node.tokens(data, members)
         token_of = {member.user: token for member, token in zip(members, tokens, strict=True)}
         authors = [
@@ -46,9 +48,9 @@ def measure(run: Run) -> list[Row]:
             for author in followed[:1]
         ]
         posts = [str(post.post) for post in manifest.posts[-LIKED_POSTS:]]
-        highest_s, open_s = run.size((20.0, 90.0), quick=(8.0, 20.0))
+        highest_s, open_s = run.size((20.0, 90.0), quick=(8.0, 20.0), tiny=(0.3, 0.5))
         readers = tokens[:READERS]
-        warm_s = run.size(WARM_S, quick=WARM_S)
+        warm_s = run.size(WARM_S, quick=WARM_S, tiny=0.1)
         warm = open_load.run(Mix(node.port, readers, posts, authors, [], photo, warm_s, rate=0))
         highest = open_load.run(
             Mix(node.port, readers, posts, authors, warm.variants, photo, highest_s, rate=0)
@@ -72,7 +74,7 @@ def _rows(run: Run, highest: Mixed, half: Mixed) -> list[Row]:
     rows = [
         Row(
             run.benchmark,
-            "mixed load, maximum rate (100 reads : 5 likes : 1 photo of 8 MB)",
+            "mixed load over HTTP/2 with TLS, maximum rate (100 reads : 5 likes : 1 photo of 8 MB)",
             "/s",
             highest.rate,
             details="32 clients on all cores; in the open loop, p99 delay of the client "
@@ -87,7 +89,7 @@ def _rows(run: Run, highest: Mixed, half: Mixed) -> list[Row]:
             f"p50 {timing.p50_ms:.0f} ms, maximum {timing.worst_ms:.0f} ms, {timing.count:,} requests{failed}"
         )
         own_goal = None if kind in WITHOUT_GOAL else goal
-        rows.append(Row(run.benchmark, f"mixed load {at}: {name}", "ms", timing.p99_ms, own_goal, details))
+        rows.append(Row(run.benchmark, f"… {at}: {name}", "ms", timing.p99_ms, own_goal, details))
     return rows
 
 

@@ -14,7 +14,7 @@ from typing import Final
 import msgspec
 
 from bench.cases.serve_media import call_api, download, publish
-from bench.content.pictures import photograph_of
+from bench.content.pictures import CAMERA, TINY_CAMERA, photograph_of
 from bench.machine import SERVER_CORE
 from bench.registry import Run
 from bench.results import Row, at_least, at_most
@@ -58,7 +58,8 @@ def _measure(run: Run, folder: Path) -> list[Row]:
         while site.command("cluster", "status")["standbys"][0]["blob_age_s"] is None:
             _pause(deadline)
 
-        photo = publish(site.port, tokens[site], photograph_of(PHOTO_BYTES))["variant"]
+        original = photograph_of(PHOTO_BYTES, TINY_CAMERA if run.tiny else CAMERA)
+        photo = publish(site.port, tokens[site], original)["variant"]
         posted_at = time.monotonic()
         while not _files(site) <= _files(standby):
             _pause(posted_at + COPY_TIMEOUT_S)

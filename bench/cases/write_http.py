@@ -44,9 +44,10 @@ def measure(run: Run) -> list[Row]:
         (first, *targets) = _targets(manifest, single_node.tokens(data, manifest.members[:READERS]))
         _check_same_answers(node.port, pair.port, *first)
         theirs = Contender(pair.port, (pair.pid, *(database.pid for database in databases)))
-        contenders, rounds = (theirs, Contender(node.port, (node.pid,))), run.size(31, quick=11)
+        contenders = theirs, Contender(node.port, (node.pid,))
+        rounds, per_round = run.size((31, PER_ROUND), quick=(11, PER_ROUND))
         return [
-            _row(run, name, *costs(contenders, requests, rounds, PER_ROUND))
+            _row(run, name, *costs(contenders, requests, rounds, per_round))
             for name, requests in (("likes", _likes(targets)), ("comments", _comments(targets)))
         ]
 

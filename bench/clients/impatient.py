@@ -1,178 +1,105 @@
 """Impatient clients: they send requests at a fixed rate and give up if the answer takes too long.
 
 This is an open loop: a request is sent when it is due, whether or not earlier ones were answered, as many
-independent users would do. It uses an idle connection or opens one. A client that gives up closes the
-connection.
+independent users would do. A client that gives up closes its connection, or resets its stream if it keeps a
+connection with HTTP/2.
 """
 
-import re
-import select
-import socket
-import subprocess
-import sys
 import time
 from collections import Counter, deque
 from typing import Final
 
 import msgspec
 
-from bench.machine import CLIENT_CORE, pin
+from bench.clients.connections import Client, Connection, Protocol
+from bench.clients.exchanges import NO_RESPONSE, Exchange
+from bench.clients.load import request
+from bench.machine import as_client
+from node.runtime.listeners import SPARE_FILES, allow_files
 
-BUFFER_BYTES: Final = 256 << 10
-CONNECTIONS_MAX: Final = 4000  # if all are in use, a request is not sent and counts as unanswered
-
-_LENGTH: Final = re.compile(rb"\r\ncontent-length: *(\d+)", re.IGNORECASE)
+GREETING: Final = request("GET", "/healthz")  # opens a connection that is kept
+OPENED_AT_ONCE: Final = 16
+SENT_AT_ONCE_MAX: Final = 64  # by a client that is late, before it reads again
+WAIT_MAX_S: Final = 0.01
 
 
 class ImpatientLoad(msgspec.Struct, frozen=True):
     """Requests at a fixed rate, from clients that give up after `patience_s`."""
 
     port: int
+    protocol: Protocol
     request: bytes
     rate: float  # requests per second
     seconds: float
     patience_s: float
-    keeps: bool  # False: a new connection for each request
-    core: int = CLIENT_CORE
+    connections: int  # if all are in use, a request is not sent and counts as unanswered
+    streams: int  # requests at once on each connection
+    keeps: bool  # True: the connections are open from the start; False: a new one for each request
 
 
 class LoadResult(msgspec.Struct, frozen=True):
     """Counts of the responses that clients received in time."""
 
     offered: int
-    statuses: dict[int, int]  # of the answers that came in time
-    unanswered: int  # the client gave up, or the connection was closed
+    offered_rate: float  # if it is below the intended one, the client was too slow
+    statuses: dict[int, int]
     with_retry_after: int  # answers with that header
-    seconds: float
-    late_ms: float  # the longest delay before a request was sent; if it is large, the client was too slow
+    seconds: float  # until the last answer, and at least while requests were offered
+
+    @property
+    def unanswered(self) -> int:
+        return self.offered - sum(self.statuses.values())
 
     def rate(self, status: int = 200) -> float:
         return self.statuses.get(status, 0) / self.seconds
 
 
-def run(load: ImpatientLoad, processes: int = 1) -> LoadResult:
-    """Share the load among some client processes."""
-    each = msgspec.msgpack.encode(msgspec.structs.replace(load, rate=load.rate / processes))
-    clients = [
-        subprocess.Popen(
-            [sys.executable, "-m", "bench.clients.impatient"], stdin=subprocess.PIPE, stdout=subprocess.PIPE
-        )
-        for _ in range(processes)
-    ]
-    for client in clients:
-        assert client.stdin is not None
-        client.stdin.write(each)
-        client.stdin.close()
-    results: list[LoadResult] = []
-    for client in clients:
-        assert client.stdout is not None
-        results.append(msgspec.msgpack.decode(client.stdout.read(), type=LoadResult))
-        client.wait()
+def run(load: ImpatientLoad) -> LoadResult:
+    allow_files(load.connections + SPARE_FILES)
+    with as_client(), Client(load.port, load.protocol) as client:
+        connections = [Connection(client) for _ in range(load.connections)]
+        for first in range(0, len(connections) if load.keeps else 0, OPENED_AT_ONCE):
+            opened = {each: Exchange(GREETING) for each in connections[first : first + OPENED_AT_ONCE]}
+            for connection, exchange in opened.items():
+                connection.send(exchange)
+            client.complete(*opened.values())
+        return _offer(load, client, deque(connections * load.streams))
+
+
+def _offer(load: ImpatientLoad, client: Client, free: deque[Connection]) -> LoadResult:
+    """`free` has each connection once for every request that it can take."""
+    sent: deque[tuple[Connection, Exchange]] = deque()
     statuses: Counter[int] = Counter()
-    for result in results:
-        statuses.update(result.statuses)
-    return LoadResult(
-        sum(result.offered for result in results),
-        dict(statuses),
-        sum(result.unanswered for result in results),
-        sum(result.with_retry_after for result in results),
-        load.seconds,
-        max(result.late_ms for result in results),
-    )
+    error_heads: list[bytes] = []  # decoded afterwards, which saves time now
+    total, number = max(1, int(load.rate * load.seconds)), 0
+    began = offered_at = answered_at = time.perf_counter()
 
+    def release(connection: Connection) -> None:
+        if not load.keeps:
+            connection.close()
+        free.append(connection)
 
-class _Client:
-    def __init__(self, load: ImpatientLoad) -> None:
-        self._load = load
-        self._poll = select.epoll()
-        self._idle: list[socket.socket] = []
-        self._open: dict[int, socket.socket] = {}
-        self._answers: dict[int, bytes] = {}  # by descriptor: what was received of the current answer
-        self._deadlines: deque[tuple[float, int, int]] = deque()  # deadline, descriptor, request number
-        self._number: dict[int, int] = {}
-        self._statuses: Counter[int] = Counter()
-        self._unanswered = self._with_retry_after = 0
-
-    def run(self) -> LoadResult:
-        load, began, late = self._load, time.perf_counter(), 0.0
-        total = int(load.rate * load.seconds)
-        number = 0
-        while number < total or self._answers:
-            now = time.perf_counter()
-            due = began + number / load.rate
-            if number < total and now >= due:
-                late = max(late, now - due)
-                self._begin(number, now + load.patience_s)
-                number += 1
-            while self._deadlines and self._deadlines[0][0] <= now:
-                _, descriptor, which = self._deadlines.popleft()
-                if self._number.get(descriptor) == which and descriptor in self._answers:
-                    self._end(descriptor)
-                    self._unanswered += 1
-            wait = max(0.0, min(due - now, 0.01)) if number < total else 0.01
-            for descriptor, events in self._poll.poll(wait):
-                self._handle_event(descriptor, events)
-        return LoadResult(
-            total, dict(self._statuses), self._unanswered, self._with_retry_after, load.seconds, late * 1000
-        )
-
-    def _begin(self, number: int, until: float) -> None:
-        if self._idle:
-            sock = self._idle.pop()
-            self._answers[sock.fileno()] = b""
-            sock.send(self._load.request)
-        elif len(self._open) >= CONNECTIONS_MAX:
-            self._unanswered += 1
-            return
-        else:
-            sock = socket.socket()
-            sock.setblocking(False)
-            sock.connect_ex(("127.0.0.1", self._load.port))
-            self._open[sock.fileno()] = sock
-            self._answers[sock.fileno()] = b""
-            self._poll.register(sock, select.EPOLLOUT)
-        self._number[sock.fileno()] = number
-        self._deadlines.append((until, sock.fileno(), number))
-
-    def _handle_event(self, descriptor: int, events: int) -> None:
-        sock = self._open.get(descriptor)
-        if sock is None:
-            return
-        try:
-            if events & select.EPOLLOUT:
-                self._poll.modify(descriptor, select.EPOLLIN)
-                sock.send(self._load.request)
-                return
-            data = sock.recv(BUFFER_BYTES)
-        except OSError:
-            data = b""
-        if descriptor not in self._answers:  # the server closed an idle connection
-            self._idle.remove(sock)
-            self._end(descriptor)
-            return
-        if not data:
-            self._end(descriptor)
-            self._unanswered += 1
-            return
-        answer = self._answers[descriptor] = self._answers[descriptor] + data
-        head, _, body = answer.partition(b"\r\n\r\n")
-        length = _LENGTH.search(head)
-        if length is None or len(body) < int(length[1]):
-            return
-        self._statuses[int(head[9:12])] += 1
-        self._with_retry_after += b"\r\nretry-after:" in head.lower()
-        if self._load.keeps and b"connection: close" not in head.lower():
-            del self._answers[descriptor]
-            self._idle.append(sock)
-        else:
-            self._end(descriptor)
-
-    def _end(self, descriptor: int) -> None:
-        self._answers.pop(descriptor, None)
-        self._open.pop(descriptor).close()
-
-
-if __name__ == "__main__":
-    _load = msgspec.msgpack.decode(sys.stdin.buffer.read(), type=ImpatientLoad)
-    pin(_load.core)
-    sys.stdout.buffer.write(msgspec.msgpack.encode(_Client(_load).run()))
+    while number < total or sent:
+        now = time.perf_counter()
+        for _ in range(min(SENT_AT_ONCE_MAX, min(total, int((now - began) * load.rate) + 1) - number)):
+            number, offered_at = number + 1, now
+            if free:
+                connection, exchange = free.popleft(), Exchange(load.request, now)
+                connection.send(exchange)
+                sent.append((connection, exchange))
+        wait_s = began + number / load.rate - time.perf_counter() if number < total else WAIT_MAX_S
+        for connection, exchange in client.receive(max(0.0, min(wait_s, WAIT_MAX_S))):
+            release(connection)
+            if exchange.status != NO_RESPONSE:
+                statuses[exchange.status] += 1
+                answered_at = now
+            if exchange.status >= 400:
+                error_heads.append(exchange.head)
+        while sent and (sent[0][1].has_ended or sent[0][1].began + load.patience_s <= now):
+            connection, exchange = sent.popleft()
+            if not exchange.has_ended:
+                connection.cancel(exchange)
+                release(connection)
+    offered_s = max(load.seconds, offered_at - began)
+    advised = sum(b"retry-after" in client.side.header_names(head) for head in error_heads)
+    return LoadResult(total, total / offered_s, dict(statuses), advised, max(offered_s, answered_at - began))

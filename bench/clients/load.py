@@ -1,34 +1,25 @@
-"""The load client: sends raw HTTP/1.1 over persistent connections, from its own process on another core.
+"""The load client: sends one request at a time on each of its connections, from another core.
 
 It is a closed loop: each connection sends its next request when the previous response has arrived. This finds
-the maximum rate. One epoll loop without an HTTP library takes about 20 µs per request, so the client is not
-the bottleneck; `bench.cases.feed_http` measures its maximum rate against nginx. `bench.clients.open_load` has
-the open loop.
+the maximum rate. It uses no HTTP library, so the client is not the bottleneck; `bench.cases.feed_http`
+measures its maximum rate against nginx. `bench.clients.open_load` has the open loop.
 """
 
-import re
-import select
-import socket
-import ssl
-import subprocess
+import itertools
 import sys
 import time
 from collections import Counter
 from collections.abc import Sequence
-from typing import Final, Literal
+from typing import Final
 
 import msgspec
 
-from bench.clients.http2_frames import Exchanges
-from bench.machine import CLIENT_CORE, pin
-from bench.measure import percentile
+from bench.clients.connections import Client, Connection, Protocol
+from bench.clients.exchanges import Exchange
+from bench.machine import CLIENT_CORE, as_client
+from bench.measure import CpuMeter, percentile
 
-BUFFER_BYTES: Final = 256 << 10
-RESPONSE_TIMEOUT_S: Final = 30.0  # without any response, the benchmark fails
-
-Protocol = Literal["http", "https", "h2"]  # HTTP/1.1, the same with TLS, and HTTP/2 with TLS
-
-_LENGTH: Final = re.compile(rb"\r\ncontent-length: *(\d+)", re.IGNORECASE)
+WARM_S: Final = 0.5
 
 
 class Load(msgspec.Struct, frozen=True):
@@ -37,19 +28,22 @@ class Load(msgspec.Struct, frozen=True):
     port: int
     requests: list[bytes]
     connections: int
-    seconds: float
-    warm_s: float = 0.5
+    seconds: float  # longer if there are fewer responses than connections by then
+    warm_s: float | None = None  # by default WARM_S, or a third of `seconds` if that is less
     core: int = CLIENT_CORE
     protocol: Protocol = "http"
+    keeps: bool = True  # False: a new connection for each request
+    pids: Sequence[int] = ()  # of the server, whose CPU time is measured, with their children
 
 
 class LoadResult(msgspec.Struct, frozen=True):
     rate: float  # responses per second
-    body_rate: float  # bytes of response bodies per second
     latencies_ms: list[float]  # 50th, 90th, 99th percentile
     statuses: dict[int, int]
     body_bytes: float  # average size of a body
-    answers: int  # total number of responses, including those of the warm-up
+    cpu_us: float  # CPU time of the server per response
+    client_us: float  # CPU time of the client per response
+    cipher: str  # with the version of TLS
 
     def require(self, status: int = 200) -> "LoadResult":
         """Return this result. Raises RuntimeError if any response had another status, because then the rate
@@ -59,17 +53,6 @@ class LoadResult(msgspec.Struct, frozen=True):
         return self
 
 
-def run(load: Load) -> LoadResult:
-    """Run the load client in a new process."""
-    done = subprocess.run(
-        [sys.executable, "-m", "bench.clients.load"],
-        input=msgspec.msgpack.encode(load),
-        stdout=subprocess.PIPE,
-        check=True,
-    )
-    return msgspec.msgpack.decode(done.stdout, type=LoadResult)
-
-
 def request(method: str, path: str, headers: Sequence[tuple[str, str]] = (), body: bytes = b"") -> bytes:
     lines = [f"{method} {path} HTTP/1.1", "host: 127.0.0.1", *(f"{name}: {value}" for name, value in headers)]
     if body or method in ("POST", "PUT"):
@@ -77,175 +60,76 @@ def request(method: str, path: str, headers: Sequence[tuple[str, str]] = (), bod
     return "\r\n".join([*lines, "", ""]).encode() + body
 
 
-class _Connection:
-    __slots__ = ("began", "body_left", "head", "http2", "next", "socket", "status")
+def run(load: Load) -> LoadResult:
+    """Run the load client in this thread."""
+    requests, step = load.requests, load.connections
+    with as_client(load.core), Client(load.port, load.protocol) as client:
+        numbers = {Connection(client): itertools.count(first, step) for first in range(step)}
+        for connection, number in numbers.items():
+            connection.send(Exchange(requests[next(number) % len(requests)], time.perf_counter()))
 
-    def __init__(self, port: int, first: int, protocol: Protocol = "http") -> None:
-        self.socket = socket.create_connection(("127.0.0.1", port))
-        self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        if protocol != "http":
-            context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-            context.check_hostname, context.verify_mode = False, ssl.CERT_NONE  # it is our own, on loopback
-            context.set_alpn_protocols(["h2" if protocol == "h2" else "http/1.1"])
-            self.socket = context.wrap_socket(self.socket)
-        self.http2 = Exchanges() if protocol == "h2" else None
-        self.next = first
-        self.head = b""
-        self.body_left = -1  # -1: the headers are incomplete
-        self.began = 0.0
-        self.status = 0
+        def keep_busy(seconds: float) -> list[tuple[float, int, int]]:
+            """Return the latency, status and size of each response."""
+            answers, now = [], time.perf_counter()
+            end = now + seconds
+            while now < end or (seconds and len(answers) < step):
+                for connection, exchange in client.responses():
+                    now = time.perf_counter()
+                    answers.append((now - exchange.began, exchange.status, exchange.body_bytes))
+                    if not load.keeps:
+                        connection.close()
+                    connection.send(Exchange(requests[next(numbers[connection]) % len(requests)], now))
+            return answers
 
-    def send(self, data: bytes) -> None:
-        self.began = time.perf_counter()
-        self.socket.sendall(self.http2.request(data) if self.http2 else data)
+        keep_busy(min(WARM_S, load.seconds / 3) if load.warm_s is None else load.warm_s)
+        server = CpuMeter(load.pids)
+        began, cpu_s = time.perf_counter(), time.thread_time()
+        answers = keep_busy(load.seconds)
+        seconds, cpu_s = time.perf_counter() - began, time.thread_time() - cpu_s
+        server_s = server.lap()
+    latencies, statuses, sizes = zip(*answers, strict=True)
+    return LoadResult(
+        len(answers) / seconds,
+        [percentile(latencies, percent) * 1000 for percent in (50, 90, 99)],
+        dict(Counter(statuses)),
+        sum(sizes) / len(answers),
+        server_s / len(answers) * 1e6,
+        cpu_s / len(answers) * 1e6,
+        client.cipher,
+    )
 
 
 class Batches:
-    """Sends given numbers of requests from this process, over connections that stay open in between."""
+    """Sends given numbers of requests, over connections that stay open in between."""
 
-    def __init__(self, port: int, connections: int) -> None:
-        self._receiver = _Receiver()
-        opened = [_Connection(port, 0) for _ in range(connections)]
-        self._connections = {connection.socket.fileno(): connection for connection in opened}
-        self._poll = select.epoll()
-        for number in self._connections:
-            self._poll.register(number, select.EPOLLIN)
+    def __init__(self, port: int, connections: int, protocol: Protocol = "http") -> None:
+        self._client = Client(port, protocol)
+        self._connections = [Connection(self._client) for _ in range(connections)]
+        self._bytes = self._answers = 0
 
     @property
     def body_bytes(self) -> float:
         """The average size of a body."""
-        return self._receiver.bytes / self._receiver.statuses.total()
+        return self._bytes / self._answers
 
     def send(self, requests: Sequence[bytes]) -> float:
         """Return the seconds until all are answered. Raises RuntimeError unless all succeed."""
-        began, unsent, missing = time.perf_counter(), iter(requests), len(requests)
-        for connection, data in zip(self._connections.values(), unsent, strict=False):
-            connection.send(data)
-        while missing:
-            for number in _ready(self._poll):
-                connection = self._connections[number]
-                if self._receiver.receive(connection):
-                    missing -= 1
-                    if data := next(unsent, b""):
-                        connection.send(data)
-        if any(status // 100 != 2 for status in self._receiver.statuses):
-            raise RuntimeError(f"statuses {dict(self._receiver.statuses)} for {requests[-1][:60]!r}")
+        began, unsent, answers = time.perf_counter(), iter(requests), self._answers + len(requests)
+        for connection, data in zip(self._connections, unsent, strict=False):
+            connection.send(Exchange(data))
+        while self._answers < answers:
+            for connection, exchange in self._client.responses():
+                self._client.complete(exchange)
+                self._answers += 1
+                self._bytes += exchange.body_bytes
+                if data := next(unsent, b""):
+                    connection.send(Exchange(data))
         return time.perf_counter() - began
 
     def close(self) -> None:
-        self._poll.close()
-        for connection in self._connections.values():
-            connection.socket.close()
-
-
-def _ready(poll: select.epoll) -> list[int]:
-    ready = poll.poll(RESPONSE_TIMEOUT_S)
-    if not ready:
-        raise RuntimeError(f"no response within {RESPONSE_TIMEOUT_S:.0f} s")
-    return [number for number, _ in ready]
-
-
-class _Receiver:
-    """Reads responses, and counts them."""
-
-    def __init__(self) -> None:
-        self.buffer = memoryview(bytearray(BUFFER_BYTES))
-        self.latencies: list[float] = []
-        self.statuses: Counter[int] = Counter()
-        self.bytes = 0
-
-    def receive(self, connection: _Connection) -> bool:
-        """Read what has arrived. Returns whether the response is complete."""
-        size = connection.socket.recv_into(self.buffer)
-        if not size:
-            raise ConnectionError("the server closed a persistent connection")
-        if connection.http2 is not None:
-            if not connection.http2.receive(self.buffer[:size].tobytes()):
-                return False
-            self.bytes += connection.http2.body_bytes
-            self.latencies.append(time.perf_counter() - connection.began)
-            self.statuses[connection.http2.status] += 1
-            return True
-        if connection.body_left < 0:
-            connection.head += self.buffer[:size].tobytes()
-            end = connection.head.find(b"\r\n\r\n")
-            if end < 0:
-                return False
-            match = _LENGTH.search(connection.head, 0, end + 2)
-            length = int(match[1]) if match else 0
-            connection.status = int(connection.head[9:12])
-            self.bytes += length
-            connection.body_left = length - (len(connection.head) - end - 4)
-        else:
-            connection.body_left -= size
-        if connection.body_left <= 0:
-            self.latencies.append(time.perf_counter() - connection.began)
-            self.statuses[connection.status] += 1
-            connection.head, connection.body_left = b"", -1
-            return True
-        return False
-
-
-class _Client(_Receiver):
-    def __init__(self, load: Load) -> None:
-        super().__init__()
-        self.load = load
-        self.answers_before = 0
-        self._poll = select.epoll()
-        self._connections: dict[int, _Connection] = {}
-
-    def closed_loop(self) -> LoadResult:
-        for opened in [self._connect(number) for number in range(self.load.connections)]:
-            self._send(opened)
-        began = time.perf_counter() + self.load.warm_s
-        end = began + self.load.seconds
-        measuring = False
-        while (now := time.perf_counter()) < end:
-            if not measuring and now >= began:
-                measuring, began = True, now
-                self.answers_before = len(self.latencies)
-                self.latencies.clear()
-                self.statuses.clear()
-                self.bytes = 0
-            for number in _ready(self._poll):
-                self._continue(self._connections[number])
-        seconds = time.perf_counter() - began
-        answers = sum(self.statuses.values())
-        return LoadResult(
-            answers / seconds,
-            self.bytes / seconds,
-            [percentile(self.latencies, percent) * 1000 for percent in (50, 90, 99)],
-            dict(self.statuses),
-            self.bytes / max(1, answers),
-            self.answers_before + answers,
-        )
-
-    def _connect(self, first: int) -> _Connection:
-        connection = _Connection(self.load.port, first, self.load.protocol)
-        self._connections[connection.socket.fileno()] = connection
-        self._poll.register(connection.socket.fileno(), select.EPOLLIN)
-        return connection
-
-    def _continue(self, connection: _Connection) -> None:
-        try:
-            if self.receive(connection):
-                self._send(connection)
-        except (ConnectionError, ssl.SSLEOFError):
-            if self.load.protocol == "http":
-                raise
-            # A node moves connections with TLS to another process by asking their clients to connect again.
-            self._poll.unregister(connection.socket.fileno())
-            connection.socket.close()
-            self._send(self._connect(connection.next))
-
-    def _send(self, connection: _Connection) -> None:
-        requests = self.load.requests
-        data = requests[connection.next % len(requests)]
-        connection.next += self.load.connections
-        connection.send(data)
+        self._client.close()
 
 
 if __name__ == "__main__":
     _load = msgspec.msgpack.decode(sys.stdin.buffer.read(), type=Load)
-    pin(_load.core)
-    sys.stdout.buffer.write(msgspec.msgpack.encode(_Client(_load).closed_loop()))
+    sys.stdout.buffer.write(msgspec.msgpack.encode(run(_load)))

@@ -1,14 +1,13 @@
-"""A mixed load of feeds, photos, likes and uploads, from a separate process on the client's core.
+"""A mixed load of feeds, photos, likes and uploads, from the client's core.
 
 Open loop: requests have scheduled starts (seeded Poisson arrivals), and latency counts from there even if the
 request was sent late. This avoids coordinated omission. Closed loop (`rate` 0): workers send their next
 request after each response, which finds the highest rate. For every uploaded photo, a follower polls the feed
-until the photo appears.
+until the photo appears. Each request has a connection with HTTP/2 and TLS to itself, as those of different
+users have.
 """
 
 import random
-import subprocess
-import sys
 import time
 from collections import Counter
 from datetime import datetime
@@ -17,9 +16,11 @@ from typing import Any, Final
 import msgspec
 import trio
 
+from bench.clients.connections import Client, Connection
+from bench.clients.exchanges import Exchange
 from bench.clients.load import request
 from bench.content.pictures import BOUNDARY, multipart, unlike
-from bench.machine import CLIENT_CORE, pin
+from bench.machine import as_client
 from bench.measure import percentile
 from node.social.records import VARIANTS
 
@@ -30,7 +31,6 @@ FEED_LIMIT: Final = 20
 POLL_INTERVAL_S: Final = 0.1
 VISIBLE_TIMEOUT_S: Final = 30.0
 RESPONSE_TIMEOUT_S: Final = 60.0
-RECEIVE_BYTES: Final = 256 << 10
 SEED: Final = 7
 
 
@@ -46,7 +46,7 @@ class Mix(msgspec.Struct, frozen=True):
     authors: list[Author]
     variants: list[str]  # paths; those of new photos are added
     photo: bytes
-    seconds: float
+    seconds: float  # longer if CYCLE is not complete by then
     rate: float  # requests per second; 0: closed loop
     workers: int = 32
 
@@ -67,48 +67,58 @@ class Mixed(msgspec.Struct, frozen=True):
 
 
 def run(mix: Mix) -> Mixed:
-    done = subprocess.run(
-        [sys.executable, "-m", "bench.clients.open_load"],
-        input=msgspec.msgpack.encode(mix),
-        stdout=subprocess.PIPE,
-        check=True,
-    )
-    return msgspec.msgpack.decode(done.stdout, type=Mixed)
+    with as_client(), Client(mix.port, "h2") as client:
+        return trio.run(_Client(mix, client).run)
 
 
 class _Client:
-    def __init__(self, mix: Mix) -> None:
+    def __init__(self, mix: Mix, client: Client) -> None:
         self._mix = mix
+        self._client = client
         self._random = random.Random(SEED)
-        self._idle: list[trio.SocketStream] = []
+        self._idle: list[Connection] = []
+        self._ends: dict[Exchange, trio.Event] = {}
         self._seconds: dict[str, list[float]] = {}
         self._failed: Counter[str] = Counter()
         self._late: list[float] = []
-        self._photos = 0
+        self._photos = self._turns = 0
         self._followers: trio.Nursery  # polls feeds for photos; may run longer than the load
         self.variants = list(mix.variants)
 
-    async def open_loop(self) -> Mixed:
+    async def run(self) -> Mixed:
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(self._receive)
+            result = await (self._open_loop() if self._mix.rate else self._closed_loop())
+            nursery.cancel_scope.cancel()
+        return result
+
+    async def _receive(self) -> None:
+        while True:
+            await trio.lowlevel.wait_readable(self._client.poll)
+            for _, exchange in self._client.receive(0):
+                self._ends[exchange].set()
+
+    async def _open_loop(self) -> Mixed:
         began = trio.current_time()
         due, number = began, 0
         async with trio.open_nursery() as self._followers, trio.open_nursery() as nursery:
             while True:
                 due += self._random.expovariate(self._mix.rate)
-                if due - began > self._mix.seconds:
+                if due - began > self._mix.seconds and number >= len(CYCLE):
                     break
                 await trio.sleep_until(due)
                 self._late.append(trio.current_time() - due)
                 nursery.start_soon(self._one, CYCLE[number * 37 % len(CYCLE)], due)
                 number += 1
-        return self._result(self._mix.seconds)
+        return self._result(due - began)
 
-    async def closed_loop(self) -> Mixed:
+    async def _closed_loop(self) -> Mixed:
         began = trio.current_time()
-        turns = iter(range(1 << 60))
 
         async def work() -> None:
-            while trio.current_time() - began < self._mix.seconds:
-                await self._one(CYCLE[next(turns) * 37 % len(CYCLE)], trio.current_time())
+            while self._turns < len(CYCLE) or trio.current_time() - began < self._mix.seconds:
+                self._turns += 1
+                await self._one(CYCLE[self._turns * 37 % len(CYCLE)], trio.current_time())
 
         async with trio.open_nursery() as self._followers:
             async with trio.open_nursery() as nursery:
@@ -134,8 +144,8 @@ class _Client:
         try:
             with trio.fail_after(RESPONSE_TIMEOUT_S):
                 status = await work()
-        except (OSError, trio.BrokenResourceError, trio.TooSlowError) as error:
-            self._failed[f"{kind}: {type(error).__name__}"] += 1
+        except trio.TooSlowError:
+            self._failed[f"{kind}: too slow"] += 1
             return
         if status // 100 != 2:
             self._failed[f"{kind}: {status}"] += 1
@@ -173,11 +183,8 @@ class _Client:
         until = trio.current_time() + VISIBLE_TIMEOUT_S
         while trio.current_time() < until:
             await trio.sleep(POLL_INTERVAL_S)
-            try:
-                status, page = await self._send("GET", "/v1/feed?limit=50", author.follower_token)
-            except (OSError, trio.BrokenResourceError) as error:
-                self._failed[f"visible: {type(error).__name__}"] += 1
-                return
+            path = "/v1/feed?limit=50"
+            status, page = await self._send("GET", path, author.follower_token, keeps_body=True)
             if status == 200 and caption in page:
                 seen = time.time()
                 posts = msgspec.json.decode(page)["posts"]
@@ -193,31 +200,29 @@ class _Client:
         self.variants += variant_paths(post)
 
     async def _send(
-        self, method: str, path: str, token: str, body: bytes = b"", content_type: str = "application/json"
+        self,
+        method: str,
+        path: str,
+        token: str,
+        body: bytes = b"",
+        content_type: str = "application/json",
+        keeps_body: bool = False,
     ) -> tuple[int, bytes]:
         headers = [("authorization", f"Bearer {token}")] if token else []
         if body:
             headers.append(("content-type", content_type))
-        stream = self._idle.pop() if self._idle else await trio.open_tcp_stream("127.0.0.1", self._mix.port)
+        connection = self._idle.pop() if self._idle else Connection(self._client)
+        exchange = Exchange(request(method, path, headers, body), keeps_body=keeps_body)
+        self._ends[exchange] = trio.Event()
+        connection.send(exchange)
         try:
-            await stream.send_all(request(method, path, headers, body))
-            head, rest = await _head(stream)
-            pieces = [rest]
-            missing = _length(head) - len(rest)
-            while missing > 0:
-                data = await stream.receive_some(RECEIVE_BYTES)
-                if not data:
-                    raise ConnectionError("closed within a response")
-                pieces.append(data)
-                missing -= len(data)
-        except BaseException:
-            await trio.aclose_forcefully(stream)
-            raise
-        if b"\r\nconnection: close" in head:
-            await trio.aclose_forcefully(stream)
-        else:
-            self._idle.append(stream)
-        return int(head[9:12]), b"".join(pieces)
+            await self._ends[exchange].wait()
+        finally:
+            del self._ends[exchange]
+            if not exchange.has_ended:
+                connection.cancel(exchange)
+        self._idle.append(connection)
+        return exchange.status, bytes(exchange.body or b"")
 
 
 def variant_paths(post: dict[str, Any]) -> list[str]:
@@ -230,26 +235,3 @@ def variant_paths(post: dict[str, Any]) -> list[str]:
 def path_of(url: str) -> str:
     """Return the path of an absolute or relative URL."""
     return url if url.startswith("/") else "/" + url.split("/", 3)[3]
-
-
-async def _head(stream: trio.SocketStream) -> tuple[bytes, bytes]:
-    data = b""
-    while (end := data.find(b"\r\n\r\n")) < 0:
-        received = await stream.receive_some(RECEIVE_BYTES)
-        if not received:
-            raise ConnectionError("closed before a response")
-        data += received
-    return data[: end + 2].lower(), data[end + 4 :]
-
-
-def _length(head: bytes) -> int:
-    at = head.find(b"\r\ncontent-length:")
-    return 0 if at < 0 else int(head[at + 17 : head.index(b"\r\n", at + 2)])
-
-
-if __name__ == "__main__":
-    _mix = msgspec.msgpack.decode(sys.stdin.buffer.read(), type=Mix)
-    pin(CLIENT_CORE)
-    _client = _Client(_mix)
-    _result = trio.run(_client.open_loop if _mix.rate else _client.closed_loop)
-    sys.stdout.buffer.write(msgspec.msgpack.encode(_result))

@@ -7,6 +7,7 @@ from typing import Final
 from PIL import Image, ImageChops, ImageEnhance
 
 CAMERA: Final = (4000, 3000)  # 12 megapixels
+TINY_CAMERA: Final = (400, 300)  # for runs that only show that a benchmark works
 OCTAVES: Final = ((8, 90), (40, 60), (200, 30), (1000, 18))  # (cells along the longer edge, contrast)
 GRAIN: Final = 9.0  # standard deviation of the finest noise; the maximum brightness is 255
 QUALITY: Final = 90

@@ -26,6 +26,7 @@ START_TIMEOUT_S: Final = 20.0
 STOP_TIMEOUT_S: Final = 15.0
 POSTGRES_USER: Final = "postgres"  # PostgreSQL refuses to run as root; this user comes with Debian's package
 NGINX_WORKER_CONNECTIONS: Final = 1024
+NGINX_UPSTREAM_CONNECTIONS: Final = 64  # kept open; more than a load uses
 REDIS_SOCKET: Final = "redis"  # the name of its Unix domain socket
 
 
@@ -155,9 +156,9 @@ def _unprivileged(folder: Path) -> str | None:
 
 
 @contextlib.contextmanager
-def nginx(folder: Path, files: Path, core: int | None = None) -> Iterator[Server]:
-    """Start nginx with one process, which serves `files` with sendfile and keep-alive. Raises
-    NotInstalled."""
+def nginx(folder: Path, served: Path, certificate: Path, core: int | None = None) -> Iterator[Server]:
+    """Start nginx with one process, for HTTP/2 with TLS. It serves the files of the folder `served`, or is
+    the proxy of a service if that is a Unix domain socket. Raises NotInstalled."""
     program = _program("nginx")
     if program is None:
         raise NotInstalled("nginx is not installed")
@@ -168,6 +169,11 @@ def nginx(folder: Path, files: Path, core: int | None = None) -> Iterator[Server
         f"  {name}_temp_path {folder}/{name};"
         for name in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi")
     )
+    upstream, content = "", f"root {served}; etag on;"
+    if served.is_socket():
+        kept = f"keepalive {NGINX_UPSTREAM_CONNECTIONS}; keepalive_requests 10000000;"
+        upstream = f"upstream service {{ server unix:{served}; {kept} }}"
+        content = "location / { proxy_pass http://service; }"
     configuration = f"""
 {user}
 daemon off;
@@ -178,12 +184,20 @@ events {{ worker_connections {NGINX_WORKER_CONNECTIONS}; }}
 http {{
 {temporary_folders}
   access_log off;
-  sendfile on;
-  tcp_nopush on;
+  ssl_certificate {certificate};
+  ssl_certificate_key {certificate};
+  ssl_protocols TLSv1.3;
+  http2_chunk_size 16k;
+  output_buffers 2 256k;
+  proxy_http_version 1.1;
+  proxy_set_header Connection "";
+  proxy_buffer_size 128k;
+  proxy_buffers 4 128k;
   keepalive_requests 10000000;
   open_file_cache max=1000;
   types {{ image/webp webp; image/jpeg jpg; }}
-  server {{ listen 127.0.0.1:{port}; root {files}; etag on; }}
+  {upstream}
+  server {{ listen 127.0.0.1:{port} ssl http2; {content} }}
 }}
 """
     path = folder / "nginx.conf"

@@ -32,19 +32,19 @@ async def services_of(data: Path, flags: Sequence[str] = ()) -> AsyncIterator[No
 
 
 @contextmanager
-def copied_data(run: Run) -> Iterator[Path]:
+def copied_data(run: Run, name: str = "copy") -> Iterator[Path]:
     """Copy the data directory for a benchmark that adds posts or likes, and delete the copy afterwards. So a
     later run with the same folder has the same data."""
-    copy = copy_data(run, node_folder(run))
+    copy = copy_data(run, node_folder(run), name)
     try:
         yield copy
     finally:
         shutil.rmtree(copy)
 
 
-def copy_data(run: Run, data: Path) -> Path:
+def copy_data(run: Run, data: Path, name: str = "copy") -> Path:
     """Copy a data directory, for a benchmark that adds to it. The caller deletes the copy."""
-    copy = run.folder / f"copy-{run.benchmark}"
+    copy = run.folder / f"{name}-{run.benchmark}"
     if copy.exists():
         shutil.rmtree(copy)
     shutil.copytree(data, copy)

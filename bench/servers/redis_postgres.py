@@ -48,6 +48,7 @@ TOKENS_CACHED: Final = 50_000
 READS_COUNT: Final = 1_000_000_000  # a limit that is checked but never reached
 READS_WINDOW_S: Final = 300.0
 BODY_BYTES_MAX: Final = 16 * 1024
+KEEP_ALIVE_S: Final = 3600  # connections stay open between the rounds
 
 # The parts of a post that never change are stored as JSON, so that nothing is built from columns. The
 # subqueries run once per page; as joins they would run once per post. The last one makes sure that the page
@@ -102,6 +103,7 @@ SESSION_SETTINGS: Final = {"plan_cache_mode": "force_generic_plan"}
 
 
 class DatabaseConfig(msgspec.Struct, frozen=True):
+    http_socket: str  # on which the service listens for nginx, besides its port
     redis_socket: str
     postgres_sockets: str  # the folder of its socket
     postgres_port: int  # part of the name of the socket
@@ -354,6 +356,7 @@ async def serve(config: DatabaseConfig) -> None:
     app.add_route("/v1/posts/{post:int}/like", routes, suffix="like")
     app.add_route("/v1/posts/{post:int}/comments", routes, suffix="comment")
     listener = socket.create_server(("127.0.0.1", 0), backlog=1024)
+    for_proxy = socket.create_server(config.http_socket, family=socket.AF_UNIX, backlog=1024)
     server = uvicorn.Server(
         uvicorn.Config(
             app,
@@ -364,6 +367,7 @@ async def serve(config: DatabaseConfig) -> None:
             log_level="warning",
             proxy_headers=False,
             server_header=False,
+            timeout_keep_alive=KEEP_ALIVE_S,
         )
     )
 
@@ -373,7 +377,7 @@ async def serve(config: DatabaseConfig) -> None:
 
     asyncio.get_running_loop().add_reader(0, stop_at_end_of_input)
     report_port(listener.getsockname()[1])  # the socket already accepts connections
-    await server.serve([listener])
+    await server.serve([listener, for_proxy])
 
 
 if __name__ == "__main__":

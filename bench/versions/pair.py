@@ -16,7 +16,7 @@ import msgspec
 from bench.cases.serve_media import publish
 from bench.content import api_content
 from bench.content.api_content import Content
-from bench.content.pictures import photograph
+from bench.content.pictures import TINY_CAMERA, photograph
 from bench.registry import Run
 from bench.results import Goal, Row, with_unit
 from bench.servers import cli_node
@@ -96,7 +96,8 @@ def _create(folder: Path, tree: Path, tiny: bool) -> Kept:
     began = time.time()
     with cli_node.running(tree, folder / "node") as node:
         content = api_content.create(node.port, tiny)
-        variant = publish(node.port, content.tokens[0], photograph(IMAGE_SIZE))["variant"]
+        photo = photograph(TINY_CAMERA if tiny else IMAGE_SIZE)
+        variant = publish(node.port, content.tokens[0], photo)["variant"]
     kept = Kept(str(tree), began, content, variant)
     (folder / "content.json").write_bytes(msgspec.json.encode(kept))
     return kept

@@ -11,13 +11,15 @@ import pytest
 import trio
 from PIL import Image
 
+from bench.clients import impatient
+from bench.clients.impatient import ImpatientLoad
 from bench.clients.load import Load, request, run
 from bench.clients.open_load import CYCLE, path_of
 from bench.content.pictures import multipart, photograph_of, unlike
 from bench.measure import percentile, resident_bytes, written_bytes
 
 
-async def run_load(port_of, status, bodies):
+async def run_load(port_of, status, bodies, headers=b"", client=run):
     """Run a load against a server that responds with each of `bodies` in turn. Return the result and the
     requested paths."""
     requested_paths = set()
@@ -32,13 +34,15 @@ async def run_load(port_of, status, bodies):
                         return
                     data += more
                 requested_paths.add(data.split(b" ")[1])
-                head = b"HTTP/1.1 %d X\r\nContent-Length: %d\r\n\r\n" % (status, len(body))
+                head = b"HTTP/1.1 %d X\r\nContent-Length: %d\r\n%b\r\n" % (status, len(body), headers)
                 await stream.send_all(head + body)
+                if b"close" in headers:
+                    return
 
     async with trio.open_nursery() as nursery:
         listeners = await nursery.start(partial(trio.serve_tcp, connection, 0, host="127.0.0.1"))
         load = port_of(listeners[0].socket.getsockname()[1])
-        result = await trio.to_thread.run_sync(run, load)
+        result = await trio.to_thread.run_sync(client, load)
         nursery.cancel_scope.cancel()
     return result, requested_paths
 
@@ -60,6 +64,24 @@ async def test_a_result_with_error_statuses_is_rejected():
     )
     with pytest.raises(RuntimeError, match="404"):
         result.require()
+
+
+async def test_the_load_client_connects_again_if_the_server_asks_for_it():
+    requests = [request("GET", "/")]
+    result, _ = await run_load(
+        lambda port: Load(port, requests, connections=2, seconds=0.01), 200, [b"x"], b"Connection: close\r\n"
+    )
+    assert result.require().statuses[200] >= 2  # after the warm-up, which has used the first connections
+
+
+@pytest.mark.parametrize("bodies", [[b"busy"], []], ids=["rejects", "closes"])
+async def test_impatient_clients_count_rejections_and_missing_answers(bodies):
+    def load(port):
+        return ImpatientLoad(port, "http", request("GET", "/"), 400, 0.01, 20, 4, streams=1, keeps=False)
+
+    result, _ = await run_load(load, 503, bodies, b"Retry-After: 2\r\n", impatient.run)
+    expected = (4, 4, 0) if bodies else (0, 0, 4)
+    assert (result.statuses.get(503, 0), result.with_retry_after, result.unanswered) == expected
 
 
 def test_a_request_with_a_body_has_its_content_length():
