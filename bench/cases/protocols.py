@@ -67,6 +67,10 @@ class Kind(NamedTuple):
 def measure(run: Run) -> list[Row]:
     manifest = bench_data.ensure(run)
     size = TINY_CAMERA if run.tiny else PHOTO_SIZE
+    # This creates the keys if no node has yet, so it comes before the copies. No reader follows the author,
+    # so that all pages stay the same.
+    people = [manifest.eager[0], *manifest.members[: run.size(READERS, quick=READERS)]]
+    author, *tokens = single_node.tokens(bench_data.node_folder(run), people)
     with ExitStack() as stack:
         folders = [stack.enter_context(copied_data(run, name)) for name in ("plain", "tls")]
         plain, secure = (
@@ -74,9 +78,6 @@ def measure(run: Run) -> list[Row]:
             for data, flags in zip(folders, ((), tls_flags(write_certificate(run.folder))), strict=True)
         )
         site: Site = {"http": plain, "https": secure, "h2": secure}
-        # The photos belong to an account that no reader follows, so that all pages stay the same.
-        tokens = single_node.tokens(folders[0], manifest.members[: run.size(READERS, quick=READERS)])
-        [author] = single_node.tokens(folders[0], manifest.eager[:1])
         photo = photograph_of(LARGE_BYTES, size)
         paths = {
             node: publish(node.port, author, photo, SMALL_VARIANT_BYTES, tls=node is secure)
