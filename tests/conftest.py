@@ -109,7 +109,7 @@ def pytest_runtest_protocol(item):
 def pytest_runtest_setup(item):
     is_quick = not item.get_closest_marker("proof") and "browser" not in item.path.parts
     late.switch(is_quick)
-    syncs.switch(not is_quick)
+    syncs.switch(bool(item.get_closest_marker("proof")))
     quick.begin_test()
     is_full_proof = item.get_closest_marker("proof") and not proof_scale.IS_SMALL
     forks.is_on = not is_full_proof and item.path.name not in OF_NEW_PROCESSES

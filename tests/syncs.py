@@ -1,4 +1,4 @@
-"""Leaves written data in the system's cache in quick and slow tests. Only a power cut would show that."""
+"""Leaves written data in the system's cache in all tests but proofs. Only a power cut would show that."""
 
 import os
 

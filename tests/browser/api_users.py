@@ -26,6 +26,12 @@ def photographs():
     return tuple(landscape(seed) for seed in range(4))
 
 
+@cache
+def modest_picture():
+    """Return a picture that fills a phone's width, and whose variants cost a fraction of a photo's."""
+    return landscape(0, (720, 540))
+
+
 def speck(number):
     """Return a small picture that is different for each number."""
     out = BytesIO()
@@ -34,23 +40,24 @@ def speck(number):
 
 
 class Newcomers:
-    def __init__(self, url):
-        self.url = url
+    def __init__(self, url, trusted=True):
+        self.url, self.trusted = url, trusted
 
     def __call__(self, name, display_name=""):
-        return Person(self.url, f"{name}{next(_numbers)}", display_name)
+        return Person(self.url, f"{name}{next(_numbers)}", display_name, self.trusted)
 
 
 class Person:
     password = "correct horse battery"
 
-    def __init__(self, url, name, display_name):
+    def __init__(self, url, name, display_name, trusted=True):
         self.name = name
-        self.http = httpx.Client(base_url=url, timeout=30, trust_env=False)
+        self.http = httpx.Client(base_url=url, timeout=30, trust_env=False, verify=trusted)
         body = {"username": name, "password": self.password, "display_name": display_name}
         made = self.call("POST", "/v1/users", json=body)
         self.id = made["user"]["id"]
-        self.http.headers["Authorization"] = f"Bearer {made['access_token']}"
+        self.token = made["access_token"]
+        self.http.headers["Authorization"] = f"Bearer {self.token}"
 
     def call(self, method, path, **request):
         answer = self.http.request(method, path, **request)
@@ -62,7 +69,7 @@ class Person:
 
     def post(self, data=None, **fields):
         """Publish a post and return it."""
-        data = photographs()[0] if data is None else data
+        data = modest_picture() if data is None else data
         files = {"photo": ("photo.jpg", data, "image/jpeg")}
         made = self.call("POST", "/v1/photos", files=files, data=fields)
         return self.published(made["photo_id"])
@@ -81,13 +88,14 @@ class Person:
         return self.published(self.call("POST", "/v1/posts", json={"media_ids": media, **fields})["id"])
 
     def published(self, post_id):
-        until = time.monotonic() + COMPLETE_S
+        until, pause_s = time.monotonic() + COMPLETE_S, 0.02
         while time.monotonic() < until:
             post = self.call("GET", f"/v1/posts/{post_id}")
             assert post["upload_status"] != "failed", post
             if post["upload_status"] == "complete":
                 return post
-            time.sleep(0.05)
+            time.sleep(pause_s)
+            pause_s = min(1.5 * pause_s, 0.1)
         raise AssertionError(f"post {post_id} is not complete after {COMPLETE_S} s")
 
     def follow(self, other):

@@ -2,15 +2,25 @@
 
 Every page is watched: an error on its console, an exception in its scripts or a request to another host fails
 the test that caused it.
+
+The shared node (`url`) serves HTTPS, so browsers use HTTP/2. Tests with nodes of their own cover plain HTTP.
 """
 
 import os
+import re
 import shutil
 import time
+from base64 import b64encode
 from contextlib import ExitStack, closing, contextmanager
 from functools import cache
+from hashlib import sha256
 
 import pytest
+from cryptography import x509
+from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
+
+from tests.browser.api_users import Newcomers
+from tests.cli.live import Certificate, running
 
 BROWSER = os.environ.get("HELIOGRAPH_BROWSER", "")
 # The same engine without windows and toolbars, in which a page costs a third of the time.
@@ -31,21 +41,38 @@ FLAGS = (
 )  # fmt: skip
 PATIENCE_MS = 10_000
 EVENTS = "/v1/events"
+CSRF = re.compile('name="csrf" value="([^"]+)"')
 IDLE_MS = 500
 POLL_MS = 50
 IDLE_TIMEOUT_S = 30.0
 
 
 @pytest.fixture(scope="session")
-def launch():
+def certificate(tmp_path_factory):
+    return Certificate(tmp_path_factory.mktemp("certificate"))
+
+
+def trusting(certificate):
+    """Return the flag with which Chromium accepts this certificate. It caches nothing from a site with an
+    error in its certificate."""
+    key = x509.load_pem_x509_certificate(certificate.path.read_bytes()).public_key()
+    digest = sha256(key.public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo)).digest()
+    return f"--ignore-certificate-errors-spki-list={b64encode(digest).decode()}"
+
+
+@pytest.fixture(scope="session")
+def launch(certificate):
     """Return a function that starts the browser at a path, once."""
     from playwright.sync_api import sync_playwright
 
-    with sync_playwright() as playwright, ExitStack() as browsers:
+    with ExitStack() as browsers:
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setenv("NODE_EXTRA_CA_CERTS", str(certificate.path))  # for Playwright's own requests
+            playwright = browsers.enter_context(sync_playwright())
 
         @cache
         def launched(path):
-            browser = playwright.chromium.launch(executable_path=path, args=list(FLAGS))
+            browser = playwright.chromium.launch(executable_path=path, args=[*FLAGS, trusting(certificate)])
             return browsers.enter_context(closing(browser))
 
         yield launched
@@ -57,19 +84,15 @@ def chromium(launch, request):
 
 
 @pytest.fixture(scope="session")
-def url(tmp_path_factory):
-    from tests.cli.live import running
-
-    with running(tmp_path_factory.mktemp("node") / "data", is_small=False) as url:
+def url(tmp_path_factory, certificate):
+    with running(tmp_path_factory.mktemp("node") / "data", *certificate.settings, is_small=False) as url:
         yield url
 
 
 @pytest.fixture(scope="session")
-def people(url):
+def people(url, certificate):
     """Makes people with names that no other test has: `ada = people("ada", "Ada L.")`."""
-    from tests.browser.api_users import Newcomers
-
-    return Newcomers(url)
+    return Newcomers(url, certificate.trusted)
 
 
 class Watched:
@@ -123,26 +146,32 @@ class Watched:
             page.wait_for_timeout(POLL_MS)
             quiet_ms = 0 if self._loading else quiet_ms + POLL_MS
 
-    def sign_in(self, person):
-        """A page that is signed in, on the feed."""
+    def sign_in(self, person, path="/"):
+        """A page that is signed in, at this path."""
+        self.open_session(person)
         page = self.page()
-        page.goto(f"{self.url}/sign-in")
-        page.fill("#username", person.name)
-        page.fill("#password", person.password)
-        page.click("main form button")
-        page.wait_for_url(f"{self.url}/")
-        if self.scripts:
-            self._ready(page, None)
+        page.goto(self.url + path)
         return page
+
+    def open_session(self, person):
+        """Send the form for signing in with the cookies of this browser, but without showing it."""
+        address, request = f"{self.url}/sign-in", self.context.request
+        fields = {"username": person.name, "password": person.password}
+        fields["csrf"] = CSRF.search(request.get(address).text())[1]
+        answer = request.post(address, form=fields, max_redirects=0)
+        assert answer.status == 303, answer.text()
 
 
 @pytest.fixture
-def visit(chromium, url):
+def visit(chromium, url, request):
     """Opens browsers: `with visit(PHONE) as phone: page = phone.sign_in(ada)`."""
+    usual = {"reduced_motion": "reduce"}
+    if request.node.get_closest_marker("no_service_worker"):
+        usual["service_workers"] = "block"
 
     @contextmanager
     def opened(device=DESK, at=url, **options):
-        context = chromium.new_context(**{"reduced_motion": "reduce", **device, **options})
+        context = chromium.new_context(**{**usual, **device, **options})
         watched = Watched(context, at, options.get("java_script_enabled", True))
         yield watched
         context.close()

@@ -1,6 +1,7 @@
 """A proxy in front of a node that simulates a bad network or an overloaded node."""
 
 import socket
+import ssl
 import threading
 from contextlib import contextmanager, suppress
 from urllib.parse import urlsplit
@@ -17,16 +18,20 @@ REFUSAL = (
 class Gate:
     """Forwards bytes to the node at `url`. After `turn(BUSY)` it refuses requests with 503. SILENT never
     responds, CUT breaks responses off, and HELD delays them until the next change of mode. Each change closes
-    the open connections."""
+    the open connections.
 
-    def __init__(self, url):
+    A node with TLS needs its `certificate`. Only for BUSY and CUT the gate decrypts, and speaks HTTP/1.1.
+    """
+
+    def __init__(self, url, certificate=None):
         self._node = urlsplit(url)
+        self._certificate = certificate
         self._mode = OPEN
         self._held = set()
         self._turned = threading.Event()  # replaced by a new event at each change of mode
         self._lock = threading.Lock()
         self._door = socket.create_server(("127.0.0.1", 0))
-        self.url = f"http://127.0.0.1:{self._door.getsockname()[1]}"
+        self.url = f"{self._node.scheme}://127.0.0.1:{self._door.getsockname()[1]}"
         threading.Thread(target=self._serve, daemon=True).start()
 
     def lead_to(self, url):
@@ -64,13 +69,34 @@ class Gate:
                 while browser.recv(CHUNK):
                     pass
             elif mode == BUSY:
-                browser.recv(CHUNK)
-                browser.sendall(REFUSAL)
+                with self._decrypted(browser, is_server=True) as client:
+                    client.recv(CHUNK)
+                    client.sendall(REFUSAL)
             else:
                 with socket.create_connection((self._node.hostname, self._node.port)) as node:
                     self._hold(node)
-                    threading.Thread(target=_pump, args=(browser, node), daemon=True).start()
-                    _pump(node, browser, CUT_BYTES if mode == CUT else None)
+                    if mode == CUT:
+                        self._cut(browser, node)
+                    else:
+                        threading.Thread(target=_pump, args=(browser, node), daemon=True).start()
+                        _pump(node, browser)
+
+    def _cut(self, browser, node):
+        """Forward one request without a body, and the beginning of its response."""
+        with self._decrypted(browser, is_server=True) as client, self._decrypted(node) as server:
+            server.sendall(client.recv(CHUNK).replace(b"Connection: keep-alive", b"Connection: close"))
+            _pump(server, client, CUT_BYTES)
+
+    def _decrypted(self, connection, is_server=False):
+        """Return another socket of this connection, which reads and writes HTTP/1.1."""
+        if self._certificate is None:
+            return connection.dup()
+        if not is_server:
+            trusted = ssl.create_default_context(cafile=self._certificate.path)
+            return trusted.wrap_socket(connection.dup(), server_hostname=self._node.hostname)
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        context.load_cert_chain(self._certificate.path, self._certificate.key)
+        return context.wrap_socket(connection.dup(), server_side=True)
 
     def _hold(self, one):
         with self._lock:
@@ -89,8 +115,8 @@ def _pump(source, sink, most=None):
 
 
 @contextmanager
-def gate_to(url):
-    gate = Gate(url)
+def gate_to(url, certificate=None):
+    gate = Gate(url, certificate)
     try:
         yield gate
     finally:

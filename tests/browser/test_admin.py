@@ -11,6 +11,7 @@ from tests.browser.menus import open_menu
 from tests.browser.test_quality import serious_findings
 from tests.cli.live import Person, running
 
+pytestmark = pytest.mark.no_service_worker
 PASSWORD = "correct horse battery"
 
 

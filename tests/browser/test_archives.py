@@ -37,8 +37,7 @@ def test_posts_move_from_instagram_and_into_an_archive(visit, people, tmp_path):
     ada = people("ada")
     first, second = write_archive(tmp_path)
     with visit() as browser:
-        page = browser.sign_in(ada)
-        page.goto(f"{browser.url}/settings/archives")
+        page = browser.sign_in(ada, "/settings/archives")
         page.set_input_files("#files", first)
         page.get_by_role("button", name="Import", exact=True).click()
         expect(page.get_by_text("1 post imported · 1 left out · 1 without their files")).to_be_visible()
@@ -61,8 +60,7 @@ def test_posts_move_from_instagram_and_into_an_archive(visit, people, tmp_path):
             assert landscape(1) in [archive.read(one) for one in archive.namelist() if one.endswith(".jpg")]
     with running(tmp_path / "second") as url, visit(at=url) as browser:
         again = Newcomers(url)("ada")
-        page = browser.sign_in(again)
-        page.goto(f"{url}/settings/archives")
+        page = browser.sign_in(again, "/settings/archives")
         page.set_input_files("#files", tmp_path / "archive.zip")
         page.get_by_role("button", name="Import", exact=True).click()
         expect(page.get_by_text("2 posts imported")).to_be_visible()
@@ -115,8 +113,7 @@ class Quiet(SimpleHTTPRequestHandler):
 
 def imported(browser, person, files):
     """Import these files in the web app, and return the report."""
-    page = browser.sign_in(person)
-    page.goto(f"{browser.url}/settings/archives")
+    page = browser.sign_in(person, "/settings/archives")
     page.set_input_files("#files", files)
     page.get_by_role("button", name="Import", exact=True).click()
     expect(page.locator("[data-report] ul").first).to_be_visible(timeout=30_000)

@@ -1,5 +1,6 @@
 """An author chooses who sees a post, answers a comment, and chooses close friends and muted people."""
 
+import pytest
 from playwright.sync_api import expect
 
 from tests.browser.conftest import PHONE
@@ -7,13 +8,14 @@ from tests.browser.menus import open_menu
 from tests.browser.test_journeys import jpeg
 from tests.browser.test_own_posts import take
 
+pytestmark = pytest.mark.no_service_worker
+
 
 def test_a_post_for_followers_with_a_mention_and_a_reply(visit, people, url):
     ada, bob, eve = people("ada"), people("bob", "Bob"), people("eve")
     bob.follow(ada)
     with visit(PHONE) as phone:
-        page = phone.sign_in(ada)
-        page.goto(f"{url}/new")
+        page = phone.sign_in(ada, "/new")
         page.set_input_files("#files", [jpeg(0)])
         page.fill("#caption", f"With @{bob.name}")
         page.get_by_label("Who can see it").select_option("Followers")

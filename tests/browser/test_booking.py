@@ -32,8 +32,7 @@ def test_seats_are_booked_at_the_opening_and_move_up_from_the_waiting_list(visit
     with visit() as desk, visit(PHONE) as one, visit(PHONE) as other:
         for browser in (one, other):
             browser.expected = ["409", "DISCONNECTED"]  # somebody else has the seats; there is no network
-        organiser = desk.sign_in(ada)
-        organiser.goto(f"{url}/events/new")
+        organiser = desk.sign_in(ada, "/events/new")
         organiser.fill("#title", "Candlelight")
         organiser.fill("#starts_at", "2099-01-02T18:00")
         organiser.fill("#opens_at", "2099-01-01T18:00")

@@ -15,6 +15,8 @@ from tests.browser.menus import open_menu
 from tests.browser.test_quality import serious_findings
 from tests.cli.live import Person, running
 
+pytestmark = pytest.mark.no_service_worker
+
 
 @pytest.fixture
 def club(tmp_path):
@@ -25,7 +27,7 @@ def club(tmp_path):
         operator = Person(url, tmp_path / "operator")
         operator.type("account", "role", ada.name, "--role", "admin", "--data", tmp_path / "data")
         for number in range(12):
-            bob.post(landscape(number), location="Lake / Shore")
+            bob.post(landscape(number, (320, 240)), location="Lake / Shore")
         yield url, ada, bob
 
 
@@ -123,18 +125,12 @@ def in_firefox(club, tmp_path):
     url, ada, _ = club
     (tmp_path / "profile").mkdir()
     with firefox("firefox-esr", tmp_path / "profile") as browser:
-        browser.goto(f"{url}/sign-in")
-        browser.evaluate(f"""async () => {{
-            const form = document.querySelector("#password").form;
-            form.username.value = "{ada.name}";
-            form.password.value = "{ada.password}";
-            await fetch(form.action, {{ method: "POST", body: new URLSearchParams(new FormData(form)) }});
-        }}""")
+        browser.sign_in(url, ada)
         yield Visitor(browser, url)
 
 
-def test_firefox_shows_the_site_and_opens_its_menus(in_firefox):
-    page = in_firefox
+def test_firefox_opens_menus_crops_tags_contributes_and_books(in_firefox, club):
+    page, (_, ada, bob) = in_firefox, club
     page.open("/community")
     page.use(".like", action="element.click(); scrollTo(0, 1e6)")
     page.until("document.querySelectorAll('photo-post').length === 12")
@@ -144,9 +140,6 @@ def test_firefox_shows_the_site_and_opens_its_menus(in_firefox):
     page.use("main")
     page.until("!document.querySelector('.menu[open]')")
 
-
-def test_firefox_crops_tags_contributes_and_books(in_firefox, club):
-    page, (_, ada, bob) = in_firefox, club
     page.open("/new")
     page.choose_photos("#files", 2)
     page.use("button", "Crop and rotate: 1.png")

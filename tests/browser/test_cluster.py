@@ -16,6 +16,7 @@ from tests.chaos.processes import CommandFailed, Node, free_port
 from tests.node.operations.admin.test_admin import run_with_services
 from tests.node.operations.admin.test_cluster_page import create_dead_letters
 
+pytestmark = pytest.mark.no_service_worker
 PATH = "/admin/cluster"
 ASKED = "**/v1/admin/cluster/overview"
 RECOVERY_TIMEOUT_S = 90.0  # for all replicas to catch up on a busy machine
@@ -83,8 +84,7 @@ def nodes(tmp_path_factory, plain):
 
 
 def watching(browser):
-    page = browser.sign_in(ADMIN)
-    page.goto(browser.url + PATH)
+    page = browser.sign_in(ADMIN, PATH)
     expect(page.locator(".sentence")).to_have_text(ALL, timeout=UPDATE_TIMEOUT_MS)
     return page
 
@@ -253,8 +253,7 @@ def test_a_single_node_shows_its_dead_letters(visit, tmp_path, plain):
     try:
         make_admin(node)
         with visit(PHONE, at=node.url) as browser:
-            page = browser.sign_in(ADMIN)
-            page.goto(f"{browser.url}/settings")
+            page = browser.sign_in(ADMIN, "/settings")
             unfold(page, "Administration")
             page.get_by_role("link", name="Cluster").click()
             expect(page.locator(".sentence")).to_have_text("Single node. Writes are accepted.")

@@ -8,6 +8,7 @@ from playwright.sync_api import expect
 from tests.browser.api_users import photographs
 from tests.browser.conftest import DESK, PHONE
 
+pytestmark = pytest.mark.no_service_worker
 PICTURES = os.environ.get("HELIOGRAPH_PICTURES", "")  # a folder for pictures of the pages
 
 

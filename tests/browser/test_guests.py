@@ -71,8 +71,7 @@ def test_a_contributor_uploads_photos_and_the_owner_arranges_them(visit, people,
     ben.post(caption="From before")
     with visit({"viewport": {"width": 1440, "height": 900}}) as desk, visit(PHONE) as phone:
         phone.expected = ["status of 415"]
-        owner = desk.sign_in(ada)
-        owner.goto(f"{url}/albums/new")
+        owner = desk.sign_in(ada, "/albums/new")
         owner.get_by_label("Title").fill("Harbour walk")
         owner.get_by_label("Description").fill("Everything from Saturday morning.")
         owner.get_by_role("button", name="Make album").click()
@@ -82,8 +81,7 @@ def test_a_contributor_uploads_photos_and_the_owner_arranges_them(visit, people,
         expect(owner.get_by_text("Ben Okri")).to_be_visible()
         assert not serious_findings(owner)
 
-        page = phone.sign_in(ben)
-        page.goto(f"{url}/notifications")
+        page = phone.sign_in(ben, "/notifications")
         page.get_by_role("link", name="invited you to an album").click()
         page.get_by_role("link", name="Add photos").click()
         files = [

@@ -2,12 +2,14 @@
 
 import json
 
+import pytest
 from playwright.sync_api import expect
 
 from tests.browser.conftest import DESK, PHONE
 from tests.browser.test_quality import serious_findings
 from tests.cli.live import Person, running
 
+pytestmark = pytest.mark.no_service_worker
 PASSWORD = "correct horse battery"
 LIST = "Mitglieder\r\n\r\nName;Vorname;Boot\r\nMüller;Anna;Vierer\r\nBär;Ben;Achter\r\n;Cem;Achter\r\n"
 

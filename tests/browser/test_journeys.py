@@ -51,8 +51,7 @@ def test_two_users_can_follow_each_other(visit, people, url):
     bob.post(caption="By Bob")
     with visit() as first, visit(PHONE) as second:
         for browser, who, whom in ((first, ada, bob), (second, bob, ada)):
-            page = browser.sign_in(who)
-            page.goto(f"{url}/people")
+            page = browser.sign_in(who, "/people")
             row = page.locator(".person", has_text=f"@{whom.name}")
             row.get_by_role("button", name="Follow").click()
             expect(row.get_by_role("button", name="Following")).to_be_enabled()
@@ -72,8 +71,7 @@ def test_two_users_can_follow_each_other(visit, people, url):
 def test_photos_of_an_album_can_be_reordered_and_described(visit, people, url):
     ada = people("ada")
     with visit({"viewport": {"width": 1280, "height": 2800}}) as browser:
-        page = browser.sign_in(ada)
-        page.goto(f"{url}/new")
+        page = browser.sign_in(ada, "/new")
         page.set_input_files("#files", [jpeg(0, "one.jpg"), jpeg(1, "two.jpg")])
         page.set_input_files("#files", [jpeg(2, "three.jpg")])
         rows = page.locator(".piece")
@@ -102,8 +100,7 @@ def test_a_failed_upload_keeps_the_texts_and_explains_the_failure(visit, people,
     ada = people("ada")
     with visit() as browser:
         browser.expected = ["Failed to load resource", "ERR_FAILED"]
-        page = browser.sign_in(ada)
-        page.goto(f"{url}/new")
+        page = browser.sign_in(ada, "/new")
         broken = {"name": "no.jpg", "mimeType": "image/jpeg", "buffer": b"no picture at all"}
         page.set_input_files("#files", [broken, {**broken, "name": "a.txt", "mimeType": "text/plain"}])
         expect(page.locator(".piece")).to_have_count(1)
@@ -139,8 +136,7 @@ def cut_second(route, sent):
 def test_an_upload_can_be_stopped(visit, people, url):
     ada = people("ada")
     with visit() as browser:
-        page = browser.sign_in(ada)
-        page.goto(f"{url}/new")
+        page = browser.sign_in(ada, "/new")
         held = []
         page.route("**/v1/uploads/*", lambda route: held.append(route))
         page.set_input_files("#files", [jpeg(0)])
@@ -179,8 +175,7 @@ def test_an_unfinished_post_updates_itself_on_its_authors_page(visit, people, ur
     body = {"content_type": "image/jpeg", "size": len(data), "caption": "To come", "alt": "Hills"}
     promise = ada.call("POST", "/v1/posts", json=body)
     with visit() as browser:
-        page = browser.sign_in(ada)
-        page.goto(f"{url}/@{ada.name}")
+        page = browser.sign_in(ada, f"/@{ada.name}")
         page.locator(".tile").click()
         expect(page.get_by_text("Uploading")).to_be_visible()
         expect(page.get_by_role("button", name="Full screen")).to_have_count(0)
@@ -232,8 +227,7 @@ def test_comments_can_be_added_and_deleted(visit, people, url):
     ada, bob = people("ada"), people("bob")
     post = ada.post()
     with visit() as browser:
-        page = browser.sign_in(bob)
-        page.goto(f"{url}/p/{post['id']}")
+        page = browser.sign_in(bob, f"/p/{post['id']}")
         expect(page.get_by_text("No comments yet.")).to_be_visible()
         page.locator("#say").fill("Lovely")
         page.keyboard.press("Control+Enter")
@@ -252,8 +246,7 @@ def test_a_post_can_be_edited_and_deleted(visit, people, url):
     ada = people("ada")
     post = ada.post(caption="Befor", alt="Hils")
     with visit() as browser:
-        page = browser.sign_in(ada)
-        page.goto(f"{url}/p/{post['id']}")
+        page = browser.sign_in(ada, f"/p/{post['id']}")
         open_menu(page)
         page.get_by_role("link", name="Edit").click()
         page.get_by_label("Caption").fill("Before")
@@ -273,13 +266,11 @@ def test_a_private_account_can_accept_and_reject_requests(visit, people, url):
     ada, bob, eve = people("ada"), people("bob"), people("eve")
     post = ada.post(caption="for few")
     with visit() as hers, visit() as his:
-        page = hers.sign_in(ada)
-        page.goto(f"{url}/settings")
+        page = hers.sign_in(ada, "/settings")
         page.get_by_label("Private account").check()
         page.locator("profile-form").get_by_role("button", name="Save").click()
         expect(page.get_by_text("Saved.")).to_be_visible()
-        other = his.sign_in(bob)
-        other.goto(f"{url}/@{ada.name}")
+        other = his.sign_in(bob, f"/@{ada.name}")
         expect(other.get_by_text("Follow this account to see its photos")).to_be_visible()
         other.get_by_role("button", name="Follow").click()
         expect(other.get_by_role("button", name="Requested")).to_be_enabled()
@@ -354,8 +345,7 @@ def test_users_can_block_and_unblock_others(visit, people, url):
     ada, bob = people("ada"), people("bob")
     with visit() as browser:
         browser.expected = ["404"]
-        page = browser.sign_in(ada)
-        page.goto(f"{url}/@{bob.name}")
+        page = browser.sign_in(ada, f"/@{bob.name}")
         open_menu(page)
         page.get_by_role("button", name="Block").click()
         page.get_by_role("dialog").get_by_role("button", name="Block").click()
@@ -370,8 +360,7 @@ def test_users_can_set_an_avatar(visit, people, url):
     ada = people("ada")
     with visit(PHONE) as browser:
         browser.expected = ["409"]  # while the picture is being processed
-        page = browser.sign_in(ada)
-        page.goto(f"{url}/settings")
+        page = browser.sign_in(ada, "/settings")
         page.get_by_label("Display name").fill("Ada Lovelace")
         page.get_by_label("Bio").fill("Engines")
         page.locator("profile-form").get_by_role("button", name="Save").click()
@@ -390,8 +379,7 @@ def test_users_can_change_their_password_and_delete_their_account(visit, people,
     ada = people("ada")
     with visit() as browser:
         browser.expected = ["401"]
-        page = browser.sign_in(ada)
-        page.goto(f"{url}/settings")
+        page = browser.sign_in(ada, "/settings")
         unfold(page, "Change password")
         page.get_by_label("Current password").fill("not this one")
         page.get_by_label("New password").fill("another good one")

@@ -56,8 +56,8 @@ def until(page, expression):
 
 
 @pytest.fixture
-def gate(url):
-    with gate_to(url) as gate:
+def gate(url, certificate):
+    with gate_to(url, certificate) as gate:
         yield gate
 
 
@@ -158,7 +158,7 @@ def test_an_old_feed_that_is_still_shown_gives_the_next_user_no_photos(visit, pe
     eve.call("PATCH", "/v1/users/me", json={"private": True})
     hers, his = eve.post(picture(next(COLOURS), (700, 500)), caption="Of Eve alone"), bob.post()
     with visit(at=gate.url) as elsewhere:
-        elsewhere.sign_in(bob)
+        elsewhere.open_session(bob)
         cookies = elsewhere.context.cookies()
     with visit(at=gate.url) as browser:
         browser.expected = [*AWAY, "403"]
@@ -394,8 +394,8 @@ def test_an_incomplete_page_does_not_replace_the_stored_one(visit, people, gate)
         page = kept_feed(browser, ada)
         browser.expected = [*AWAY, "ERR_"]
         gate.turn(CUT)
-        with suppress(Error):  # browsers may report this as an error
-            page.reload()
+        with suppress(Error):  # browsers report an error, or never finish the page
+            page.reload(timeout=3000)
         gate.turn(SILENT)
         page.goto(f"{gate.url}/")
         expect(page.get_by_text("Kept on the device")).to_be_visible()

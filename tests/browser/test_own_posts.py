@@ -17,6 +17,7 @@ from tests.browser.test_quality import serious_findings
 from tests.node.features.media.test_edits import has_red
 from tests.node.images.test_more_formats import XMP, animation, halves, raw_file, saved
 
+pytestmark = pytest.mark.no_service_worker
 PICTURES = os.environ.get("HELIOGRAPH_SCREENSHOTS")  # a folder, to look at the pages
 
 
@@ -30,8 +31,7 @@ def test_a_draft_is_changed_and_published(visit, people, url, device):
     ada, bob = people("ada"), people("bob")
     name = "phone" if device is PHONE else "desk"
     with visit(device) as browser:
-        page = browser.sign_in(ada)
-        page.goto(f"{url}/new")
+        page = browser.sign_in(ada, "/new")
         page.set_input_files("#files", [jpeg(0), jpeg(1)])
         page.fill("#caption", "Not yet")
         page.get_by_text("Date, photo details and license").click()
@@ -68,8 +68,7 @@ def test_a_draft_can_be_published_before_its_time_or_deleted(visit, people, url)
     for caption in ("One", "Two"):
         ada.call("POST", "/v1/posts", json={"media_ids": [medium], "caption": caption, "draft": True})
     with visit() as browser:
-        page = browser.sign_in(ada)
-        page.goto(f"{url}/drafts")
+        page = browser.sign_in(ada, "/drafts")
         page.get_by_role("link", name="One").click()
         expect(page.locator(".piece")).to_have_count(1)
         page.fill("#publish_at", "2199-01-01T00:00")
@@ -87,8 +86,7 @@ def test_the_focal_point_is_chosen_with_the_keyboard_or_a_finger(visit, people, 
     ada = people("ada")
     post = ada.post(photographs()[0])
     with visit(PHONE) as browser:
-        page = browser.sign_in(ada)
-        page.goto(f"{url}/p/{post['id']}/edit")
+        page = browser.sign_in(ada, f"/p/{post['id']}/edit")
         page.get_by_role("button", name="Focal point").click()
         area = page.get_by_role("slider", name="Focal point")
         area.click(position={"x": 5, "y": 5})
@@ -105,8 +103,7 @@ def test_the_focal_point_is_chosen_with_the_keyboard_or_a_finger(visit, people, 
 def test_the_focal_point_of_a_new_photo_is_saved_with_its_post(visit, people, url):
     ada = people("ada")
     with visit(PHONE) as browser:
-        page = browser.sign_in(ada)
-        page.goto(f"{url}/new")
+        page = browser.sign_in(ada, "/new")
         page.set_input_files("#files", [jpeg(0)])
         page.get_by_role("button", name="Focal point").click()
         area = page.get_by_role("slider", name="Focal point")
@@ -122,8 +119,7 @@ def test_the_focal_point_of_a_new_photo_is_saved_with_its_post(visit, people, ur
 def test_preferences_apply_to_new_posts(visit, people, url):
     ada = people("ada")
     with visit() as browser:
-        page = browser.sign_in(ada)
-        page.goto(f"{url}/settings")
+        page = browser.sign_in(ada, "/settings")
         unfold(page, "New posts")
         form = page.locator("post-preferences")
         form.get_by_label("Camera").check()
@@ -149,8 +145,7 @@ def save(page):
 def test_an_album_with_a_cropped_photo_and_a_tagged_friend(visit, people, url):
     ada, bob = people("ada"), people("bobbin", "Bob B.")
     with visit({**DESK, "viewport": {"width": 1440, "height": 900}}) as browser:
-        page = browser.sign_in(ada)
-        page.goto(f"{url}/new")
+        page = browser.sign_in(ada, "/new")
         with page.expect_request("**/v1/uploads/*"):
             page.set_input_files("#files", [jpeg(0), file("a.jpg", saved(halves(600, 400), "JPEG", xmp=XMP))])
         for text in ("title", "keywords", "alt text"):
@@ -193,8 +188,7 @@ def test_an_album_with_a_cropped_photo_and_a_tagged_friend(visit, people, url):
 def test_raw_files_and_animations_on_a_phone(visit, people, url):
     ada = people("ada")
     with visit(PHONE, color_scheme="dark") as browser:
-        page = browser.sign_in(ada)
-        page.goto(f"{url}/new")
+        page = browser.sign_in(ada, "/new")
         files = [file("a.gif", animation("GIF")), jpeg(2, "b.jpg"), file("c.cr3", raw_file(probe.CR3))]
         page.set_input_files("#files", [*files, file("d.orf", raw_file(probe.ORF, 160))])
         expect(page.get_by_text("a.gif plays as a silent loop")).to_be_visible()

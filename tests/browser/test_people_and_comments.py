@@ -1,10 +1,13 @@
 """Tagging people, liking and editing comments, pinning, reposting and changing one's name, as users do."""
 
+import pytest
 from playwright.sync_api import expect
 
 from tests.browser.api_users import photographs
 from tests.browser.conftest import DESK, PHONE
 from tests.browser.test_quality import serious_findings
+
+pytestmark = pytest.mark.no_service_worker
 
 
 def check(page):
@@ -21,13 +24,11 @@ def test_a_friend_is_tagged_and_approves(visit, people, url):
     ada, ben = people("ada", "Ada Lovelace"), people("ben", "Ben Okri")
     post = ada.post(photographs()[0], caption="On the way up", alt="Hills")["id"]
     with visit(PHONE) as phone, visit(DESK) as desk:
-        friend = desk.sign_in(ben)
-        friend.goto(f"{url}/settings/tags")
+        friend = desk.sign_in(ben, "/settings/tags")
         friend.get_by_role("button", name="Approve tags first").click()
         expect(friend.get_by_text("only after you approve")).to_be_visible()
 
-        page = phone.sign_in(ada)
-        page.goto(f"{url}/p/{post}")
+        page = phone.sign_in(ada, f"/p/{post}")
         choose(page, "Tag people")
         page.wait_for_selector("html[data-ready]", state="attached")
         image = page.get_by_alt_text("Hills")
@@ -61,8 +62,7 @@ def test_comments_are_liked_and_edited_and_a_post_is_reposted_and_pinned(visit, 
     ada.call("POST", f"/v1/posts/{post}/comments", json={"text": "Taken at six, " * 9})
     ben.call("POST", f"/v1/posts/{post}/comments", json={"text": "Lovley"})
     with visit(PHONE) as phone, visit(DESK) as desk:
-        page = phone.sign_in(ben)
-        page.goto(f"{url}/p/{post}")
+        page = phone.sign_in(ben, f"/p/{post}")
         own, other = page.locator(".comment").all()
         other.get_by_role("button", name="Like this comment").click()
         expect(other).to_contain_text("1 like")
@@ -89,8 +89,7 @@ def test_comments_are_liked_and_edited_and_a_post_is_reposted_and_pinned(visit, 
         by_script, by_server = page.evaluate(drawn)
         assert by_script == by_server
 
-        author = desk.sign_in(ada)
-        author.goto(f"{url}/p/{post}")
+        author = desk.sign_in(ada, f"/p/{post}")
         choose(author, "Pin to profile")
         expect(author.get_by_text("Unpin")).to_be_attached()
         choose(author, "Turn off comments")

@@ -210,8 +210,7 @@ def test_photos_are_published_whatever_their_name_and_declared_type(visit, peopl
     ada = people("ada")
     content = encode(Image.new("RGB", (64, 48), (200, 40, 40)), form)
     with visit(DESK) as browser:
-        page = browser.sign_in(ada)
-        page.goto(f"{url}/new")
+        page = browser.sign_in(ada, "/new")
         page.set_input_files("#files", [{"name": name, "mimeType": declared, "buffer": content}])
         if form == "heic":  # this browser cannot show it
             expect(page.locator(".piece .thumb svg")).to_be_visible()

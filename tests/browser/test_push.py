@@ -32,8 +32,7 @@ def test_notifications_appear_on_a_phone_until_they_are_read_on_the_desk(visit, 
     with visit(PHONE, site) as phone, visit(at=site) as desk:
         phone.expected = ["422"]  # of the form with an unknown name
         device = use_push_service(phone.context, service)
-        page = phone.sign_in(ada)
-        page.goto(f"{site}/settings")
+        page = phone.sign_in(ada, "/settings")
         page.get_by_role("link", name="Notifications on your devices").tap()
         page.get_by_role("button", name="Turn on").tap()
         expect(page.get_by_text("This device gets notifications, even")).to_be_visible()
@@ -74,8 +73,7 @@ def test_a_subscription_that_the_browser_lost_is_renewed(visit, site, service):
     ada = Newcomers(site)("ada")
     with visit(PHONE, site) as phone:
         use_push_service(phone.context, service)
-        page = phone.sign_in(ada)
-        page.goto(f"{site}/settings/notifications")
+        page = phone.sign_in(ada, "/settings/notifications")
         page.get_by_role("button", name="Turn on").tap()
         expect(page.get_by_text("This device gets notifications, even")).to_be_visible()
         renewed = use_push_service(phone.context, service)  # the browser has none, and would get this one

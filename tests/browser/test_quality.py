@@ -26,6 +26,11 @@ REQUESTED_AFTER_LOAD = """
         .map((one) => one.name)
 """
 SERIOUS = ("serious", "critical")
+VIOLATIONS = """async (rules) => {
+    const { violations } = await axe.run(document, { resultTypes: ["violations"], ...rules });
+    return violations;
+}"""
+OF_COLOURS = {"runOnly": ["color-contrast", "link-in-text-block"]}  # no other rule depends on the scheme
 
 
 @pytest.fixture(scope="module")
@@ -47,19 +52,21 @@ def active_user(people):
 def serious_findings(page):
     """Return the serious findings of axe for the current page, with light and dark colours. It runs with the
     browser's tools, which ignore the content security policy."""
-    page.evaluate(files("axe_playwright_python").joinpath("axe.min.js").read_text())
+    if not page.evaluate("'axe' in window"):
+        page.evaluate(files("axe_playwright_python").joinpath("axe.min.js").read_text() + ";null")
     findings = []
-    for scheme in ("dark", "light"):
+    for scheme, rules in (("dark", OF_COLOURS), ("light", {})):
         page.emulate_media(color_scheme=scheme)
-        found = page.evaluate("axe.run(document, {resultTypes: ['violations']})")
+        found = page.evaluate(VIOLATIONS, rules)
         findings += [
             (scheme, one["id"], one["impact"], [node["html"][:120] for node in one["nodes"]])
-            for one in found["violations"]
+            for one in found
             if one["impact"] in SERIOUS
         ]
     return findings
 
 
+@pytest.mark.no_service_worker
 @pytest.mark.parametrize("device", [PHONE, DESK], ids=["phone", "desk"])
 def test_axe_finds_no_serious_problems(visit, active_user, url, device):
     with visit(device) as browser:
@@ -69,7 +76,7 @@ def test_axe_finds_no_serious_problems(visit, active_user, url, device):
             browser.expected = ["404"]
             page.goto(url + path)
             found[path] = serious_findings(page)
-        page = browser.sign_in(active_user)
+        browser.open_session(active_user)
         for path in (
             "/", f"/p/{active_user.post_id}", f"/@{active_user.name}", "/people", "/new", "/settings",
             "/requests", "/blocks", "/notifications",
@@ -104,9 +111,8 @@ WATCH = """
 @pytest.mark.parametrize("device", [PHONE, DESK], ids=["phone", "desk"])
 def test_the_layout_is_stable_and_the_largest_paint_is_early_on_slow_4g(visit, active_user, device, tell):
     with visit(device) as browser:
-        page = browser.sign_in(active_user)
-        page.context.add_init_script(WATCH)
-        state = page.context.storage_state()
+        browser.open_session(active_user)
+        state = browser.context.storage_state()
     # Other tests use the same cores, so the quickest of a few visits counts.
     visits = []
     while len(visits) < VISITS_MAX and not any(paint < LARGEST_PAINT_MS_MAX for paint, _ in visits):
@@ -139,7 +145,8 @@ def first_visit(visit, device, state):
 
 def test_few_bytes_are_loaded_before_the_first_photo(visit, active_user, tell):
     with visit(PHONE) as browser:
-        state = browser.sign_in(active_user).context.storage_state()
+        browser.open_session(active_user)
+        state = browser.context.storage_state()
     with visit(PHONE, storage_state=state, service_workers="block") as browser:
         page = browser.page()
         network = page.context.new_cdp_session(page)

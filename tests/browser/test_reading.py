@@ -311,7 +311,11 @@ def test_pages_can_be_read_without_scripts(visit, people, url):
         ada.post(speck(number), caption=f"No. {number}")
     bob.follow(ada)
     with visit(java_script_enabled=False) as browser:
-        page = browser.sign_in(bob)
+        page = browser.page()
+        page.goto(f"{url}/sign-in")
+        page.fill("#username", bob.name)
+        page.fill("#password", bob.password)
+        page.click("main form button")
         expect(page.locator("photo-post")).to_have_count(PER_PAGE)
         page.get_by_role("link", name="Show more").click()
         expect(page.get_by_text("No. 0", exact=True)).to_be_visible()
@@ -357,7 +361,7 @@ def test_no_page_is_wider_than_the_screen(visit, people, url):
         page = browser.page()
         for path in ("/", "/sign-in", "/sign-up"):
             assert_narrow(page, url + path)
-        page = browser.sign_in(ada)
+        browser.open_session(ada)
         for path in (
             "/", f"/p/{post['id']}", f"/@{ada.name}", "/people", "/new", "/settings", "/notifications",
             "/settings/notifications", "/requests",
@@ -397,7 +401,8 @@ def test_with_large_text_all_navigation_links_are_visible_and_large_enough(visit
         .map((one) => [one.getBoundingClientRect(), one.outerHTML.slice(0, 80)])
         .filter(([{ width, height }]) => Math.min(width, height) < 43.9)"""
     with visit(PHONE) as browser:
-        page = browser.sign_in(ada)
+        browser.open_session(ada)
+        page = browser.page()
         for path in ("/", f"/@{ada.name}", f"/@{ada.name}/followers", "/new"):
             page.goto(url + path)
             assert page.evaluate(small) == []
@@ -408,8 +413,7 @@ def test_with_large_text_all_navigation_links_are_visible_and_large_enough(visit
 def test_the_chosen_theme_applies_from_the_first_frame(visit, people, url):
     ada = people("ada")
     with visit(color_scheme="light") as browser:
-        page = browser.sign_in(ada)
-        page.goto(f"{url}/settings")
+        page = browser.sign_in(ada, "/settings")
         unfold(page, "Appearance")
         page.get_by_label("Dark").check()
         page.locator("form.looks").get_by_role("button", name="Save").click()

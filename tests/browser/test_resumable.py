@@ -33,10 +33,9 @@ def slow_down(page, bytes_per_s):
 
 def begin(browser, person, photo):
     """Begin to post the photo, and return the page and the list of uploads that it creates."""
-    page = browser.sign_in(person)
+    page = browser.sign_in(person, "/new")
     created = []
     page.on("request", lambda sent: sent.url.endswith("/v1/uploads") and created.append(sent.url))
-    page.goto(f"{browser.url}/new")
     slow_down(page, BYTES_PER_S)
     page.set_input_files("#files", photo)
     page.fill("#caption", "Large")
@@ -55,11 +54,11 @@ def select_again(page, photo):
     publish(page)
 
 
-def test_an_upload_continues_after_interruptions(visit, people, url, photo):
+def test_an_upload_continues_after_interruptions(visit, people, url, certificate, photo):
     """After a lost connection, after a reload, and at another address when the server stays away."""
     ada = people("ada")
     photo.write_bytes(large_picture(SIZE))
-    with gate_to(url) as gate, visit(at=gate.url) as browser:
+    with gate_to(url, certificate) as gate, visit(at=gate.url) as browser:
         browser.expected = ["ERR_", "503", url]
         browser.context.add_init_script(ANNOUNCED.replace("URL", url))
         page, created = begin(browser, ada, photo)
@@ -72,7 +71,7 @@ def test_an_upload_continues_after_interruptions(visit, people, url, photo):
         select_again(page, photo)
         expect(page.get_by_text(PROGRESS)).to_be_visible()
         gate.turn(BUSY)
-        link = page.get_by_role("link", name=f"Or select the same file at {url.removeprefix('http://')}")
+        link = page.get_by_role("link", name=f"Or select the same file at {url.removeprefix('https://')}")
         page.evaluate(
             "setInterval(() => dispatchEvent(new Event('online')), 100)"
         )  # ends each wait for a retry
@@ -94,11 +93,10 @@ def test_finished_uploads_are_not_sent_again_until_there_is_a_post(visit, people
     broken.write_bytes(picture()[:-400])
     with visit() as browser:
         browser.expected = ["422"]
-        page = browser.sign_in(ada)
+        page = browser.sign_in(ada, "/new")
         created = []
         page.on("request", lambda sent: sent.url.endswith("/v1/uploads") and created.append(sent.url))
         page.on("dialog", lambda dialog: dialog.accept())
-        page.goto(f"{url}/new")
         page.set_input_files("#files", [photo, broken])
         publish(page)
         expect(page.locator(".piece").nth(1).get_by_role("alert")).to_contain_text(

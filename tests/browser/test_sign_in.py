@@ -23,7 +23,7 @@ def sign_out(page, url):
 
 
 def test_somebody_signs_in_in_every_way_and_loses_the_phone(visit, people, url):
-    site = f"http://localhost:{urlsplit(url).port}"  # passkeys need a name
+    site = f"https://localhost:{urlsplit(url).port}"  # passkeys need a name
     name = people("host").name + "_safe"
     with visit(PHONE, site) as browser:
         browser.expected = ["401"]  # the second step, and a wrong code

@@ -2,11 +2,13 @@
 
 from types import SimpleNamespace
 
+import pytest
 from playwright.sync_api import expect
 
 from tests.browser.api_users import Newcomers, speck
 from tests.cli.live import Person, running
 
+pytestmark = pytest.mark.no_service_worker
 CLICKS_MAX = 5
 ROOT = SimpleNamespace(name="root", password="correct horse battery")
 

@@ -13,8 +13,7 @@ def test_a_story_is_posted_and_seen_on_phones(visit, people, url):
     bob.follow(ada)
     ada.post(photographs()[1], caption="An ordinary photo")
     with visit(PHONE) as phone:
-        page = phone.sign_in(ada)
-        page.goto(f"{url}/@{ada.name}")
+        page = phone.sign_in(ada, f"/@{ada.name}")
         page.get_by_role("link", name="New story").click()
         for number, caption in enumerate(("First", "Second")):
             page.goto(f"{url}/stories/new")

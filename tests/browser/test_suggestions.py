@@ -1,5 +1,6 @@
 """A new user finds people to follow, and chooses the order of the feed."""
 
+import pytest
 from playwright.sync_api import expect
 
 from tests.browser.api_users import speck
@@ -7,6 +8,7 @@ from tests.browser.conftest import PHONE
 from tests.browser.menus import open_menu
 from tests.browser.test_quality import serious_findings
 
+pytestmark = pytest.mark.no_service_worker
 FOLLOWED = 5
 
 

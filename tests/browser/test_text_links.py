@@ -2,10 +2,13 @@
 
 import re
 
+import pytest
+
 from node.social.hashtags import hashtags
 from node.web.linked_text import linked
 from tests.node.web.test_mentions import CASES, HOSTILE
 
+pytestmark = pytest.mark.no_service_worker
 LINKED = """async ([module, texts]) => {
     const { linked } = await import(module);
     return texts.map(([text, hashtags]) => {

@@ -14,6 +14,7 @@ from tests.browser.api_users import speck
 from tests.browser.conftest import PHONE
 from tests.browser.menus import open_menu, unfold
 
+pytestmark = pytest.mark.no_service_worker
 POSTS = "**/v1/posts"
 NO_PICTURE = {"name": "no.jpg", "mimeType": "image/jpeg", "buffer": b"no picture at all"}
 
@@ -29,8 +30,7 @@ def lose(route):
 
 
 def composing(browser, person, *photos, caption="Kept"):
-    page = browser.sign_in(person)
-    page.goto(f"{browser.url}/new")
+    page = browser.sign_in(person, "/new")
     page.set_input_files("#files", list(photos))
     page.fill("#caption", caption)
     return page
@@ -267,8 +267,7 @@ def test_a_comment_with_a_lost_response_is_created_once(visit, people, url):
     comments = f"**/v1/posts/{post['id']}/comments"
     with visit() as browser:
         browser.expected = ["ERR_FAILED"]
-        page = browser.sign_in(ada)
-        page.goto(f"{url}/p/{post['id']}")
+        page = browser.sign_in(ada, f"/p/{post['id']}")
         page.route(comments, lose)
         page.fill("#say", "Lovely")
         page.get_by_role("button", name="Send").click()
@@ -285,9 +284,8 @@ def test_an_unsent_comment_is_kept_after_leaving_the_page(visit, people, url):
     ada = people("ada")
     post = ada.post(speck(25))
     comments = f"**/v1/posts/{post['id']}/comments"
-    with visit(service_workers="block") as browser:
-        page = browser.sign_in(ada)
-        page.goto(f"{url}/p/{post['id']}")
+    with visit() as browser:
+        page = browser.sign_in(ada, f"/p/{post['id']}")
         page.fill("#say", "Half a thought")
         page.goto(f"{url}/people")
         page.goto(f"{url}/p/{post['id']}")
@@ -312,8 +310,7 @@ def test_an_incomplete_response_is_reported_as_missing(visit, people, url):
     post = ada.post(speck(24))
     half = {"status": 201, "content_type": "application/json", "body": '{"id": "17'}
     with visit() as browser:
-        page = browser.sign_in(ada)
-        page.goto(f"{url}/p/{post['id']}")
+        page = browser.sign_in(ada, f"/p/{post['id']}")
         page.route(f"**/v1/posts/{post['id']}/comments", lambda route: route.fulfill(**half))
         page.fill("#say", "Lovely")
         page.get_by_role("button", name="Send").click()
@@ -327,8 +324,7 @@ def test_a_failed_comment_does_not_replace_text_typed_since(visit, people, url):
     comments = f"**/v1/posts/{post['id']}/comments"
     with visit() as browser:
         browser.expected = ["ERR_FAILED"]
-        page = browser.sign_in(ada)
-        page.goto(f"{url}/p/{post['id']}")
+        page = browser.sign_in(ada, f"/p/{post['id']}")
         held = []
         page.route(comments, lambda route: held.append(route))
         page.fill("#say", "First")
@@ -351,8 +347,7 @@ def test_earlier_comments_are_loaded_once(visit, people, url):
     for number in range(35):
         ada.call("POST", f"/v1/posts/{post['id']}/comments", json={"text": f"No. {number}"})
     with visit() as browser:
-        page = browser.sign_in(ada)
-        page.goto(f"{url}/p/{post['id']}")
+        page = browser.sign_in(ada, f"/p/{post['id']}")
         page.get_by_role("link", name="View earlier comments").dblclick()
         expect(page.get_by_text("No. 0", exact=True)).to_be_visible()
         page.wait_for_load_state("networkidle")
@@ -365,8 +360,7 @@ def test_keyboard_shortcuts_work_below_the_last_post(visit, people, url):
     for number in range(30):
         ada.call("POST", f"/v1/posts/{post['id']}/comments", json={"text": f"No. {number}"})
     with visit() as browser:
-        page = browser.sign_in(ada)
-        page.goto(f"{url}/p/{post['id']}")
+        page = browser.sign_in(ada, f"/p/{post['id']}")
         page.evaluate("scrollTo(0, document.body.scrollHeight)")
         page.wait_for_function(
             "() => document.querySelector('photo-post').getBoundingClientRect().bottom < 0"
@@ -381,8 +375,7 @@ def test_errors_are_shown_in_german(visit, people, url):
     ada, bob = people("ada"), people("bob")
     with visit(locale="de-DE") as browser:
         browser.expected = ["415", "404"]
-        page = browser.sign_in(ada)
-        page.goto(f"{url}/new")
+        page = browser.sign_in(ada, "/new")
         page.set_input_files("#files", [NO_PICTURE])
         page.get_by_role("button", name="Posten", exact=True).click()
         message = "no.jpg konnte nicht hochgeladen werden. Diese Datei ist kein unterstütztes Foto."
@@ -459,8 +452,7 @@ def test_an_avatar_can_be_chosen_on_a_phone(visit, people, url):
     ada = people("ada")
     with visit(PHONE) as browser:
         browser.expected = ["409", "422", "415", "type_mismatch"]
-        page = browser.sign_in(ada)
-        page.goto(f"{url}/new")
+        page = browser.sign_in(ada, "/new")
         expect(page.get_by_text("Take a photo")).to_be_visible()
         page.goto(f"{url}/settings")
         message = page.locator("profile-form > form > [role=alert]")
@@ -485,8 +477,7 @@ def test_buttons_in_a_list_are_labelled_with_the_user(visit, people, url):
     ada.call("PATCH", "/v1/users/me", json={"private": True})
     eve.follow(ada)
     with visit() as browser:
-        page = browser.sign_in(ada)
-        page.goto(f"{url}/people")
+        page = browser.sign_in(ada, "/people")
         page.get_by_role("button", name=f"Follow @{bob.name}").click()
         expect(page.get_by_role("button", name=f"Following @{bob.name}")).to_be_enabled()
         page.goto(f"{url}/requests")
@@ -499,8 +490,7 @@ def test_a_failed_edit_keeps_the_typed_text(visit, people, url):
     post = ada.post(speck(21), caption="Before")
     with visit() as browser:
         browser.expected = ["ERR_FAILED"]
-        page = browser.sign_in(ada)
-        page.goto(f"{url}/p/{post['id']}")
+        page = browser.sign_in(ada, f"/p/{post['id']}")
         open_menu(page)
         page.get_by_role("link", name="Edit").click()
         expect(page.locator(".piece")).to_have_count(1)
@@ -538,8 +528,7 @@ def test_an_unreadable_photo_that_is_added_to_a_post_is_named(visit, people, url
     half = {"name": "half.jpg", "mimeType": "image/jpeg", "buffer": speck(35)[:300]}
     with visit() as browser:
         browser.expected = ["409"]
-        page = browser.sign_in(ada)
-        page.goto(f"{url}/p/{post['id']}/edit")
+        page = browser.sign_in(ada, f"/p/{post['id']}/edit")
         rows = page.locator(".piece")
         expect(rows).to_have_count(1)
         page.fill("#caption", "After")
@@ -567,7 +556,7 @@ def test_photos_can_be_chosen_and_dropped(visit, people, url):
     vast = BytesIO()
     # a small file with more pixels than the node accepts
     Image.new("L", (12_000, 9_000), 90).save(vast, "PNG")
-    with visit(service_workers="block") as browser:
+    with visit() as browser:
         page = browser.sign_in(ada)
         held = []
         page.route("**/compose.js", lambda route: held.append(route))
@@ -640,8 +629,7 @@ def test_an_older_browser_shows_all_lines_and_offers_a_link(visit, people, url):
 def test_changing_the_theme_keeps_typed_text(visit, people, url):
     ada = people("ada")
     with visit(color_scheme="light") as browser:
-        page = browser.sign_in(ada)
-        page.goto(f"{url}/settings")
+        page = browser.sign_in(ada, "/settings")
         page.get_by_label("Bio").fill("Long thought about")
         unfold(page, "Appearance")
         page.get_by_label("Dark").check()

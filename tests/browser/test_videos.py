@@ -45,7 +45,11 @@ def upload(person, data, kind):
 def post_video(person, *files, **fields):
     """Publish a post with these files, and return it once its videos can be played."""
     media = [upload(person, data, "video/mp4" if data[4:8] == b"ftyp" else "image/jpeg") for data in files]
-    made = person.published(person.call("POST", "/v1/posts", json={"media_ids": media, **fields})["id"])
+    return playable(person, person.call("POST", "/v1/posts", json={"media_ids": media, **fields}))
+
+
+def playable(person, post):
+    made = person.published(post["id"])
     until = time.monotonic() + COMPLETE_S
     while any(one["video"] and one["video"]["progress"] is not None for one in made["media"]):
         assert time.monotonic() < until, made
@@ -101,8 +105,7 @@ def test_a_video_with_captions_can_be_posted(visit, people, clips, url):
     ada = people("ada")
     captions = b"WEBVTT\n\n00:00.000 --> 00:09.000\nGuten Tag\n"
     with visit(locale="de-DE") as browser:
-        page = browser.sign_in(ada)
-        page.goto(f"{url}/new")
+        page = browser.sign_in(ada, "/new")
         page.set_input_files("#files", [{"name": "a.mp4", "mimeType": "video/mp4", "buffer": clips["wide"]}])
         texts = {"name": "a.de.vtt", "mimeType": "text/vtt", "buffer": captions}
         page.locator(".captions input").set_input_files([texts])
@@ -207,8 +210,7 @@ def test_the_form_explains_why_a_video_is_refused(visit, people, url, clips):
     ada = people("ada")
     half = {"name": "half.mp4", "mimeType": "video/mp4", "buffer": clips["wide"][: len(clips["wide"]) // 2]}
     with visit() as browser:
-        page = browser.sign_in(ada)
-        page.goto(f"{url}/new")
+        page = browser.sign_in(ada, "/new")
         for name, data, why in (
             ("text.mp4", b"only text", "text.mp4 isn’t a supported photo or video."),
             ("none.mp4", b"", "none.mp4 is empty."),

@@ -3,6 +3,7 @@
 import json
 import os
 import signal
+import ssl
 import subprocess
 import sys
 from contextlib import contextmanager
@@ -38,6 +39,18 @@ def running(data, *settings, is_small=True):
         process.kill()
         process.wait()
         process.stderr.close()
+
+
+class Certificate:
+    """A certificate for 127.0.0.1 in a folder. A node with its `settings` serves HTTPS."""
+
+    def __init__(self, folder):
+        from tests.node.server.test_server import make_certificate
+
+        self.path, self.key = folder / "cert.pem", folder / "key.pem"
+        make_certificate(self.path, self.key)
+        self.settings = f"http.tls_cert={self.path}", f"http.tls_key={self.key}"
+        self.trusted = ssl.create_default_context(cafile=self.path)
 
 
 def url_of(process):
