@@ -14,7 +14,7 @@ EXTRAS := video,jxl
 LOWEST := .venv-lowest
 # Programs for the proofs, from Debian (program:package), conda-forge and npm, and the folder of the last two kinds.
 TEST_PACKAGES := kcat:kcat pebble:pebble mkfs.btrfs:btrfs-progs exiftool:libimage-exiftool-perl curl:curl npm:npm \
-	systemd-sysusers:systemd redis-server:redis-server nginx:nginx-light pg_ctlcluster:postgresql
+	systemd-sysusers:systemd redis-server:redis-server nginx:nginx-light pg_ctlcluster:postgresql nghttp:nghttp2-client
 NPM_PROGRAMS := tus-js-client@4
 CONDA_PROGRAMS := docker-compose garage rclone
 PROGRAMS := .programs
