@@ -7,11 +7,11 @@ from urllib.parse import urlsplit
 import pytest
 
 from tests.browser.firefox import firefox
-from tests.browser.large_video import GREY_PER_S, large_video
 from tests.browser.test_club import wait_for
 from tests.browser.test_videos import playable, post_video
 from tests.node.features.video.sample_videos import video
 from tests.node.features.video.test_workers import matrix
+from tests.node.server.large_video import GREY_PER_S, large_video
 
 STREAMING = "/api/v1/streaming"
 UNTIL = """async (condition) => {

@@ -15,9 +15,9 @@ import pytest
 
 from storage.part_list import PART_BYTES
 from tests.browser.api_users import Newcomers
-from tests.browser.large_video import large_video
 from tests.cli.live import Certificate, running
 from tests.hangs import killed_if_late
+from tests.node.server.large_video import large_video
 
 MISSING = [name for name in ("curl", "nghttp", "h2load", "node") if not shutil.which(name)]
 TUS = {"tus-resumable": "1.0.0"}
