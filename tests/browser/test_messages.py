@@ -42,6 +42,7 @@ def test_two_people_write_to_each_other(url, people, visit):
         path = f"/v1/users/{ada.id}/messages"
         for number in range(45):
             bob.call("POST", path, json={"text": f"Number {number}!"})
+        mine.wait_for_load_state("networkidle")  # the stream stays open, and what its events cause fails
         mine.context.set_offline(False)
         mine.wait_for_selector(".message:has-text('Number 44!')")
         mine.wait_for_selector(".message:has-text('Number 3!')")

@@ -326,6 +326,7 @@ if (!("kept" in document.documentElement.dataset)) {
   import("./events.js").then(({ listen }) => {
     for (const name of ["message", "message_deleted", "messages_read", "conversation", "reload", "live"]) listen(name, changed);
   });
+  addEventListener("online", () => changed()); // a stream can outlast a break in which requests failed
   // Without a stream, the page looks for itself.
   setInterval(() => document.hidden || "live" in document.documentElement.dataset || changed(), POLL_MS);
 }
