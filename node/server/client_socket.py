@@ -4,6 +4,7 @@ import os
 import select
 import socket
 import ssl
+import sys
 from contextlib import suppress
 from typing import Final
 
@@ -13,6 +14,7 @@ RECEIVE_BYTES: Final = 64 * 1024
 # What the kernel keeps besides the bytes in flight. More would hold up small responses of HTTP/2.
 KERNEL_UNSENT_BYTES: Final = 16 * 1024
 UNANSWERED_MS_MAX: Final = 45_000  # then the kernel ends the connection of a client that has vanished
+LAST_DATA_AT: Final = 52  # the offset of `tcpi_last_data_recv` in Linux's `struct tcp_info`
 
 
 def has_left(descriptor: int) -> bool:
@@ -70,6 +72,11 @@ class ClientSocket:
             return bytes(rest[os.write(self.descriptor, rest) :])
         except BlockingIOError:
             return bytes(rest)
+
+    def silence_s(self) -> float:
+        """Return for how long nothing has arrived, which is also how long the newest bytes were unread."""
+        info = self.socket.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, LAST_DATA_AT + 4)
+        return int.from_bytes(info[LAST_DATA_AT:], sys.byteorder) / 1000
 
     def expect_silence(self) -> None:
         """Prepare for hours without requests, in which the client may vanish."""

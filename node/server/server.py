@@ -186,8 +186,7 @@ class Server:
                 waiting.setblocking(False)
                 while True:
                     await trio.lowlevel.wait_readable(waiting)
-                    is_sparing = self._tls is not None and self.load.is_busy
-                    for sock in await _accepted(waiting, is_sparing):
+                    for sock in await _accepted(waiting, self._tls is not None, self.load.is_busy):
                         if self._give(sock, is_new=True):
                             continue
                         client, room = ClientSocket(sock, self._tls), self._serving.room
@@ -340,19 +339,19 @@ async def serve(
     await Server(app, settings).run(host=host, port=port, shutdown=shutdown, task_status=task_status)
 
 
-async def _accepted(waiting: socket.socket, is_sparing: bool) -> list[socket.socket]:
-    """Accept several waiting connections. One per turn of a busy event loop would be too slow, unless the
-    server `is_sparing` with handshakes."""
+async def _accepted(waiting: socket.socket, has_tls: bool, is_busy: bool) -> list[socket.socket]:
+    """Accept several waiting connections. One per turn of a busy event loop would be too slow, unless each
+    needs a handshake."""
     accepted: list[socket.socket] = []
     for _ in range(ACCEPTED_AT_ONCE_MAX):
         try:
             sock = waiting.accept()[0]
-            if is_sparing and has_left(sock.fileno()):
+            if has_tls and has_left(sock.fileno()):
                 sock.close()
                 continue
             sock.setblocking(False)
             accepted.append(sock)
-            if is_sparing and len(accepted) >= HANDSHAKES_WHILE_BUSY_MAX:
+            if has_tls and is_busy and len(accepted) >= HANDSHAKES_WHILE_BUSY_MAX:
                 break
         except BlockingIOError:
             break

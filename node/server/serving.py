@@ -16,7 +16,9 @@ from node.server.workers import Workers
 
 
 class Serving:
-    watch: SocketWatch  # these two exist while it is `running`
+    # These exist while it is `running`.
+    watch: SocketWatch
+    new_requests: SocketWatch  # for connections of HTTP/2 that need nothing else; it pauses during overload
     workers: Workers
 
     def __init__(self, app: App, settings: Http) -> None:
@@ -35,8 +37,9 @@ class Serving:
         """Serve connections in this block. Event streams end with it."""
         with starting_when_idle(self.load):
             async with trio.open_nursery() as nursery:
-                self.watch, self.workers = SocketWatch(), Workers(nursery)
+                self.watch, self.new_requests, self.workers = SocketWatch(), SocketWatch(), Workers(nursery)
                 nursery.start_soon(self.watch.run)
+                nursery.start_soon(self.new_requests.run)
                 try:
                     yield
                 finally:

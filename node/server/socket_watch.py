@@ -9,6 +9,8 @@ from typing import Final, Protocol
 import trio
 
 READY_MAX: Final = 64  # sockets per turn of the event loop
+PAUSE_S_MIN: Final = 0.005
+PAUSE_S_MAX: Final = 0.1
 
 
 class Watched(Protocol):
@@ -23,6 +25,7 @@ class Watched(Protocol):
 
 class SocketWatch:
     def __init__(self) -> None:
+        self.pause_s = 0.0  # owners add to it, to let other tasks run before more sockets are read
         self._poll = select.epoll()
         self._watched: dict[int, Watched] = {}
 
@@ -50,6 +53,9 @@ class SocketWatch:
                             owner.on_ready(events)
                         except Exception as error:  # noqa: BLE001
                             owner.abort(error)
+                    if self.pause_s >= PAUSE_S_MIN:
+                        pause_s, self.pause_s = min(self.pause_s, PAUSE_S_MAX), 0.0
+                        await trio.sleep(pause_s)
         finally:
             for owner in list(watched.values()):
                 owner.abort()

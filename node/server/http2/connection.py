@@ -8,6 +8,7 @@ task only keeps the deadlines.
 import select
 from collections.abc import Callable
 from math import inf
+from time import perf_counter
 from typing import Final
 
 import trio
@@ -27,6 +28,10 @@ UPLOAD_RECEIVE_BYTES: Final = 512 * 1024  # large reads make uploads cheap
 RUNNING_MAX: Final = 2 * STREAMS_MAX  # requests, with those that were reset and whose handlers still run
 # Some clients give up their running requests at GOAWAY, so a node that stops lets short ones end before.
 GO_AWAY_DELAY_S: Final = 1.0
+# Even a rejection must be decrypted and parsed, and enough of them would take all time. So reading pauses for
+# this many times as long as they took, unless requests then lie unread until their clients give up.
+PAUSE_PER_REJECTING: Final = 10
+UNREAD_S_MAX: Final = 1.0
 OVERLOADED: Final = overloaded()
 TOO_MANY: Final = Problem("unavailable", "too many requests at once", {"Retry-After": "5"})
 
@@ -52,7 +57,8 @@ class Http2Connection:
         self._head = 0, inf  # the stream whose headers are arriving, and their deadline
         self._go_away_at = inf
         self._timer = trio.CancelScope()
-        self._watched = select.EPOLLIN
+        self._watch, self._watched = serving.new_requests, select.EPOLLIN
+        self._has_rejected = False  # a request of the current read
         self._receive_bytes = RECEIVE_BYTES
         self._is_closed = self._has_answered = False
         self._failure: Exception | None = None
@@ -64,7 +70,7 @@ class Http2Connection:
 
     async def run(self, first: bytes) -> None:
         """Serve until the connection ends, and its handlers too. `first` was received before."""
-        self._serving.watch.add(self._socket.descriptor, self, self._watched)
+        self._watch.add(self._socket.descriptor, self, self._watched)
         try:
             self._receive(first)
             del first
@@ -98,7 +104,7 @@ class Http2Connection:
             self._is_closed = True
             self._sender.close()
             self._failure = error
-            self._serving.watch.remove(self._socket.descriptor)
+            self._watch.remove(self._socket.descriptor)
             self._timer.cancel()
 
     def cut(self, reason: str, code: Code = Code.NO_ERROR) -> None:
@@ -146,6 +152,7 @@ class Http2Connection:
         if events & select.EPOLLOUT:
             self._sender.write_unsent()
         if events & ~select.EPOLLOUT and not self._is_closed:
+            began = perf_counter()
             data = self._socket.read(self._receive_bytes)
             if data:
                 is_upload = len(data) >= SEND_BYTES // 2 and bool(self._requests)
@@ -153,18 +160,33 @@ class Http2Connection:
                 self._receive(data)
             if data == b"" or self._socket.has_ended:
                 self.abort()
+            elif self._has_rejected:
+                self._has_rejected = False
+                if self._socket.silence_s() < UNREAD_S_MAX:
+                    self._serving.new_requests.pause_s += PAUSE_PER_REJECTING * (perf_counter() - began)
 
-    def on_unsent(self) -> None:
-        """The sender has begun or ceased to wait for the socket."""
-        sender = self._sender
+    def on_waiting(self) -> None:
+        """The sender has begun or ceased to wait for the client."""
+        self._choose_watch()
+        self._check_by(self._sender.due)
+        if not self._sender.unsent:
+            self._note_idle()
+
+    def _choose_watch(self) -> None:
+        """Keep running requests from waiting for their client's bytes behind all new ones."""
+        sender, serving, descriptor = self._sender, self._serving, self._socket.descriptor
         # A client that reads nothing must not make the server write more.
         watched = (select.EPOLLOUT if sender.unsent else 0) | (0 if sender.is_full else select.EPOLLIN)
-        if watched != self._watched:
-            self._watched = watched
-            self._serving.watch.change(self._socket.descriptor, watched)
-        self._check_by(sender.due)
-        if not sender.unsent:
-            self._note_idle()
+        is_urgent = serving.load.is_busy and (
+            sender.unsent or sender.waiters or any(it.stream.is_receiving for it in self._requests.values())
+        )
+        watch = serving.watch if is_urgent else serving.new_requests
+        if watch is not self._watch:
+            self._watch.remove(descriptor)
+            watch.add(descriptor, self, watched)
+        elif watched != self._watched:
+            watch.change(descriptor, watched)
+        self._watch, self._watched = watch, watched
 
     def _receive(self, data: bytes) -> None:
         frames, now = self._frames, trio.current_time()
@@ -183,6 +205,8 @@ class Http2Connection:
             self._head = unfinished, now + self._serving.settings.header_s if unfinished else inf
             self._check_by(self._head[1])
         self._sender.flush()
+        if (self._serving.load.is_busy or self._watch is self._serving.watch) and not self._is_closed:
+            self._choose_watch()
 
     # --- requests --------------------------------------------------------------------------------------
     def _begin(self, stream: Stream, head: RequestHead | Malformed) -> None:
@@ -202,7 +226,7 @@ class Http2Connection:
             send_problem(
                 frames, stream, OVERLOADED if is_late else TOO_MANY, head, serving.settings.cors_origins
             )
-            self._idle_at = trio.current_time()
+            self._idle_at, self._has_rejected = trio.current_time(), is_late
         else:
             serving.http2_requests += 1
             exchange = self._requests[stream.number] = Exchange(serving, self, self._sender, stream, head)

@@ -35,7 +35,7 @@ MESSAGES_BYTES_MAX: Final = 32 * 1024  # that a WebSocket's client may send at o
 
 
 class Connection(Protocol):
-    def on_unsent(self) -> None: ...
+    def on_waiting(self) -> None: ...
 
     def abort(self) -> None: ...
 
@@ -100,6 +100,8 @@ class Sender:
             self._write()
         while self.waiters and self._resume() and self.frames.output:
             self._write()
+        if self.waiters and not self.is_closed:
+            self._connection.on_waiting()
 
     def _resume(self) -> bool:
         """Return whether all that could send have done so."""
@@ -121,7 +123,7 @@ class Sender:
         try:
             if self.unsent:
                 self.unsent += self._socket.seal(data)
-                return self._connection.on_unsent()
+                return self._connection.on_waiting()
             self.unsent = self._socket.write(data)
         except OSError:
             return self._connection.abort()
@@ -148,7 +150,7 @@ class Sender:
     def _mark(self) -> None:
         self.due = trio.current_time() + self.stall_s if self.unsent else inf
         self._marked = self.written_bytes
-        self._connection.on_unsent()
+        self._connection.on_waiting()
 
     def close(self) -> None:
         """Write nothing more. Without the reference to the connection, both are freed at once."""

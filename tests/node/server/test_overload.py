@@ -15,9 +15,10 @@ from node.server.application import make_application
 from node.server.connections import Connection
 from node.server.early_answers import is_whole
 from node.server.guarded_stream import LINGER_S
+from node.server.http2 import frames
 from node.server.overload import CALM_S, RUNNING_MAX, WAIT_MAX_S, IdleInstrument, Load, is_probe
 from node.server.workers import Workers
-from tests.node.server.http2.raw_client import RawClient, tls_server, tls_stream
+from tests.node.server.http2.raw_client import RawClient, frame, tls_server, tls_stream, until
 from tests.node.server.servers import H2, exchange, make_settings, read_all, running_server
 
 GET = b"GET %s HTTP/1.1\r\nHost: x\r\n%s\r\n"
@@ -353,3 +354,26 @@ def test_a_burst_after_an_overload_is_accepted():
 )
 def test_a_request_is_whole_only_if_its_end_is_certain(lines, body, expected):
     assert is_whole(GET % (b"/", lines) + body) is expected
+
+
+async def test_rejections_pause_new_requests_but_not_the_bodies_of_running_ones(tmp_path, monkeypatch):
+    monkeypatch.setattr("node.server.http2.connection.PAUSE_PER_REJECTING", 10**9)
+    monkeypatch.setattr("node.server.socket_watch.PAUSE_S_MAX", 60)
+    async with tls_server(tmp_path) as running:
+        running.state.release.set()
+        uploading, rejected = await RawClient.connect(running), await RawClient.connect(running)
+        load, serving = running.server.load, running.server._serving
+        number = await uploading.request("/count", "PUT")
+        await until(lambda: load.running)
+        fill(running, True)
+        await uploading.send(frame(frames.DATA, 0, number, b"x" * 100))
+        assert (await rejected.get("/bytes/1"))[0] == 503
+        await rejected.request("/bytes/1")
+        await uploading.send(frame(frames.DATA, frames.END_STREAM, number, b"x" * 100))
+        assert await uploading.response(number) == (200, b"200")
+        with trio.move_on_after(0.02):
+            await rejected.read()
+        assert rejected.ended == {1} and serving.http2_requests == 0
+        fill(running, False)
+        for connection in list(running.server._open):
+            connection.stop()
