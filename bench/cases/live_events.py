@@ -49,7 +49,7 @@ HANDSHAKE: Final = (
     ("sec-websocket-key", "A" * 22 + "=="),
 )
 READERS: Final = 1000  # connections that read feeds without a pause
-DESCRIPTORS: Final = STREAMS + 500
+DESCRIPTORS: Final = STREAMS + READERS + 500
 NODES: Final = 3
 LIKES_PER_S: Final = 50
 LIKERS: Final = 8  # connections that send likes; the node starts so many requests at once
