@@ -17,7 +17,8 @@ from node.runtime.problems import Problem
 RUNNING_MAX: Final = 8  # requests that run at once, unless the event loop is idle
 WAIT_MAX_S: Final = 0.5  # clients give up after a second or two
 FIRST_INTERVAL_S: Final = 0.0005  # between two responses, until measured; accepts bursts of 1000 requests
-SMOOTHING: Final = 1 / 16  # weight of one new interval
+FIRST_WEIGHT: Final = 16  # of that guess, in responses
+MEMORY_S: Final = 0.5  # of the mean interval. Writes end in batches, so a few intervals say little
 CALM_S: Final = 1.0  # without waiting requests; then the next burst is judged by its own speed
 ALWAYS_ANSWERED: Final = (b"/healthz", b"/readyz")  # or a load balancer would take a busy node for a dead one
 RETRY_AFTER_S: Final = 2  # what rejected clients are asked to wait
@@ -35,6 +36,7 @@ class Load:
         self.running = 0
         self._waiting: dict[Start, None] = {}
         self._interval = FIRST_INTERVAL_S
+        self._weight: float = FIRST_WEIGHT
         self._ended_at: float | None = None  # when the last request ended, if others waited then
         self._busy_at = 0.0  # when a request last ended while others waited
 
@@ -87,11 +89,13 @@ class Load:
         if not self._waiting:
             self._ended_at = None
             if now - self._busy_at > CALM_S:
-                self._interval = FIRST_INTERVAL_S
+                self._interval, self._weight = FIRST_INTERVAL_S, FIRST_WEIGHT
             return
         # Only while requests wait do the intervals show how fast the node is.
         if self._ended_at is not None:
-            self._interval += (now - self._ended_at - self._interval) * SMOOTHING
+            interval = now - self._ended_at
+            self._weight = 1 + self._weight * MEMORY_S / (MEMORY_S + interval)
+            self._interval += (interval - self._interval) / self._weight
         self._ended_at = self._busy_at = now
         if self.running < RUNNING_MAX:
             self.start_next()

@@ -321,6 +321,17 @@ def test_requests_are_rejected_when_the_queue_is_longer_than_the_node_answers_in
     assert not load.rejects(b"/")
 
 
+def test_requests_that_end_in_batches_do_not_lengthen_the_queue():
+    load, now = Load(), 100.0
+    requests = Requests(load)
+    for name in range(1000):
+        requests.add(name)
+    for name in range(300):
+        now += 0.05 if name % 50 == 1 else 0.0  # 1,000 a second
+        requests.end(name, now)
+        assert name < 100 or load.rejects(b"/")
+
+
 def test_a_burst_after_an_overload_is_accepted():
     load, now = Load(), 0.0
     requests = Requests(load)
