@@ -9,9 +9,10 @@ import errno
 import os
 import socket
 import ssl
-from collections.abc import Callable
-from contextlib import suppress
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
 from functools import partial
+from math import inf
 from typing import Any, Protocol
 
 import msgspec
@@ -71,6 +72,9 @@ class OtherProcesses(Protocol):
     @property
     def connections(self) -> int: ...
 
+    @property
+    def ready_at(self) -> float: ...
+
     def has_room(self, own: int) -> bool: ...
 
     def give(self, sock: socket.socket, own: int, ended: Callable[[str], None]) -> bool: ...
@@ -95,9 +99,11 @@ class Server:
         """`certificate` takes the place of the files in `settings`. Raises SettingsError for bad files."""
         self._serving = Serving(app, settings)
         self._settings = settings
-        self._open: set[Connection] = set()
+        self._open: dict[Connection, float] = {}  # with the times at which they began
         self._others = others
         self._moving: set[Connection] = set()  # their clients were asked to connect again
+        self._moves_since, self._moves_left = -inf, 0
+        self._starting: set[ClientSocket] = set()  # accepted, but their tasks have not run yet
         if certificate is None and settings.tls_cert:
             certificate = CertificateFiles("http", settings.tls_cert, settings.tls_key)
         self._certificate = certificate
@@ -193,13 +199,15 @@ class Server:
                         if self._tls is None and room.is_needed() and not self._is_full(room.new):
                             room.enter_new(client, partial(self._leave_room, client, connections))
                         else:
+                            self._starting.add(client)
                             connections.start_soon(self._guard, client)
 
     # --- other processes -------------------------------------------------------------------------------
     def _give(self, sock: socket.socket, *, is_new: bool) -> bool:
         """Let another process serve a connection, if one has fewer. Takes over the socket if it returns
         True."""
-        if self._others is None or not self._others.has_room(len(self._open)):
+        own = len(self._open) + len(self._starting)
+        if self._others is None or not self._others.has_room(own):
             return False
         try:
             peer = sock.getpeername()[0]
@@ -212,7 +220,7 @@ class Server:
             self._limiter.leave(peer)
             self._cut += bool(reason)
 
-        if not self._others.give(sock, len(self._open), ended):
+        if not self._others.give(sock, own, ended):
             self._limiter.leave(peer)
             return False
         self._accepted += is_new
@@ -232,18 +240,26 @@ class Server:
         return False
 
     def _should_move(self, connection: Connection) -> bool:
-        """Return whether the client of a connection with TLS should connect again, because another process
-        would then serve it. That process may have started after all clients had connected."""
+        """Return whether the client of a connection with TLS should connect again, because a process that has
+        started since would then serve it. Some clients never do, so at most half of them are asked."""
+        others = self._others
+        if others is None or self._open[connection] > others.ready_at or connection in self._moving:
+            return connection in self._moving
+        if others.ready_at != self._moves_since:
+            self._moves_since, self._moves_left = others.ready_at, len(self._open) // 2
         # Each one that moves will be one less here, and one more there.
-        if self._others is not None and self._others.has_room(len(self._open) - 2 * len(self._moving) - 1):
+        if self._moves_left and others.has_room(len(self._open) - 2 * len(self._moving) - 1):
             self._moving.add(connection)
+            self._moves_left -= 1
         return connection in self._moving
 
     def answer_relayed(self, sock: socket.socket, ends: Ends) -> None:
         """Answer a request of a connection that stays in another process, which also bounds their number."""
         client = ClientSocket(sock)
         if self._is_serving and (first := client.read()):
-            self._connections.start_soon(self._run, Connection(self._serving, client, first, ends=ends))
+            self._connections.start_soon(
+                self._run_relayed, Connection(self._serving, client, first, ends=ends)
+            )
         else:
             client.close()
 
@@ -290,6 +306,7 @@ class Server:
         `first` are bytes that were already read, and `turn` is the turn of their request. `peer` is the
         address of a connection from another process, which already has its place in the limiter.
         """
+        self._starting.discard(client)
         is_new = not peer
         peer = peer or _peer_of(client.socket)
         if not peer:  # the client left before the connection was accepted
@@ -305,21 +322,27 @@ class Server:
         give = self._give_copy if self._others is not None else None
         should_move = self._should_move if self._others is not None and self._tls is not None else None
         connection = Connection(self._serving, client, first, turn, give=give, should_move=should_move)
-        self._open.add(connection)
+        self._open[connection] = trio.current_time()
         try:
-            await self._run(connection)
+            with self._counting_failures():
+                await connection.run()
         finally:
             self._limiter.leave(peer)
-            self._open.discard(connection)
+            del self._open[connection]
             self._moving.discard(connection)
             if connection.reason:
                 self._cut += 1
                 log.debug("a connection was cut", reason=connection.reason)
 
-    async def _run(self, connection: Connection) -> None:
-        """Errors are counted and logged, and end no other connection."""
-        try:
+    async def _run_relayed(self, connection: Connection) -> None:
+        with self._counting_failures():
             await connection.run()
+
+    @contextmanager
+    def _counting_failures(self) -> Iterator[None]:
+        """Keep the errors of a connection from ending any other."""
+        try:
+            yield
         except* Exception as errors:
             self._failed += 1
             log.warning("a connection failed and was closed", exc_info=errors)

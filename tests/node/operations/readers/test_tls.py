@@ -2,6 +2,7 @@
 
 import os
 import signal
+import socket
 import ssl
 from contextlib import asynccontextmanager
 from types import SimpleNamespace
@@ -182,6 +183,24 @@ async def test_clients_move_to_a_new_reader(tmp_path, readers, http2):
             while site.readers.connections < 3:
                 for client in clients:
                     assert (await client.get("/v1/users")).status_code == 200
+
+
+async def test_connections_that_arrive_together_are_shared_and_then_stay(tmp_path, readers):
+    async with site_with_reader(tmp_path, readers, http2=True) as site:
+        await site.node.http.get("/healthz")
+        address, before = site.node.addresses.http, site.readers.connections
+        sockets = [socket.create_connection((address.host, address.port)) for _ in range(8)]
+        await until(lambda: site.readers.connections == before + 4)
+        clients = [await site.connect() for _ in range(6)]
+        for sock in sockets:
+            sock.close()
+        for client, is_of_reader in clients:
+            if is_of_reader:
+                await client.aclose()
+        await until(lambda: site.readers.connections == before)
+        for client in 2 * [client for client, is_of_reader in clients if not is_of_reader]:
+            assert (await client.get("/healthz")).status_code == 200
+        assert site.readers.connections == before
 
 
 @both_protocols
