@@ -81,18 +81,22 @@ async def _pages(person, node, path, name):
 
 
 async def _patient(person, node, path):
+    answer = await _response(person, node, path)
+    if answer.status_code != 200:
+        raise InvariantViolated(f"node {node.number}: {path}: {answer.status_code} {answer.text}")
+    return answer.json()
+
+
+async def _response(person, node, path):
+    """Repeat a read while the node asks for that, as it does when a busy machine makes its peers late."""
     from tests.chaos.load_clients import TryAgain
 
     with trio.fail_after(FEED_TIMEOUT_S):
         while True:
             try:
-                answer = await person.ask("GET", path, node=node)
+                return await person.ask("GET", path, node=node)
             except TryAgain:
                 await trio.sleep(0.1)
-                continue
-            if answer.status_code != 200:
-                raise InvariantViolated(f"node {node.number}: {path}: {answer.status_code} {answer.text}")
-            return answer.json()
 
 
 async def _posts(history, person, node):
@@ -114,7 +118,7 @@ async def _posts(history, person, node):
     ]:
         raise InvariantViolated(f"{where}: {len(open_)} posts are not complete: {open_[:5]}")
     for url in {post["photo_url"] for post in found}:
-        file = await person.ask("GET", url, node=node)
+        file = await _response(person, node, url)
         if blake3(file.content).hexdigest() not in url:
             raise InvariantViolated(f"{where}: {url} has status {file.status_code} and other bytes")
 
@@ -166,7 +170,7 @@ async def _as_its_author_sees_it(clients, post, node):
     """Return the status of the post and the reason of a failure, which only its author can see."""
     author = next(author for made, author in clients.history.posts.values() if made == post)
     person = next(one for one in clients.people if one.id == author)
-    answer = await person.ask("GET", f"/v1/posts/{post}", node=node)
+    answer = await _response(person, node, f"/v1/posts/{post}")
     seen = answer.json()
     return {name: seen.get(name) for name in ("id", "upload_status", "failure", "created_at", "detail")}
 
