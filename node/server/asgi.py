@@ -1,4 +1,4 @@
-"""What HTTP/1.1 and HTTP/2 share when they call an ASGI application."""
+"""Builds the ASGI scope of a request, for HTTP/1.1 and HTTP/2."""
 
 from collections.abc import Awaitable, Callable
 from typing import Any, Final

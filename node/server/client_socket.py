@@ -11,7 +11,7 @@ from typing import Final
 from cluster.tls import Tls
 
 RECEIVE_BYTES: Final = 64 * 1024
-# What the kernel keeps besides the bytes in flight. More would hold up small responses of HTTP/2.
+# The kernel queues this much besides the bytes in flight. More would hold up small responses of HTTP/2.
 KERNEL_UNSENT_BYTES: Final = 16 * 1024
 UNANSWERED_MS_MAX: Final = 45_000  # then the kernel ends the connection of a client that has vanished
 LAST_DATA_AT: Final = 52  # the offset of `tcpi_last_data_recv` in Linux's `struct tcp_info`

@@ -1,5 +1,4 @@
-"""What remains of a response that stays open for hours, such as an event stream: no task, no request and no
-parser, but only a way to the client.
+"""Keeps responses open for hours, such as event streams, without a task, a request or a parser.
 
 A body that is a `HeldBody` gets an `Outlet` after the head of its response: the socket of an HTTP/1.1
 connection, or a stream of HTTP/2. So its code is the same for all protocols.

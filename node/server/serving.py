@@ -1,4 +1,4 @@
-"""What the connections of one listener share in one process."""
+"""Holds the state and the tasks that the connections of one listener share in one process."""
 
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
