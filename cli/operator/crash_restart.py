@@ -10,6 +10,7 @@ import ctypes
 import os
 import signal
 import sys
+import threading
 import time
 from contextlib import suppress
 from pathlib import Path
@@ -38,6 +39,7 @@ class Restarts:
         self._handler = _handler_type(self._restart)
         for number in SIGNALS:
             self._libc.signal(number, self._handler)
+        _receive_aborts_in_idle_thread()
         if LEFT in os.environ:
             _end_children()
 
@@ -71,6 +73,16 @@ class Restarts:
         os.environ[LEFT] = str(self._left)
         signal.pthread_sigmask(signal.SIG_SETMASK, ())
         os.execv(sys.executable, sys.orig_argv)
+
+
+def _receive_aborts_in_idle_thread() -> None:
+    """Make a SIGABRT from another process interrupt a thread that holds no lock. The handler needs the
+    interpreter's lock, and would wait forever in a thread that was just taking it.
+
+    Threads that start later inherit the blocked signal. `abort` unblocks it for its caller.
+    """
+    threading.Thread(target=threading.Event().wait, name="aborts", daemon=True).start()
+    signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGABRT])
 
 
 def _end_children() -> None:

@@ -23,22 +23,30 @@ if sys.argv[1] == "thread":
     thread = threading.Thread(target=ctypes.string_at, args=(8,))
     thread.start()
     thread.join()
+if sys.argv[1] == "sent":  # while threads compete for the interpreter's lock
+    def compete():
+        while True:
+            os.getcwd(), sum(range(2000))
+    for _ in range(3):
+        threading.Thread(target=compete).start()
+    os.posix_spawnp("sh", ["sh", "-c", "kill -ABRT $PPID"], os.environ)
+    compete()
 os.abort()
 """
 
 
 def run(*arguments):
     done = subprocess.run(
-        [sys.executable, "-c", PROGRAM, *arguments], capture_output=True, text=True, check=False
+        [sys.executable, "-c", PROGRAM, *arguments], capture_output=True, text=True, check=False, timeout=60
     )
     processes, left = zip(*(line.split(" ") for line in done.stdout.splitlines()), strict=True)
     assert len(set(processes)) == 1, "the restarted program must have the same process id"
     return done.returncode, left
 
 
-@pytest.mark.parametrize("where", ["main", "thread"])
+@pytest.mark.parametrize("where", ["main", "thread", "sent"])
 def test_a_crashed_program_is_restarted_a_few_times(where):
-    fatal = signal.SIGABRT if where == "main" else signal.SIGSEGV
+    fatal = signal.SIGSEGV if where == "thread" else signal.SIGABRT
     assert run(where) == (-fatal, ("", "4", "3", "2", "1", "0"))
 
 
