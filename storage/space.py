@@ -190,7 +190,9 @@ def _flags(fd: int) -> int:
 def release_reserve(path: Path, wanted_bytes: int) -> None:
     """Make space for a start. If less than `wanted_bytes` are free, remove the reserve file. If there is none
     and the disk is full, remove one of the files that are kept for starts."""
-    free = measure(path.parent).free_bytes
+    if not any(file.exists() for file in (path, *kept_for_starts(path))):
+        return
+    free = 0 if is_out_of_space(path.parent) else measure(path.parent).free_bytes  # which ignores quotas
     if free >= wanted_bytes:
         return
     if path.exists():

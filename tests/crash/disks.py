@@ -44,7 +44,8 @@ def fill(path, leave=0):
                 file.write(os.urandom(size))
             except OSError:
                 size //= 8
-        file.truncate(file.tell() - leave)
+        if leave:
+            file.truncate(file.tell() - leave)
     os.sync()
 
 

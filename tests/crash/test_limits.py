@@ -4,14 +4,17 @@ Each has the effect of a full disk: writes get 507, reads and deletes work, the 
 posts are accepted within a minute after others are deleted.
 """
 
+import signal
 import subprocess
 import time
 from random import Random
 
+import httpx
 import pytest
 import trio
 
-from tests.crash.disks import MIB, btrfs
+from tests.chaos.processes import free_port
+from tests.crash.disks import MIB, btrfs, fill
 from tests.crash.load_clients import LoadClients
 from tests.crash.node_process import NodeProcess
 
@@ -55,12 +58,14 @@ async def deleting_makes_room(person):
         await trio.sleep(0.5)
 
 
-async def fill_and_delete(node, limit):
+async def fill_and_delete(node, limit, before=None):
     clients = LoadClients(1, seed=7)
     (ada,) = clients.people
 
     async def use():
         await clients.sign_up()
+        if before is not None:
+            await before(ada)
         assert await post_until_full(ada) > 5
         while (said := node.said("storage_full")) is None:  # the node checks once per second
             await trio.sleep(0.1)
@@ -77,6 +82,8 @@ async def test_deletes_free_space_when_the_configured_quota_is_reached(tmp_path)
 
 
 async def test_a_quota_of_the_operating_system_has_the_effect_of_a_full_disk(tmp_path):
+    """If a quota group has no page left, btrfs answers a write to LMDB's mapped lock file with SIGBUS. The
+    node then has to come back by itself, although the quota is still used up."""
     with btrfs(tmp_path, 768 * MIB) as disk:
         for command in (
             ["subvolume", "create", disk / "own"],
@@ -85,8 +92,30 @@ async def test_a_quota_of_the_operating_system_has_the_effect_of_a_full_disk(tmp
         ):
             subprocess.run(["btrfs", *command], check=True, capture_output=True)
         flags = (f"storage.reserve_bytes={64 * MIB}", "storage.segment_bytes=8388608")
-        with NodeProcess(disk / "own" / "node", *flags, log=tmp_path / "node.log") as node:
-            await fill_and_delete(node, "EDQUOT")
+        address = ("--http", f"127.0.0.1:{free_port()}")
+        with NodeProcess(disk / "own" / "node", *flags, words=address, log=tmp_path / "node.log") as node:
+
+            async def another_program_fills_it(person):
+                ask = person.ask
+
+                async def ask_until_answered(*request, **parts):
+                    with trio.fail_after(DELETE_TIMEOUT_S):
+                        while True:
+                            try:
+                                return await ask(*request, **parts)
+                            except httpx.TransportError:
+                                assert node.process.poll() is None, node.words()[-2000:]
+                                await trio.sleep(0.1)
+
+                person.ask = ask_until_answered
+                await person.get("/v1/feed")
+                node.process.send_signal(signal.SIGSTOP)
+                await trio.to_thread.run_sync(fill, disk / "own" / "ballast")
+                node.process.send_signal(signal.SIGCONT)
+                await person.get(f"/v1/users/{person.id}/photos")
+                (disk / "own" / "ballast").unlink()
+
+            await fill_and_delete(node, "EDQUOT", another_program_fills_it)
 
 
 async def test_a_full_map_has_the_effect_of_a_full_disk(tmp_path):
