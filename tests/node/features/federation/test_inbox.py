@@ -189,6 +189,7 @@ async def test_a_third_server_that_fails_delays_a_sender_only_for_a_while(site):
         reply = sam.note(inReplyTo=url, cc=actor_of(node, ada), published=published)
         for activity in (sam.activity("Announce", url, published=published), sam.activity("Create", reply)):
             assert (await sam.post(node, activity)).status_code == status
+    await node.settled()
     assert len(await conversations(ada)) == 1
 
 
