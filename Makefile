@@ -21,6 +21,8 @@ PROGRAMS := .programs
 QUICK  := tests/storage tests/node/http tests/node/images tests/node/web tests/cli/operator/test_operator.py
 SIMULATED := tests/cluster/simulation tests/cluster/raft
 PYTEST := $(BIN)/python -m pytest --dist worksteal -rfEs
+# Tests make and drop hundreds of nodes. If malloc keeps freed memory, in large pages, they have far fewer page faults.
+KEEP_MEMORY := GLIBC_TUNABLES=glibc.malloc.hugetlb=1:glibc.malloc.trim_threshold=268435456:glibc.malloc.mmap_threshold=33554432
 SUDO   := $(if $(filter 0,$(shell id -u)),,sudo)
 
 # A second node on this machine needs an admin listener of its own: a free port, which the commands find by its data.
@@ -60,10 +62,10 @@ lint: $(STAMP)  ## style and types
 
 # More than two tests per core, because quick tests wait half of their time for disks and other processes.
 test: $(STAMP)  ## the quick tests: about three minutes on two cores
-	$(PYTEST) --numprocesses $$((2 * $$(nproc) + 1)) -m 'not proof and not slow'
+	$(KEEP_MEMORY) $(PYTEST) --numprocesses $$((2 * $$(nproc) + 1)) -m 'not proof and not slow'
 
 test-slow: $(STAMP)  ## the tests that take a second or more each, most of them with a cluster
-	$(PYTEST) --numprocesses $$((2 * $$(nproc))) -m 'slow and not proof'
+	$(KEEP_MEMORY) $(PYTEST) --numprocesses $$((2 * $$(nproc))) -m 'slow and not proof'
 
 # What cannot be installed is left out, and the summary of the tests names what was skipped.
 test-programs:

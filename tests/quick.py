@@ -18,6 +18,7 @@ import zxcvbn
 from cryptography.hazmat.primitives.asymmetric import rsa
 from jinja2 import Environment
 
+from cluster.peers import certificates
 from node.features import installation
 from node.features.federation import actor_keys
 from node.http import routes
@@ -44,6 +45,7 @@ def install_in_node():
     """Install what also helps a process with a single node."""
     keep_workers_priority()
     _bind_lazily()
+    _use_cheap_curve()
     syncs.install()
 
 
@@ -81,6 +83,17 @@ def _bind_lazily():
         return [lazy(route, handler) for route, handler in group.handlers]
 
     listener_routes.endpoints_of = endpoints_of
+
+
+def _use_cheap_curve():
+    """Link nodes with P-256. Some systems prefer P-384, whose handshakes take four times as long."""
+    configure = certificates._configure
+
+    def configure_cheaply(context, credentials):
+        context.set_ecdh_curve("prime256v1")
+        return configure(context, credentials)
+
+    certificates._configure = configure_cheaply
 
 
 def _reuse_actor_keys():
