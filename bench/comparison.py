@@ -143,8 +143,9 @@ def alternate_loads(
     connections: int,
     protocol: Protocol = "http",
 ) -> list[tuple[LoadResult, LoadResult]]:
-    """Let the load client use each of two nodes in turn. Returns the rounds."""
-    rounds, seconds = run.size((5, 2.0), quick=(3, 1.5), tiny=(1, 0.1))
+    """Let the load client use each of two nodes in turn. Returns the rounds, which are short because the
+    speed of a shared machine changes within seconds."""
+    rounds, seconds = run.size((31, 0.3), quick=(15, 0.3), tiny=(1, 0.1))
     warm_s = run.size(WARM_S, quick=WARM_S, tiny=0.3)
     for node in nodes:
         run_load(Load(node.port, requests(0), connections, warm_s, protocol=protocol)).require()

@@ -44,7 +44,7 @@ Rounds = Sequence[LoadResult]
 def measure(run: Run) -> list[Row]:
     manifest = bench_data.ensure(run)
     data, certificate = bench_data.node_folder(run), write_certificate(run.folder)
-    rounds, seconds = run.size((5, 3.0), quick=(2, 1.5), tiny=(1, 0.1))
+    rounds, seconds = run.size((31, 0.4), quick=(15, 0.4), tiny=(1, 0.1))
     tokens = single_node.tokens(data, manifest.members[: run.size(READERS, quick=READERS)])
     pages = signed_requests(PAGE, tokens)
     with single_node.running(data, SERVER_CORE) as node:
@@ -84,8 +84,8 @@ def measure(run: Run) -> list[Row]:
     return [*rows, _client_limit(run, size, certificate, seconds)]
 
 
-def signed_requests(path: str, tokens: list[str]) -> list[bytes]:
-    return [request("GET", path, [("authorization", f"Bearer {token}")]) for token in tokens]
+def signed_requests(path: str, tokens: list[str], *headers: tuple[str, str]) -> list[bytes]:
+    return [request("GET", path, [("authorization", f"Bearer {token}"), *headers]) for token in tokens]
 
 
 def browser_requests(

@@ -2,6 +2,7 @@
 
 Nodes and load client share all cores, so on two cores the client takes a part of what the second process
 could use. The rate per CPU second of the node shows what two processes give when each has a core.
+The client asks for gzip, as browsers and apps do. Without it, decrypting takes the client half a core.
 """
 
 import statistics
@@ -26,7 +27,8 @@ def measure(run: Run) -> list[Row]:
     manifest = bench_data.ensure(run)
     data = bench_data.node_folder(run)
     tokens = single_node.tokens(data, manifest.members[: run.size(READERS, quick=READERS)])
-    requests, tls = signed_requests(PAGE, tokens), tls_flags(write_certificate(run.folder))
+    requests = signed_requests(PAGE, tokens, ("accept-encoding", "gzip"))
+    tls = tls_flags(write_certificate(run.folder))
     rows: list[Row] = []
     for flags, protocols in (([], ("http",)), (tls, ("https", "h2"))):
         with (

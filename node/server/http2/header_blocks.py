@@ -19,6 +19,9 @@ Field = tuple[bytes, bytes]
 TABLE_BYTES_MAX: Final = 4096  # of the dynamic table: the protocol's default
 ENTRY_BYTES: Final = 32  # what each entry counts besides its name and value (§4.1)
 LITERALS_MAX: Final = 1000  # fields of a block after which none may be text, which takes time to decode
+# Many clients keep tokens and paths out of the table, and send the same codes again with each request.
+RECENT_TEXTS_MAX: Final = 2048
+RECENT_BYTES_MAX: Final = 512
 STATIC: Final[list[Field]] = [
     (name, value) for name, value in hpack.Decoder().decode(bytes(range(0x81, 0x81 + 61)), raw=True)
 ]
@@ -127,7 +130,10 @@ def _text(block: bytes, at: int) -> tuple[bytes, int]:
     end = start + length
     if end > len(block):
         raise BadBlock("a text is cut off")
-    return unpack(block[start:end]) if block[at] & 0x80 else block[start:end], end
+    text = block[start:end]
+    if block[at] & 0x80:
+        text = _unpack_recent(text) if length <= RECENT_BYTES_MAX else unpack(text)
+    return text, end
 
 
 # --- Huffman codes -------------------------------------------------------------------------------------
@@ -164,6 +170,9 @@ def unpack(codes: bytes) -> bytes:
         return decode_huffman(codes)
     except hpack.HPACKError as error:
         raise BadBlock(str(error)) from None
+
+
+_unpack_recent: Final = lru_cache(maxsize=RECENT_TEXTS_MAX)(unpack)
 
 
 # --- responses -----------------------------------------------------------------------------------------
