@@ -7,11 +7,14 @@ with whatever is left.
 
 from collections import deque
 from collections.abc import Awaitable
+from time import perf_counter
 from typing import Final, Protocol
 
 import trio
 
 JOBS_AT_ONCE_MAX: Final = 16  # then other tasks run
+# Handlers that run in a row stay in the processor's caches, which encrypting and writing would clear.
+FLUSH_DELAY_S_MAX: Final = 0.002
 IDLE_MAX: Final = 16  # tasks that are kept for later requests
 
 
@@ -22,7 +25,7 @@ class Output(Protocol):
 class Job(Protocol):
     @property
     def connection(self) -> Output:
-        """Is flushed after the job, together with what the jobs right after it have written there."""
+        """Is flushed after the job, or after the short jobs that follow it."""
 
     def run(self) -> Awaitable[None]:
         """Must not raise."""
@@ -34,7 +37,7 @@ class Workers:
         self._jobs: deque[Job] = deque()
         self._idle = trio.lowlevel.ParkingLot()
         self._is_called = False  # a worker is about to look for jobs
-        self._unflushed: Output | None = None
+        self._unflushed: dict[Output, None] = {}
 
     def submit(self, job: Job) -> None:
         """Run a job soon. `Load` bounds how many are submitted."""
@@ -52,25 +55,26 @@ class Workers:
         while True:
             self._is_called = False
             self._flush()
+            due = perf_counter() + FLUSH_DELAY_S_MAX
             for _ in range(JOBS_AT_ONCE_MAX):
                 if not jobs:
                     break
                 job = jobs.popleft()
-                if jobs or self._unflushed is not None:
+                if jobs or self._unflushed:
                     self._call()
                 await job.run()
-                if self._unflushed is not job.connection:
-                    self._flush()
-                    self._unflushed = job.connection
-                if not jobs or jobs[0].connection is not job.connection:
-                    self._flush()
+                self._unflushed[job.connection] = None
                 del job
+                if perf_counter() >= due:
+                    self._flush()
+                    due = perf_counter() + FLUSH_DELAY_S_MAX
             self._flush()
             if len(self._idle) >= IDLE_MAX:
                 return
             await self._idle.park()
 
     def _flush(self) -> None:
-        if (connection := self._unflushed) is not None:
-            self._unflushed = None
-            connection.flush()
+        if self._unflushed:
+            connections, self._unflushed = self._unflushed, {}
+            for connection in connections:
+                connection.flush()
