@@ -30,7 +30,7 @@ RUNNING_MAX: Final = 2 * STREAMS_MAX  # requests, with those that were reset and
 GO_AWAY_DELAY_S: Final = 1.0
 # Even a rejection must be decrypted and parsed, and enough of them would take all time. So reading pauses for
 # this many times as long as they took, unless requests then lie unread until their clients give up.
-PAUSE_PER_REJECTING: Final = 10
+PAUSE_PER_REJECTING: Final = 25
 UNREAD_S_MAX: Final = 1.0
 OVERLOADED: Final = overloaded()
 TOO_MANY: Final = Problem("unavailable", "too many requests at once", {"Retry-After": "5"})
