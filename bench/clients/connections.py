@@ -2,7 +2,7 @@
 which nothing else waits.
 
 Like a browser, a connection is opened when it has a request, and opened again after the server has ended it
-in order. A node does that to move a client with TLS to another process.
+in order.
 """
 
 import select

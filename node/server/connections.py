@@ -48,7 +48,7 @@ class Connection:
         *,
         ends: Ends | None = None,
         give: Callable[[int], bool] | None = None,
-        should_move: Callable[["Connection"], bool] | None = None,
+        should_move: Callable[[], bool] = lambda: False,
     ) -> None:
         """Takes over the socket. `first` are bytes that were received before, and `turn` is the turn of their
         request. `ends` are those of a client whose request another process relays. `give` lets another
@@ -120,17 +120,14 @@ class Connection:
                 return True
             stream.first = other.data
             del other
-        http2 = self._other = Http2Connection(self._serving, self._socket, ends, self._moves)
+        http2 = self._other = Http2Connection(self._serving, self._socket, ends, self._should_move)
         await http2.run(stream.take_first())
         stream.reason = http2.reason
         return http2.is_drained
 
-    def _moves(self) -> bool:
-        return self._should_move is not None and self._should_move(self)
-
     def _is_last(self) -> bool:
         """Return whether the current response of HTTP/1.1 must end the connection."""
-        return self._serving.is_stopping or (self._should_move is not None and self._should_move(self))
+        return self._serving.is_stopping or self._should_move()
 
     # --- for HTTP/1.1 ----------------------------------------------------------------------------------
     async def receive_request(self) -> bytes:

@@ -12,7 +12,6 @@ import ssl
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from functools import partial
-from math import inf
 from typing import Any, Protocol
 
 import msgspec
@@ -72,9 +71,6 @@ class OtherProcesses(Protocol):
     @property
     def connections(self) -> int: ...
 
-    @property
-    def ready_at(self) -> float: ...
-
     def has_room(self, own: int) -> bool: ...
 
     def give(self, sock: socket.socket, own: int, ended: Callable[[str], None]) -> bool: ...
@@ -99,10 +95,8 @@ class Server:
         """`certificate` takes the place of the files in `settings`. Raises SettingsError for bad files."""
         self._serving = Serving(app, settings)
         self._settings = settings
-        self._open: dict[Connection, float] = {}  # with the times at which they began
+        self._open: set[Connection] = set()
         self._others = others
-        self._moving: set[Connection] = set()  # their clients were asked to connect again
-        self._moves_since, self._moves_left = -inf, 0
         self._starting: set[ClientSocket] = set()  # accepted, but their tasks have not run yet
         if certificate is None and settings.tls_cert:
             certificate = CertificateFiles("http", settings.tls_cert, settings.tls_key)
@@ -239,20 +233,6 @@ class Server:
         copy.close()
         return False
 
-    def _should_move(self, connection: Connection) -> bool:
-        """Return whether the client of a connection with TLS should connect again, because a process that has
-        started since would then serve it. Some clients never do, so at most half of them are asked."""
-        others = self._others
-        if others is None or self._open[connection] > others.ready_at or connection in self._moving:
-            return connection in self._moving
-        if others.ready_at != self._moves_since:
-            self._moves_since, self._moves_left = others.ready_at, len(self._open) // 2
-        # Each one that moves will be one less here, and one more there.
-        if self._moves_left and others.has_room(len(self._open) - 2 * len(self._moving) - 1):
-            self._moving.add(connection)
-            self._moves_left -= 1
-        return connection in self._moving
-
     def answer_relayed(self, sock: socket.socket, ends: Ends) -> None:
         """Answer a request of a connection that stays in another process, which also bounds their number."""
         client = ClientSocket(sock)
@@ -320,16 +300,14 @@ class Server:
             return
         self._accepted += is_new
         give = self._give_copy if self._others is not None else None
-        should_move = self._should_move if self._others is not None and self._tls is not None else None
-        connection = Connection(self._serving, client, first, turn, give=give, should_move=should_move)
-        self._open[connection] = trio.current_time()
+        connection = Connection(self._serving, client, first, turn, give=give)
+        self._open.add(connection)
         try:
             with self._counting_failures():
                 await connection.run()
         finally:
             self._limiter.leave(peer)
-            del self._open[connection]
-            self._moving.discard(connection)
+            self._open.remove(connection)
             if connection.reason:
                 self._cut += 1
                 log.debug("a connection was cut", reason=connection.reason)

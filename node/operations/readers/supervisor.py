@@ -7,7 +7,6 @@ import sys
 import time
 from collections.abc import Callable
 from functools import partial
-from math import inf
 from typing import Final
 
 import msgspec
@@ -144,7 +143,6 @@ class Readers:
         self._answer_relayed: TakeRelayed = lambda sock, _ends: sock.close()
         self._is_stopping = False
         self._start_at = 0.0  # when another reader may start
-        self.ready_at = -inf  # when the last one became ready, on trio's clock
         self._started = 0
         self._died = 0
         self._answered = 0
@@ -242,7 +240,6 @@ class Readers:
                     self._observe(route, method, status, seconds)
             case Ready():
                 reader.is_ready, reader.silent = True, 0
-                self.ready_at = trio.current_time()
 
     async def _catch_up(self, reader: ReaderProcess, question: CatchUp) -> None:
         caught_up: dict[int, bool] = {}

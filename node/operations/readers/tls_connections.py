@@ -134,7 +134,7 @@ class TlsConnections:
         """Serve a new connection until it ends. Returns why the server ended it, if it did."""
         await self._is_running.wait()
         client = ClientSocket(sock, self.certificate.context)
-        connection = Connection(self._serving, client, should_move=lambda _: self._is_leaving)
+        connection = Connection(self._serving, client, should_move=lambda: self._is_leaving)
         self._open.add(connection)
         try:
             await connection.run()

@@ -170,7 +170,7 @@ async def test_a_reader_shows_a_new_certificate_and_keeps_its_connections(tmp_pa
 
 
 @both_protocols
-async def test_clients_move_to_a_new_reader(tmp_path, readers, http2):
+async def test_a_new_reader_gets_only_new_connections(tmp_path, readers, http2):
     async with site_with_reader(tmp_path, readers, http2) as site:
         site.readers._start_at = float("inf")
         (process,) = site.readers.statistics().processes
@@ -179,10 +179,10 @@ async def test_clients_move_to_a_new_reader(tmp_path, readers, http2):
         clients = [(await site.connect())[0] for _ in range(6)]
         site.readers._start_at = 0.0
         await ready(site.readers, after=process)
-        with trio.fail_after(20):
-            while site.readers.connections < 3:
-                for client in clients:
-                    assert (await client.get("/v1/users")).status_code == 200
+        for client in 2 * clients:
+            assert (await client.get("/v1/users")).status_code == 200
+        assert site.readers.connections == 0
+        assert [(await site.connect())[1] for _ in range(3)] == [True] * 3
 
 
 async def test_connections_that_arrive_together_are_shared_and_then_stay(tmp_path, readers):
