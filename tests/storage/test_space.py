@@ -14,8 +14,10 @@ from storage.space import (
     Room,
     SpaceLimits,
     assess,
+    kept_for_starts,
     limits_of,
     measure,
+    release_reserve,
 )
 
 LIMITS = SpaceLimits(quota_bytes=1000, reserve_bytes=500)
@@ -93,3 +95,17 @@ def test_a_disk_too_small_for_the_reserve_is_accepted(tmp_path, monkeypatch):
         assert not reserve.update(10**12)
     assert not (tmp_path / "reserve").exists()
     assert reserve.update(10**12)
+
+
+def test_each_start_releases_one_file_if_a_quota_is_used_up(tmp_path, monkeypatch):
+    reserve = tmp_path / "reserve"
+    files = [reserve, *kept_for_starts(reserve)]
+    for file in files:
+        file.touch()
+    release_reserve(reserve, 1)
+    monkeypatch.setattr("storage.space.is_out_of_space", lambda _: True)
+    while files:
+        assert sorted(tmp_path.iterdir()) == files
+        release_reserve(reserve, 1)
+        del files[0]
+    assert not list(tmp_path.iterdir())
