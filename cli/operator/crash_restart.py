@@ -79,7 +79,8 @@ def _receive_aborts_in_idle_thread() -> None:
     """Make a SIGABRT from another process interrupt a thread that holds no lock. The handler needs the
     interpreter's lock, and would wait forever in a thread that was just taking it.
 
-    Threads that start later inherit the blocked signal. `abort` unblocks it for its caller.
+    Threads that start later inherit the blocked signal. `abort` unblocks it for its caller. The
+    traceback of a sent signal is that of the idle thread.
     """
     threading.Thread(target=threading.Event().wait, name="aborts", daemon=True).start()
     signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGABRT])

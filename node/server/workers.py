@@ -13,8 +13,9 @@ from typing import Final, Protocol
 import trio
 
 JOBS_AT_ONCE_MAX: Final = 16  # then other tasks run
-# Handlers that run in a row stay in the processor's caches, which encrypting and writing would clear.
-FLUSH_DELAY_S_MAX: Final = 0.002
+# Handlers that run in a row stay in the processor's caches, which encrypting and writing would clear. So
+# responses are written when a job waits, when none is left, or when one ends after this time.
+FLUSH_DELAY_S: Final = 0.002
 IDLE_MAX: Final = 16  # tasks that are kept for later requests
 
 
@@ -25,7 +26,7 @@ class Output(Protocol):
 class Job(Protocol):
     @property
     def connection(self) -> Output:
-        """Is flushed after the job, or after the short jobs that follow it."""
+        """Is flushed after the job, or after some of the next ones (FLUSH_DELAY_S)."""
 
     def run(self) -> Awaitable[None]:
         """Must not raise."""
@@ -55,7 +56,7 @@ class Workers:
         while True:
             self._is_called = False
             self._flush()
-            due = perf_counter() + FLUSH_DELAY_S_MAX
+            due = perf_counter() + FLUSH_DELAY_S
             for _ in range(JOBS_AT_ONCE_MAX):
                 if not jobs:
                     break
@@ -67,7 +68,7 @@ class Workers:
                 del job
                 if perf_counter() >= due:
                     self._flush()
-                    due = perf_counter() + FLUSH_DELAY_S_MAX
+                    due = perf_counter() + FLUSH_DELAY_S
             self._flush()
             if len(self._idle) >= IDLE_MAX:
                 return

@@ -175,7 +175,11 @@ async def test_large_downloads_hold_up_neither_a_small_response_nor_each_other(t
         assert len(client.bodies[large[1]]) > 100_000
 
 
-async def test_responses_that_are_ready_leave_with_one_write_and_wait_for_no_other(tmp_path, monkeypatch):
+@pytest.mark.parametrize(("delay_s", "expected"), [(float("inf"), 1), (0, 10)])
+async def test_ready_responses_leave_together_and_wait_for_no_slow_one(
+    tmp_path, monkeypatch, delay_s, expected
+):
+    monkeypatch.setattr("node.server.workers.FLUSH_DELAY_S", delay_s)
     async with tls_server(tmp_path) as running:
         client = await RawClient.connect(running)
         await client.get("/bytes/1")
@@ -186,7 +190,7 @@ async def test_responses_that_are_ready_leave_with_one_write_and_wait_for_no_oth
         numbers, heads = zip(*map(client.head, ["/bytes/100"] * 10 + ["/slow"]), strict=True)
         await client.send(b"".join(heads))
         await client.read_until(lambda: client.ended >= {*numbers[:10]})
-        assert len(writes) == 1
+        assert len(writes) == expected
 
 
 async def test_slow_headers_and_idle_connections_are_closed_despite_pings(tmp_path):
