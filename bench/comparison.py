@@ -145,7 +145,7 @@ def alternate_loads(
 ) -> list[tuple[LoadResult, LoadResult]]:
     """Let the load client use each of two nodes in turn. Returns the rounds, which are short because the
     speed of a shared machine changes within seconds."""
-    rounds, seconds = run.size((31, 0.3), quick=(15, 0.3), tiny=(1, 0.1))
+    rounds, seconds = run.size((19, 0.5), quick=(15, 0.3), tiny=(1, 0.1))
     warm_s = run.size(WARM_S, quick=WARM_S, tiny=0.3)
     for node in nodes:
         run_load(Load(node.port, requests(0), connections, warm_s, protocol=protocol)).require()

@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any, Final
 
 import msgspec
+from msgspec.structs import replace
 
 from bench.clients.connections import Protocol, fetch
 from bench.clients.load import Batches, Load, LoadResult, request
@@ -80,8 +81,9 @@ def measure(run: Run) -> list[Row]:
         else:
             for database in databases:
                 database.pin(CLIENT_CORE)
-            rows.append(_ratio_row(run, feed, other[0], run_load(loads[2]).require().rate))
-    return [*rows, _client_limit(run, size, certificate, seconds)]
+            on_two_cores = run_load(replace(loads[2], seconds=rounds * seconds / 2)).require()
+            rows.append(_ratio_row(run, feed, other[0], on_two_cores.rate))
+    return [*rows, _client_limit(run, size, certificate, rounds * seconds / 2)]
 
 
 def signed_requests(path: str, tokens: list[str], *headers: tuple[str, str]) -> list[bytes]:

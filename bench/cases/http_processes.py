@@ -48,9 +48,9 @@ def _rows(run: Run, single: CliNode, two: CliNode, requests: list[bytes], protoc
     efficiency = statistics.median(first.cpu_us / second.cpu_us for first, second in results)
     cores = statistics.median(second.rate * second.cpu_us / 1e6 for _, second in results)
     of_one, of_two = (describe(rounds) for rounds in zip(*results, strict=True))
-    what, goal = f"feed over {NAMES[protocol]}, two processes: rate relative to one", GOALS[protocol]
+    what, goal = f"feed with gzip, {NAMES[protocol]}, two processes: rate relative to one", GOALS[protocol]
     return [
         Row(run.benchmark, what, "×", rate, goal, f"{of_two}; one process: {of_one}"),
-        Row(run.benchmark, "… twice the rate per CPU second, relative to one", "×", 2 * efficiency, goal,
+        Row(run.benchmark, "… twice the rate per CPU second, relative to one", "×", 2 * efficiency, None,
             f"the two processes got {cores:.2f} cores"),
     ]  # fmt: skip

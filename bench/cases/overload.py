@@ -32,6 +32,7 @@ from bench.servers.server_process import ServerProcess
 
 TIMES: Final = 5
 SHARE_MIN: Final = 0.8
+OFFERED_SHARE_MIN: Final = 0.9  # of the intended rate; with a slower client, the goal cannot be met
 WORKERS: Final = 32
 POSTS: Final = 20
 AT_ONCE_MAX: Final = 4000  # requests of all clients; more than a node lets wait
@@ -82,7 +83,9 @@ def _measure_kind(run: Run, node: ServerProcess, kind: Kind) -> Row:
         f"answered; the client reached {served.offered_rate / sustained:.1f} times the rate"
     )
     what = f"completed at {TIMES} times the sustained rate, HTTP/2 with TLS: {kind.name}"
-    return Row(run.benchmark, what, "×", completed / sustained, at_least(SHARE_MIN), details)
+    is_too_easy = served.offered_rate < OFFERED_SHARE_MIN * load.rate and completed >= SHARE_MIN * sustained
+    goal = None if is_too_easy else at_least(SHARE_MIN)
+    return Row(run.benchmark, what, "×", completed / sustained, goal, details)
 
 
 def make_requests(url: str, count: int) -> tuple[bytes, bytes]:

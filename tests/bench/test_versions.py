@@ -24,7 +24,7 @@ def test_every_part_can_be_selected():
 
 def test_each_like_of_a_round_is_a_new_one():
     content = Content([f"token-{number}" for number in range(40)], [str(number) for number in range(400)])
-    rounds = [mix(content, "/media/x", number) for number in range(8)]
+    rounds = [mix(content, "/media/x", number) for number in range(20)]
     likes = [sent for requests in rounds for sent in requests if sent.startswith(b"POST")]
     assert len(likes) == len(set(likes)) == sum(map(len, rounds)) // len(MIX)
 
