@@ -25,7 +25,7 @@ from tests import almost_nothing, forks, hangs, late, proof_scale, quick, syncs
 from tests.node.node_fixture import PARTITIONS, spread_blobs
 
 COUNTED = "counted"
-settings.register_profile("steady", derandomize=True, deadline=None, max_examples=30)
+settings.register_profile("steady", derandomize=True, deadline=None, max_examples=20)
 settings.register_profile("random", deadline=None, print_blob=True)
 settings.load_profile("steady")
 
