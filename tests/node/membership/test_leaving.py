@@ -38,9 +38,12 @@ async def test_a_node_that_stops_or_has_no_space_leads_no_partition(tmp_path, mo
     leave = Rebalancer.leave
 
     async def watched(conduct):
-        before = led(conduct._engine)
+        engine = conduct._engine
+        before, groups = led(engine), await engine.group_statistics(engine.partitions)
         await leave(conduct)
-        ended.append((conduct._me.hex(), before, led(conduct._engine), await conduct._has_unapplied()))
+        # The other nodes go on appending, so later entries need not be applied.
+        unapplied = [each for each, group in groups.items() if engine.applied_index(each) < group.commit]
+        ended.append((conduct._me.hex(), before, led(engine), unapplied))
 
     monkeypatch.setattr(Rebalancer, "leave", watched)
     monkeypatch.setattr(rebalancer, "LEAVE_TIMEOUT_S", READY_S)
@@ -60,10 +63,10 @@ async def test_a_node_that_stops_or_has_no_space_leads_no_partition(tmp_path, mo
                 await trio.sleep(0.01)
         # The last nodes wait in vain for others.
         monkeypatch.setattr(rebalancer, "LEAVE_TIMEOUT_S", 0.5)
-        node, before, after, has_unapplied = ended[0]
+        node, before, after, unapplied = ended[0]
         assert len(before) > GROUPS // 5
         assert after == []
-        assert not has_unapplied
+        assert unapplied == []
         # the partition of this user has a leader, whichever node led it before
         ada = await c.node.sign_up("ada")
         assert ada.name == "ada"
