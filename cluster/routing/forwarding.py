@@ -214,10 +214,19 @@ class Forwarding:
         return since is None or _now() - since < forwarding_state.LEADERLESS_TIMEOUT_MS
 
     def _leaderless_since(self, partition: int) -> int | None:
+        """Return since when (ms) the group has had no reachable leader, or None if it has one now."""
+        if self.leader(partition) is not None:
+            return None
         leader = self._engine.leader_status(partition).leader
         if leader is None:
             return self._leaderless.setdefault(partition, _now())
-        return self._unreachable[leader][0] if leader in self._unreachable else None
+        return self._unreachable[leader][0]
+
+    def _leader_for(self, pending: _PendingCommand) -> LeaderStatus | None:
+        """Return what `leader` does, and give the command less time for as long as that is None."""
+        status = self.leader(pending.partition)
+        pending.update_deadline(_now(), None if status else self._leaderless_since(pending.partition))
+        return status
 
     def _note_unreachable(self, leader: bytes) -> None:
         now = _now()
@@ -237,11 +246,7 @@ class Forwarding:
         timeout."""
         if self.pending >= PENDING_MAX:
             raise Overloaded(f"{self.pending} commands are waiting for their leaders")
-        pending = _PendingCommand(self, partition, _now())
-        since = self._leaderless_since(partition)
-        if since is not None:
-            pending.update_deadline(pending.started, since)
-        return pending
+        return _PendingCommand(self, partition, _now())
 
     # --- commands that must take effect once ----------------------------------------------------------
     async def execute_once(self, partition: int, command: Execute, grows: bool) -> CommandEffects:
@@ -251,9 +256,8 @@ class Forwarding:
         result: Result = None
         with self._begin(partition) as pending:
             while progress.state not in forwarding_state.FINAL_STATES:
-                status = self.leader(partition)
+                status = self._leader_for(pending)
                 if status is None:
-                    pending.update_deadline(_now(), self._leaderless_since(partition))
                     await self.changed(partition)
                     continue
                 progress.on(Event.LEADER)
@@ -323,8 +327,7 @@ class Forwarding:
         """Find out from the present leader whether the command took effect. Has no timeout."""
         assert self.links is not None
         while True:
-            status = self.leader(request.partition)
-            pending.update_deadline(_now(), self._leaderless_since(request.partition))
+            status = self._leader_for(pending)
             try:
                 if status is not None and status.leader == self._engine.me:
                     return Event.APPLIED, _effects_in(await self.find_outcome(self._engine.me, request))
@@ -385,13 +388,11 @@ class Forwarding:
         data = commands.encode(command)
         with self._begin(partition) as pending:
             while True:
-                status = self.leader(partition)
+                status = self._leader_for(pending)
                 result: Result = None
-                if status is None:
-                    pending.update_deadline(_now(), self._leaderless_since(partition))
-                elif status.leader == self._engine.me:
+                if status is not None and status.leader == self._engine.me:
                     _, result = await self._propose(partition, data, 0, grows=False)
-                else:
+                elif status is not None:
                     request = Propose(partition, 0, data, grows=False)
                     _, result = await self._call(status.leader or b"", request)
                 if isinstance(result, CommandEffects):

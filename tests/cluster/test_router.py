@@ -11,7 +11,7 @@ from cluster.peers.messages import OVERLOADED, UNKNOWN_REQUEST, CloseLane, Index
 from cluster.raft.roles import Role
 from cluster.replication.apply_thread import Pause
 from cluster.replication.engine import Overloaded, StorageFull
-from cluster.routing import read_index
+from cluster.routing import forwarding, read_index
 from cluster.routing.forwarding import NOT_LEADER, STORAGE_FULL
 from cluster.routing.forwarding_state import LEADERLESS_TIMEOUT_MS
 from cluster.routing.read_index import READ_INDEX_TIMEOUT_S
@@ -458,6 +458,23 @@ async def test_without_a_majority_writes_fail_and_reads_are_stale(tmp_path, soon
         assert (
             trio.current_time() - began < LEADERLESS_TIMEOUT_MS / 2000
         )  # known for long, so callers do not wait again
+
+
+@pytest.mark.slow
+async def test_the_first_command_for_a_leader_that_has_returned_gets_its_time(tmp_path, monkeypatch):
+    async with three(tmp_path) as (cluster, leader, follower, other):
+        for node in (leader, other):
+            await cluster.network.cut(node, follower)
+        await cluster.until(lambda: not follower.links.reachable(leader.me))
+        with monkeypatch.context() as patch:
+            an_hour_ago = forwarding._now() - 3_600_000
+            patch.setattr(forwarding, "_now", lambda: an_hour_ago)
+            assert follower.router._forwarding.leader(P) is None
+        for node in (leader, other):
+            cluster.network.join(node, follower)
+        await cluster.until(lambda: follower.links.reachable(leader.me))
+        await cluster.agreed(P)
+        assert decode((await follower.router.execute(P, add(1))).result) == 1
 
 
 @pytest.mark.slow
