@@ -31,6 +31,7 @@ COLOURS: Final = {
 }
 NAMES: Final = tuple(benchmark.name for benchmark in BENCHMARKS)
 STOP_TIMEOUT_S: Final = 10  # for a benchmark that exceeded its time limit to stop its servers
+LOG_LINES_SHOWN: Final = 150  # of a benchmark that failed: enough for the traceback of one of its nodes too
 
 
 @click.command(context_settings={"help_option_names": ["-h", "--help"]})
@@ -136,7 +137,7 @@ def run_benchmark(benchmark: Benchmark, run: Run, console: Console) -> list[Row]
         rows = msgspec.json.decode(output.read_bytes(), type=list[Row])
     console.print(f"{benchmark.name}: {seconds:.0f} s")
     if any(row.verdict is Verdict.FAILED for row in rows):
-        tail = log.read_text(errors="replace").strip().splitlines()[-12:]
+        tail = log.read_text(errors="replace").strip().splitlines()[-LOG_LINES_SHOWN:]
         console.print(escape("\n".join(tail)), style="dim", highlight=False)
     return rows
 
