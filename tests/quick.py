@@ -12,6 +12,7 @@ from functools import cache, partial, wraps
 from itertools import count
 from types import SimpleNamespace
 
+import httpx
 import httpx._transports.default as http_transport
 import structlog
 import zxcvbn
@@ -55,6 +56,7 @@ def install():
     seal.SCRYPT_N = 1 << 10
     assets._asset = cache(assets._asset)
     http_transport.create_ssl_context = cache(http_transport.create_ssl_context)
+    httpx.create_ssl_context = _once(httpx.create_ssl_context, lambda: os.environ.get("SSL_CERT_FILE"))
     Environment.compile = _once(Environment.compile, lambda _, *arguments: arguments)
     routes.signature = cache(routes.signature)
     languages = cache(partial(_languages, i18n.Catalogue.__init__))
