@@ -37,7 +37,7 @@ DESK = {"viewport": {"width": 1280, "height": 800}}
 # Whatever it would ask of its maker's hosts at the start only costs time.
 FLAGS = (
     "--no-sandbox", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking",
-    "--disable-component-update", "--disable-sync",
+    "--disable-component-update", "--disable-sync", "--in-process-gpu",
 )  # fmt: skip
 PATIENCE_MS = 10_000
 EVENTS = "/v1/events"

@@ -6,12 +6,15 @@ from functools import partial
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from threading import Thread
 
+import pytest
 from playwright.sync_api import expect
 
 from cli.drawings import landscape
 from tests.browser import archive_samples
 from tests.browser.api_users import Newcomers
 from tests.cli.live import running
+
+pytestmark = pytest.mark.no_service_worker
 
 
 def write_archive(folder):

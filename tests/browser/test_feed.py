@@ -10,6 +10,8 @@ from tests.browser.api_users import speck
 from tests.browser.conftest import PHONE
 from tests.browser.test_offline import COMES_BACK, PER_PAGE
 
+pytestmark = pytest.mark.no_service_worker
+
 POSTS = 35
 
 

@@ -2,12 +2,15 @@
 
 import zipfile
 
+import pytest
 from playwright.sync_api import expect
 
 from tests.browser.api_users import photographs
 from tests.browser.conftest import PHONE
 from tests.browser.menus import open_menu
 from tests.browser.test_quality import serious_findings
+
+pytestmark = pytest.mark.no_service_worker
 
 SECRET = "kites and cake"
 

@@ -9,6 +9,8 @@ from tests.browser.conftest import DESK, PHONE
 from tests.node.images.sample_images import encode
 from tests.node.node_fixture import picture
 
+pytestmark = pytest.mark.no_service_worker
+
 # Returns the size of the file that the browser chose for a tile, and the size at which it is drawn.
 CHOSEN = """async (image) => {
     const file = await createImageBitmap(await (await fetch(image.currentSrc)).blob());

@@ -90,6 +90,7 @@ def test_going_back_misses_no_posts_if_the_page_was_not_cached(visit, prolific, 
         expect(page.locator(f'.tile[href="{address}"]')).to_be_in_viewport()
 
 
+@pytest.mark.no_service_worker
 def test_the_end_of_the_feed_is_shown(visit, people, url):
     ada = people("ada")
     for number in range(PER_PAGE + 2):
@@ -101,6 +102,7 @@ def test_the_end_of_the_feed_is_shown(visit, people, url):
         expect(page.locator("photo-post")).to_have_count(PER_PAGE + 2)
 
 
+@pytest.mark.no_service_worker
 def test_posts_that_could_not_be_loaded_can_be_requested_again(visit, people, url):
     ada = people("ada")
     for number in range(PER_PAGE + 2):
@@ -120,6 +122,7 @@ def test_posts_that_could_not_be_loaded_can_be_requested_again(visit, people, ur
         expect(page.get_by_text("You’re all caught up.")).to_be_visible()
 
 
+@pytest.mark.no_service_worker
 def test_new_posts_are_announced_and_shown_on_request(visit, people, url):
     ada, bob = people("ada"), people("bob")
     ada.follow(bob)
@@ -177,6 +180,7 @@ def drawn(visit, url, person, path, element, listed, view):
     return script, server
 
 
+@pytest.mark.no_service_worker
 def test_server_and_scripts_render_the_same_post(visit, people, url):
     ada = people("ada", "Ada <3")
     ada.post(caption="Line one\nline two", location="Here", alt='A "photo"')
@@ -188,6 +192,7 @@ def test_server_and_scripts_render_the_same_post(visit, people, url):
         assert ours == theirs
 
 
+@pytest.mark.no_service_worker
 def test_server_and_scripts_render_the_same_notifications(visit, people, url):
     ada, bob = people("ada"), people("bob", "Bob <b>")
     post = ada.post(speck(7))
@@ -200,6 +205,7 @@ def test_server_and_scripts_render_the_same_notifications(visit, people, url):
     assert len(server) == 3 and script == server
 
 
+@pytest.mark.no_service_worker
 def test_the_web_app_can_be_used_with_the_keyboard_alone(visit, people, url):
     ada = people("ada")
     ada.post(caption="First")
@@ -327,6 +333,7 @@ def test_pages_can_be_read_without_scripts(visit, people, url):
         expect(page.get_by_role("heading", name="Share photos with people you know.")).to_be_visible()
 
 
+@pytest.mark.no_service_worker
 def test_a_tap_before_the_scripts_are_loaded_counts_as_a_like(visit, people, url):
     ada, bob = people("ada"), people("bob")
     post = ada.post(speck(1))
@@ -351,6 +358,7 @@ def test_a_tap_before_the_scripts_are_loaded_counts_as_a_like(visit, people, url
         expect(page.locator(".when")).to_have_text("2h")
 
 
+@pytest.mark.no_service_worker
 def test_no_page_is_wider_than_the_screen(visit, people, url):
     ada = people("ada", "A" * 60)
     post = ada.album(2, caption="w" * 200, location="l" * 100)
@@ -392,6 +400,7 @@ def assert_narrow(page, address):
         assert is_narrow, (address, width, page.evaluate(WIDE))
 
 
+@pytest.mark.no_service_worker
 def test_with_large_text_all_navigation_links_are_visible_and_large_enough(visit, people, url):
     ada, bob = people("ada"), people("bob")
     ada.post(speck(40))
@@ -410,6 +419,7 @@ def test_with_large_text_all_navigation_links_are_visible_and_large_enough(visit
         assert page.locator("[data-place=profile]").bounding_box()["x"] < 390 - 44
 
 
+@pytest.mark.no_service_worker
 def test_the_chosen_theme_applies_from_the_first_frame(visit, people, url):
     ada = people("ada")
     with visit(color_scheme="light") as browser:

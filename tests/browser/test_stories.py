@@ -1,11 +1,14 @@
 """Stories in the browser: posting from a phone, the row above the feed, the player, and who has seen it."""
 
+import pytest
 from playwright.sync_api import expect
 
 from tests.browser.api_users import photographs
 from tests.browser.conftest import PHONE
 from tests.browser.test_journeys import jpeg
 from tests.browser.test_own_posts import take
+
+pytestmark = pytest.mark.no_service_worker
 
 
 def test_a_story_is_posted_and_seen_on_phones(visit, people, url):
