@@ -91,7 +91,7 @@ proofs-real: $(STAMP) test-programs npm-programs bench-needs
 		$(PYTEST) --numprocesses $$(($$(nproc) + 1)) --dist load --maxschedchunk 1 -m proof $(addprefix --ignore ,$(SIMULATED))
 
 proofs-simulated: $(STAMP)
-	PROOFS=$(PROOFS) $(PYTEST) --numprocesses $$(nproc) -m proof $(SIMULATED)
+	$(KEEP_MEMORY) PROOFS=$(PROOFS) $(PYTEST) --numprocesses $$(nproc) -m proof $(SIMULATED)
 
 proofs: proofs-simulated proofs-real  ## the long proofs: kills, power cuts, simulated histories, upgrades; PROOFS=small for their small form
 
