@@ -142,6 +142,7 @@ def alternate_loads(
     requests: Requests,
     connections: int,
     protocol: Protocol = "http",
+    pause_s: float = 0.0,
 ) -> list[tuple[LoadResult, LoadResult]]:
     """Let the load client use each of two nodes in turn. Returns the rounds, which are short because the
     speed of a shared machine changes within seconds."""
@@ -153,7 +154,8 @@ def alternate_loads(
     for number in range(1, rounds + 1):
         sent = requests(number)
         loads = [
-            Load(node.port, sent, connections, seconds, protocol=protocol, pids=[node.pid]) for node in nodes
+            Load(node.port, sent, connections, seconds, protocol=protocol, pids=[node.pid], pause_s=pause_s)
+            for node in nodes
         ]
         first, second = (run_load(load).require() for load in loads)
         results.append((first, second))

@@ -19,7 +19,8 @@ from bench.servers.certificate import tls_flags, write_certificate
 from bench.servers.cli_node import CliNode
 from bench.servers.in_process import copied_data
 
-CONNECTIONS: Final = 32
+CONNECTIONS: Final = 64  # enough to keep two processes busy
+CLIENT_PAUSE_S: Final = 0.002  # so that the client interrupts the process on its core less often
 GOALS: Final = {"http": at_least(1.7), "https": at_least(1.7), "h2": at_least(1.6)}
 
 
@@ -43,7 +44,7 @@ def measure(run: Run) -> list[Row]:
 
 
 def _rows(run: Run, single: CliNode, two: CliNode, requests: list[bytes], protocol: Protocol) -> list[Row]:
-    results = alternate_loads(run, (single, two), lambda _: requests, CONNECTIONS, protocol)
+    results = alternate_loads(run, (single, two), lambda _: requests, CONNECTIONS, protocol, CLIENT_PAUSE_S)
     rate = statistics.median(second.rate / first.rate for first, second in results)
     efficiency = statistics.median(first.cpu_us / second.cpu_us for first, second in results)
     cores = statistics.median(second.rate * second.cpu_us / 1e6 for _, second in results)
