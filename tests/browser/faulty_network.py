@@ -2,6 +2,7 @@
 
 import socket
 import ssl
+import struct
 import threading
 from contextlib import contextmanager, suppress
 from urllib.parse import urlsplit
@@ -46,6 +47,8 @@ class Gate:
         turned.set()
         for one in held:
             with suppress(OSError):
+                # Without a reset, a client that has filled its window would wait for minutes.
+                one.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
                 one.shutdown(socket.SHUT_RDWR)
 
     def close(self):
