@@ -17,6 +17,7 @@ from node.runtime.settings_sources import load
 from node.social.keys import UserKey
 from storage import clean_stop
 from storage.directory import PARTITION_COUNT, DataDirectory  # enough rows for branch pages
+from storage.ids import partition_of
 from storage.shard import Shard, ShardDamaged
 from storage.shard_check import check
 from tests.cli.operator.test_operator import heliograph
@@ -167,7 +168,8 @@ async def test_a_request_for_damaged_data_fails_and_others_succeed(tmp_path, mon
     async with running(tmp_path / "node") as node:
         people = await populated(node)
         await node.settled()
-        ada = people[0]
+        # In partition 0, her row could be next to where the audit log writes, and that would stop the node.
+        ada = next(person for person in people if partition_of(int(person.id)) != 0)
         key = UserKey(int(ada.id)).encode()
         # Lookups next to a damaged row fail too, because they cannot prove that a row is absent.
         while UserKey(int(people[-1].id)).encode()[1] & 1 == key[1] & 1:
