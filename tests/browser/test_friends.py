@@ -10,8 +10,6 @@ from tests.browser.test_journeys import jpeg
 from tests.chaos.processes import Node, free_port
 from tests.push_service import PushService
 
-pytestmark = pytest.mark.no_service_worker
-
 LATER_MS = 30_000  # for what waits for another node, or for a new leader
 __all__ = ["plain"]
 
