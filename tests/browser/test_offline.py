@@ -235,6 +235,8 @@ def test_an_old_tab_reloads_only_if_no_text_is_lost(visit, people, url):
         other.wait_for_url(f"{url}/")
         expect(reads.locator(f'.places a[href="/@{bob.name}"]')).to_have_count(1)
         message = writes.get_by_role("dialog", name="Someone else has signed in")
+        expect(message).to_be_visible()
+        writes.wait_for_load_state("networkidle")  # each request that fails opens it again
         message.get_by_role("button", name="Cancel").click()
         # The user is informed again when an action fails, and the text is kept.
         writes.get_by_role("button", name="Send").click()

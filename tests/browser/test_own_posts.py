@@ -139,7 +139,7 @@ def file(name, data):
 
 def save(page):
     page.get_by_role("dialog").get_by_role("button", name="Save").click()
-    expect(page.get_by_role("dialog")).to_have_count(0)
+    expect(page.locator("dialog")).to_have_count(0)  # a frame after it has closed, when the focus is back
 
 
 def test_an_album_with_a_cropped_photo_and_a_tagged_friend(visit, people, url):

@@ -251,7 +251,7 @@ def test_a_post_can_be_finished_after_its_session_has_ended(visit, people, url):
 def test_a_draft_is_not_published_by_another_user_who_signed_in(visit, people, url):
     ada, bob = people("ada"), people("bob")
     with visit() as browser:
-        browser.expected = ["401", "403"]
+        browser.expected = ["401", "403", "404"]  # the page may still ask how far Ada's photo is
         page = composing(browser, ada, small(8))
         page.context.clear_cookies()
         browser.sign_in(bob)
