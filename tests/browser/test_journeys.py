@@ -299,7 +299,7 @@ def test_notifications_are_shown_and_marked_as_seen(visit, people, url):
     with visit(PHONE) as browser:
         page = browser.sign_in(ada)
         news = page.get_by_role("link", name=re.compile("Notifications [0-9]+ new"))
-        page.wait_for_function(f"'heliograph-unread-{ada.id}' in localStorage")
+        page.wait_for_function(f"() => 'heliograph-unread-{ada.id}' in localStorage")
         expect(news).to_have_count(0)
         bob.follow(ada)
         for number in range(COMMENTS):
