@@ -20,7 +20,8 @@ CONDA_PROGRAMS := docker-compose garage rclone
 PROGRAMS := .programs
 QUICK  := tests/storage tests/node/http tests/node/images tests/node/web tests/cli/operator/test_operator.py
 SIMULATED := tests/cluster/simulation tests/cluster/raft
-PYTEST := $(BIN)/python -m pytest --dist worksteal -rfEs
+# $(call PYTEST,processes,paths). ONLY=… names one test or file to run instead, alone; only the shell reads it, so any name works.
+PYTEST = $(BIN)/python -m pytest --dist worksteal -rfEs $(if $(value ONLY),"$$ONLY",--numprocesses $$(($(1))) $(2))
 # Tests make and drop hundreds of nodes. If malloc keeps freed memory, in large pages, they have far fewer page faults.
 KEEP_MEMORY := GLIBC_TUNABLES=glibc.malloc.hugetlb=1:glibc.malloc.trim_threshold=268435456:glibc.malloc.mmap_threshold=33554432
 SUDO   := $(if $(filter 0,$(shell id -u)),,sudo)
@@ -57,15 +58,14 @@ demo: $(TO_RUN)  ## a throw-away node with twelve people and their pictures; POR
 	@$(BIN)/heliograph demo --http 127.0.0.1:$(or $(PORT),8000)
 
 lint: $(STAMP)  ## style and types
-	$(BIN)/ruff check .
-	$(BIN)/mypy storage cluster node cli
+	$(BIN)/ruff check .; style=$$?; $(BIN)/mypy storage cluster node cli && exit $$style
 
 # More than two tests per core, because quick tests wait half of their time for disks and other processes.
 test: $(STAMP)  ## the quick tests: about three minutes on two cores
-	$(KEEP_MEMORY) $(PYTEST) --numprocesses $$((2 * $$(nproc) + 1)) -m 'not proof and not slow'
+	$(KEEP_MEMORY) $(call PYTEST,2 * $$(nproc) + 1) -m 'not proof and not slow'
 
 test-slow: $(STAMP)  ## the tests that take a second or more each, most of them with a cluster
-	$(KEEP_MEMORY) $(PYTEST) --numprocesses $$((2 * $$(nproc))) -m 'slow and not proof'
+	$(KEEP_MEMORY) $(call PYTEST,2 * $$(nproc)) -m 'slow and not proof'
 
 # What cannot be installed is left out, and the summary of the tests names what was skipped.
 test-programs:
@@ -88,10 +88,10 @@ npm-programs: conda-programs
 # gets one proof at a time, in the order of tests/proof_scale.py.
 proofs-real: $(STAMP) test-programs npm-programs bench-needs
 	PATH="$$PATH:$(CURDIR)/$(PROGRAMS)/bin" NODE_PATH=$(CURDIR)/$(PROGRAMS)/npm/node_modules PROOFS=$(PROOFS) \
-		$(PYTEST) --numprocesses $$(($$(nproc) + 1)) --dist load --maxschedchunk 1 -m proof $(addprefix --ignore ,$(SIMULATED))
+		$(call PYTEST,$$(nproc) + 1,$(addprefix --ignore ,$(SIMULATED))) --dist load --maxschedchunk 1 -m proof
 
 proofs-simulated: $(STAMP)
-	$(KEEP_MEMORY) PROOFS=$(PROOFS) $(PYTEST) --numprocesses $$(nproc) -m proof $(SIMULATED)
+	$(KEEP_MEMORY) PROOFS=$(PROOFS) $(call PYTEST,$$(nproc),$(SIMULATED)) -m proof
 
 proofs: proofs-simulated proofs-real  ## the long proofs: kills, power cuts, simulated histories, upgrades; PROOFS=small for their small form
 
@@ -105,17 +105,14 @@ test-lowest: ## the quick tests with the lowest versions that setup.cfg allows
 test-web-needs: $(STAMP) test-web-programs
 	@$(PIP) --editable '.[web]'
 
-# A target of its own, because .ci/run installs them while other tests run.
 test-web-programs:
 	@PATH=$$PATH:/usr/sbin; command -v chromium > /dev/null && command -v chromium-headless-shell > /dev/null && command -v nginx > /dev/null \
 		&& command -v firefox-esr > /dev/null && ldconfig -p | grep -q libavcodec \
 		|| { $(SUDO) apt-get update -q && $(SUDO) apt-get install -y -q --no-install-recommends \
 		chromium chromium-headless-shell firefox-esr libavcodec-extra fonts-noto-core nginx-light; }
 
-# A test that fails is repeated once, and the summary names it.
 test-web: test-web-needs  ## the web app in Debian's Chromium; PHOTOS=dir for your own photographs
-	HELIOGRAPH_BROWSER=$$(command -v chromium) HELIOGRAPH_PHOTOS=$(PHOTOS) \
-		$(PYTEST) tests/browser --numprocesses $$(($$(nproc) + 1)) --reruns 1 --rerun-show-tracebacks
+	HELIOGRAPH_BROWSER=$$(command -v chromium) HELIOGRAPH_PHOTOS=$(PHOTOS) $(call PYTEST,$$(nproc) + 1,tests/browser)
 
 screenshots: test-web-needs  ## the pictures in docs/web, taken anew
 	HELIOGRAPH_BROWSER=$$(command -v chromium) $(BIN)/python -m tests.browser.screenshots

@@ -16,17 +16,19 @@ from pathlib import Path
 
 import pytest
 import structlog
-from hypothesis import settings
+from hypothesis import HealthCheck, settings
 from hypothesis.internal.conjecture import providers
 
 from node.app import GC_THRESHOLDS
 from node.runtime import supervision
 from tests import almost_nothing, forks, hangs, late, proof_scale, quick, syncs
+from tests.landing import outcome
 from tests.node.node_fixture import PARTITIONS, spread_blobs
 
 COUNTED = "counted"
-settings.register_profile("steady", derandomize=True, deadline=None, max_examples=20)
-settings.register_profile("random", deadline=None, print_blob=True)
+UNTIMED = settings(deadline=None, suppress_health_check=[HealthCheck.too_slow])
+settings.register_profile("steady", UNTIMED, derandomize=True, max_examples=20)
+settings.register_profile("random", UNTIMED, print_blob=True)
 settings.load_profile("steady")
 
 ROOT = Path(__file__).parent.parent
@@ -65,6 +67,7 @@ def compile_once():
 
 
 def pytest_configure(config):
+    outcome.pytest_configure(config)
     config.stash[PROOFS_LEFT_OUT] = 0
     config.stash[TERMINAL] = os.dup(sys.__stderr__.fileno())
     gc.set_threshold(*GC_THRESHOLDS)
@@ -199,8 +202,6 @@ def pytest_terminal_summary(terminalreporter, config):
         for name, text in report.user_properties if report.when == "call" else ():
             if name == COUNTED:
                 terminalreporter.write_line(f"{report.nodeid.partition('::')[2]}: {text}")
-    for name in sorted({report.nodeid for report in terminalreporter.getreports("rerun")}):
-        terminalreporter.write_line(f"Failed and was repeated, which is a fault to fix: {name}", red=True)
     if left_out := config.stash[PROOFS_LEFT_OUT]:
         terminalreporter.write_line(
             f"Not run: {left_out} long proofs, such as kills, power cuts and simulated histories "

@@ -16,7 +16,7 @@ import trio
 
 TEST_TIMEOUT_S = 150  # the slowest test takes a fifth of this on a busy machine
 LONG_TEST_TIMEOUT_S = 600  # a proof in its small form, or a test in a browser
-SIMULATION_TIMEOUT_S = 1800  # in `.ci/run`, simulations give way to all other tests
+SIMULATION_TIMEOUT_S = 1800  # generous, because `.ci/run` gives a simulation no second try
 HANDLER_TIMEOUT_S = 10
 OUTPUT_TIMEOUT_S = 60  # until a program has printed what a test waits for
 

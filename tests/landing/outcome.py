@@ -1,0 +1,49 @@
+"""A plugin of pytest that writes the outcome of a run to a file, for `stages.py`.
+
+The exit status alone does not say which tests failed, nor whether all others ran.
+"""
+
+import json
+import os
+from pathlib import Path
+
+VARIABLE = "TEST_OUTCOME_FILE"
+REASON_LENGTH_MAX = 200
+
+
+def pytest_configure(config):
+    if path := os.environ.pop(VARIABLE, None):  # so that no worker and no test's own pytest writes it
+        config.pluginmanager.register(OutcomeWriter(Path(path)))
+
+
+class OutcomeWriter:
+    def __init__(self, path):
+        self._path = path
+        self._ended, self._passed = set(), 0
+        self._failed, self._uncollected = {}, {}
+
+    def pytest_collectreport(self, report):
+        if report.failed:
+            self._uncollected[report.nodeid] = _reason(report)
+
+    def pytest_runtest_logreport(self, report):
+        self._passed += report.passed and report.when == "call"
+        if report.failed:  # also if its worker has died, after which there is no teardown
+            self._failed.setdefault(report.nodeid, _reason(report))
+        if report.failed or report.when == "teardown":
+            self._ended.add(report.nodeid)
+
+    def pytest_sessionfinish(self, session, exitstatus):
+        outcome = {
+            "is_complete": exitstatus in (0, 1) and len(self._ended) == session.testscollected > 0,
+            "passed": self._passed,
+            "failed": self._failed,
+            "uncollected": self._uncollected,
+        }
+        self._path.write_text(json.dumps(outcome))
+
+
+def _reason(report):
+    crash = getattr(report.longrepr, "reprcrash", None)
+    line = crash.message.partition("\n")[0] if crash else report.longreprtext.rpartition("\n")[2]
+    return line[:REASON_LENGTH_MAX]

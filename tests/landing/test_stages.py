@@ -1,0 +1,98 @@
+"""The verdicts of `.ci/run`, with the real Makefile and pytest on a few broken tests."""
+
+import sys
+from pathlib import Path
+
+import pytest
+
+from tests.landing import stages
+
+pytestmark = pytest.mark.slow
+
+ROOT = Path(__file__).parents[2]
+PRELUDE = """
+import os, pathlib, pytest
+
+def is_first_try(name):
+    with open("tries", "a") as tries:
+        print(name, file=tries)
+    return pathlib.Path("tries").read_text().split().count(name) == 1
+"""
+ODD_NAME = """it's "$HOME" $(x) `y` [a::b] #é"""
+
+
+@pytest.fixture
+def land(tmp_path, monkeypatch, capfd):
+    """Return a function that writes tests and runs stages. It returns the exit status, the summary's commands
+    by verdict, and the order of the tries."""
+    monkeypatch.chdir(tmp_path)
+    for name in ("ONLY", "TESTS", "MAKEFLAGS", "PYTEST_ADDOPTS"):
+        monkeypatch.delenv(name, raising=False)
+    monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
+    Path("Makefile").write_text(f"override STAMP :=\ninclude {ROOT}/Makefile\n")
+    Path(".venv").symlink_to(sys.prefix)
+    Path("pytest.ini").write_text("[pytest]\naddopts = -p xdist --maxprocesses 1\nmarkers = slow\n")
+    Path("conftest.py").write_text((ROOT / "tests/landing/outcome.py").read_text())
+    Path("tries").touch()
+
+    def land(modules, *commands):
+        for name, source in modules.items():
+            (path := Path("tests", name)).parent.mkdir(parents=True, exist_ok=True)
+            path.write_text(PRELUDE + source)
+        status = stages.main(commands)
+        print(output := capfd.readouterr().out)
+        table, *sections, _ = output.partition("=== Summary\n")[2].split("\n\n")
+        assert all(command in row for command, row in zip(commands, table.splitlines()[:-2], strict=True))
+        lists = [[line.strip() for line in section.splitlines()] for section in sections]
+        return status, {lines[0][:-1]: lines[1::2] for lines in lists}, Path("tries").read_text().split()
+
+    return land
+
+
+def test_tests_that_pass_alone_after_all_stages_are_named_and_fail_nothing(land):
+    source = f"""
+@pytest.mark.parametrize("name", [{ODD_NAME!r}])
+def test_busy(name): assert not is_first_try("busy") and "PYTEST_XDIST_WORKER" not in os.environ
+def test_hangs(): is_first_try("hangs") and os._exit(1)
+@pytest.mark.slow
+def test_sound(): is_first_try("sound")
+"""
+    status, verdicts, tries = land({"test_a.py": source}, "make test", "make test-slow")
+    assert (status, tries) == (0, ["busy", "hangs", "sound", "busy", "hangs"])
+    assert verdicts.keys() == {stages.PASSED_ALONE}
+    assert verdicts[stages.PASSED_ALONE][1] == "ONLY=tests/test_a.py::test_hangs make test"
+
+
+def test_a_second_try_that_fails_or_is_skipped_fails_the_run(land):
+    source = """
+def test_skips(): pytest.fail() if is_first_try("skips") else pytest.skip()
+def test_teardown(request): request.addfinalizer(lambda: is_first_try("teardown") / 0)
+"""
+    commands = [f"ONLY=tests/test_a.py::test_{name} make test" for name in ("skips", "teardown")]
+    expected = 1, {stages.FAILED_TWICE: commands}, ["skips", "teardown"] * 2
+    assert land({"test_a.py": source}, "make test") == expected
+
+
+def test_lint_simulations_and_imports_get_no_second_try_and_stop_nothing(land):
+    modules = {
+        "cluster/simulation/test_a.py": "def test_history(): assert not is_first_try('history')",
+        "test_b.py": "assert not is_first_try('import')",
+    }
+    lint = "echo lint >> tries; false"
+    tests = ("tests/cluster/simulation/test_a.py::test_history", "tests/test_b.py")
+    commands = [lint, *(f"ONLY={test} make test" for test in tests)]
+    expected = 1, {stages.NO_SECOND_TRY: commands}, ["lint", "import", "history"]
+    assert land(modules, lint, "make test") == expected
+
+
+def test_a_stage_that_left_tests_out_fails_although_its_failed_test_passes_alone(land, monkeypatch):
+    monkeypatch.setenv("PYTEST_ADDOPTS", "--max-worker-restart 0")
+    source = "def test_hangs(): is_first_try('hangs') and os._exit(1)\ndef test_next(): is_first_try('next')"
+    status, verdicts, tries = land({"test_a.py": source}, "make test")
+    assert (status, verdicts[stages.NO_SECOND_TRY], tries) == (1, ["make test"], ["hangs", "hangs"])
+
+
+def test_a_failure_stands_when_the_time_for_second_tries_is_over(land, monkeypatch):
+    monkeypatch.setattr(stages, "REPEATS_S_MAX", 0)
+    expected = 1, {stages.NOT_REPEATED: ["ONLY=tests/test_a.py::test_busy make test"]}, ["busy"]
+    assert land({"test_a.py": "def test_busy(): assert not is_first_try('busy')"}, "make test") == expected
