@@ -76,7 +76,7 @@ def test_the_key_of_the_photos_is_only_for_their_host(store):
 
 
 def test_ctrl_c_ends_the_waiting_of_a_command_s_threads(store, monkeypatch):
-    monkeypatch.setattr("node.buckets.retries.PATIENCE_S", 5)
+    monkeypatch.setattr("node.buckets.retries.PATIENCE_S", 30)
     requests = []
 
     def throttle(request):
@@ -84,7 +84,7 @@ def test_ctrl_c_ends_the_waiting_of_a_command_s_threads(store, monkeypatch):
             time.sleep(0.05)  # until the command waits for its thread
             signal.pthread_kill(threading.main_thread().ident, signal.SIGINT)
         requests.append(request)
-        return Response(status=503, headers={"Retry-After": "1"})
+        return Response(status=503, headers={"Retry-After": "20"})
 
     store.fault = throttle
     before = signal.signal(signal.SIGINT, signal.default_int_handler)
@@ -318,13 +318,15 @@ async def test_a_site_is_restored_from_nothing_but_a_bucket_and_a_passphrase(tmp
 
     async def open_and_hang_up(command, **options):
         """The first check gets SIGHUP while it starts, and the second one while it works."""
-        process = await open_process(command, **options)
-        if "backup_check" in command[-1]:
-            checks.append(process)
-            if len(checks) == 1:
-                process.send_signal(signal.SIGHUP)
-            else:
-                nursery.start_soon(hang_up_when_working, process)
+        if "backup_check" not in command[-1]:
+            return await open_process(command, **options)
+        if not checks:  # a signal from here could arrive after the start
+            command = ["sh", "-c", 'kill -HUP $$; exec "$@"', "sh", *command]
+        # Under `nohup`, the process would inherit that the signal is ignored.
+        process = await open_process(["env", "--default-signal=HUP", *command], **options)
+        if checks:
+            nursery.start_soon(hang_up_when_working, process)
+        checks.append(process)
         return process
 
     async def hang_up_when_working(process):
@@ -346,11 +348,12 @@ async def test_a_site_is_restored_from_nothing_but_a_bucket_and_a_passphrase(tmp
             *(f"backup.bucket_key_file={store.key_file}", "backup.bucket_region=garage"),
         )
         async with (
-            running(tmp_path / "node", *settings, partitions=PARTITION_COUNT) as node,
             trio.open_nursery() as nursery,
+            running(tmp_path / "node", *settings, partitions=PARTITION_COUNT) as node,
         ):
             status = await status_when(node, lambda it: it["last_backup"] or it["problem"])
-            assert status["last_trial_restore_at"] and not status["problem"] and len(checks) == 2
+            assert status["last_trial_restore_at"] and not status["problem"]
+            assert [check.returncode for check in checks] == [-signal.SIGHUP, 0]
             checked = await trio.to_thread.run_sync(run, "storage", "check", "--data", node.data, "--json")
             assert '"off"' in checked.stdout
         assert [it["path"] for it in json.loads((await backup(store, "list", "--json")).stdout)] == [
