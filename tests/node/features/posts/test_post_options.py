@@ -5,8 +5,8 @@ from datetime import UTC, datetime, timedelta
 import trio
 from structlog.testing import capture_logs
 
-from node.features.posts import feature
 from tests.node.features.answers import problem
+from tests.node.features.wall_clock import LATER_S, advance_clock
 from tests.node.images.sample_images import encode, photo
 from tests.node.images.test_photo_facts import tags
 
@@ -82,11 +82,11 @@ async def test_photos_of_a_post_are_changed(node):
     assert (await ada.ask("GET", f"/v1/media/{two}")).status_code == 404
 
 
-async def test_drafts_and_scheduled_posts(node):
+async def test_drafts_and_scheduled_posts(node, monkeypatch):
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
     medium = await uploaded(ada)
     draft = await ada.call("POST", "/v1/posts", json={"media_ids": [medium], "draft": True})
-    soon = (datetime.now(UTC) + timedelta(seconds=3)).isoformat()
+    soon = (datetime.now(UTC) + timedelta(seconds=LATER_S)).isoformat()
     timed = await ada.call("POST", "/v1/posts", json={"media_ids": [medium], "publish_at": soon})
     assert timed["publish_at"] is not None
     never = {"media_ids": [medium], "publish_at": "9999-12-31T23:59:59-12:00"}
@@ -98,6 +98,8 @@ async def test_drafts_and_scheduled_posts(node):
     published = await ada.call("PATCH", f"/v1/posts/{draft['id']}", json={"draft": False})
     assert published["published_at"]
     assert (await bob.call("GET", f"/v1/posts/{draft['id']}"))["draft"] is False
+    advance_clock(monkeypatch, LATER_S - 3)  # the node waits for the rest by itself
+    await bob.follow(ada)  # after a write, it reads the clock again
     with trio.fail_after(30):
         while (await bob.ask("GET", f"/v1/posts/{timed['id']}")).status_code == 404:
             await trio.sleep(0.2)
@@ -106,14 +108,15 @@ async def test_drafts_and_scheduled_posts(node):
 
 
 async def test_scheduled_posts_wait_while_a_partition_has_too_many_messages(node, monkeypatch):
-    monkeypatch.setattr(feature, "CHECK_INTERVAL_S", 0.1)
+    monkeypatch.setattr("node.runtime.leader_tasks.IDLE_S_MAX", 0.1)
     ada = await node.sign_up("ada")
-    soon = (datetime.now(UTC) + timedelta(seconds=1)).isoformat()
+    soon = (datetime.now(UTC) + timedelta(seconds=LATER_S)).isoformat()
     medium = await uploaded(ada)
     post = await ada.call("POST", "/v1/posts", json={"media_ids": [medium], "publish_at": soon})
     with trio.fail_after(60), capture_logs() as logs:
         with monkeypatch.context() as full:
             full.setattr("cluster.partition.apply.OUTBOX_ROWS_MAX", -1)
+            advance_clock(monkeypatch, LATER_S)
             while not any(entry["event"] == "command_postponed" for entry in logs):
                 await trio.sleep(0.05)
         while not any(entry["event"] == "scheduled_posts_published" for entry in logs):

@@ -6,6 +6,7 @@ import trio
 from node.features.stories import seen_stories
 from node.social import story_rows, visibility
 from tests.node.features.answers import problem
+from tests.node.features.wall_clock import LATER_S, advance_clock
 from tests.node.node_fixture import picture
 
 READY_S = 20
@@ -102,7 +103,7 @@ async def test_many_views_are_one_command(node, monkeypatch):
 
 @pytest.mark.slow
 async def test_highlights_are_on_the_profile_in_order(node, monkeypatch):
-    monkeypatch.setattr(story_rows, "STORY_MS", 4000)
+    monkeypatch.setattr(story_rows, "STORY_MS", LATER_S * 1000)
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
     await bob.follow(ada)
     first, second = await post_story(ada), await post_story(ada, audience="close_friends")
@@ -114,6 +115,7 @@ async def test_highlights_are_on_the_profile_in_order(node, monkeypatch):
     path = f"/v1/users/{ada.id}/highlights"
     assert [one["title"] for one in (await ada.call("GET", path))["highlights"]] == ["Secret", "Hills"]
     assert [one["title"] for one in (await bob.call("GET", path))["highlights"]] == ["Hills"]
+    advance_clock(monkeypatch, LATER_S)
     with trio.fail_after(READY_S):
         while (await bob.call("GET", f"/v1/users/{ada.id}/stories"))["stories"]:
             await trio.sleep(0.2)

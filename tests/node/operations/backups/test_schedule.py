@@ -2,6 +2,7 @@
 
 import shutil
 from contextlib import closing
+from datetime import datetime
 from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
@@ -10,8 +11,9 @@ import pytest
 import trio
 from msgspec.structs import replace
 
+from cluster.clock import now_ms
 from node.features.backup_schedule.commands import Schedule
-from node.operations.admin import backup_check, backup_runner
+from node.operations.admin import backup_check, backup_runner, backup_status
 from node.operations.admin.backup_check import CheckRequest, check_backup
 from node.operations.backups import schedule as rules
 from node.operations.backups.backup_format import BackupError, DestinationBusy, backups_in
@@ -89,7 +91,11 @@ async def test_a_failure_is_told_once_and_a_restart_repeats_no_backup(tmp_path, 
     (tmp_path / "passphrase").write_text("not the right one")
     async with full_node(tmp_path / "node", *settings, "backup.every_hours=0.0001") as node:
         assert (await status_when(node, lambda it: it["failures"] > 1))["cause"] == "passphrase"
-        assert (await news(await node.sign_in("ada"))).count("backup_failed") == 1
+        ada = await node.sign_in("ada")
+        with trio.fail_after(30):
+            while "backup_failed" not in await news(ada):
+                await trio.sleep(0.05)
+        assert (await news(ada)).count("backup_failed") == 1
         assert "heliograph_backup_failing 1.0" in (await node.admin.get("/metrics")).text
         assert "wrong passphrase" in (await node.admin.get("/v1/admin/diagnosis")).text
     async with full_node(tmp_path / "node", *flags(tmp_path, "backup.keep=1")) as node:
@@ -144,15 +150,21 @@ async def test_pruning_deletes_only_what_no_backup_needs_and_never_after_damage(
 
 
 @pytest.mark.proof
-async def test_one_node_makes_the_backups_and_another_takes_over(tmp_path):
-    settings = flags(tmp_path, "backup.every_hours=0.002", "backup.keep=100", "backup.trial_restore_days=0")
+async def test_one_node_makes_the_backups_and_another_takes_over(tmp_path, monkeypatch):
+    ahead_ms = 0
+    for module in (backup_runner, backup_status):
+        monkeypatch.setattr(module, "now_ms", lambda: now_ms() + ahead_ms)
+    monkeypatch.setattr(backup_runner, "IDLE_S_MAX", 0.1)
+    settings = flags(tmp_path, "backup.every_hours=1", "backup.keep=100", "backup.trial_restore_days=0")
     async with running_cluster(tmp_path, "abc", *settings) as (a, b, _):
         first = await status_when(b.node, lambda it: it["last_backup"])
+        ahead_ms = int(datetime.fromisoformat(first["next_at"]).timestamp() * 1000) - now_ms()
         second = await status_when(
             b.node, lambda it: it["state"] == "scheduled" and it["last_backup"] != first["last_backup"]
         )
         assert second["node_id"] == first["node_id"] and len(backups_in(tmp_path / "backups")) == 2
         await stopped(a)
+        ahead_ms += HOUR_MS
         third = await status_when(b.node, lambda it: it["last_backup"] != second["last_backup"])
         assert third["node_id"] != first["node_id"] and third["problem"] is None
         assert len(backups_in(tmp_path / "backups")) == 3

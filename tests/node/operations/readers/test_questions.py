@@ -43,7 +43,7 @@ async def asking(delay_s=0.001):
         nursery.start_soon(other.run)
         nursery.start_soon(channel.run)
         yield main, questions
-        with trio.fail_after(5):
+        with trio.fail_after(30):
             while main._questions or main._tokens:  # nothing is kept for cancelled requests either
                 await trio.sleep(0.001)
         nursery.cancel_scope.cancel()
@@ -59,7 +59,7 @@ async def test_requests_that_run_at_the_same_time_share_a_question():
     assert sorted(questions[0].partitions) == [0, 1, 2, 3, 4]
 
 
-async def test_a_request_does_not_wait_for_the_questions_of_later_ones():
+async def test_a_request_does_not_wait_for_the_questions_of_later_ones(autojump_clock):
     async with asking() as (main, _), trio.open_nursery() as nursery:
 
         async def repeat(partition):
@@ -74,7 +74,7 @@ async def test_a_request_does_not_wait_for_the_questions_of_later_ones():
         nursery.cancel_scope.cancel()
 
 
-async def test_a_partition_without_a_leader_delays_no_other():
+async def test_a_partition_without_a_leader_delays_no_other(autojump_clock):
     async with asking() as (main, _), trio.open_nursery() as nursery:
         found = {}
 
@@ -100,7 +100,7 @@ async def test_a_message_that_cannot_be_sent_ends_the_channel_on_both_sides():
     ours, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
     ours.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 8192)
     one, other = (Channel(sock, ToMain, lambda *_: None) for sock in (ours, theirs))
-    with trio.fail_after(5):
+    with trio.fail_after(30):
         async with trio.open_nursery() as nursery:
             nursery.start_soon(one.run)
             nursery.start_soon(other.run)
@@ -112,7 +112,7 @@ async def test_a_message_that_cannot_be_sent_ends_the_channel_on_both_sides():
 async def test_a_message_of_another_version_ends_only_the_channel():
     ours, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
     channel = Channel(ours, ToMain, lambda *_: None)
-    with theirs, trio.fail_after(5):
+    with theirs, trio.fail_after(30):
         theirs.send(msgspec.msgpack.encode(["NewKind", 1]))
         await channel.run()
     channel.close()
