@@ -219,7 +219,7 @@ async def test_what_is_hidden_is_missing_and_no_cache_keeps_it(site):
     assert (await sam.get(node, f"{actor_of(node, ada)}/outbox?page=1")).json()["orderedItems"] == []
 
 
-async def test_input_beyond_a_limit_is_refused(tmp_path):
+async def test_input_beyond_a_limit_is_refused(tmp_path, monkeypatch):
     limits = ("federation.activities_per_s=1", "federation.accounts_per_hour=2")
     async with federating(tmp_path, *limits) as (node, peer):
         ada, sam = await node.sign_up("ada"), peer.actor("sam")
@@ -241,6 +241,8 @@ async def test_input_beyond_a_limit_is_refused(tmp_path):
             202,
             429,
         ]
+        now = int(time.time())
+        monkeypatch.setattr("node.features.federation.inbox_actions.now_s", lambda: now)
         assert 429 in {(await sam.post(node, sam.activity("Dance", sam.id))).status_code for _ in range(20)}
 
 

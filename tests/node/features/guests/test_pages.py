@@ -114,7 +114,7 @@ async def test_a_password_is_remembered_for_one_link(node):
 
 
 async def test_attempts_at_a_password_are_limited(tmp_path):
-    async with running(tmp_path / "node", "limits.sign_in_count=1") as node:
+    async with running(tmp_path / "node", "limits.sign_in_count=1", "limits.sign_in_window_s=86400") as node:
         ada = await node.sign_up("ada")
         path = await shared(ada, password="open sesame")
         async with Visitor(node) as guest:

@@ -30,11 +30,13 @@ SHORT_S = 0.5  # less than a client has to wait here
 CONNECTIONS = 8
 
 
-async def test_one_client_leaves_room_for_others(tmp_path):
+async def test_one_client_leaves_room_for_others(tmp_path, monkeypatch):
+    monkeypatch.setattr("node.features.kafka.listener.HANDSHAKE_S", 3600)
     cert, key = tmp_path / "cert.pem", tmp_path / "key.pem"
     make_certificate(cert, key)
     tls = f"kafka.tls_cert={cert}", f"kafka.tls_key={key}", f"kafka.connections_max={CONNECTIONS}"
     limits = "limits.sign_in_count=1", "limits.topic_reads_count=20"
+    limits += "limits.sign_in_window_s=86400", "limits.topic_reads_window_s=86400"
     async with running(tmp_path / "node", *KAFKA, *tls, *limits) as node:
         _, site = await site_of(node)
         host, _, port = site.address.rpartition(":")
@@ -65,7 +67,7 @@ async def test_one_client_leaves_room_for_others(tmp_path):
         await trio.aclose_forcefully(client.stream)
 
         silent = [await trio.open_tcp_stream(host, int(port)) for _ in range(CONNECTIONS // 2 + 1)]
-        with trio.fail_after(5):  # before the time for TLS is over
+        with trio.fail_after(30):  # before the time for TLS is over
             assert await silent[-1].receive_some() == b""
 
 

@@ -23,7 +23,6 @@ def soon(monkeypatch):
     for module, name, value in (
         (sender, "TICK_S", 0.02),
         (sender, "RETRY_MS", 100),
-        (sender, "CLAIM_MS", 1500),
         (news, "SOON_MS", 50),
         (news, "GATHER_MS", 100),
     ):
@@ -166,8 +165,9 @@ async def test_nothing_is_sent_that_was_read_deleted_or_is_not_wanted(node, serv
 
 
 @pytest.mark.slow
-async def test_what_a_stopped_node_had_begun_to_send_is_sent_later(tmp_path, service, soon):
+async def test_what_a_stopped_node_had_begun_to_send_is_sent_later(tmp_path, service, soon, monkeypatch):
     """The device stays claimed for a while: no other node could know whether the message has arrived."""
+    monkeypatch.setattr(sender, "CLAIM_MS", 1500)
     async with running(tmp_path / "node", service.allowed) as node:
         ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
         device = await subscribed(ada, service)

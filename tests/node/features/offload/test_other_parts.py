@@ -9,7 +9,6 @@ import trio
 from PIL import Image
 
 from cluster.partition.keys import META_PARTITION
-from node.buckets.client import SILENCE_TIMEOUT_S
 from node.features.offload import store as object_store
 from node.features.offload.effects import NodeEffects
 from node.features.offload.releaser import Releaser
@@ -136,13 +135,15 @@ async def test_videos_are_served_and_workers_read_originals_from_the_bucket(tmp_
 @pytest.mark.slow
 async def test_a_silent_bucket_delays_neither_readers_nor_posts_nor_the_stop(tmp_path, store, monkeypatch):
     monkeypatch.setattr(object_store, "READ_TIMEOUT_S", 0.2)
+    silence_s = 90  # only a node that waits for the bucket takes so long
+    monkeypatch.setattr("node.buckets.client.SILENCE_TIMEOUT_S", silence_s)
     async with running(tmp_path / "node", *store.flags, *AT_ONCE) as node:
         url = path_of((await (await node.sign_up("ada")).post_photo())["photo_url"])
         await until(lambda: not files(node))
     with socket.create_server(("127.0.0.1", 0), backlog=100) as server:
         mute = f"http://127.0.0.1:{server.getsockname()[1]}/photos"
         flags = (f"storage.bucket_url={mute}", schedule_flags(tmp_path)[1], f"backup.destination={mute}")
-        with trio.fail_after(SILENCE_TIMEOUT_S) as scope:  # so no request has ended by itself
+        with trio.fail_after(silence_s) as scope:  # so no request has ended by itself
             async with running(tmp_path / "node", *store.flags, *AT_ONCE, *flags) as node:
                 assert (await node.http.get(url)).status_code == 503
                 post = await (await node.sign_in("ada")).post_photo(picture((1, 2, 3)))

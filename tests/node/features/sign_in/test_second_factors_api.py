@@ -28,7 +28,7 @@ class App:
         self._used = 0
 
     def code(self):
-        step = max(self._used + 1, int(time.time()) // STEP_S - 1)
+        step = max(self._used + 1, int(time.time()) // STEP_S)  # the previous step may expire on the way
         self._used = step
         return code_at(self._secret, step)
 
@@ -100,7 +100,7 @@ async def test_an_account_without_an_app_signs_in_as_before(node):
 
 @pytest.mark.slow
 async def test_wrong_codes_are_limited_and_a_new_password_ends_the_second_step(tmp_path):
-    async with running(tmp_path / "node", "limits.sign_in_count=5") as node:
+    async with running(tmp_path / "node", "limits.sign_in_count=5", "limits.sign_in_window_s=86400") as node:
         ada = await node.sign_up("ada")
         _, codes = await add_app(ada)
         token = (await first_step(node))["token"]

@@ -208,12 +208,13 @@ async def test_a_webhook_skips_what_others_did_while_it_was_paused(node, receive
 async def test_slow_receivers_delay_only_the_webhooks_of_their_account(tmp_path, receiver, monkeypatch):
     monkeypatch.setattr(sending, "CONNECTIONS_MAX", 2)
     monkeypatch.setattr(sending, "PER_ACCOUNT_MAX", 1)
+    monkeypatch.setattr(sending, "TIMEOUT_S", 60)  # no connection becomes free before the deadline
     async with running(tmp_path / "node", receiver.allowed) as node:
         ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
         slow = await hooked(ada, receiver, types=["liked"])
         quick = await hooked(bob, receiver, types=["followed"])
         receiver.secret, goes_on = "", threading.Event()
-        answers = [lambda: goes_on.wait(20) and 200] * 2
+        answers = [lambda: goes_on.wait(60) and 200] * 2
         receiver.answer = lambda message: answers.pop()() if answers else 200
         async with trio.open_nursery() as nursery:
             for _ in range(3):
@@ -221,7 +222,7 @@ async def test_slow_receivers_delay_only_the_webhooks_of_their_account(tmp_path,
             await trio.to_thread.run_sync(receiver.wait_for_attempts, 1)
             await trio.sleep(0.2)
             answers.clear()
-            with trio.fail_after(5):
+            with trio.fail_after(20):
                 assert (await bob.call("PUT", f"/v1/webhooks/{quick['id']}/test"))["delivered"]
             goes_on.set()
 
