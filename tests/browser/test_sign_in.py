@@ -48,8 +48,8 @@ def test_somebody_signs_in_in_every_way_and_loses_the_phone(visit, people, url):
         step = int(page.evaluate("Date.now() / 1000")) // STEP_S
         page.fill("#code", code_at(secret, step))
         page.get_by_role("button", name="Set up app").click()
+        expect(page.locator(".codes code")).to_have_count(10)
         codes = page.locator(".codes code").all_inner_texts()
-        assert len(codes) == 10
         page.get_by_role("link", name="I’ve saved them").click()
         expect(page.get_by_text("10 codes are left")).to_be_visible()
 

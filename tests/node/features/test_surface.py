@@ -228,16 +228,19 @@ async def test_the_openapi_document_describes_the_routes(node):
     problem(await node.http.get("/docs/%2e%2e%2fopenapi.py"), 404, "not_found")
 
 
-async def test_a_stopping_node_reports_that_it_is_not_ready_before_it_stops(tmp_path):
-    async with running(tmp_path / "node", "http.ready_delay_s=0.5") as node:
+async def test_a_stopping_node_reports_that_it_is_not_ready_before_it_stops(tmp_path, monkeypatch):
+    delay_s, delay_over, sleep = 12.345, trio.Event(), trio.sleep  # no other sleep has this length
+    monkeypatch.setattr(trio, "sleep", lambda s: delay_over.wait() if s == delay_s else sleep(s))
+    async with running(tmp_path / "node", f"http.ready_delay_s={delay_s}") as node:
         assert (await node.http.get("/readyz")).json() == {"status": "ok"}
         node.stop.set()
-        with trio.fail_after(2):
+        with trio.fail_after(30):
             while (answer := await node.http.get("/readyz")).status_code == 200:
                 await trio.sleep(0.01)
         problem(answer, 503, "unavailable")
         assert int(answer.headers["Retry-After"]) > 0
         assert (await node.http.get("/healthz")).status_code == 200
+        delay_over.set()
 
 
 async def test_new_posts_are_in_the_feeds_of_author_and_followers(node):

@@ -149,7 +149,9 @@ async def test_a_persons_data_without_the_names_of_others_who_reported_them(node
     ada = await node.sign_up("ada")
     await ada.post_photo()
     await node.http.post("/v1/sessions", json={"username": "ada", "password": "wrong one"})
-    await trio.sleep(1.2)  # until the audit log is written
+    with trio.fail_after(30):
+        while "sign_in_failed" not in (await node.admin.get("/v1/admin/log")).text:
+            await trio.sleep(0.05)
     archive = await made(node.admin.request, f"/v1/admin/accounts/{ada.id}/archives")
     found = await opened(node.admin.request, archive)
     data = {name: found.read(name) for name in found.namelist() if name.startswith("data/")}

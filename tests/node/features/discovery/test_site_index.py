@@ -1,7 +1,5 @@
 """Nodes that index only some partitions answer as full nodes do."""
 
-import time
-
 import pytest
 import trio
 
@@ -113,11 +111,9 @@ async def test_partial_nodes_answer_as_before(tmp_path, monkeypatch):
         assert places == [{"name": "Lisbon", "post_count": len(posts) - 2}]
 
         # A silent holder is replaced. Without any holder, nothing passes for a complete answer.
-        monkeypatch.setattr(b.services.get(DiscoveryIndex), "read", lambda _: trio.sleep(2))
+        monkeypatch.setattr(b.services.get(DiscoveryIndex), "read", lambda _: trio.sleep_forever())
         for member in (a, c):
-            began = time.monotonic()
             assert (await member.node.http.get("/v1/tags/dusk")).json()["post_count"] == len(posts) - 2
-            assert time.monotonic() - began < 2
         for member in (b, c):
             monkeypatch.setattr(member.services.get(DiscoveryIndex), "complete", frozenset)
         for path in ("/v1/search?q=harbour", "/v1/community", "/v1/feed"):

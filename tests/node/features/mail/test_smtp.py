@@ -1,7 +1,7 @@
 """Mail servers as they are: slow, old, impolite, or expecting something else."""
 
+import smtplib
 import socket
-import time
 
 import pytest
 
@@ -44,15 +44,17 @@ def test_mails_have_only_ascii(server):
 
 
 def test_a_server_that_checks_a_mail_slowly_gets_it_once(server, monkeypatch):
-    monkeypatch.setattr(smtp, "RESPONSE_TIMEOUT_S", 0.5)
-    accept = server.handle_DATA
+    getreply, timeouts_s = smtplib.SMTP.getreply, []
 
-    async def check_slowly(*about):
-        time.sleep(1)  # the server has a thread of its own
-        return await accept(*about)
+    def note_timeout(client):
+        reply = getreply(client)
+        if server.mails:  # the first such reply accepts the mail
+            timeouts_s.append(client.sock.gettimeout())
+        return reply
 
-    server.handle_DATA = check_slowly
+    monkeypatch.setattr(smtplib.SMTP, "getreply", note_timeout)
     send(server.port)
+    assert timeouts_s[0] == smtp.ACCEPT_TIMEOUT_S > smtp.RESPONSE_TIMEOUT_S
     assert len(server.mails) == 1
 
 

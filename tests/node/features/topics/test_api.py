@@ -4,12 +4,23 @@ import base64
 import json
 from functools import partial
 
+import pytest
 import trio
 
+from node.server.connections import Connection
 from tests.node.features.answers import problem
+from tests.node.features.media.test_job_runner import until
 from tests.node.node_fixture import running
 
 RECORDS = "/v1/topics/matches/records"
+
+
+@pytest.fixture
+def waiting(monkeypatch):
+    """The connections whose requests have begun to wait for records."""
+    connections, end_turn = set(), Connection.end_turn
+    monkeypatch.setattr(Connection, "end_turn", lambda self: connections.add(self) or end_turn(self))
+    return connections
 
 
 async def create(user, name="matches", **fields):
@@ -90,12 +101,13 @@ async def test_a_retry_appends_nothing_twice(node):
     problem(other, 422, "idempotency_key_reused")
 
 
-async def test_readers_wait_for_records(node):
+async def test_readers_wait_for_records(node, waiting):
     ada = await node.sign_up("ada")
     await create(ada)
     began = trio.current_time()
     assert (await ada.call("GET", f"{RECORDS}?wait=0.2"))["records"] == []
     assert trio.current_time() - began > 0.19
+    waiting.clear()
     found = []
 
     async def wait(query):
@@ -105,7 +117,7 @@ async def test_readers_wait_for_records(node):
         async with trio.open_nursery() as nursery:
             for _ in range(12):  # more than may run at once
                 nursery.start_soon(wait, "key=b")
-            await trio.sleep(0.2)
+            await until(lambda: len(waiting) == 12)
             await write(ada, {"key": "a", "value": 1})
             await trio.sleep(0.1)
             assert not found
@@ -127,7 +139,7 @@ async def test_readers_of_a_topic_that_was_made_again_get_its_new_records(node):
     assert [one["value"] for one in page["records"]] == ["new"]
 
 
-async def test_who_waits_gets_nothing_after_the_topic_was_closed(node):
+async def test_who_waits_gets_nothing_after_the_topic_was_closed(node, waiting):
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
     await create(ada, readers="members")
     groups = "/v1/topics/matches/groups"
@@ -148,7 +160,7 @@ async def test_who_waits_gets_nothing_after_the_topic_was_closed(node):
             nursery.start_soon(wait, "GET", f"{groups}/g/members/{member}/records?wait=20")
             nursery.start_soon(partial(wait, "POST", f"{groups}/q/take", json={"wait": 20}))
             nursery.start_soon(wait_with_key)
-            await trio.sleep(0.5)
+            await until(lambda: len(waiting) == 4)
             await ada.call("PATCH", "/v1/topics/matches", json={"readers": "owner"})
             await ada.call("DELETE", f"/v1/api-keys/{key['id']}")
             await write(ada, {"value": "secret"})

@@ -7,6 +7,7 @@ import httpx
 import pytest
 import trio
 
+from cluster.clock import now_ms
 from cluster.partition.commands import Deliver, Delivery, Execute
 from cluster.partition.mailbox import find_dead_letter
 from node.admin_listener import make_admin
@@ -128,12 +129,14 @@ async def test_the_dashboard_and_alerts_use_existing_metrics(document, tmp_path)
 async def test_metrics_of_a_working_node_have_plausible_values(tmp_path):
     async with running(tmp_path / "node") as node:
         ada = await node.sign_up("ada")
+        began_ms = now_ms()
         await ada.post_photo(picture())
+        await node.settled()
         await ada.feed()
         text = (await node.admin.get("/metrics")).text
         values = dict(re.findall(r"^([a-z_]+(?:\{[^}]*\})?) ([-+.0-9e]+)$", text, re.MULTILINE))
         assert float(values["heliograph_publish_visible_seconds_count"]) == 1
-        assert float(values["heliograph_publish_visible_seconds_sum"]) < 5
+        assert float(values["heliograph_publish_visible_seconds_sum"]) <= (now_ms() - began_ms) / 1000
         assert float(values["heliograph_journal_batch_entries_sum"]) >= float(
             values["heliograph_journal_batch_entries_count"]
         )

@@ -8,6 +8,7 @@ import trio
 
 from cluster.blob_replication import surplus
 from node.app import run_node
+from node.features.posts import feature
 from node.operations.maintenance import shard_rebuild, shard_watch
 from node.operations.maintenance.replica_comparison import find_differences
 from node.operations.maintenance.shard_watch import ShardsDamaged
@@ -165,6 +166,8 @@ async def test_damage_is_detected_while_a_node_runs(tmp_path, monkeypatch):
 async def test_a_request_for_damaged_data_fails_and_others_succeed(tmp_path, monkeypatch):
     """A single node cannot repair its data, so it serves the rest and reports the damage."""
     monkeypatch.setattr(shard_watch, "PAUSE_SHARE", 1)
+    engines, install = [], feature.install
+    monkeypatch.setattr(feature, "install", lambda app: (engines.append(app.node.engine), install(app)))
     async with running(tmp_path / "node") as node:
         people = await populated(node)
         await node.settled()
@@ -175,7 +178,7 @@ async def test_a_request_for_damaged_data_fails_and_others_succeed(tmp_path, mon
         while UserKey(int(people[-1].id)).encode()[1] & 1 == key[1] & 1:
             people.append(await node.sign_up(f"other{len(people)}"))
         shard = tmp_path / "node" / "shards" / f"{key[1] & 1:02}"
-        await committed(node, len(people))
+        await committed(node, engines[0], len(people))
         Pages(shard).damage_value(key)
         answer = await node.http.get(f"/v1/users/{ada.id}")
         assert (answer.status_code, answer.json()["code"]) == (503, "unavailable")
@@ -190,14 +193,12 @@ async def test_a_request_for_damaged_data_fails_and_others_succeed(tmp_path, mon
         assert compared["compared"] == 0 and "damaged data" in compared["unheard"][0]["why"]
 
 
-async def committed(node, count=PEOPLE):
+async def committed(node, engine, count=PEOPLE):
     """Return when nothing writes to the files of the shards any more. The audit log writes a second later."""
     with trio.fail_after(10):
         while len((await node.admin.get("/v1/admin/log")).json()["entries"]) < count:
             await trio.sleep(0.02)
-        while (await node.admin.get("/v1/admin/status")).json()["commands_under_way"]:
-            await trio.sleep(0.02)
-    await trio.sleep(0.2)  # an open transaction is committed after 50 ms
+        await engine.at_rest()
 
 
 async def until_damaged(node):
