@@ -63,8 +63,9 @@ def trusting(certificate):
 @pytest.fixture(scope="session")
 def launch(certificate):
     """Return a function that starts the browser at a path, once."""
-    from playwright.sync_api import sync_playwright
+    from playwright.sync_api import expect, sync_playwright
 
+    expect.set_options(timeout=PATIENCE_MS)  # assertions do not use the timeout of their context
     with ExitStack() as browsers:
         with pytest.MonkeyPatch.context() as patch:
             patch.setenv("NODE_EXTRA_CA_CERTS", str(certificate.path))  # for Playwright's own requests

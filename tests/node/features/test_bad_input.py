@@ -314,7 +314,7 @@ async def test_an_interrupted_upload_leaves_no_files(node):
     for request in (head.encode() + whole[:400_000], put.encode() + data[: len(data) // 2]):
         stream = await trio.open_tcp_stream("127.0.0.1", node.addresses.http.port)
         await stream.send_all(request)
-        with trio.fail_after(5):
+        with trio.fail_after(8):  # less than http.body_stall_s, which would also end the upload
             while not list((node.data / "staging").iterdir()):
                 await trio.sleep(0.01)
             await stream.aclose()

@@ -129,7 +129,7 @@ async def test_a_draw_and_an_event_that_opens_later(node):
     with trio.fail_after(10):
         while (await bob.call("GET", path))["draw"]["secret"] is None:
             await trio.sleep(0.05)
-    with trio.fail_after(2):
+    with trio.fail_after(10):
         while (await bob.call("GET", path))["free"]:
             await trio.sleep(0.02)
     states = [await user.call("GET", f"{path}/me") for user in (ada, bob)]

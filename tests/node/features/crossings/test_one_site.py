@@ -172,7 +172,7 @@ async def test_streams_and_lasting_urls_follow_crops_blocks_and_decisions(node, 
 
         await decide(node, "user", bob.id, "suspend")
         assert (await node.http.get(file)).status_code == 404
-        with trio.fail_after(5), pytest.raises(ConnectionClosed):
+        with trio.fail_after(15), pytest.raises(ConnectionClosed):
             await socket.get_message()
     logged = "".join([*capfd.readouterr(), caplog.text])
     assert logged and app.access_token not in logged

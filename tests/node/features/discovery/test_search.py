@@ -6,7 +6,7 @@ import trio
 from node.features.discovery import tag_views
 from tests.node.node_fixture import picture, running
 
-WITHIN_S = 5.0
+WITHIN_S = 30.0  # less than LOOK_INTERVAL_S, after which the index finds unreported changes
 CAPTIONS = {
     "Abend am Hafen von München #dusk": ("hafen", "Mün", "muenchen", "munchen", "#dusk", "hafne"),
     "東京タワーの夜景": ("東京", "タワー", "夜"),

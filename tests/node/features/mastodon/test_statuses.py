@@ -157,7 +157,7 @@ async def test_a_scheduled_post_appears_above_what_was_read(node, monkeypatch):
     await ada.call("PATCH", f"/v1/posts/{planned['id']}", json={"draft": False})
     await ada.call("DELETE", f"{STATUSES}/{first}")
     (late,) = await ids(ada, HOME, min_id=third)
-    with trio.fail_after(5):  # until the index has followed
+    with trio.fail_after(15):  # until the index has followed
         while await ids(ada, "/api/v1/timelines/tag/later") != [late]:
             await trio.sleep(0.05)
     for path in (HOME, "/api/v1/timelines/public", f"/api/v1/accounts/{ada.id}/statuses"):

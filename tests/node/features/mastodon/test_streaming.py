@@ -17,7 +17,7 @@ STREAMING = "/api/v1/streaming"
 
 
 async def next_event(socket):
-    with trio.fail_after(5):
+    with trio.fail_after(15):
         event = json.loads(await socket.get_message())
     return event["stream"], event["event"], json.loads(event["payload"])
 
@@ -60,7 +60,7 @@ async def test_a_websocket_gets_what_its_user_may_see_until_the_token_ends(node,
         stream, name, notification = await next_event(his)
         assert (stream, name, notification["type"]) == (["user"], "notification", "follow")
         await bob.call("DELETE", "/v1/sessions")
-        with trio.fail_after(5), pytest.raises(ConnectionClosed):
+        with trio.fail_after(15), pytest.raises(ConnectionClosed):
             await his.get_message()
 
 

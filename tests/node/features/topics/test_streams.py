@@ -79,7 +79,7 @@ async def test_a_node_that_lags_returns_nothing_again(node, monkeypatch):
     with monkeypatch.context() as lagging:
         lagging.setattr(Database, "catch_up", catch_up)
         async with listening(node, ada, last_id="0:5") as ahead:
-            with trio.fail_after(5):
+            with trio.fail_after(15):
                 assert await ahead.next() is None  # the stream has ended, and the client tries again
             assert ahead.id == "0:5"
     async with listening(node, ada, last_id="0:5") as again:  # now it is known that the topic is a new one

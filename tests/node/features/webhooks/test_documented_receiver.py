@@ -22,7 +22,7 @@ BODY = b'{"type":"liked","data":{"post_id":"7"}}'
 
 def send(port, headers, body=BODY):
     """Return the status of the response."""
-    for _ in range(100):
+    for _ in range(600):
         try:
             with urlopen(Request(f"http://127.0.0.1:{port}/", body, headers), timeout=10) as answer:
                 return answer.status

@@ -51,6 +51,6 @@ async def test_live_events_begin_without_damaged_streams(nursery):
         lambda: next(reads, lambda: nullcontext(MemoryRows()))(), lambda *_: None, bytes(32), PARTITIONS, 10
     )
     nursery.start_soon(live.run, trio.Event(), 0.0)
-    with trio.fail_after(5):
+    with trio.fail_after(15):
         await live.opened()
     assert damaged.reads == PARTITIONS

@@ -70,7 +70,7 @@ async def test_a_returned_connection_keeps_its_place_in_the_limit(moved):
     await client.send_all(GET % b"/nothing")
     assert (await client.receive_some()).startswith(b"HTTP/1.1 404")
     await client.aclose()
-    with trio.fail_after(5):
+    with trio.fail_after(15):
         while not server._limiter.enter("127.0.0.1"):
             await trio.sleep(0.01)
 

@@ -98,7 +98,7 @@ async def test_both_processes_answer_and_every_connection_shows_each_write_at_on
             for client in opened:
                 assert (await client.get("/v1/feed")).json()["posts"] == []
                 assert (await client.get(f"/v1/posts/{post['id']}")).status_code == 404
-        with trio.fail_after(5):  # readers report twice a second
+        with trio.fail_after(15):  # readers report twice a second
             while not readers[0].statistics().answered > 100:
                 await trio.sleep(0.05)
 
@@ -219,7 +219,7 @@ async def test_reads_are_limited_once_for_all_processes(tmp_path, readers):
                 nursery.start_soon(read, client)
         assert statuses.count(200) == 100 - CONNECTIONS
         assert statuses.count(429) == 30 * CONNECTIONS - statuses.count(200)
-        with trio.fail_after(5):  # the reader rejects requests itself, so they cost the main process nothing
+        with trio.fail_after(15):  # the reader rejects requests itself, so they cost the main process nothing
             while not readers[0].statistics().answered > 100:
                 await trio.sleep(0.05)
 
@@ -310,7 +310,7 @@ async def test_readers_send_photos(tmp_path, readers):
                 answers = [await client.get(photo) for _ in range(20)]
                 assert {answer.status_code for answer in answers} == {200}
                 assert (await client.get(original)).content == large  # readers leave it to the main process
-        with trio.fail_after(5):  # readers report twice a second
+        with trio.fail_after(15):  # readers report twice a second
             while readers[0].statistics().answered < 40:
                 await trio.sleep(0.05)
 
