@@ -21,6 +21,7 @@ from tests.storage.declared import (
     record_example,
     table_examples,
 )
+from tests.upgrade import releases
 
 RECORDS = ROOT / "tests" / "fixtures" / "records.txt"
 MESSAGES = ROOT / "tests" / "fixtures" / "messages.txt"
@@ -58,6 +59,11 @@ def message_name(union, type_):
 
 
 def freeze(again=()):
+    types = {f"{union}:{type_.__struct_config__.tag}" for union in LEVELLED for type_ in UNIONS[union]}
+    new_types = sorted(types - frozen_levels().keys())
+    if new_types and FEATURE_LEVEL in releases.LEVELS.values():
+        sys.exit(f"Level {FEATURE_LEVEL} is released. Begin the next one for {', '.join(new_types)}.")
+
     records = {name: row for name, row in frozen_records().items() if name not in again}
     for name, (table, record) in table_examples().items():
         key = key_example(table.key).encode()
@@ -75,10 +81,7 @@ def freeze(again=()):
     lines += [f"{name} {data.hex()}" for name, data in sorted(messages.items())]
     MESSAGES.write_text("\n".join(lines) + "\n")
 
-    levels = frozen_levels()
-    for union in LEVELLED:
-        for type_ in UNIONS[union]:
-            levels.setdefault(f"{union}:{type_.__struct_config__.tag}", FEATURE_LEVEL)
+    levels = frozen_levels() | dict.fromkeys(new_types, FEATURE_LEVEL)
     lines = [f"# union:tag, feature level; {HOW}"]
     lines += [f"{name} {level}" for name, level in sorted(levels.items())]
     LEVELS.write_text("\n".join(lines) + "\n")

@@ -3,6 +3,7 @@
     python -m tests.upgrade.make_data 0eb86d6 tests/fixtures/format-1
     python -m tests.upgrade.make_data 310c4d2 tests/fixtures/format-1-level-8
     python -m tests.upgrade.make_data 31237fda tests/fixtures/format-1-level-9
+    python -m tests.upgrade.make_data 56f4824c tests/fixtures/format-1-level-10
 
 Runs that release, lets a few people use it, and kills it.
 
@@ -17,6 +18,7 @@ Runs that release, lets a few people use it, and kills it.
 """
 
 import json
+import os
 import re
 import signal
 import sys
@@ -84,7 +86,7 @@ def picture(seed):
     return photograph(Random(seed), 96, 64)
 
 
-def use(node):
+def use(node, *, has_bucket=False):
     """Fill a new node; the people and their posts."""
     ada, bruno, clara = people = [Person(node.url, name, sign_up=True) for name in PASSWORDS]
     clara.do("PATCH", "/v1/users/me", json={"private": True, "display_name": "Clara", "bio": "For friends"})
@@ -104,6 +106,8 @@ def use(node):
         person.do(
             "POST", f"/v1/posts/{posts[0]}/comments", json={"text": f"What a light, says {person.name}."}
         )
+    if has_bucket:  # the files of a deleted post no longer move
+        eventually(lambda: not blob_files(node.data))
     ada.do("DELETE", f"/v1/posts/{deleted}")
     ada.upload(picture(7))  # never posted
     node.settle()
@@ -146,6 +150,40 @@ def use_albums_and_tags(node, people, posts):
         *(f"/v1/posts/{posts[0]}/people", f"/v1/users/{bruno.id}/tagged"),
         *("/v1/users/me/tag-requests", "/v1/users/me/tag-settings", "/v1/tags", "/v1/tags/dusk/posts"),
     ]
+
+
+def use_consents_and_mentions(node, people):
+    """Show others' photos to more people than they were added for, and mention a name before it is taken.
+    Returns the paths whose answers depend on the rows of level 10."""
+    ada, bruno, clara = people
+    paths = []
+    for seed, title in ((15, "Agreed"), (16, "Not agreed")):
+        album = "/v1/albums/" + ada.do("POST", "/v1/albums", json={"title": title, "audience": "me"})["id"]
+        ada.do("PUT", f"{album}/contributors/{bruno.id}")
+        bruno.do("POST", f"{album}/uploads", files={"photo": ("a.jpg", picture(seed), "image/jpeg")})
+        node.settle()
+        ada.do("PATCH", album, json={"audience": "everyone"})
+        paths += [album, f"{album}/photos"]
+    bruno.do("PUT", f"{paths[0]}/consent", json={})
+    post_id = bruno.post(17, "With guests and @dora")
+    post = f"/v1/posts/{post_id}"
+    node.settle()
+    bruno.do("PATCH", "/v1/users/me", json={"private": True})
+    link = urlsplit(bruno.do("POST", "/v1/guest-links", json={"post_id": post_id, "may_add": True})["url"])
+    files = {"name": (None, "Gus"), "photo": ("a.jpg", picture(18), "image/jpeg")}
+    httpx.post(f"{node.url}{link.path}/photos", files=files, trust_env=False, timeout=60)
+    node.settle()
+    bruno.do("PATCH", "/v1/users/me", json={"private": False})
+    for name in ("dora", "emil"):  # only the second is taken before it is mentioned
+        ada.do("POST", "/v1/users", json={"username": name, "password": PASSPHRASE})
+    bruno.do("PATCH", post, json={"caption": "With guests, @dora and @emil"})
+    node.settle()
+    paths.append(f"{post}/guest-photos")
+    counts = [
+        [len(one.do("GET", path)["photos"]) for one in (ada, clara)] for path in paths if "photos" in path
+    ]
+    assert counts == [[1, 1], [1, 0], [1, 0]], counts
+    return [*paths, post]
 
 
 def authorize_app(node, name):
@@ -262,13 +300,13 @@ def make_early_site(root, level, folder, out):
         write_json(out / "seen.json", seen_by(people, addresses(people, posts)))
 
 
-def make_site(root, servers, folder, out):
+def make_site(root, level, servers, folder, out):
     """The blobs of the node's first run move to the bucket, and those of its second run stay on the disk."""
     data = folder / "data"
     flags = (*FLAGS, *servers.flags, *NO_LIMITS_FOR_NEW_ACCOUNTS, "http.processes=1", "storage.cache_bytes=1")
     options = {"root": root, "env": environment(servers.ports)}
     with NodeProcess(data, *flags, "storage.bucket_after_days=0", **options) as node:
-        people, posts = use(node)
+        people, posts = use(node, has_bucket=True)
         require_tree(node, root)
         paths = use_albums_and_tags(node, people, posts)
         eventually(lambda: not blob_files(data))
@@ -281,6 +319,8 @@ def make_site(root, servers, folder, out):
         heliograph("site", "set", "--federation", "open", "--data", data, root=root)
         remote_paths, issued["remote_photos"] = use_federation(node, servers.peer, ada, posts[0])
         (out / "archive.zip").write_bytes(download_archive(bruno))
+        if level >= 10:
+            paths += use_consents_and_mentions(node, people)
         everything = (*addresses(people, posts), *paths, *remote_paths)
         back_up(node, root, folder)
         write_json(folder / "backup" / "seen.json", seen_by(people, everything))
@@ -299,6 +339,17 @@ def make_site(root, servers, folder, out):
         (path := folder / "bucket" / listed.name).parent.mkdir(parents=True, exist_ok=True)
         path.write_bytes(servers.bucket.get(listed.name, listed.size))
     pack(folder / "bucket", out)
+
+
+def note_place(data):
+    """Record the directory's place as the release would have, but for any machine. A node would otherwise
+    take the unpacked directory for a copy, whereas an upgrade happens in place."""
+    if (path := data / "origin.json").exists():
+        origin = json.loads(path.read_text())
+        inodes = [(data / name).stat().st_ino for name in ("node.json", "shards")]
+        file_system = os.statvfs(data).f_fsid
+        origin["place"].update(inodes=inodes, path="", file_system=file_system, machine="", cards=[])
+        write_json(path, origin)
 
 
 def write_json(path, value):
@@ -324,7 +375,8 @@ def main(release, out):
             make_early_site(root, LEVELS[release], folder, out)
         else:
             with other_servers(folder / "servers") as servers:
-                make_site(root, servers, folder, out)
+                make_site(root, LEVELS[release], servers, folder, out)
+        note_place(folder / "data")
         pack(folder / "data", out)
         pack(folder / "backup", out)
 

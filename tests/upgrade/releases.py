@@ -12,7 +12,10 @@ from tests.crash.node_process import ROOT
 FIRST_RELEASE = "0eb86d6"  # data format 1
 SECOND_RELEASE = "310c4d2"  # data format 1 with more tables
 THIRD_RELEASE = "31237fda"  # version 1.0: distributed rows, buckets, federation
-LEVELS = {FIRST_RELEASE: 1, SECOND_RELEASE: 8, THIRD_RELEASE: 9}  # the feature level of each release
+FOURTH_RELEASE = "56f4824c"  # consent in albums, bound mentions, marks of a bucket's owner
+# The feature level of each release, oldest first.
+LEVELS = {FIRST_RELEASE: 1, SECOND_RELEASE: 8, THIRD_RELEASE: 9, FOURTH_RELEASE: 10}
+*_, LATEST_RELEASE = LEVELS
 
 
 def extract(archive, folder):

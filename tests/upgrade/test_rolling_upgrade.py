@@ -1,7 +1,7 @@
 """Clusters of each release are upgraded while people use them.
 
 At each stage all replicas must be identical, so both versions apply the same commands in the same way. The
-feature level rises only when the last node is upgraded.
+feature level rises only when the last node is upgraded. The small form starts only from the latest release.
 """
 
 from contextlib import asynccontextmanager
@@ -18,14 +18,8 @@ from tests.chaos.distributed import PARTITIONS, holders, place_rows, small_clust
 from tests.chaos.load_clients import LoadClients
 from tests.chaos.processes import ROOT
 from tests.node.node_fixture import NO_LIMITS_FOR_NEW_ACCOUNTS
-from tests.upgrade.releases import (
-    FIRST_RELEASE,
-    LEVELS,
-    SECOND_RELEASE,
-    THIRD_RELEASE,
-    require_tree,
-    unpacked,
-)
+from tests.proof_scale import IS_SMALL
+from tests.upgrade.releases import FIRST_RELEASE, LATEST_RELEASE, LEVELS, require_tree, unpacked
 
 pytestmark = pytest.mark.proof
 
@@ -39,6 +33,10 @@ from storage.directory import DataDirectory
 DataDirectory.open.__func__.__kwdefaults__["partition_count"] = blobs.BLOB_PARTITIONS = {PARTITIONS}
 """
 in_thread = trio.to_thread.run_sync
+
+
+def releases_from(level):
+    return [LATEST_RELEASE] if IS_SMALL else [release for release in LEVELS if LEVELS[release] >= level]
 
 
 class StoredRows:
@@ -68,9 +66,10 @@ async def more_posts(clients):
 
 
 @asynccontextmanager
-async def used_cluster(release, folder, monkeypatch, *, nodes=3, rows="everywhere", flags=()):
+async def used_cluster(release, folder, monkeypatch, *, nodes=3, rows="everywhere"):
     """Yield a cluster of `release` and its clients, which use it until the block ends. The block must upgrade
     all nodes. Then the level must rise, and every node must show all acknowledged writes."""
+    flags = NO_LIMITS_FOR_NEW_ACCOUNTS if LEVELS[release] >= 9 else ()
     async with small_cluster(folder, monkeypatch, *flags) as cluster:
         (folder / "few_in_any_release.py").write_text(FEW_PARTITIONS)
         monkeypatch.setenv("CRASH_PLANTED", str(folder / "few_in_any_release.py"))
@@ -116,20 +115,27 @@ async def require_partial_nodes(cluster):
         assert not absent & (await in_thread(StoredRows, node)).partitions
 
 
-async def test_a_cluster_is_upgraded_node_by_node_under_load(tmp_path, monkeypatch):
-    async with used_cluster(SECOND_RELEASE, tmp_path, monkeypatch) as (cluster, clients):
-        await upgrade_node_by_node(cluster, clients, SECOND_RELEASE)
+@pytest.mark.parametrize("release", releases_from(8))
+async def test_a_cluster_is_upgraded_node_by_node_under_load(release, tmp_path, monkeypatch):
+    async with used_cluster(release, tmp_path, monkeypatch) as (cluster, clients):
+        await upgrade_node_by_node(cluster, clients, release)
 
 
-async def test_a_cluster_with_distributed_rows_is_upgraded_node_by_node_under_load(tmp_path, monkeypatch):
+@pytest.mark.parametrize("release", releases_from(9))
+async def test_a_cluster_with_distributed_rows_is_upgraded_node_by_node_under_load(
+    release, tmp_path, monkeypatch
+):
     """Each partition has three holders, so it takes four nodes for all of them to lack some."""
-    options = {"nodes": 4, "rows": "distributed", "flags": NO_LIMITS_FOR_NEW_ACCOUNTS}
-    async with used_cluster(THIRD_RELEASE, tmp_path, monkeypatch, **options) as (cluster, clients):
+    async with used_cluster(release, tmp_path, monkeypatch, nodes=4, rows="distributed") as (
+        cluster,
+        clients,
+    ):
         await require_partial_nodes(cluster)
-        await upgrade_node_by_node(cluster, clients, THIRD_RELEASE)
+        await upgrade_node_by_node(cluster, clients, release)
         await require_partial_nodes(cluster)
 
 
+@pytest.mark.skipif(IS_SMALL, reason="older releases are left to `make proofs` at full size")
 async def test_an_older_cluster_is_stopped_for_its_upgrade(tmp_path, monkeypatch):
     """Its nodes are killed under load, so their logs are replayed. A node that starts too early says why the
     others are refused, and two upgraded nodes work before the third is back."""

@@ -28,6 +28,7 @@ from tests.upgrade.make_data import (
     blob_files,
     hash_of,
     lasting,
+    note_place,
     photos_in,
     view,
 )
@@ -36,7 +37,8 @@ from tests.upgrade.releases import extract
 from tests.upgrade.surroundings import environment
 
 FIXTURES = ROOT / "tests" / "fixtures"
-LEVEL_1, LEVEL_8, LEVEL_9 = "format-1", "format-1-level-8", "format-1-level-9"
+LEVEL_1, LEVEL_8, LEVEL_9, LEVEL_10 = "format-1", "format-1-level-8", "format-1-level-9", "format-1-level-10"
+LATER_SITES = pytest.mark.parametrize("name", [LEVEL_9, LEVEL_10])
 SOON_S = 60  # nothing has expired by then
 YEARS_S = 3 * 365 * 86400
 
@@ -50,6 +52,7 @@ class StoredSite:
         issued = self.source / "issued.json"
         self.issued = json.loads(issued.read_text()) if issued.exists() else {}
         self.shift_s = int(self.unpack("data") + later_s - time.time())
+        note_place(self.data)
 
     def unpack(self, part):
         """Returns the time of its newest file."""
@@ -156,7 +159,7 @@ def check_delivery(site, peer, ada):
 
 
 def test_every_stored_site_is_opened_here():
-    assert {folder.name for folder in FIXTURES.glob("format-*")} == {LEVEL_1, LEVEL_8, LEVEL_9}
+    assert {folder.name for folder in FIXTURES.glob("format-*")} == {LEVEL_1, LEVEL_8, LEVEL_9, LEVEL_10}
 
 
 @pytest.mark.parametrize("name", [LEVEL_1, LEVEL_8])
@@ -186,8 +189,9 @@ def test_a_backup_of_an_early_release_is_restored(name, tmp_path):
         assert post["comment_count"] == 2  # the third came after the backup
 
 
-def test_a_site_with_albums_an_app_remote_accounts_and_a_bucket_opens(tmp_path):
-    site = StoredSite(LEVEL_9, tmp_path)
+@LATER_SITES
+def test_a_site_with_albums_an_app_remote_accounts_and_a_bucket_opens(name, tmp_path):
+    site = StoredSite(name, tmp_path)
     on_disk = {path.stem for path in blob_files(site.data)}
     with site.run_with_servers() as (node, servers):
         assert node.said("recovered")["entries"] > 0, "the journal is not ahead of the shards"
@@ -202,8 +206,9 @@ def test_a_site_with_albums_an_app_remote_accounts_and_a_bucket_opens(tmp_path):
 
 
 @pytest.mark.slow
-def test_years_later_only_notifications_have_expired_and_the_bucket_is_complete(tmp_path):
-    site = StoredSite(LEVEL_9, tmp_path, YEARS_S)
+@LATER_SITES
+def test_years_later_only_notifications_have_expired_and_the_bucket_is_complete(name, tmp_path):
+    site = StoredSite(name, tmp_path, YEARS_S)
     with site.run_with_servers() as (node, _):
         ada, _, _ = people = sign_in(node)
         swept = json.loads(heliograph("storage", "sweep", "--json", "--data", site.data))
@@ -215,8 +220,9 @@ def test_years_later_only_notifications_have_expired_and_the_bucket_is_complete(
 
 
 @pytest.mark.slow
-def test_a_backup_of_a_site_with_a_bucket_is_restored_without_the_bucket(tmp_path):
-    site = StoredSite(LEVEL_9, tmp_path)
+@LATER_SITES
+def test_a_backup_of_a_site_with_a_bucket_is_restored_without_the_bucket(name, tmp_path):
+    site = StoredSite(name, tmp_path)
     site.restore()
     with site.run(*SITE_FLAGS) as node:
         ada, _, _ = people = sign_in(node)
@@ -229,8 +235,9 @@ def test_a_backup_of_a_site_with_a_bucket_is_restored_without_the_bucket(tmp_pat
 
 
 @pytest.mark.slow
-def test_an_archive_is_imported_into_a_new_site(tmp_path):
-    archive = FIXTURES / LEVEL_9 / "archive.zip"
+@LATER_SITES
+def test_an_archive_is_imported_into_a_new_site(name, tmp_path):
+    archive = FIXTURES / name / "archive.zip"
     with zipfile.ZipFile(archive) as files:
         made_s = timegm(files.getinfo("heliograph.json").date_time)
         expected = {
