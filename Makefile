@@ -18,6 +18,7 @@ TEST_PACKAGES := kcat:kcat pebble:pebble mkfs.btrfs:btrfs-progs exiftool:libimag
 NPM_PROGRAMS := tus-js-client@4
 CONDA_PROGRAMS := docker-compose garage rclone
 PROGRAMS := .programs
+WITH_PROGRAMS := PATH="$$PATH:$(CURDIR)/$(PROGRAMS)/bin" NODE_PATH=$(CURDIR)/$(PROGRAMS)/npm/node_modules
 QUICK  := tests/storage tests/node/http tests/node/images tests/node/web tests/cli/operator/test_operator.py
 SIMULATED := tests/cluster/simulation tests/cluster/raft
 # $(call PYTEST,processes,paths). ONLY=… names one test or file to run instead, alone; only the shell reads it, so any name works.
@@ -29,7 +30,7 @@ SUDO   := $(if $(filter 0,$(shell id -u)),,sudo)
 # A second node on this machine needs an admin listener of its own: a free port, which the commands find by its data.
 ADMIN_PORT := $(if $(filter-out 8000,$(PORT)),--admin 127.0.0.1:0)
 
-.PHONY: help install run demo test test-slow test-programs conda-programs npm-programs proofs proofs-real proofs-simulated test-lowest test-web test-web-needs test-web-programs screenshots reference lint bench bench-needs simulate fuzz chaos clean
+.PHONY: help install run demo check check-tests test test-slow test-programs conda-programs npm-programs proofs proofs-real proofs-simulated test-lowest test-web test-web-needs test-web-programs screenshots reference lint bench bench-needs simulate fuzz chaos clean
 help:
 	@sed -n 's/^\([a-z-]*\):.*## /  make \1	/p' $(MAKEFILE_LIST) | expand -t 20
 
@@ -60,6 +61,14 @@ demo: $(TO_RUN)  ## a throw-away node with twelve people and their pictures; POR
 lint: $(STAMP)  ## style and types
 	$(BIN)/ruff check .; style=$$?; $(BIN)/mypy storage cluster node cli && exit $$style
 
+IS_SLOW := $(filter-out 0,$(SLOW))
+check: $(STAMP) $(if $(IS_SLOW),test-programs npm-programs bench-needs)  ## lint, and the quick tests of what differs from BASE=HEAD; SLOW=1 adds slow tests and small proofs
+	@$(MAKE) --no-print-directory --keep-going --jobs 2 lint check-tests
+
+check-tests:
+	@tests=$$($(BIN)/python -m tests.landing.changes '$(or $(BASE),HEAD)') && $(if $(IS_SLOW),$(WITH_PROGRAMS) PROOFS=small,$(KEEP_MEMORY)) \
+		$(call PYTEST,$$(nproc) + 1,$$tests) $(if $(IS_SLOW),,-m 'not proof and (budget or not slow)')
+
 # More than two tests per core, because quick tests wait half of their time for disks and other processes.
 test: $(STAMP)  ## the quick tests: about three minutes on two cores
 	$(KEEP_MEMORY) $(call PYTEST,2 * $$(nproc) + 1) -m 'not proof and not slow'
@@ -87,7 +96,7 @@ npm-programs: conda-programs
 # One more than there are cores, because proofs wait for disks, elections and restarts most of the time. Each process
 # gets one proof at a time, in the order of tests/proof_scale.py.
 proofs-real: $(STAMP) test-programs npm-programs bench-needs
-	PATH="$$PATH:$(CURDIR)/$(PROGRAMS)/bin" NODE_PATH=$(CURDIR)/$(PROGRAMS)/npm/node_modules PROOFS=$(PROOFS) \
+	$(WITH_PROGRAMS) PROOFS=$(PROOFS) \
 		$(call PYTEST,$$(nproc) + 1,$(addprefix --ignore ,$(SIMULATED))) --dist load --maxschedchunk 1 -m proof
 
 proofs-simulated: $(STAMP)
@@ -125,7 +134,7 @@ bench-needs: $(STAMP)
 		|| echo 'without the packages for the comparison with Redis and PostgreSQL, which is left out'
 
 bench: bench-needs conda-programs  ## the speed table, against Redis, PostgreSQL and nginx where they are installed
-	PATH="$$PATH:$(CURDIR)/$(PROGRAMS)/bin" $(BIN)/python -m bench $(BENCH)
+	$(WITH_PROGRAMS) $(BIN)/python -m bench $(BENCH)
 
 simulate: $(STAMP)  ## 5,000 histories of a cluster in virtual time; SEEDS=… and FROM=… for others
 	$(BIN)/heliograph simulate --seed $(or $(FROM),0) --seeds $(or $(SEEDS),5000) --jobs $(or $(JOBS),2) --minutes 0.5
@@ -136,7 +145,7 @@ fuzz: $(STAMP)  ## images, the HTTP surface, links between nodes, and properties
 	$(BIN)/python -m pytest -m hypothesis --hypothesis-profile=random --numprocesses auto
 
 chaos: $(STAMP) conda-programs  ## five nodes as processes, killed, frozen and cut under load; MINUTES=30
-	PATH="$$PATH:$(CURDIR)/$(PROGRAMS)/bin" $(BIN)/python -m tests.chaos --minutes $(or $(MINUTES),30) $(CHAOS)
+	$(WITH_PROGRAMS) $(BIN)/python -m tests.chaos --minutes $(or $(MINUTES),30) $(CHAOS)
 
 clean:  ## remove the environment, not the data
 	rm -rf $(VENV) $(LOWEST) $(PROGRAMS) build *.egg-info .test-data

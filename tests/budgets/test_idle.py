@@ -46,6 +46,7 @@ async def advance(clock, seconds):
 
 
 @pytest.mark.slow
+@pytest.mark.budget
 def test_an_idle_node_seldom_wakes_up(tmp_path):
     clock, deadlines = trio.testing.MockClock(rate=1), Deadlines()
 

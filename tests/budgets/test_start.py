@@ -36,6 +36,7 @@ main()
 
 
 @pytest.mark.slow
+@pytest.mark.budget
 def test_a_starting_node_imports_few_modules_and_no_heavy_libraries(tmp_path):
     command = [sys.executable, "-c", PROGRAM, "node", "run", "--data", tmp_path / "node", *FREE, *SMALL]
     done = subprocess.run(command, capture_output=True, text=True, env=environment(), timeout=60)

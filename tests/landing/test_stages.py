@@ -26,7 +26,7 @@ def land(tmp_path, monkeypatch, capfd):
     """Return a function that writes tests and runs stages. It returns the exit status, the summary's commands
     by verdict, and the order of the tries."""
     monkeypatch.chdir(tmp_path)
-    for name in ("ONLY", "TESTS", "MAKEFLAGS", "PYTEST_ADDOPTS"):
+    for name in ("ONLY", "MAKEFLAGS", "PYTEST_ADDOPTS"):
         monkeypatch.delenv(name, raising=False)
     monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
     Path("Makefile").write_text(f"override STAMP :=\ninclude {ROOT}/Makefile\n")

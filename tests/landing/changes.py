@@ -1,0 +1,75 @@
+"""Prints the test files that `make check` runs for a change: `python -m tests.landing.changes BASE`.
+
+`tests/` mirrors the source, so a changed file selects the nearest folder of tests. The map is rough on
+purpose, because `.ci/run` runs everything.
+"""
+
+import subprocess
+import sys
+from fnmatch import fnmatch
+from pathlib import Path
+
+TESTS = Path("tests")
+BROWSER = TESTS / "browser"
+ALWAYS = ("budgets", "test_layering.py", "test_structure.py")
+# The folders inside these are subjects of their own, and are not selected with them.
+BROAD = {TESTS / name for name in ("", "cluster", "node", "node/features")}
+STORED = ("storage/test_messages.py", "storage/test_records.py", "upgrade/test_recorded_commands.py")
+ELSEWHERE = {  # changed files: further tests
+    "node/*commands.py": STORED,
+    "node/*rows.py": STORED,
+    "node/social/*": STORED,
+    "node/features/*api.py": ("node/features",),
+    "node/features/*pages.py": ("node/features",),
+    "node/features/*/templates/*": ("node/web",),
+    "node/features/*/words/*": ("node/web",),
+    "node/features/atom/*": ("node/features/community",),
+    "node/features/backup_schedule/*": ("node/operations/backups",),
+    "node/simulation/*": ("cluster/simulation",),
+    "storage/*": ("crash",),
+    "tests/fixtures/*": (*STORED, "upgrade"),
+    "Makefile": ("landing",),
+}
+
+
+def changed_files(base):
+    """Return the files that differ from the commit `base`, also deleted and untracked ones."""
+
+    def listed(*words):
+        done = subprocess.run(["git", *words], capture_output=True, text=True)
+        if done.returncode:
+            sys.exit(f"Cannot compare with BASE={base}: {done.stderr.strip()}")
+        return set(done.stdout.split("\0")[:-1])
+
+    untracked = listed("ls-files", "-z", "--others", "--exclude-standard")
+    return listed("diff", "-z", "--name-only", "--no-renames", base, "--") | untracked
+
+
+def places_for(file):
+    """Return the folders and files of tests that one changed file selects."""
+    if file.endswith(".md"):
+        return [TESTS / "test_docs.py"]
+    nearest = next(folder for folder in (TESTS / file.removeprefix("tests/")).parents if tests_in(folder))
+    further = (name for pattern, names in ELSEWHERE.items() if fnmatch(file, pattern) for name in names)
+    return [nearest, *(TESTS / name for name in further)]
+
+
+def tests_in(place):
+    return [place] if place.is_file() else list(place.glob("test_*.py" if place in BROAD else "**/test_*.py"))
+
+
+def tests_for(files):
+    places = {TESTS / name for name in ALWAYS}.union(*map(places_for, files))
+    return sorted({str(test) for place in places - {BROWSER} for test in tests_in(place)})
+
+
+def main(base):
+    files = changed_files(base)
+    print(f"Files that differ from BASE={base}: {len(files)}", file=sys.stderr)
+    if any(BROWSER in Path(file).parents or "/static/" in file for file in files):
+        print("No browser test runs here. For one: make test-web ONLY=tests/browser/…", file=sys.stderr)
+    print(*tests_for(files))
+
+
+if __name__ == "__main__":
+    main(sys.argv[1])
