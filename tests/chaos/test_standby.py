@@ -1,4 +1,7 @@
-"""A site loses its region, and its standby takes over. Each direction between them takes 80 ms."""
+"""A site loses its region, and its standby takes over. Each direction between them takes 80 ms.
+
+The clock only orders events here. `bench/cases/standby.py` measures the loss and the speed of writes.
+"""
 
 import json
 import time
@@ -16,22 +19,30 @@ ONE_WAY_S = 0.08
 WRITES = 40
 
 
-async def write_s(site, node, user):
-    """Return the lower quartile of the times of writes, which a busy machine changes little."""
-    times = []
-    for number in range(WRITES):
-        began = time.monotonic()
-        answer = await site.http.patch(f"{node.url}/v1/users/me", json={"bio": str(number)}, headers=user)
-        assert answer.status_code == 200, answer.text
-        times.append(time.monotonic() - began)
-    return sorted(times)[WRITES // 4]
+async def write(site, node, user, number):
+    answer = await site.http.patch(f"{node.url}/v1/users/me", json={"bio": str(number)}, headers=user)
+    assert answer.status_code == 200, answer.text
 
 
-def ages(status):
-    (standby,) = status["standbys"]
-    return [
-        float("inf") if standby[name] is None else standby[name] for name in ("entry_age_s", "blob_age_s")
-    ]
+async def copied(site, node, moment):
+    """Return whether the node reports that the standby has the rows, and the photos, of that moment."""
+    age_s = time.monotonic() - moment
+    (standby,) = (await site.status(node))["standbys"]
+    return [standby[name] is not None and standby[name] < age_s for name in ("entry_age_s", "blob_age_s")]
+
+
+async def connect(site, standby):
+    """Restore the line, and wait until the standby has caught up."""
+    site.cluster.proxy.heal()
+    site.cluster.proxy.delay(ONE_WAY_S, *site.cluster.pairs(standby))
+    now = time.monotonic()
+    while not all(await copied(site, site.nodes[0], now)):
+        await trio.sleep(0.2)
+
+
+async def are_all_alive(site):
+    name = 'heliograph_gossip_members{state="alive"}'
+    return await trio.to_thread.run_sync(site.nodes[0].process.metric, name) == len(site.cluster.nodes)
 
 
 @pytest.mark.parametrize("size", [1, 3])
@@ -45,41 +56,47 @@ async def test_a_distant_standby_loses_little_and_takes_over(tmp_path, size):
         session = answer.json()
         ada = {"Authorization": f"Bearer {session['access_token']}"}
         posts = [await site.post(core, ada)]
-        alone_s = await write_s(site, core, ada)
         await cluster.commanded(core, "backup", "create", tmp_path / "b", "--passphrase-file", passphrase)
         standby = await cluster.join(core, settings=("cluster.standby=true",))
         await cluster.commanded(core, "backup", "create", tmp_path / "b", "--passphrase-file", passphrase)
         line = cluster.pairs(standby)
-        cluster.proxy.delay(ONE_WAY_S, *line)
-        await site.until(core, lambda status: max(ages(status)) < 3)
-        with_s = await write_s(site, core, ada)
-        assert with_s < alone_s + ONE_WAY_S  # waiting for the standby would add twice as much
-
-        cluster.proxy.hold(*line)
-        held_at = time.monotonic()
-        posts.append(await site.post(core, ada))
-        assert await write_s(site, core, ada) < alone_s + ONE_WAY_S
-        for node in (core, standby):
-            cut_off_s = time.monotonic() - held_at
-            assert min(ages(await site.status(node))) >= cut_off_s
-        await site.until(core, lambda status: status["healthy"] and status["heard"] == size)
-        cluster.proxy.heal()
-        cluster.proxy.delay(ONE_WAY_S, *line)
-        await site.until(core, lambda status: max(ages(status)) < 3)
+        while True:  # until a write has needed neither the standby nor the detection of its failure
+            await connect(site, standby)
+            cluster.proxy.hold(*line)
+            await write(site, core, ada, 0)
+            if await are_all_alive(site):
+                break
 
         posts.append(await site.post(core, ada))
         posted_at = time.monotonic()
+        for number in range(WRITES):
+            await write(site, core, ada, number)
+        await site.until(core, lambda status: status["healthy"] and status["heard"] == size)
+        for node in (core, standby):
+            assert not any(await copied(site, node, posted_at))
+        await connect(site, standby)
+
+        posts.append(await site.post(core, ada))
         with trio.fail_after(60):
             while not files_of(*site.nodes) <= files_of(standby):
                 await trio.sleep(0.05)
-        photos_s = time.monotonic() - posted_at
-        acknowledged = []
-        while not acknowledged or acknowledged[-1] < acknowledged[0] + 2:
-            bio = {"bio": str(len(acknowledged))}
-            assert (await http.patch(f"{core.url}/v1/users/me", json=bio, headers=ada)).status_code == 200
-            acknowledged.append(time.monotonic())
-        cluster.proxy.cut(*line)
-        lost_at = time.monotonic()
+        acknowledged = WRITES
+
+        async def keep_writing():
+            nonlocal acknowledged
+            while True:
+                await write(site, core, ada, acknowledged + 1)
+                acknowledged += 1
+
+        async with trio.open_nursery() as nursery:  # the standby must follow without a pause in the writes
+            nursery.start_soon(keep_writing)
+            while acknowledged < 2 * WRITES:
+                await trio.sleep(0.05)
+            safe, safe_at = acknowledged, time.monotonic()
+            while not all(await copied(site, standby, safe_at)):
+                await trio.sleep(0.05)
+            cluster.proxy.cut(*line)
+            nursery.cancel_scope.cancel()
         for node in (*site.nodes, standby):
             node.kill()
 
@@ -90,11 +107,7 @@ async def test_a_distant_standby_loses_little_and_takes_over(tmp_path, size):
         assert (await http.post(f"{standby.url}/v1/sessions/refresh", json=refresh)).status_code == 401
         assert (await http.get(f"{standby.url}/v1/users/me", headers=ada)).status_code == 401
         ada = await site.sign_in(standby, "ada")
-        serving_s = time.monotonic() - lost_at
-        last = int((await http.get(f"{standby.url}/v1/users/me", headers=ada)).json()["bio"])
-        rows_s = acknowledged[-1] - acknowledged[last]
-        print(f"{rows_s=:.2f} {photos_s=:.2f} {serving_s=:.1f} {alone_s=:.4f} {with_s=:.4f}")
-        assert rows_s <= 1 and serving_s <= 300
+        assert int((await http.get(f"{standby.url}/v1/users/me", headers=ada)).json()["bio"]) >= safe
         for post in posts:
             assert (await http.get(standby.url + httpx.URL(post["photo_url"]).path)).status_code == 200
 
