@@ -166,6 +166,10 @@ async def download(
 async def _read_plan(node: Node, archive: Archive) -> Plan:
     """Read the table at the end of a plan."""
     with node.database.read() as rows:
+        is_known = blob_references.served(rows, archive.plan) is not None
+    if not is_known:  # its partition may lag behind that of the archive
+        await node.database.require_current(blob_references.blob_partition(archive.plan))
+    with node.database.read() as rows:
         blob = blob_references.served(rows, archive.plan)
         if blob is None:
             raise Problem("unavailable", "this archive has not arrived at this node yet; try again")
