@@ -17,6 +17,12 @@ class InvariantViolated(AssertionError):
     """An invariant does not hold."""
 
 
+async def enough_load(history, posts, operations=0):
+    """Wait until the clients have exceeded these counts, because with fewer the checks prove little."""
+    while len(history.posts) <= posts or len(history.spans) <= operations:
+        await trio.sleep(0.1)
+
+
 async def everything(clients, nodes):
     """Compare the recorded history with the responses of each node, then compare the digests of the nodes."""
     history = clients.history

@@ -35,6 +35,7 @@ async def test_a_growing_cluster_loses_no_acknowledged_write_in_a_kill_and_a_cut
                     await trio.sleep(2)
                     for fault in ("growth", "growth", "kill_and_restart", "cut_one_link"):
                         await faults.bring(fault)
+                    await checks.enough_load(clients.history, posts=20, operations=200)
                     clients.end()
                 await cluster.healthy()
                 await checks.everything(clients, cluster.up)
@@ -44,4 +45,3 @@ async def test_a_growing_cluster_loses_no_acknowledged_write_in_a_kill_and_a_cut
     history = clients.history
     tell(impact_table(history, faults.impacts))
     assert history.availability >= AVAILABILITY_MIN, history.reasons
-    assert len(history.posts) > 20 and len(history.spans) > 200, "too few operations to test anything"

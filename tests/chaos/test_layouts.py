@@ -158,6 +158,7 @@ async def test_layouts_change_under_load_while_nodes_fail(tmp_path, tell):
                     few = ("first_layout", "drain_and_kill")  # with four nodes
                     for step in (*(few if IS_SMALL else steps), "edge_node"):
                         await faults.bring(step)
+                    await checks.enough_load(clients.history, posts=20)
                     clients.end()
                 await cluster.healthy()
                 await checks.everything(clients, cluster.up)
@@ -167,4 +168,3 @@ async def test_layouts_change_under_load_while_nodes_fail(tmp_path, tell):
                 await trio.to_thread.run_sync(cluster.end)
             nursery.cancel_scope.cancel()
     tell(impact_table(clients.history, faults.impacts))
-    assert len(clients.history.posts) > 20, "too few photographs to test anything"

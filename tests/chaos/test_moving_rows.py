@@ -31,10 +31,10 @@ async def test_distributed_rows_survive_growing_and_shrinking_with_kills(tmp_pat
             people.start_soon(clients.live)
             for step in ("distribute", *["grow_and_kill"] * STEPS, *["shrink_and_kill"] * STEPS):
                 await faults.bring(step)
+            await checks.enough_load(clients.history, posts=20)
             clients.end()
         tell(impact_table(clients.history, faults.impacts))
         assert len(cluster.up) == 3 + STEPS
         assert {len(nodes) for partition, nodes in (await holders(cluster)).items() if partition} == {3}
         await checks.everything(clients, cluster.up)
     assert clients.history.availability >= AVAILABILITY_MIN, clients.history.reasons
-    assert len(clients.history.posts) > 20, "too few photographs to test anything"

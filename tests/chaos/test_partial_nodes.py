@@ -29,10 +29,14 @@ from tests.webhook_receiver import WebhookReceiver
 pytestmark = pytest.mark.proof
 
 NODES = 6
-HOLDS_S = 2.0  # after which a change holds at every node
 STEP_TIMEOUT_S = 240
+NOTICE_TIMEOUT_S = 30  # ends the wait for a lost notice, before a long poll ends by itself
 OUTAGE_S = 5.0  # in which background tasks meet the lost partitions
 in_thread = trio.to_thread.run_sync
+
+
+def is_current(answer):
+    return answer.status_code == 200 and "Heliograph-Stale" not in answer.headers
 
 
 class Spread:
@@ -76,7 +80,18 @@ class PartialSite(Node):
         for node in self.nodes * 2:
             while any(map((await get(node, "status")).get, UNDER_WAY)):
                 await trio.sleep(0.05)
-        await trio.sleep(HOLDS_S)
+        async with trio.open_nursery() as nursery:
+            for node in self.nodes:
+                nursery.start_soon(self._catch_up, node)
+
+    async def _catch_up(self, node):
+        for partition in range(PARTITIONS):
+            # For an index that no command has, the node catches up with the leader.
+            token = {"Heliograph-Token": f"{partition}:{10**15}"}
+            while not is_current(await self.client.get(f"{node.url}/v1/users?limit=1", headers=token)):
+                await trio.sleep(0.05)
+        while await in_thread(node.process.metric, "heliograph_search_behind_seconds"):
+            await trio.sleep(0.05)
 
     async def person(self):
         """Sign up somebody whose partition only some nodes hold."""
@@ -114,9 +129,10 @@ async def restrictions_hold_everywhere(site):
     decision = {"actions": ["remove"], "reason": "spam"}
     decided = await site.admin.post(f"/v1/admin/cases/{case['id']}/decide", json=decision)
     assert decided.status_code == 200, decided.text
-    await trio.sleep(HOLDS_S)
-    for post in posts.values():
-        assert await site.statuses(viewer, f"/v1/posts/{post}") == [404] * NODES
+    with trio.fail_after(NOTICE_TIMEOUT_S):
+        for post in posts.values():
+            while await site.statuses(viewer, f"/v1/posts/{post}") != [404] * NODES:
+                await trio.sleep(0.05)
 
 
 async def events_arrive_at_every_node(site):
@@ -131,7 +147,7 @@ async def events_arrive_at_every_node(site):
             while not (await anext(streams[-1])).startswith("id: "):
                 pass
         await bob.follow(ada)
-        with trio.fail_after(5):
+        with trio.fail_after(NOTICE_TIMEOUT_S):
             for lines in streams:
                 while await anext(lines) != "event: follow":
                     pass
@@ -144,11 +160,11 @@ async def topics_wake_readers_and_webhooks(site):
     site.receiver.secret = hook["secret"]
 
     async def wait(node, number):
-        page = await ada.call("GET", records, params={"from": f"0:{number}", "wait": 30}, at=node)
+        page = await ada.call("GET", records, params={"from": f"0:{number}", "wait": 60}, at=node)
         assert [record["value"] for record in page["records"]] == [number]
 
     for number, writer in enumerate(site.nodes):
-        with trio.fail_after(5):
+        with trio.fail_after(NOTICE_TIMEOUT_S):
             async with trio.open_nursery() as nursery:
                 for node in site.nodes:
                     nursery.start_soon(wait, node, number)

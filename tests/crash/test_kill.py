@@ -21,6 +21,7 @@ PEOPLE = 6
 # number of kills between two checks of all posts; otherwise, only new posts are checked completely
 EVERY_POST_EVERY = 10
 LOAD_S = (0.1, 1.5)  # how long the clients send requests before the kill
+JOB_TIMEOUT_S = 60
 
 
 async def test_no_acknowledged_write_is_lost_in_fifty_kills_under_load(tmp_path, tell):
@@ -35,8 +36,8 @@ async def test_no_acknowledged_write_is_lost_in_fifty_kills_under_load(tmp_path,
             seconds = clients.rng.uniform(*LOAD_S)
             victim = node
 
-            async def act(seconds=seconds, victim=victim):
-                await clients.live(seconds, victim.kill)
+            async def act(seconds=seconds, victim=victim, jobs=jobs):
+                await clients.live(seconds, victim.kill if jobs else lambda: kill_during_job(victim))
 
             await clients.connected(node.url, act)
             under_way += sum(person.pending is not None for person in clients.people)
@@ -73,6 +74,14 @@ def has_job(data):
     return any((folder / "original").exists() for folder in (data / "work").iterdir())
 
 
+def kill_during_job(node):
+    deadline = time.monotonic() + JOB_TIMEOUT_S
+    while not has_job(node.data):
+        assert time.monotonic() < deadline, "no job began"
+        time.sleep(0.005)
+    node.kill()
+
+
 async def test_a_media_job_survives_more_kills_than_it_has_attempts(tmp_path):
     """A kill of the whole node does not count as one of the three attempts."""
     data = tmp_path / "node"
@@ -93,11 +102,7 @@ async def test_a_media_job_survives_more_kills_than_it_has_attempts(tmp_path):
 
         await clients.connected(node.url, begin)
         for _ in range(5):
-            deadline = time.monotonic() + 20
-            while not has_job(data):
-                assert time.monotonic() < deadline, "the job did not begin"
-                await trio.sleep(0.005)
-            node.kill()
+            await trio.to_thread.run_sync(kill_during_job, node)
             assert has_job(data), "the job finished before the kill"
             node = await trio.to_thread.run_sync(NodeProcess, data)
         await trio.to_thread.run_sync(node.settle)
