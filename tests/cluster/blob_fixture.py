@@ -26,7 +26,7 @@ from storage.blobs import BlobMissing, Blobs
 from tests.cluster.peers.linked_nodes import make_node, now_ms, running
 
 PARTITIONS = 4
-WAIT_S = 10.0
+WAIT_S = 30.0  # only ends a hang
 
 
 class Rows:

@@ -14,11 +14,10 @@ from cluster.replication.engine import Overloaded, StorageFull
 from cluster.routing import forwarding, read_index
 from cluster.routing.forwarding import NOT_LEADER, STORAGE_FULL
 from cluster.routing.forwarding_state import LEADERLESS_TIMEOUT_MS
-from cluster.routing.read_index import READ_INDEX_TIMEOUT_S
 from cluster.routing.router import Unavailable
 from storage.ids import SEQUENCE_BITS
 from tests.cluster.bank_machine import decode, encode
-from tests.cluster.cluster_fixture import PARTITIONS, add, formed
+from tests.cluster.cluster_fixture import PARTITIONS, WITHIN_S, add, formed
 
 P = 5  # the partition of most tests
 SCOPE = P << SEQUENCE_BITS | 1  # a user of this partition
@@ -38,6 +37,14 @@ def patience(monkeypatch):
 def soon_given_up(patience, monkeypatch):
     """Restore the timeout, for tests in which there is no leader."""
     monkeypatch.setattr("cluster.routing.forwarding_state.LEADERLESS_TIMEOUT_MS", LEADERLESS_TIMEOUT_MS)
+
+
+@pytest.fixture
+def never_given_up(patience, monkeypatch):
+    """A command that waits for one of its timeouts hangs."""
+    monkeypatch.setattr("cluster.routing.forwarding.WRITE_TIMEOUT_MS", 3_600_000)
+    monkeypatch.setattr("cluster.routing.forwarding_state.WRITE_TIMEOUT_MS", 3_600_000)
+    monkeypatch.setattr("cluster.routing.forwarding_state.LEADERLESS_TIMEOUT_MS", 3_600_000)
 
 
 @asynccontextmanager
@@ -111,15 +118,15 @@ async def test_catch_up_shows_writes_of_other_nodes(tmp_path):
 async def test_positions_of_a_token_are_waited_for(tmp_path):
     async with three(tmp_path) as (_, leader, follower, _other):
         done = await leader.router.execute(P, add(7))
-        with trio.fail_after(5):
+        with trio.fail_after(WITHIN_S):
             await follower.router.wait_for((P, done.index))
         assert follower.balance(P) == 7
         sent = await leader.router.execute(P, encode(["give", 2, 7]))
-        with trio.fail_after(5):
+        with trio.fail_after(WITHIN_S):
             await follower.router.wait_for(sent.messages[0])
             await follower.router.wait_for((4000, 10**9))  # an unknown partition is not waited for
         assert follower.balance(2) == 7
-        with trio.fail_after(5):  # positions that were never answered are not waited for
+        with trio.fail_after(WITHIN_S):  # positions that were never answered are not waited for
             await follower.router.wait_for((P, sent.index + 1000))
             await follower.router.wait_for((P, 2, 10**6))
             await follower.router.wait_for((2, P, 1))
@@ -264,19 +271,21 @@ async def _set(event):
     event.set()
 
 
+async def execute(node, command):
+    with trio.fail_after(WITHIN_S):
+        await node.router.execute(P, command)
+
+
 @pytest.mark.slow
-async def test_a_stopped_leader_only_delays_commands(tmp_path):
+async def test_a_stopped_leader_only_delays_commands(tmp_path, never_given_up):
     async with three(tmp_path) as (cluster, leader, follower, other):
         done = 0
-        pauses = []
         writing = True
 
         async def write(node):
             nonlocal done
             while writing:
-                began = trio.current_time()
-                await node.router.execute(P, add())
-                pauses.append(trio.current_time() - began)
+                await execute(node, add())
                 done += 1
 
         async with trio.open_nursery() as nursery:
@@ -290,7 +299,6 @@ async def test_a_stopped_leader_only_delays_commands(tmp_path):
             writing = False
         await cluster.level()
         assert {node.balance(P) for node in cluster.living} == {done}
-        assert max(pauses) < 8
 
 
 @pytest.mark.slow
@@ -319,16 +327,16 @@ async def test_a_leadership_transfer_under_load_fails_no_command(tmp_path):
 
 
 @pytest.mark.slow
-async def test_commands_do_not_wait_for_a_hanging_leader(tmp_path):
+async def test_commands_do_not_wait_for_a_hanging_leader(tmp_path, never_given_up, monkeypatch):
     """Its connections are frozen: nothing breaks, and nothing is answered. Commands that it accepted have no
     effect."""
+    for name in ("PINGS_MISSED_MAX", "SEND_TIMEOUT_S"):  # so that no broken link ends the wait
+        monkeypatch.setattr(f"cluster.peers.link.{name}", 3600)
     async with three(tmp_path) as (cluster, leader, follower, other):
         await follower.router.execute(P, add(5))
         for node in (follower, other):
             cluster.network.freeze(leader, node)
-        began = trio.current_time()
-        await follower.router.execute(P, add(1))
-        assert trio.current_time() - began < 6
+        await execute(follower, add(1))
         for node in (follower, other):
             cluster.network.thaw(leader, node)
         await cluster.agreed(P)
@@ -342,20 +350,18 @@ async def called(cluster, node, leader):
 
 
 @pytest.mark.slow
-async def test_a_request_lost_with_its_link_is_repeated(tmp_path):
+async def test_a_request_lost_with_its_link_is_repeated(tmp_path, never_given_up):
     async with three(tmp_path) as (cluster, leader, follower, _other):
         await follower.router.execute(P, add(5))
         term = leader.engine.leader_status(P).term
-        began = trio.current_time()
         async with trio.open_nursery() as nursery:
             cluster.network.freeze(leader, follower)
             for amount in (1, 10, 100):
-                nursery.start_soon(follower.router.execute, P, add(amount))
+                nursery.start_soon(execute, follower, add(amount))
             await called(cluster, follower, leader)
             await cluster.network.cut(leader, follower)
             cluster.network.thaw(leader, follower)
             cluster.network.join(leader, follower)
-        assert trio.current_time() - began < 5
         await cluster.level()
         assert {node.balance(P) for node in cluster.nodes} == {116}
         if leader.engine.leader_status(P).term == term:
@@ -438,26 +444,32 @@ async def test_a_command_lost_with_its_leader_is_proposed_again(tmp_path):
 
 
 @pytest.mark.slow
-async def test_without_a_majority_writes_fail_and_reads_are_stale(tmp_path, soon_given_up):
+async def test_without_a_majority_writes_fail_and_reads_are_stale(tmp_path, soon_given_up, monkeypatch):
     async with three(tmp_path) as (cluster, leader, follower, other):
         await leader.router.execute(P, add(5))
         await cluster.level()
         await cluster.stop(leader)
         await cluster.stop(other)
         await cluster.until(lambda: follower.engine.leader_status(P).leader is None)
-        began = trio.current_time()
-        assert not await follower.router.catch_up(P)
-        assert trio.current_time() - began < 2 * READ_INDEX_TIMEOUT_S
+        waits, changed = [], follower.router._forwarding.changed
+
+        async def wait_for_leader(partition):
+            await changed(partition)
+            waits.append(partition)
+
+        monkeypatch.setattr(follower.router._forwarding, "changed", wait_for_leader)
+        monkeypatch.setattr("cluster.routing.router.READ_INDEX_TIMEOUT_S", 3600.0)
+        with trio.fail_after(WITHIN_S):
+            assert not await follower.router.catch_up(P)
+        assert not waits
         assert follower.balance(P) == 5 and follower.router.statistics().stale == 1
         with pytest.raises(Unavailable, match="it had no effect") as refused:
             await follower.router.execute(P, add(1))
         assert refused.value.settled
-        began = trio.current_time()
+        waits.clear()
         with pytest.raises(Unavailable):
             await follower.router.execute(P, add(1))
-        assert (
-            trio.current_time() - began < LEADERLESS_TIMEOUT_MS / 2000
-        )  # known for long, so callers do not wait again
+        assert not waits  # known for long, so callers do not wait again
 
 
 @pytest.mark.slow

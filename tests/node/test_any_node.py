@@ -114,7 +114,7 @@ async def test_a_retry_at_another_node_takes_effect_once(tmp_path):
         assert len(made) == 1
 
 
-async def test_without_a_majority_reads_are_stale_and_writes_report_the_known_outcome(tmp_path):
+async def test_without_a_majority_reads_are_stale_and_writes_report_the_known_outcome(tmp_path, monkeypatch):
     async with three_nodes(tmp_path) as (a, b, c):
         ada = await a.sign_up("ada")
         here = session_at(c, ada)
@@ -132,10 +132,13 @@ async def test_without_a_majority_reads_are_stale_and_writes_report_the_known_ou
             ] != "unavailable":
                 pass  # until the last leader notices that its followers are unreachable
         assert "nothing was changed" in answer.json()["detail"]
-        began = trio.current_time()
+        # A read that waits for one of its timeouts now hangs.
+        monkeypatch.setattr("cluster.routing.router.READ_INDEX_TIMEOUT_S", 3600.0)
+        monkeypatch.setattr("cluster.routing.router.CONFIRM_TIMEOUT_S", 3600.0)
+        monkeypatch.setattr("node.runtime.database.CATCH_UP_TIMEOUT_S", 3600.0)
+        monkeypatch.setattr("node.runtime.database.CURRENT_TIMEOUT_S", 3600.0)
         for path in ("/v1/users/me", "/v1/feed", f"/v1/users/{ada.id}"):
             read = await here.ask("GET", path)
             assert read.status_code == 200 and read.headers[STALE] == "true"
-        assert trio.current_time() - began < 2.0
         public = await c.http.get(f"/v1/users/{ada.id}")
         assert public.status_code == 200 and public.headers[STALE] == "true"

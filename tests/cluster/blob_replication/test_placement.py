@@ -9,9 +9,15 @@ from cluster.blob_replication import placement
 from cluster.blob_replication.placement import NotEnoughCopies
 from cluster.peers.errors import PeerRefused
 from cluster.peers.messages import Done, FetchBlob, OfferBlob
-from tests.cluster.blob_fixture import PARTITIONS, cluster
+from tests.cluster.blob_fixture import PARTITIONS, WAIT_S, cluster
 
 DATA = b"photograph" * 1000
+
+
+@pytest.fixture
+def no_timeout(monkeypatch):
+    """A placement that waits for a node that has refused the blob hangs."""
+    monkeypatch.setattr(placement, "PLACE_TIMEOUT_S", 3600.0)
 
 
 async def test_place_returns_when_a_majority_has_the_blob(tmp_path):
@@ -62,23 +68,21 @@ async def test_only_copies_of_voters_are_waited_for(tmp_path):
         await a.placement.place(second, len(DATA) * 2, 1)
 
 
-async def test_one_of_three_nodes_may_be_down(tmp_path):
+async def test_one_of_three_nodes_may_be_down(tmp_path, no_timeout):
     async with cluster(tmp_path, "abc") as (a, b, c):
         c.full = True
         digest = a.put(DATA)
-        with trio.fail_after(2):
+        with trio.fail_after(WAIT_S):
             await a.placement.place(digest, len(DATA), 1)
         assert b.has(digest) and not c.has(digest)
 
 
-async def test_too_few_copies_raise_with_the_errors(tmp_path):
+async def test_too_few_copies_raise_with_the_errors(tmp_path, no_timeout):
     async with cluster(tmp_path, "abc") as (a, b, c):
         b.full = c.full = True
         digest = a.put(DATA)
-        began = trio.current_time()
-        with pytest.raises(NotEnoughCopies) as raised:
+        with trio.fail_after(WAIT_S), pytest.raises(NotEnoughCopies) as raised:
             await a.placement.place(digest, len(DATA), 1)
-        assert trio.current_time() - began < 2  # every node refuses it, so there is nothing to wait for
         assert f"blob {digest.hex()[:8]}…: 1 of 2 copies written" in str(raised.value)
         assert "node 62626262: storage_full" in str(raised.value) and "node 63636363" in str(raised.value)
 

@@ -56,15 +56,15 @@ async def test_a_read_waits_for_a_delayed_commit_until_a_timeout(tmp_path):
             assert unread[0] == 0
 
 
-async def test_a_single_node_is_current_and_ignores_positions_that_it_never_had(tmp_path):
+async def test_a_single_node_is_current_and_ignores_positions_that_it_never_had(tmp_path, monkeypatch):
+    monkeypatch.setattr("node.runtime.database.CATCH_UP_TIMEOUT_S", 3600.0)  # a read that waits hangs
     async with node(tmp_path) as services:
         applied = services.engine.committed_index(3)
         # no command has this index: the token is invented, or refers to lost data
         never = f"3:{applied + 10}"
         for token in (f"3:{applied}", "4000:7", f"3:{applied}, 4:1", "3>4:17", never):
-            began = trio.current_time()
-            assert await services.database.catch_up(token, (3,))
-            assert trio.current_time() - began < CATCH_UP_TIMEOUT_S / 2
+            with trio.fail_after(30):
+                assert await services.database.catch_up(token, (3,))
         assert services.database.ready
 
 
