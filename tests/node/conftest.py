@@ -2,8 +2,14 @@
 
 import pytest
 
+from tests.node.idle_clock import IdleClock
 from tests.node.node_fixture import running
 from tests.node.social.media_fixture import MediaNetwork
+
+
+@pytest.fixture
+def idle_clock():
+    return IdleClock()
 
 
 @pytest.fixture

@@ -122,7 +122,7 @@ async def test_a_body_that_is_too_slow_is_refused_with_408(path):
         assert b"connection: close" in got.lower()
 
 
-async def test_a_slow_body_above_the_minimum_speed_is_accepted():
+async def test_a_slow_body_above_the_minimum_speed_is_accepted(idle_clock):
     async with running_server(make_app(), body_stall_s=0.3, body_stall_bytes=100) as running:
         stream = await running.connect()
         await stream.send_all(

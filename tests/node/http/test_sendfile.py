@@ -171,7 +171,7 @@ async def test_a_disconnected_client_leaves_no_open_descriptor(files):
     assert files.routed == 0 and len(files.observed) >= 4
 
 
-async def test_a_client_that_reads_nothing_is_disconnected_and_a_slow_one_is_not(files):
+async def test_a_client_that_reads_nothing_is_disconnected_and_a_slow_one_is_not(files, idle_clock):
     with open(files.folder / "large", "wb") as large:
         large.truncate(20 * 2**20)
     async with running_server(files.app, send_stall_s=0.6) as running:

@@ -90,7 +90,7 @@ async def test_a_failure_of_the_application_is_a_response(method):
     assert head.startswith(b"HTTP/1.1 500") and bool(body) == (method == b"GET")
 
 
-async def test_nothing_follows_a_part_of_a_response():
+async def test_nothing_follows_a_part_of_a_response(idle_clock):
     """The application gives up sending, and would go on with the next part."""
 
     async def app(scope, receive, send):
@@ -148,7 +148,7 @@ async def test_a_client_that_closes_its_side_after_the_request_gets_the_response
 
 
 @pytest.mark.parametrize("reads", [False, True])
-async def test_a_client_that_leaves_during_the_response_to_an_upload_is_no_error(reads, caplog):
+async def test_a_client_that_leaves_during_the_response_to_an_upload_is_no_error(reads, caplog, idle_clock):
     app = make_app()
 
     @app.post("/large")

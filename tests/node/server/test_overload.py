@@ -152,7 +152,7 @@ async def test_a_connection_closes_after_a_rejection_if_the_client_asked_for_it(
 
 
 @pytest.mark.slow
-async def test_a_burst_is_answered_without_rejections(running):
+async def test_a_burst_is_answered_without_rejections(running, idle_clock):
     """Twelve people open a page with sixty photos each, and a proxy forwards all requests at once."""
     streams = [await running.connect() for _ in range(12 * 60)]
     for stream in streams:
@@ -211,7 +211,7 @@ async def test_nothing_follows_a_part_of_a_rejection(running, monkeypatch):
         assert await read_all(stream) == b"HTTP/1.1 5"
 
 
-async def test_a_turn_ends_with_the_response_and_not_when_the_client_closes(running):
+async def test_a_turn_ends_with_the_response_and_not_when_the_client_closes(running, idle_clock):
     stream = await running.connect()
     await stream.send_all(GET % (b"/ok", b"Connection: close\r\n"))
     with trio.fail_after(LINGER_S / 2):

@@ -246,7 +246,7 @@ async def test_connections_are_counted_and_limited():
         await get_ok(running)
 
 
-async def test_slow_headers_and_idle_connections_are_closed():
+async def test_slow_headers_and_idle_connections_are_closed(idle_clock):
     async with running_server(make_app(), header_s=0.3, idle_s=0.6) as running:
         stream = await running.connect()
         began = trio.current_time()
@@ -265,7 +265,7 @@ async def test_slow_headers_and_idle_connections_are_closed():
 
 
 @pytest.mark.slow
-async def test_clients_that_read_nothing_are_disconnected():
+async def test_clients_that_read_nothing_are_disconnected(idle_clock):
     async with running_server(make_app(), send_stall_s=0.3) as running:
         first = await running.connect()
         await first.send_all(b"GET /large HTTP/1.1\r\nHost: x\r\n\r\n")
@@ -355,7 +355,7 @@ async def test_a_shutdown_ends_long_requests_after_a_timeout():
             await running.ended.wait()
 
 
-async def test_the_listener_stays_open_until_load_balancers_see_the_shutdown():
+async def test_the_listener_stays_open_until_load_balancers_see_the_shutdown(idle_clock):
     async with running_server(make_app(), ready_delay_s=0.5) as running:
         running.shutdown.set()
         await trio.sleep(0.1)
@@ -390,7 +390,7 @@ async def test_no_descriptor_stays_open():
                 await trio.sleep(0.02)
 
 
-async def test_tls_supports_http1_and_http2(tmp_path):
+async def test_tls_supports_http1_and_http2(tmp_path, idle_clock):
     cert, key = tmp_path / "cert.pem", tmp_path / "key.pem"
     make_certificate(cert, key)
     async with running_server(make_app(), tls_cert=str(cert), tls_key=str(key), handshake_s=0.3) as running:
@@ -416,7 +416,7 @@ async def test_tls_supports_http1_and_http2(tmp_path):
             assert await silent.receive_some(10) == b""
 
 
-async def test_tls_connections_end_with_a_closure_alert(tmp_path):
+async def test_tls_connections_end_with_a_closure_alert(tmp_path, idle_clock):
     """Without it, clients cannot tell the end of a response from an attack that cuts it off."""
     cert, key = tmp_path / "cert.pem", tmp_path / "key.pem"
     make_certificate(cert, key)

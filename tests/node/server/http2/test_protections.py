@@ -107,7 +107,9 @@ async def test_uploads_beyond_the_windows_are_refused(tmp_path):
 
 @pytest.mark.parametrize("window", [0, WIDE], ids=["closed windows", "full socket"])
 @pytest.mark.parametrize("path", ["/file", "/bytes/300000"])
-async def test_a_client_that_reads_nothing_takes_little_memory_and_is_cut_off(tmp_path, window, path):
+async def test_a_client_that_reads_nothing_takes_little_memory_and_is_cut_off(
+    tmp_path, window, path, idle_clock
+):
     async with tls_server(tmp_path, send_stall_s=0.2) as running:
         client = await RawClient.connect(running, window=window, is_narrow=True)
         descriptors = len(os.listdir("/proc/self/fd"))
@@ -135,7 +137,7 @@ async def test_postponed_responses_all_arrive_once_the_client_reads(tmp_path):
             assert await client.response(number) == (200, b"x" * 270_000)
 
 
-async def test_opening_a_window_byte_by_byte_does_not_keep_a_response(tmp_path):
+async def test_opening_a_window_byte_by_byte_does_not_keep_a_response(tmp_path, idle_clock):
     async with tls_server(tmp_path, send_stall_s=0.2) as running:
         client = await RawClient.connect(running, window=1)
         number = await client.request("/file")
@@ -146,7 +148,7 @@ async def test_opening_a_window_byte_by_byte_does_not_keep_a_response(tmp_path):
         assert 1 < len(client.bodies[number]) < 100
 
 
-async def test_paused_downloads_hold_up_nothing_and_end_alone(tmp_path):
+async def test_paused_downloads_hold_up_nothing_and_end_alone(tmp_path, idle_clock):
     async with tls_server(tmp_path, send_stall_s=0.2) as running:
         client = await RawClient.connect(running, window=100_000)
         await client.request("/events")
@@ -193,7 +195,7 @@ async def test_ready_responses_leave_together_and_wait_for_no_slow_one(
         assert len(writes) == expected
 
 
-async def test_slow_headers_and_idle_connections_are_closed_despite_pings(tmp_path):
+async def test_slow_headers_and_idle_connections_are_closed_despite_pings(tmp_path, idle_clock):
     async with tls_server(tmp_path, header_s=0.1, idle_s=0.3) as running:
         for beginning in (frame(frames.HEADERS, 0, 3, b"\x82"), frame(frames.HEADERS, 4, 3, bytes(9))[:12]):
             client = await RawClient.connect(running)
@@ -246,7 +248,7 @@ async def test_a_new_certificate_leaves_open_connections_alone(tmp_path):
         assert await client.response(number) == await later.get("/slow") == (200, b"slowly")
 
 
-async def test_a_server_that_stops_says_which_requests_it_finishes(tmp_path, monkeypatch):
+async def test_a_server_that_stops_says_which_requests_it_finishes(tmp_path, monkeypatch, idle_clock):
     monkeypatch.setattr(connection, "GO_AWAY_DELAY_S", 0.1)
     async with tls_server(tmp_path) as running:
         idle, busy, eager = clients = [await RawClient.connect(running) for _ in range(3)]
