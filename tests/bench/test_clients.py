@@ -49,9 +49,11 @@ async def run_load(port_of, status, bodies, headers=b"", client=run):
 
 async def test_the_load_client_counts_responses_and_their_bytes():
     requests = [request("GET", f"/{number}") for number in range(5)]
-    result, requested_paths = await run_load(
-        lambda port: Load(port, requests, connections=2, seconds=0.3, warm_s=0.0), 200, [b"x" * 100_000, b""]
-    )
+    for seconds in (0.3, 3, 30):  # until one of the two connections must have sent five requests
+        load = partial(Load, requests=requests, connections=2, seconds=seconds, warm_s=0.0)
+        result, requested_paths = await run_load(load, 200, [b"x" * 100_000, b""])
+        if sum(result.statuses.values()) >= 2 * len(requests):
+            break
     assert requested_paths == {b"/0", b"/1", b"/2", b"/3", b"/4"}
     assert set(result.require().statuses) == {200}
     assert 0 < result.body_bytes <= 100_000

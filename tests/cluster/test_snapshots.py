@@ -137,6 +137,9 @@ async def test_concurrent_streams_are_limited(tmp_path, monkeypatch):
             nonlocal together, most
             together += 1
             most = max(most, together)
+            with trio.fail_after(30):
+                while most < 2:
+                    await trio.sleep(0.001)
             await trio.testing.wait_all_tasks_blocked(0.01)
             together -= 1
 
@@ -260,7 +263,7 @@ async def test_unknown_partitions_are_refused(tmp_path):
         with pytest.raises(PeerUnreachable):
             await a.snapshots.send(C, PARTITION, 1)
         with pytest.raises(PeerRefused, match="no partition 77"):
-            async with b.snapshots._links.stream(A, FetchSnapshot(77), idle_s=1) as chunks:
+            async with b.snapshots._links.stream(A, FetchSnapshot(77), idle_s=30) as chunks:
                 async for _ in chunks:
                     raise AssertionError("bytes of a partition that there is not")
 
@@ -270,7 +273,7 @@ async def test_a_receiver_that_disconnects_leaves_no_open_reader(tmp_path):
         a.fill(PARTITION, some_notes(50_000, 1))
         links = b.snapshots._links
         with trio.CancelScope() as scope:
-            async with links.stream(A, FetchSnapshot(PARTITION), idle_s=1) as chunks:
+            async with links.stream(A, FetchSnapshot(PARTITION), idle_s=30) as chunks:
                 async for _ in chunks:
                     scope.cancel()
         while a.snapshots.statistics().streaming:

@@ -6,6 +6,7 @@ import pytest
 import trio
 
 from tests.node.cluster_fixture import (
+    READY_S,
     Member,
     apply_layout,
     distributed_cluster,
@@ -25,7 +26,7 @@ async def test_every_node_writes_to_partitions_that_it_lacks(tmp_path):
             await user.follow(users[0])
         post = await users[0].post_photo()
         for user in users[1:]:
-            with trio.fail_after(5):
+            with trio.fail_after(READY_S):
                 while [shown["id"] for shown in await user.feed()] != [post["id"]]:
                     await trio.sleep(0.05)
 

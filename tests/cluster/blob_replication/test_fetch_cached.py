@@ -58,8 +58,9 @@ async def test_a_cached_blob_helps_other_nodes_and_is_taken_over_by_an_owner(tmp
         assert c.read(digest) == DATA and c.has(digest) == 5 and digest not in c.cache
 
 
-async def test_a_slow_source_is_replaced(tmp_path, monkeypatch):
+async def test_a_slow_source_is_replaced(tmp_path, monkeypatch, mock_clock):
     monkeypatch.setattr(fetching, "SOURCE_TIMEOUT_S", 0.3)
+    mock_clock.rate = 1
     async with cluster(tmp_path, "abc") as (a, b, c):
         a.zones = {"a": "attic", "b": "attic", "c": "cellar"}
         digest = a.rows.refer(DATA)
@@ -68,10 +69,13 @@ async def test_a_slow_source_is_replaced(tmp_path, monkeypatch):
 
         async def hang(sender, request):
             asked.append(sender)
+            mock_clock.rate = 1
+            monkeypatch.setattr(fetching, "SOURCE_TIMEOUT_S", 60.0)  # for the next source
             yield DATA[:10]
             await trio.sleep_forever()
 
         b.node.links.serve_stream(FetchBlob, hang)
+        mock_clock.rate = 0  # until the request has arrived
         assert content(await a.fetching.fetch_cached(digest)) == DATA
         assert asked == [a.me] and not list((a.path / "cache" / "new").iterdir())
 

@@ -89,11 +89,13 @@ async def test_without_a_link_a_call_fails_at_once(tmp_path):
                 pass
 
 
-async def test_a_deadline_ends_the_call_and_the_handler(tmp_path):
+async def test_a_deadline_ends_the_call_and_the_handler(tmp_path, mock_clock):
+    mock_clock.rate = 1
     async with pair(tmp_path) as (a, b):
         ended = trio.Event()
 
         async def never(sender, request):
+            mock_clock.rate = 1
             try:
                 await trio.sleep_forever()
             finally:
@@ -104,6 +106,7 @@ async def test_a_deadline_ends_the_call_and_the_handler(tmp_path):
 
         b.links.serve(ReadIndex, never)
         b.links.serve(NodeStatus, quick)
+        mock_clock.rate = 0  # until the request has arrived
         with pytest.raises(PeerSilent):
             await a.links.call(B, ReadIndex((1,)), deadline_s=0.05)
         with trio.fail_after(5):

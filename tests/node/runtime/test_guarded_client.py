@@ -53,8 +53,8 @@ async def test_only_public_addresses_are_connected(tmp_path):
             resolve=internet.resolve, connect=internet.connect, create_tls=lambda: client_tls
         )
 
-        async def size_of(url, bytes_max=10_000):
-            async with client.download(url, bytes_max=bytes_max, timeout_s=1) as reply:
+        async def size_of(url, bytes_max=10_000, timeout_s=30):
+            async with client.download(url, bytes_max=bytes_max, timeout_s=timeout_s) as reply:
                 return reply.status, sum([len(chunk) async for chunk in reply.chunks])
 
         assert await size_of("https://photos.example/1.jpg") == (200, 5000)
@@ -81,7 +81,7 @@ async def test_only_public_addresses_are_connected(tmp_path):
         with pytest.raises(RequestFailed, match="4999 bytes"):
             await size_of("https://photos.example/1.jpg", 4999)
         with pytest.raises(RequestFailed, match="within 1 s"):
-            await size_of("https://photos.example/silent")
+            await size_of("https://photos.example/silent", timeout_s=1)
         await client.aclose()
 
 

@@ -1,5 +1,7 @@
 """Request metrics: what is counted, and which values never become labels."""
 
+from time import perf_counter
+
 import httpx
 
 from node.runtime.metrics import Metrics
@@ -17,6 +19,7 @@ async def test_requests_are_counted_by_route_and_class_of_status():
 
     async with running_server(app) as running, httpx.AsyncClient(base_url=running.url) as client:
         metrics.watch_server(running.server.statistics, "http")
+        began = perf_counter()
         for user_id in (123456, 987654, 5):
             await client.get(f"/users/{user_id}")
         await client.get("/private-path-of-someone")
@@ -32,7 +35,7 @@ async def test_requests_are_counted_by_route_and_class_of_status():
         )
         seconds = {"route": "/users/<id:user_id>", "status": "2xx"}
         assert value("heliograph_http_request_seconds_count", seconds) == 3
-        assert 0 < value("heliograph_http_request_seconds_sum", seconds) < 5
+        assert 0 < value("heliograph_http_request_seconds_sum", seconds) < perf_counter() - began
         assert value("heliograph_http_connections", {"state": "open"}) == 1
         for never in ("123456", "private-path", "INVENTED"):
             assert never not in text

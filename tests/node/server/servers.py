@@ -63,9 +63,9 @@ async def run_plain_hypercorn(app, send):
             )
             port = int(binds[0].rpartition(":")[2])
             stream = await trio.open_tcp_stream("127.0.0.1", port)
-            with trio.move_on_after(2):
+            with trio.move_on_after(30):
                 await send(stream)
-                await trio.sleep(0.5)
+                await trio.sleep_forever()
             nursery.cancel_scope.cancel()
     except BaseExceptionGroup as group:
         return all_errors(group)
