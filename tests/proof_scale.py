@@ -11,7 +11,7 @@ LONGEST = (
     "test_a_version_is_compared_with_itself",
     "test_six_partial_nodes_keep_all_promises",
     "test_no_acknowledged_write_is_lost_in_two_thousand_power_failures",
-    "test_the_guide_leads_to_a_public_site_within_five_minutes",
+    "test_the_guide_leads_to_a_public_site",
     "test_distributed_rows_survive_growing_and_shrinking_with_kills",
     "test_a_cluster_with_distributed_rows_is_upgraded_node_by_node_under_load",
     "test_layouts_change_under_load_while_nodes_fail",
