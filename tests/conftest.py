@@ -27,7 +27,7 @@ from tests.node.node_fixture import PARTITIONS, spread_blobs
 
 COUNTED = "counted"
 UNTIMED = settings(deadline=None, suppress_health_check=[HealthCheck.too_slow])
-settings.register_profile("steady", UNTIMED, derandomize=True, max_examples=20)
+settings.register_profile("steady", UNTIMED, derandomize=True, max_examples=30)
 settings.register_profile("random", UNTIMED, print_blob=True)
 settings.load_profile("steady")
 

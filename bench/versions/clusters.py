@@ -54,10 +54,10 @@ def three_nodes(pair: Pair) -> list[Row]:
 
 
 def six_nodes(pair: Pair) -> list[Row]:
-    count, kills = pair.run.size((6, 6), quick=(6, 2), tiny=(3, 1))
+    kills = pair.run.size(6, quick=2)
     shares, latencies = [], []
     for tree in pair.trees:
-        with _cluster(pair, tree, count) as nodes:
+        with _cluster(pair, tree, 6) as nodes:
             shares.append(max(idle_shares(pair, nodes)))
             latencies.append(_kill_in_turn(nodes, pair.content, kills))
     medians = " and ".join(f"{statistics.median(seconds) * 1000:.0f}" for seconds in reversed(latencies))

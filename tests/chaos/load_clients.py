@@ -17,13 +17,12 @@ import httpx
 import trio
 
 from tests.crash.load_clients import photograph
-from tests.proof_scale import IS_SMALL
 
 PASSWORD = "correct horse battery"
 RESPONSE_TIMEOUT_S = 4.0  # after this time, a client tries another node
 RETRY_DELAY_S = (0.02, 0.5)  # the first and the longest delay before a retry
-PAUSE_S = (0.0, 0.4 if IS_SMALL else 0.15)  # between two operations of one user
-READ_PAUSE_S = (0.0, 0.4 if IS_SMALL else 0.1)
+PAUSE_S = (0.0, 0.15)  # between two operations of one user
+READ_PAUSE_S = (0.0, 0.1)
 SOURCES = ("post", "follow", "like", "comment")
 _numbers = count(1)
 

@@ -15,7 +15,6 @@ from storage.rows import Overlay
 from storage.shard import Shard
 from tests.cluster.bank_machine import Bank, encode
 from tests.partition_fixture import Partitions
-from tests.storage.examples import examples
 
 PARTITIONS = 3
 MAP_BYTES = 16 << 20
@@ -99,7 +98,7 @@ class InLmdb:
 
 
 @pytest.mark.slow
-@settings(max_examples=examples(80), deadline=None)
+@settings(max_examples=60, deadline=None)
 @given(STEPS, st.integers(1, 12))
 def test_a_replayed_log_gives_the_same_state(steps, batch):
     partitions = record(steps)

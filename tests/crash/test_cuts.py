@@ -33,7 +33,7 @@ pytestmark = [
 ]
 
 RUNS = 5
-CUTS_PER_RUN = share(400, 20)
+CUTS_PER_RUN = share(400)
 OPERATIONS_PER_RUN = 50
 REST_EVERY = 20  # number of images between two in which all messages and work are completed
 # The ways in which an injected bug is detected: a failed check, or an error of a store.

@@ -49,11 +49,9 @@ async def test_a_cluster_switches_over_and_back_while_nodes_write_restart_and_jo
         async def write(user):
             while not is_done:
                 post, text = posts[len(written) % len(posts)], f"comment {len(written)} by {user.name}"
-                began = trio.current_time()
                 await user.call("POST", f"/v1/posts/{post['id']}/comments", json={"text": text})
                 written.append(text)
-                # The six nodes share one interpreter, which a fixed pace overloads on a slow machine.
-                await trio.sleep(max(0.1, 4 * (trio.current_time() - began)))
+                await trio.sleep(0.1)
 
         async def start(stack, letter, token=None, *flags):
             node = await stack.enter_async_context(running(tmp_path / letter, *flags, token=token))

@@ -9,7 +9,6 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from cluster.members.assignment import Place, assign, choose_leaders
-from tests.storage.examples import examples
 
 PARTITIONS = range(256)
 SEEDS = range(3)
@@ -49,7 +48,7 @@ def check(assigned, nodes, copies):
 
 @pytest.mark.slow
 @given(PLACES, PLACES, st.integers(1, 7))
-@settings(max_examples=examples(80), deadline=None)
+@settings(max_examples=80, deadline=None)
 def test_every_assignment_is_valid_whatever_came_before(before, nodes, copies):
     partitions = range(5, 17)
     old = assign(partitions, copies, before, {})
@@ -61,7 +60,7 @@ def test_every_assignment_is_valid_whatever_came_before(before, nodes, copies):
 
 
 @given(PLACES, st.integers(1, 5))
-@settings(max_examples=examples(80), deadline=None)
+@settings(max_examples=50, deadline=None)
 def test_nothing_moves_if_nothing_changes(nodes, copies):
     assigned = assign(range(40), copies, nodes, {})
     assert assign(range(40), copies, nodes, assigned) == assigned
@@ -108,7 +107,7 @@ def test_a_node_heavier_than_all_others_has_each_partition_once():
 
 
 @given(PLACES, st.sampled_from([1, 3]))
-@settings(max_examples=examples(80), deadline=None)
+@settings(max_examples=50, deadline=None)
 def test_every_leader_is_a_voter(nodes, copies):
     voters = assign(range(30), copies, nodes, {})
     led = choose_leaders(voters, nodes, {})

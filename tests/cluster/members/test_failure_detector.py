@@ -19,7 +19,6 @@ from cluster.members.failure_detector import (
     StateChanged,
 )
 from cluster.raft.messages import MEMBERS_MAX
-from tests.storage.examples import examples
 
 ME, ADA, BOB, CAM = (letter * 16 for letter in (b"m", b"a", b"b", b"c"))
 NOW = 1_800_000_000_000
@@ -162,7 +161,7 @@ signs = st.tuples(st.sampled_from(["frame", "clock", "made", "cut", "tick"]), st
 
 
 @given(st.lists(st.tuples(signs, st.integers(0, 400), st.integers(-2000, 2000)), max_size=60))
-@settings(max_examples=examples(100), deadline=None)
+@settings(max_examples=100, deadline=None)
 def test_events_report_every_change(script):
     """A listener that follows the events knows all states."""
     detector = FailureDetector(ME)

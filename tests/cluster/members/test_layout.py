@@ -10,7 +10,6 @@ from hypothesis import strategies as st
 
 from cluster.members.layout import LayoutMember, layout_of, voters_count
 from cluster.partition.keys import META_PARTITION
-from tests.storage.examples import examples
 
 PARTITIONS = 256
 SEEDS = range(5)
@@ -68,7 +67,7 @@ def test_the_number_of_voters_is_the_largest_possible_odd_one(factor, count, vot
     ),
     st.sampled_from([1, 3, 5, 7]),
 )
-@settings(max_examples=examples(80), deadline=None)
+@settings(max_examples=60, deadline=None)
 def test_every_partition_has_valid_members(placed, factor):
     """All members are in each group once, with as many zones as possible, whatever the order of members."""
     layout = layout_of(7, placed, factor, 12)

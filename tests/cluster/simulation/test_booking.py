@@ -22,5 +22,4 @@ def test_seats_are_given_once_and_in_order():
 
 @pytest.mark.proof
 def test_seats_are_given_once_and_in_order_in_many_histories():
-    options = Options(nodes=0, seconds=25, partitions=4, clients=8, pause_ms=100)
-    run(range(share(100, 20)), options, processes=2)
+    run(range(share(100)), Options(nodes=0, seconds=25, partitions=4, clients=8, pause_ms=100), processes=2)

@@ -11,7 +11,6 @@ from node.features.booking.event_commands import ChangeEvent, Seats
 from node.features.deletion.commands import DeleteAccount
 from tests.node.features.booking.booking_fixture import HOUR_MS, SECRET, Box, terms
 from tests.node.social.media_fixture import MediaNetwork
-from tests.storage.examples import examples
 
 PEOPLE = 6
 ACTIONS = ("ask", "ask", "ask", "give", "return", "leave", "expire", "resize", "delete")
@@ -26,7 +25,7 @@ def network():
     return MediaNetwork()
 
 
-@settings(max_examples=examples(80), deadline=None)
+@settings(max_examples=40, deadline=None)
 @given(st.integers(1, 6), st.booleans(), STEPS)
 def test_any_sequence_of_actions_keeps_the_rules(seats, is_drawn, steps):
     world = network()

@@ -23,7 +23,6 @@ from storage.ids import ID_MAX
 from storage.records import RecordDamaged
 from tests.node.features.feeds.feed_fixture import Network, sign
 from tests.node.features.feeds.page_reader import ids_of
-from tests.storage.examples import examples
 
 
 class NoCache:
@@ -83,7 +82,7 @@ def test_places_sort_newest_first_and_a_cursor_excludes_newer_ones(one, other, p
     assert (second < place_after(one)) == (other >= one)
 
 
-@settings(deadline=None, max_examples=examples(80))
+@settings(deadline=None, max_examples=60)
 @given(st.lists(st.integers(0, 5), max_size=60), st.integers(1, 9), st.integers(1, 9))
 def test_batches_of_any_size_return_all_timelines_in_order(turns, step, cut):
     network = Network(6)

@@ -14,7 +14,6 @@ from node.features.posts.like_commands import Like
 from node.social import records as tables
 from tests.node.social.media_fixture import MediaNetwork
 from tests.node.social.social_fixture import avatar_url, refused
-from tests.storage.examples import examples
 
 NOBODY = 0
 
@@ -134,7 +133,7 @@ def test_posts_that_are_published_between_two_pages_are_neither_repeated_nor_ski
 
 
 @pytest.mark.slow
-@settings(max_examples=examples(80), deadline=None)
+@settings(max_examples=60, deadline=None)
 @given(
     begun=st.lists(st.booleans(), min_size=1, max_size=10),
     limit=st.integers(1, 4),

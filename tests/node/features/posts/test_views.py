@@ -13,7 +13,6 @@ from node.social.media import SIGNED_S, SIGNED_STEP_S, signed_until
 from node.social.records import Avatar, PostMedia
 from tests.node.features.feeds.feed_fixture import NOW, Network, picture, sign
 from tests.node.features.feeds.page_reader import decode
-from tests.storage.examples import examples
 
 
 class NoCache:
@@ -46,7 +45,7 @@ def rendered(network, feeds, viewer, post, now=NOW):
 
 
 @pytest.mark.slow
-@settings(deadline=None, max_examples=examples(150))
+@settings(deadline=None, max_examples=150)
 @given(
     caption=TEXT,
     location=TEXT,

@@ -14,7 +14,6 @@ from node.runtime import account_links
 from node.runtime.tokens import Signer, TokenError
 from node.web.qr_code import QUIET, qr_code
 from tests.node.features.sign_in.authenticator import Authenticator
-from tests.storage.examples import examples
 
 SIGNER = Signer(bytes(32))
 RFC_SECRET = b"12345678901234567890"
@@ -115,7 +114,7 @@ SITE = passkeys.RelyingParty("photos.example", "https://photos.example")
 
 
 @pytest.mark.slow
-@settings(max_examples=examples(100), deadline=None)
+@settings(max_examples=100, deadline=None)
 @given(st.data())
 def test_malformed_passkeys_are_rejected(data):
     """Whatever an authenticator sends, the only error is BadPasskey: others would be reported as bugs."""

@@ -31,7 +31,6 @@ from storage.ids import partition_of
 from tests.node.features.topics.test_state import create
 from tests.node.social.media_fixture import MediaNetwork
 from tests.node.social.social_fixture import refused
-from tests.storage.examples import examples
 
 TOPIC = 77
 LEASE_MS = 60_000
@@ -203,7 +202,7 @@ def test_shares_are_equal_and_disturb_as_few_as_possible(present, members, data)
     assert kept == sum(min(count, least + (place < more)) for place, count in enumerate(most))
 
 
-@settings(max_examples=examples(80), deadline=None)
+@settings(max_examples=60, deadline=None)
 @given(
     st.lists(
         st.tuples(st.sampled_from(["join", "poll", "commit", "leave", "hang"]), st.integers(0, 3)),

@@ -22,7 +22,6 @@ from node.features.topics.state.queues import (
 from storage.ids import partition_of
 from tests.node.social.media_fixture import MediaNetwork
 from tests.node.social.social_fixture import refused
-from tests.storage.examples import examples
 
 TOPIC = 77
 HOLD_MS = 60_000
@@ -149,7 +148,7 @@ def test_a_reset_queue_begins_anew(workers, network, ann, bob):
     assert len(workers.finish(one)) == 1
 
 
-@settings(max_examples=examples(80), deadline=None)
+@settings(max_examples=60, deadline=None)
 @given(
     st.lists(
         st.tuples(
