@@ -1,6 +1,7 @@
 """How many kills, cuts and seeds the proofs try, and in which order they start.
 
-`make proofs` runs them in full. With `PROOFS=small`, as in `.ci/run`, every proof runs too, but tries less.
+`make proofs` runs them in full. With `PROOFS=small`, as in `.ci/run`, they try less, and upgrade only
+from the latest release.
 """
 
 import os
@@ -20,9 +21,9 @@ LONGEST = (
 )
 
 
-def share(count, parts=10):
+def share(count):
     """Return how many of `count` kills, cuts or seeds this run tries."""
-    return -(-count // parts) if IS_SMALL else count
+    return -(-count // 10) if IS_SMALL else count
 
 
 def in_order(tests):

@@ -43,6 +43,6 @@ def test_operations_leave_enough_copies():
 
 @pytest.mark.proof
 def test_operations_leave_enough_copies_in_many_histories(tell):
-    total = run(range(share(200, 20)), LONG, processes=2)
+    total = run(range(share(200)), LONG, processes=2)
     tell(total)
-    assert total.departures >= share(100, 20) and total.surplus_deleted >= share(1_000, 20)
+    assert total.departures >= share(100) and total.surplus_deleted >= share(1_000)

@@ -16,7 +16,7 @@ from cluster.simulation.world import World
 from node.simulation.workload import SocialApplication
 from tests.proof_scale import share
 
-SEEDS = range(share(300, 20))
+SEEDS = range(share(300))
 SECONDS = 60
 PROCESSES = 2
 # The minimum of each event in all histories together. With fewer, the test would prove little.
@@ -42,7 +42,7 @@ def test_all_invariants_hold_in_simulated_histories(tell):
     tell(total)
     assert not failed, "\n" + "\n".join(failed)
     assert not little, "too little happened:\n" + "\n".join(little)
-    both = {name: (getattr(total, name), share(getattr(LEAST, name), 20)) for name in LEAST.__struct_fields__}
+    both = {name: (getattr(total, name), share(getattr(LEAST, name))) for name in LEAST.__struct_fields__}
     assert not {name: pair for name, pair in both.items() if pair[0] < pair[1]}, "too little happened"
 
 
