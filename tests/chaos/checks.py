@@ -11,6 +11,7 @@ PAGE = 100
 REST_TIMEOUT_S = 240.0  # for pending jobs, messages and work to finish
 UNDER_WAY = ("messages_under_way", "partitions_working", "media_jobs_running", "media_jobs_waiting")
 FEED_TIMEOUT_S = 30.0  # for new posts to appear in the feeds of all nodes
+LOAD_TIMEOUT_S = 180
 
 
 class InvariantViolated(AssertionError):
@@ -19,7 +20,9 @@ class InvariantViolated(AssertionError):
 
 async def enough_load(history, posts, operations=0):
     """Wait until the clients have exceeded these counts, because with fewer the checks prove little."""
+    deadline = trio.current_time() + LOAD_TIMEOUT_S
     while len(history.posts) <= posts or len(history.spans) <= operations:
+        assert trio.current_time() < deadline, f"the clients make no progress: {history.reasons}"
         await trio.sleep(0.1)
 
 

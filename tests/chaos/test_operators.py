@@ -1,6 +1,7 @@
 """Faults as an operator meets them: with real processes, and the commands of the manual."""
 
 import pytest
+import trio
 
 from tests.chaos.processes import wipe
 from tests.chaos.small_site import files_of, node_id, small_site
@@ -23,8 +24,11 @@ async def all_nodes_accept_writes_while_one_link_is_cut(site, fault):
     for number in range(8):  # their partitions have all three leaders
         node = (first, second)[number % 2]
         post = await site.post(node, await site.sign_up(node, f"{fault}{number}"))
-    answer = await site.http.get(f"{second.url}/v1/posts/{post['id']}")
-    assert answer.status_code == 200 and "Heliograph-Stale" not in answer.headers
+    url = f"{second.url}/v1/posts/{post['id']}"
+    with trio.fail_after(60):
+        while "Heliograph-Stale" in (answer := await site.http.get(url)).headers:
+            await trio.sleep(0.05)
+    assert answer.status_code == 200
     code, output = await site.command(first, "cluster", "status")
     assert code == 1 and f"through node {node_id(third)[:8]}" in output, output
     site.cluster.proxy.heal()

@@ -235,7 +235,7 @@ async def test_a_deleted_account_is_hidden_and_its_name_stays_reserved(node):
 
 
 async def test_wrong_passwords_from_one_address_do_not_lock_the_owner_out(tmp_path):
-    """One address may try ten passwords per minute. The owner signs in from another address."""
+    """One address may try ten passwords. The owner signs in from another address."""
     async with running(tmp_path / "data", "limits.sign_in_count=10", "limits.sign_in_window_s=86400") as node:
         await node.sign_up("owner")
         wrong = {"username": "owner", "password": "not the password"}
