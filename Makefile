@@ -65,9 +65,10 @@ IS_SLOW := $(filter-out 0,$(SLOW))
 check: $(STAMP) $(if $(IS_SLOW),test-programs npm-programs bench-needs)  ## lint, and the quick tests of what differs from BASE=HEAD; SLOW=1 adds slow tests and small proofs
 	@$(MAKE) --no-print-directory --keep-going --jobs 2 lint check-tests
 
+# Fewer processes with proofs, because these run in any order here, and three large ones overload their nodes.
 check-tests:
 	@tests=$$($(BIN)/python -m tests.landing.changes '$(or $(BASE),HEAD)') && $(if $(IS_SLOW),$(WITH_PROGRAMS) PROOFS=small,$(KEEP_MEMORY)) \
-		$(call PYTEST,$$(nproc) + 1,$$tests) $(if $(IS_SLOW),,-m 'not proof and (budget or not slow)')
+		$(call PYTEST,$$(nproc) $(if $(IS_SLOW),,+ 2),$$tests) $(if $(IS_SLOW),,-m 'not proof and (budget or not slow)')
 
 # More than two tests per core, because quick tests wait half of their time for disks and other processes.
 test: $(STAMP)  ## the quick tests: about three minutes on two cores

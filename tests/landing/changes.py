@@ -15,10 +15,16 @@ ALWAYS = ("budgets", "test_layering.py", "test_structure.py")
 # The folders inside these are subjects of their own, and are not selected with them.
 BROAD = {TESTS / name for name in ("", "cluster", "node", "node/features")}
 STORED = ("storage/test_messages.py", "storage/test_records.py", "upgrade/test_recorded_commands.py")
+INTERFACES = ("test_docs.py", "upgrade/test_interfaces.py")
 ELSEWHERE = {  # changed files: further tests
     "node/*commands.py": STORED,
     "node/*rows.py": STORED,
+    "node/*/state/*": STORED,
     "node/social/*": STORED,
+    "cluster/partition/*": STORED,
+    "cli/*": INTERFACES,
+    "node/*api.py": INTERFACES,
+    "node/runtime/settings.py": INTERFACES,
     "node/features/*api.py": ("node/features",),
     "node/features/*pages.py": ("node/features",),
     "node/features/*/templates/*": ("node/web",),
@@ -26,6 +32,7 @@ ELSEWHERE = {  # changed files: further tests
     "node/features/atom/*": ("node/features/community",),
     "node/features/backup_schedule/*": ("node/operations/backups",),
     "node/simulation/*": ("cluster/simulation",),
+    "cluster/*": ("cluster/simulation",),
     "storage/*": ("crash",),
     "tests/fixtures/*": (*STORED, "upgrade"),
     "Makefile": ("landing",),

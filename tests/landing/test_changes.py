@@ -22,7 +22,7 @@ def in_the_checkout(monkeypatch, pytestconfig):
         ("node/features/saved/commands.py", {"node/features/saved", "storage", "upgrade"}),
         ("node/server/new.py", {"node/server", "node/server/http2"}),
         ("node/app.py", {"node"}),
-        ("cluster/replication/engine.py", {"cluster"}),
+        ("cluster/replication/engine.py", {"cluster", "cluster/simulation"}),
         ("tests/cluster/raft/stories/new.txt", {"cluster/raft"}),
         ("node/features/saved/README.md", {"."}),
         ("setup.cfg", {"."}),
