@@ -10,7 +10,8 @@ import os
 import signal
 import threading
 import traceback
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
+from pathlib import Path
 
 import trio
 
@@ -34,6 +35,7 @@ def limited(name, timeout_s, output):
                     places = (f"{os.path.basename(frame.filename)}:{frame.lineno}" for frame in stack)
                     print(f"{task.name}: {' > '.join(places)}", file=file)
         faulthandler.dump_traceback(output)
+        _kill_descendants(os.getpid())
         os._exit(1)
 
     signal.signal(signal.SIGALRM, give_up)
@@ -45,6 +47,17 @@ def limited(name, timeout_s, output):
     finally:
         signal.alarm(0)
         faulthandler.cancel_dump_traceback_later()
+
+
+def _kill_descendants(pid):
+    """End the nodes of a test, which would otherwise take the cores from all later tests."""
+    for thread in Path(f"/proc/{pid}/task").iterdir():
+        with suppress(OSError):  # the thread has just ended
+            for child in map(int, (thread / "children").read_text().split()):
+                with suppress(OSError):
+                    os.kill(child, signal.SIGSTOP)  # so that it replaces none of its workers
+                    _kill_descendants(child)
+                    os.kill(child, signal.SIGKILL)
 
 
 @contextmanager

@@ -21,6 +21,7 @@ class OutcomeWriter:
         self._path = path
         self._ended, self._passed = set(), 0
         self._failed, self._uncollected = {}, {}
+        self._ends_badly = {}  # by worker: whether its latest teardown has failed
 
     def pytest_collectreport(self, report):
         if report.failed:
@@ -28,14 +29,21 @@ class OutcomeWriter:
 
     def pytest_runtest_logreport(self, report):
         self._passed += report.passed and report.when == "call"
-        if report.failed:  # also if its worker has died, after which there is no teardown
-            self._failed.setdefault(report.nodeid, _reason(report))
-        if report.failed or report.when == "teardown":
+        if report.when == "teardown":
+            # Fixtures that tests share end with the last of them, but any of them may be the cause.
+            has_failed = report.failed and report.nodeid not in self._failed
+            self._ends_badly[getattr(report, "worker_id", None)] = has_failed
+            if has_failed:
+                self._failed.setdefault(report.nodeid.partition("::")[0], _reason(report))
+        elif report.failed:
+            self._failed[report.nodeid] = _reason(report)
+        if report.failed or report.when == "teardown":  # a worker that has died reports no teardown
             self._ended.add(report.nodeid)
 
     def pytest_sessionfinish(self, session, exitstatus):
+        has_run_all = exitstatus in (0, 1) and len(self._ended) == session.testscollected > 0
         outcome = {
-            "is_complete": exitstatus in (0, 1) and len(self._ended) == session.testscollected > 0,
+            "is_complete": has_run_all and not any(self._ends_badly.values()),
             "passed": self._passed,
             "failed": self._failed,
             "uncollected": self._uncollected,

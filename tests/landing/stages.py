@@ -20,7 +20,15 @@ from typing import NamedTuple
 
 from tests.landing.outcome import VARIABLE
 
-SIMULATIONS = ("tests/cluster/simulation/", "tests/cluster/raft/", "tests/cli/operator/test_simulate.py")
+SIMULATIONS = (  # and replays of logs, which reveal a fault if they fail only sometimes
+    "tests/cli/operator/test_simulate.py",
+    "tests/cluster/members/test_reconcile",
+    "tests/cluster/raft/",
+    "tests/cluster/simulation/",
+    "tests/cluster/test_exactly_once.py",
+    "tests/cluster/test_replay.py",
+    "tests/upgrade/test_recorded_commands.py",
+)
 REPEATS_S_MAX = 900  # no repeat begins later, so that hundreds of failures still get their summary
 
 PASSED_ALONE = "Failed, then passed alone. Each is a fault to fix"
@@ -38,7 +46,7 @@ class Run:
     seconds: float
     is_complete: bool = False
     passed: int = 0
-    failed: dict[str, str] = field(default_factory=dict)  # test: reason
+    failed: dict[str, str] = field(default_factory=dict)  # test, or module after a failed teardown: reason
     uncollected: dict[str, str] = field(default_factory=dict)  # module: reason
 
 
@@ -63,7 +71,7 @@ def judge(stage, repeats_deadline):
     """Yield the failures of a stage, each after its second try if it gets one."""
     failed = stage.uncollected | stage.failed
     if stage.status and not (stage.is_complete and failed):
-        reason = "It ended before all tests had run." if failed else "See its output above."
+        reason = "It left tests out, or its final teardown failed." if failed else "See its output above."
         yield Failure(NO_SECOND_TRY, stage.command, reason)
     for test, reason in sorted(failed.items()):
         command = f"ONLY={shlex.quote(test)} {stage.command}"

@@ -1,5 +1,6 @@
 """The verdicts of `.ci/run`, with the real Makefile and pytest on a few broken tests."""
 
+import subprocess
 import sys
 from pathlib import Path
 
@@ -26,7 +27,7 @@ def land(tmp_path, monkeypatch, capfd):
     """Return a function that writes tests and runs stages. It returns the exit status, the summary's commands
     by verdict, and the order of the tries."""
     monkeypatch.chdir(tmp_path)
-    for name in ("ONLY", "MAKEFLAGS", "PYTEST_ADDOPTS"):
+    for name in ("ONLY", "MAKEFLAGS", "PYTEST_ADDOPTS", "PYTEST_XDIST_WORKER"):
         monkeypatch.delenv(name, raising=False)
     monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
     Path("Makefile").write_text(f"override STAMP :=\ninclude {ROOT}/Makefile\n")
@@ -66,11 +67,42 @@ def test_sound(): is_first_try("sound")
 def test_a_second_try_that_fails_or_is_skipped_fails_the_run(land):
     source = """
 def test_skips(): pytest.fail() if is_first_try("skips") else pytest.skip()
-def test_teardown(request): request.addfinalizer(lambda: is_first_try("teardown") / 0)
+def test_wrong(): is_first_try("wrong") / 0
 """
-    commands = [f"ONLY=tests/test_a.py::test_{name} make test" for name in ("skips", "teardown")]
-    expected = 1, {stages.FAILED_TWICE: commands}, ["skips", "teardown"] * 2
+    commands = [f"ONLY=tests/test_a.py::test_{name} make test" for name in ("skips", "wrong")]
+    expected = 1, {stages.FAILED_TWICE: commands}, ["skips", "wrong"] * 2
     assert land({"test_a.py": source}, "make test") == expected
+
+
+@pytest.mark.parametrize(
+    ("scope", "verdict", "command"),
+    [
+        ("module", stages.FAILED_TWICE, "ONLY=tests/test_a.py make test"),
+        ("session", stages.NO_SECOND_TRY, "make test"),
+    ],
+)
+def test_the_last_test_does_not_excuse_a_shared_fixture_that_cannot_end(land, scope, verdict, command):
+    source = f"""
+@pytest.fixture(scope={scope!r})
+def node(request): request.addfinalizer(lambda: 1 / 0)
+def test_cause(node): pass
+def test_innocent(): pass
+"""
+    status, verdicts, _ = land({"test_a.py": source, "test_b.py": "def test_last(): pass"}, "make test")
+    assert (status, verdicts[verdict]) == (1, [command])
+
+
+def test_a_test_that_hangs_leaves_no_process():
+    program = """
+import subprocess
+from tests import hangs
+node = subprocess.Popen(["sh", "-c", "sleep 100 & echo >&2; wait"], stderr=subprocess.PIPE)
+node.stderr.readline()
+with hangs.limited("The test", 1, 1): node.wait()
+"""
+    # The output ends only when every process that shares it has ended.
+    done = subprocess.run([sys.executable, "-c", program], cwd=ROOT, stdout=subprocess.PIPE, timeout=60)
+    assert done.returncode == 1 and b"The test did not end" in done.stdout
 
 
 def test_lint_simulations_and_imports_get_no_second_try_and_stop_nothing(land):
