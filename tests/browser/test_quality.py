@@ -7,11 +7,9 @@ import pytest
 from playwright.sync_api import expect
 
 from tests.browser.api_users import photographs
-from tests.browser.conftest import DESK, PHONE
+from tests.browser.conftest import DESK, PATIENCE_MS, PHONE, POLL_MS
 
 SHIFT_MAX = 0.1
-LARGEST_PAINT_MS_MAX = 1500
-VISITS_MAX = 5
 BEFORE_PHOTO_BYTES_MAX = 60 * 1024
 # "Slow 4G" of performance audits: 1.6 Mbit/s down, 750 kbit/s up, a round trip of 150 ms.
 SLOW_4G = {
@@ -96,37 +94,24 @@ def test_axe_finds_no_serious_problems(visit, active_user, url, device):
 
 
 WATCH = """
-    window.seen = { shift: 0, paint: 0, what: "" };
+    window.seen = { shift: 0, paint: 0, url: "" };
     new PerformanceObserver((list) => {
         for (const entry of list.getEntries()) if (!entry.hadRecentInput) window.seen.shift += entry.value;
     }).observe({ type: "layout-shift", buffered: true });
     new PerformanceObserver((list) => {
         const last = list.getEntries().at(-1);
         window.seen.paint = last.startTime;
-        window.seen.what = last.element?.outerHTML.slice(0, 300) ?? "";
+        window.seen.url = last.url;
     }).observe({ type: "largest-contentful-paint", buffered: true });
 """
 
 
 @pytest.mark.parametrize("device", [PHONE, DESK], ids=["phone", "desk"])
-def test_the_layout_is_stable_and_the_largest_paint_is_early_on_slow_4g(visit, active_user, device, tell):
+def test_the_layout_is_stable_on_slow_4g_and_the_photo_needs_two_round_trips(
+    visit, active_user, device, tell
+):
     with visit(device) as browser:
         browser.open_session(active_user)
-        state = browser.context.storage_state()
-    # Other tests use the same cores, so the quickest of a few visits counts.
-    visits = []
-    while len(visits) < VISITS_MAX and not any(paint < LARGEST_PAINT_MS_MAX for paint, _ in visits):
-        visits.append(first_visit(visit, device, state))
-    paint, shift = min(visits)
-    tell(f"largest paint {paint:.0f} ms, layout shift {shift:.4f}")
-    assert shift < SHIFT_MAX
-    assert paint < LARGEST_PAINT_MS_MAX
-
-
-def first_visit(visit, device, state):
-    """Visit the feed with empty caches as a user who is signed in. Returns the time of the largest paint and
-    the layout shift."""
-    with visit(device, storage_state=state) as browser:
         page = browser.page()
         page.add_init_script(WATCH)
         network = page.context.new_cdp_session(page)
@@ -134,13 +119,35 @@ def first_visit(visit, device, state):
         network.send("Network.emulateNetworkConditions", SLOW_4G)
         page.goto(browser.url)
         page.wait_for_load_state("networkidle")
-        paint = page.evaluate("window.seen")
+        largest = page.evaluate("window.seen")
         network.send("Network.emulateNetworkConditions", {**SLOW_4G, "downloadThroughput": -1, "latency": 0})
         for _ in range(8):
             page.mouse.wheel(0, 700)
             page.wait_for_load_state("networkidle")
-        assert "<img" in paint["what"], "the largest paint is not a photo"
-        return paint["paint"], page.evaluate("window.seen.shift")
+        shift = page.evaluate("window.seen.shift")
+    tell(f"largest paint {largest['paint']:.0f} ms, layout shift {shift:.4f}")
+    assert shift < SHIFT_MAX
+    assert "/media/" in largest["url"], "the largest paint is not a photo"
+    with visit(device, service_workers="block") as browser:
+        browser.open_session(active_user)
+        require_paint_after_two_round_trips(browser, largest["url"])
+
+
+def require_paint_after_two_round_trips(browser, photo_url):
+    """Answer the page, then the photo and the styles that are requested by then, and nothing else."""
+    page, held = browser.context.new_page(), {}
+    page.add_init_script(WATCH)
+    page.route(f"{browser.url}/*/**", lambda route: held.update({route.request.url: route}))
+    page.goto(browser.url, wait_until="commit")
+    for _ in range(PATIENCE_MS // POLL_MS):
+        styles = [url for url, route in held.items() if route.request.resource_type == "stylesheet"]
+        if styles and photo_url in held:
+            break
+        page.wait_for_timeout(POLL_MS)
+    assert photo_url in held, "the request of the photo waits for another file"
+    for url in (*styles, photo_url):
+        held[url].continue_()
+    page.wait_for_function("(url) => window.seen.url === url", arg=photo_url)
 
 
 def test_few_bytes_are_loaded_before_the_first_photo(visit, active_user, tell):
