@@ -11,9 +11,10 @@ import signal
 import threading
 import traceback
 from contextlib import contextmanager, suppress
-from pathlib import Path
 
 import trio
+
+from bench.measure import with_children
 
 TEST_TIMEOUT_S = 150  # the slowest test takes a fifth of this on a busy machine
 LONG_TEST_TIMEOUT_S = 600  # a proof in its small form, or a test in a browser
@@ -51,13 +52,11 @@ def limited(name, timeout_s, output):
 
 def _kill_descendants(pid):
     """End the nodes of a test, which would otherwise take the cores from all later tests."""
-    for thread in Path(f"/proc/{pid}/task").iterdir():
-        with suppress(OSError):  # the thread has just ended
-            for child in map(int, (thread / "children").read_text().split()):
-                with suppress(OSError):
-                    os.kill(child, signal.SIGSTOP)  # so that it replaces none of its workers
-                    _kill_descendants(child)
-                    os.kill(child, signal.SIGKILL)
+    for child in with_children(pid)[1:]:
+        with suppress(OSError):  # it has just ended
+            os.kill(child, signal.SIGSTOP)  # so that it replaces none of its workers
+            _kill_descendants(child)
+            os.kill(child, signal.SIGKILL)
 
 
 @contextmanager
