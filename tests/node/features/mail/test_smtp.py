@@ -43,7 +43,7 @@ def test_mails_have_only_ascii(server):
     assert [str(one) for one in mail["From"].addresses] == ["Müllers Fotos 2026 <photos@photos.example>"]
 
 
-def test_a_server_that_checks_a_mail_slowly_gets_it_once(server, monkeypatch):
+def test_the_reply_that_accepts_a_mail_has_a_longer_timeout(server, monkeypatch):
     getreply, timeouts_s = smtplib.SMTP.getreply, []
 
     def note_timeout(client):
