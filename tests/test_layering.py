@@ -78,6 +78,7 @@ CORES = (
         f"cluster/replication/{name}.py"
         for name in ("applier", "leader_tasks", "log_recovery", "multiraft", "relays", "replicator")
     ),
+    "cluster/replication/raft_counts.py",
     "cluster/replication/recent_outcomes.py",
     "cluster/members/holding.py",
     "cluster/routing/forwarding_state.py",

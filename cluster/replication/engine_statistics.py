@@ -8,6 +8,7 @@ from cluster.raft.ready import LeaderStatus
 from cluster.raft.roles import Role
 from cluster.replication.apply_thread import ApplyThread
 from cluster.replication.leader_tasks import LeaderTasks
+from cluster.replication.raft_counts import RaftCounts
 from cluster.replication.raft_thread import RaftThread
 from storage.journal import Journal, JournalStatistics
 from storage.shard import Shard, ShardStatistics
@@ -30,6 +31,7 @@ class EngineStatistics(msgspec.Struct, frozen=True):
     leaderless: int  # groups without a known leader
     frames_dropped: int
     bad_frames: int
+    raft: RaftCounts
 
 
 def gather(
@@ -61,4 +63,5 @@ def gather(
         leaderless=sum(status.leader is None for status in statuses),
         frames_dropped=raft_thread.frames_dropped,
         bad_frames=bad_frames,
+        raft=raft_thread.counts,
     )

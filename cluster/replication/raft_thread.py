@@ -11,6 +11,7 @@ take over its leaderships.
 import time
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from copy import copy
 from functools import partial
 from queue import Empty, SimpleQueue
 from threading import Event
@@ -20,6 +21,7 @@ from cluster.gossip.fan_out import FanOutStatistics
 from cluster.raft.messages import Install
 from cluster.replication.apply_thread import ApplyThread
 from cluster.replication.multiraft import RARE_HEARTBEAT_TICKS, TICK_MS, MultiRaft, Proposal, Question
+from cluster.replication.raft_counts import RaftCounts
 from cluster.replication.replicator import Frame, RaftReport, Replicator, Request
 from storage.entries import JournalFull, Record
 from storage.journal import Journal
@@ -89,6 +91,10 @@ class RaftThread:
     @property
     def entries(self) -> int:
         return self._replicator.entries
+
+    @property
+    def counts(self) -> RaftCounts:
+        return copy(self._replicator.counts)
 
     def stop(self) -> None:
         """End `loop` after the requests that are already in the queue."""

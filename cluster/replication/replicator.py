@@ -39,6 +39,7 @@ from cluster.replication.multiraft import (
     Question,
     Unknown,
 )
+from cluster.replication.raft_counts import RaftCounts
 from cluster.replication.relays import Relays
 from storage.entries import Entry, HardState, JournalFull, LogState, Record
 
@@ -125,6 +126,7 @@ class Replicator:
         self.saves_space = False  # releases these segments too
         self.batches = 0
         self.entries = 0
+        self.counts = RaftCounts()
         self._groups = groups
         self._journal = journal
         self._shards = shards
@@ -288,6 +290,7 @@ class Replicator:
         if batch.records:
             self.lack = ""
             self.batches += 1
+        self.counts.add(batch)
         self._groups.synced()
         self._process_results(batch)
 

@@ -107,6 +107,7 @@ class JobRunnerStatistics(msgspec.Struct, frozen=True):
     done: int
     refused: int
     failed: int
+    repeated: int  # attempts that were not the first of their job
 
 
 class JobRunner:
@@ -161,7 +162,7 @@ class JobRunner:
         self._is_reachable: Callable[[bytes], bool] = _nobody_is  # returns whether another node is reachable
         self._woken = trio.Event()
         self._finished: dict[int, list[trio.Event]] = {}
-        self._done = self._refused = self._failed = 0
+        self._done = self._refused = self._failed = self._repeated = 0
 
     def attach(self, links: Links) -> None:
         """Connect the runner to the links of a node that has peers."""
@@ -235,9 +236,8 @@ class JobRunner:
                 del self._finished[media]
 
     def statistics(self) -> JobRunnerStatistics:
-        return JobRunnerStatistics(
-            len(self._running), self._hindered, len(self._due), self._done, self._refused, self._failed
-        )
+        counts = self._done, self._refused, self._failed, self._repeated
+        return JobRunnerStatistics(len(self._running), self._hindered, len(self._due), *counts)
 
     @property
     def _hindered(self) -> int:
@@ -449,6 +449,7 @@ class JobRunner:
 
     async def _attempt(self, media: int, job: Job, claimed: media_jobs.Claimed, folder: Path) -> None:
         """Run an attempt. Returns when its end is reported. The attempt counts if the report was accepted."""
+        self._repeated += job.attempt > 1
         report = await self._outcome(media, job, claimed, folder)
         if not await self._tell(media, report):
             return

@@ -64,6 +64,16 @@ class ClusterCollector:
         yield CounterMetricFamily(
             "heliograph_raft_frames_bad", "Raft frames that could not be decoded", statistics.bad_frames
         )
+        raft = statistics.raft
+        yield CounterMetricFamily("heliograph_raft_messages", "Raft messages sent", raft.messages)
+        yield CounterMetricFamily(
+            "heliograph_raft_election_timeouts",
+            "Times that a group missed its leader",
+            raft.election_timeouts,
+        )
+        yield CounterMetricFamily(
+            "heliograph_raft_elections_won", "Times that this node became a leader", raft.elections_won
+        )
 
     def _links(self) -> Iterator[Metric]:
         up = GaugeMetricFamily("heliograph_peer_linked", "1 while the node is reachable", labels=["peer"])

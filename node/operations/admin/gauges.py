@@ -266,6 +266,9 @@ class NodeCollector:
         ended.add_metric(["refused"], media_jobs.refused)
         ended.add_metric(["failed"], media_jobs.failed)
         yield ended
+        yield CounterMetricFamily(
+            "heliograph_media_jobs_repeated", "Attempts at media jobs after the first", media_jobs.repeated
+        )
         yield GaugeMetricFamily("heliograph_media_jobs_running", "Media jobs in progress", media_jobs.running)
         yield GaugeMetricFamily(
             "heliograph_media_jobs_hindered",
