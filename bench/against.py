@@ -3,6 +3,7 @@
 from collections.abc import Callable
 from typing import Final
 
+from bench.cases.writes import scaling
 from bench.registry import AGAINST_PARTS, Run
 from bench.results import Row
 from bench.versions import clusters, commands, requests, starts
@@ -16,6 +17,7 @@ OTHER_PARTS: Final[dict[str, Callable[[Pair], list[Row]]]] = {
     "three-nodes": clusters.three_nodes,
     "six-nodes": clusters.six_nodes,
     "import": commands.feeds_during_import,
+    "write-scaling": lambda pair: scaling.measure(pair.run),
 }
 
 

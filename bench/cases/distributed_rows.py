@@ -7,7 +7,6 @@ import random
 import shutil
 import signal
 import time
-import urllib.request
 from collections import Counter
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -61,7 +60,7 @@ def measure(run: Run) -> list[Row]:
                             cli_node.running(ROOT, folder / str(len(nodes)), None, FLAGS, join)
                         )
                     )
-                _distribute(nodes)
+                cli_node.distribute_rows(nodes[0])
                 costs = _costs(run, nodes, content, all_rows or _row_count(nodes) / 3, liked)
                 all_rows = _row_count(nodes) / 3  # each row is on three nodes
                 if size == 3:
@@ -75,20 +74,6 @@ def measure(run: Run) -> list[Row]:
             ]
     finally:
         shutil.rmtree(folder, ignore_errors=True)
-
-
-def _distribute(nodes: Sequence[CliNode]) -> None:
-    cli_node.wait_until_healthy(nodes[0])
-    if len(nodes) == 3:
-        nodes[0].command("cluster", "layout", "rows", "distributed")
-    version = nodes[0].command("cluster", "layout", "plan")["version"]
-    nodes[0].command("cluster", "layout", "apply", str(version))
-    deadline = time.monotonic() + 3 * cli_node.HEALTHY_TIMEOUT_S
-    while (progress := nodes[0].command("cluster", "rebalance"))["rows_left"] or progress["votes_left"]:
-        if time.monotonic() > deadline:
-            raise RuntimeError(f"the rows have not moved: {progress}")
-        time.sleep(cli_node.STATUS_INTERVAL_S)
-    cli_node.wait_until_healthy(nodes[0])
 
 
 def _costs(
@@ -142,30 +127,15 @@ def _during(
     nodes: Sequence[CliNode], request: Callable[[int], None], count: int
 ) -> tuple[float, Counter[str]]:
     """Return the CPU time of all nodes for one request, and by how much their metrics have grown."""
-    pids, before = [node.pid for node in nodes], _metrics(nodes)
+    pids, before = [node.pid for node in nodes], cli_node.metrics(nodes)
     began_s = cpu_seconds(pids)
     with ThreadPoolExecutor(CLIENTS) as pool:
         list(pool.map(partial(_until_accepted, request), range(count)))
-    return (cpu_seconds(pids) - began_s) / count, _metrics(nodes) - before
+    return (cpu_seconds(pids) - began_s) / count, cli_node.metrics(nodes) - before
 
 
 def _row_count(nodes: Sequence[CliNode]) -> float:
-    return _metrics(nodes)["heliograph_rows"]
-
-
-def _metrics(nodes: Sequence[CliNode]) -> Counter[str]:
-    """Return the sums over all nodes and labels."""
-    sums: Counter[str] = Counter()
-    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-    for node in nodes:
-        admin = msgspec.json.decode((node.data / "keys/addresses.json").read_bytes())["admin"]
-        headers = {"Authorization": "Bearer " + (node.data / "keys/admin.token").read_text().strip()}
-        with opener.open(urllib.request.Request(f"{admin}/metrics", headers=headers)) as response:
-            for line in response.read().decode().splitlines():
-                if line.startswith("heliograph_"):
-                    name, _, value = line.rpartition(" ")
-                    sums[name.partition("{")[0]] += float(value)
-    return sums
+    return cli_node.metrics(nodes)["heliograph_rows"]
 
 
 def _rows(run: Run, size: int, costs: Costs, of_three: Costs) -> list[Row]:

@@ -5,6 +5,7 @@ import random
 import time
 from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from typing import Any, Final, TypeVar
 
 import msgspec
@@ -52,23 +53,29 @@ def call(port: int, method: str, path: str, token: str = "", body: bytes = b"", 
     return msgspec.json.decode(content)
 
 
+def sign_up(port: int, number: int) -> User:
+    body = {"username": f"bench_{number:03}", "password": PASSWORD}
+    answer = call(port, "POST", "/v1/users", body=msgspec.json.encode(body))
+    return User(answer["user"]["id"], answer["access_token"])
+
+
+def post_photo(port: int, user: User, photo: bytes, caption: str) -> Any:
+    """Upload a new copy of the photo, and return its post once that is published."""
+    upload = call(port, "POST", "/v1/photos", user.token, multipart(unlike(photo), caption), form=True)
+    path = f"/v1/posts/{upload['photo_id']}"
+    return wait_until(
+        lambda: call(port, "GET", path, user.token), lambda post: post["upload_status"] == "complete"
+    )
+
+
 def create(port: int, tiny: bool = False) -> Content:
     """Create the content, and wait until all feeds show it. `tiny`: with a tenth of the follows and likes."""
     follows, likes = (FOLLOWS // 10, LIKES // 10) if tiny else (FOLLOWS, LIKES)
     randomness = random.Random(SEED)
     photo = photograph_of(PHOTO_BYTES, PHOTO_SIZE)
 
-    def sign_up(number: int) -> User:
-        body = {"username": f"bench_{number:03}", "password": PASSWORD}
-        answer = call(port, "POST", "/v1/users", body=msgspec.json.encode(body))
-        return User(answer["user"]["id"], answer["access_token"])
-
     def post(user: User, captions: list[str]) -> list[str]:
-        first = call(port, "POST", "/v1/photos", user.token, multipart(unlike(photo), captions[0]), form=True)
-        path = f"/v1/posts/{first['photo_id']}"
-        shown = wait_until(
-            lambda: call(port, "GET", path, user.token), lambda post: post["upload_status"] == "complete"
-        )
+        shown = post_photo(port, user, photo, captions[0])
         bodies = [{"caption": caption, "media_ids": [shown["media"][0]["id"]]} for caption in captions[1:]]
         albums = [call(port, "POST", "/v1/posts", user.token, msgspec.json.encode(body)) for body in bodies]
         return [shown["id"], *(album["id"] for album in albums)]
@@ -87,7 +94,7 @@ def create(port: int, tiny: bool = False) -> Content:
         wait_until(lambda: call(port, "GET", path, user.token), lambda page: len(page["posts"]) == PAGE_POSTS)
 
     with ThreadPoolExecutor(CLIENTS) as pool:
-        users = list(pool.map(sign_up, range(USERS)))
+        users = list(pool.map(partial(sign_up, port), range(USERS)))
         captions = [
             [" ".join(randomness.choices(WORDS, k=randomness.randint(3, 24))) for _ in range(POSTS)]
             for _ in users

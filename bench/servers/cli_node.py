@@ -10,6 +10,8 @@ import signal
 import subprocess
 import sys
 import time
+import urllib.request
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any, Final
@@ -48,14 +50,21 @@ class CliNode(msgspec.Struct, frozen=True):
 
 @contextlib.contextmanager
 def running(
-    tree: Path, data: Path, core: int | None = None, flags: Sequence[str] = (), words: Sequence[str] = ()
+    tree: Path,
+    data: Path,
+    core: int | None = None,
+    flags: Sequence[str] = (),
+    words: Sequence[str] = (),
+    script: Path | None = None,
 ) -> Iterator[CliNode]:
-    """Run a node of the version in `tree`. `core`: pin it to this core. `words`: further arguments."""
+    """Run a node of the version in `tree`. `core`: pin it to this core. `words`: further arguments.
+    `script` runs in place of the command."""
     known = "".join(path.read_text() for path in (tree / "node").rglob("settings.py"))
     own = ("moderation.flood_accounts=0",) if "flood_accounts" in known else ()  # older versions lack it
     settings = [word for flag in (*FLAGS, *own, *flags) for word in ("--set", flag)]
     addresses = [word for name in ("http", "admin", "cluster") for word in (f"--{name}", "127.0.0.1:0")]
-    command = [*program(tree), "node", "run", "--data", str(data), *addresses, *settings, *words]
+    start = [python_of(tree), str(script)] if script else program(tree)
+    command = [*start, "node", "run", "--data", str(data), *addresses, *settings, *words]
     log = data.with_name(data.name + ".log")
     began = time.monotonic()
     with log.open("wb") as output:
@@ -106,6 +115,34 @@ def wait_until_healthy(node: CliNode) -> None:
         if time.monotonic() > deadline:
             raise RuntimeError(f"the cluster is not healthy after {HEALTHY_TIMEOUT_S:.0f} s: {status}")
         time.sleep(STATUS_INTERVAL_S)
+
+
+def distribute_rows(node: CliNode) -> None:
+    """Distribute the rows over all nodes of the cluster, and return when they have moved."""
+    wait_until_healthy(node)
+    node.command("cluster", "layout", "rows", "distributed")
+    node.command("cluster", "layout", "apply", str(node.command("cluster", "layout", "plan")["version"]))
+    deadline = time.monotonic() + 3 * HEALTHY_TIMEOUT_S
+    while (progress := node.command("cluster", "rebalance"))["rows_left"] or progress["votes_left"]:
+        if time.monotonic() > deadline:
+            raise RuntimeError(f"the rows have not moved: {progress}")
+        time.sleep(STATUS_INTERVAL_S)
+    wait_until_healthy(node)
+
+
+def metrics(nodes: Sequence[CliNode]) -> Counter[str]:
+    """Return the sums over all nodes and labels."""
+    sums: Counter[str] = Counter()
+    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    for node in nodes:
+        admin = msgspec.json.decode((node.data / "keys/addresses.json").read_bytes())["admin"]
+        headers = {"Authorization": "Bearer " + (node.data / "keys/admin.token").read_text().strip()}
+        with opener.open(urllib.request.Request(f"{admin}/metrics", headers=headers)) as response:
+            for line in response.read().decode().splitlines():
+                if line.startswith("heliograph_"):
+                    name, _, value = line.rpartition(" ")
+                    sums[name.partition("{")[0]] += float(value)
+    return sums
 
 
 def python_of(tree: Path) -> str:

@@ -42,7 +42,8 @@ def test_a_benchmark_runs_with_tiny_data(bench, name):
 def test_a_version_is_compared_with_itself(bench):
     done, rows = bench("--against", ROOT)
     assert done.exit_code == 0, done.stderr
-    assert len(rows) >= len(AGAINST_PARTS) and all(row["value"] > 0 for row in rows)
+    assert len(rows) >= len(AGAINST_PARTS)
+    assert all(row["value"] > 0 or "changes of leader" in row["what"] for row in rows)
 
 
 def test_a_benchmark_that_crashes_fails_the_run(bench, tmp_path):

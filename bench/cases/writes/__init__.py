@@ -1,0 +1,1 @@
+"""What a write costs in a cluster, and whether more nodes take more writes."""

@@ -1,0 +1,79 @@
+"""The users who write, and their requests."""
+
+import random
+from concurrent.futures import ThreadPoolExecutor
+from typing import Final, NamedTuple
+
+import msgspec
+
+from bench.clients.load import request
+from bench.content import api_content
+from bench.content.api_content import CLIENTS, PHOTO_BYTES, PHOTO_SIZE, User, call
+from bench.content.pictures import BOUNDARY, multipart, photograph_of, unlike
+
+MIX: Final = {"like": 70, "comment": 12, "message": 10, "follow": 6, "post": 2}  # in percent
+TEXT: Final = msgspec.json.encode({"text": "What a light on the water this morning."})
+
+
+class Member(NamedTuple):
+    user: User
+    post: str
+    friend: str  # the two follow each other
+    conversation: str  # with the friend
+
+
+def create(port: int, count: int) -> list[Member]:
+    """Create an even number of users, each with a post and a friend."""
+    photo = photograph_of(PHOTO_BYTES, PHOTO_SIZE)
+
+    def follow(user: User, friend: User) -> None:
+        call(port, "POST", f"/v1/users/{friend.id}/follow", user.token)
+
+    def member(user: User, friend: User) -> Member:
+        post = api_content.post_photo(port, user, photo, "The harbour")
+        body = msgspec.json.encode({"user_ids": [friend.id]})
+        return Member(
+            user, post["id"], friend.id, call(port, "POST", "/v1/conversations", user.token, body)["id"]
+        )
+
+    with ThreadPoolExecutor(CLIENTS) as pool:
+        users = list(pool.map(lambda number: api_content.sign_up(port, number), range(count)))
+        friends = [users[number ^ 1] for number in range(count)]
+        list(pool.map(follow, users, friends))
+        return list(pool.map(member, users, friends))
+
+
+class Writes:
+    """Makes requests of random `members`, each of whom stays with one of the `nodes`."""
+
+    def __init__(self) -> None:
+        self.members: list[Member] = []
+        self.nodes = 1
+        self._chance = random.Random(api_content.SEED)
+        self._photo = photograph_of(PHOTO_BYTES, PHOTO_SIZE)
+        self._given: set[tuple[str, str]] = set()  # the user and the path of each like and follow
+
+    def like(self, node: int) -> bytes:
+        return self._request(node, "like")
+
+    def mixed(self, node: int) -> bytes:
+        return self._request(node, *self._chance.choices(list(MIX), list(MIX.values())))
+
+    def _request(self, node: int, kind: str) -> bytes:
+        member = self._chance.choice(self.members[node :: self.nodes])
+        while (other := self._chance.choice(self.members)).user.id in (member.user.id, member.friend):
+            pass
+        headers = [("authorization", f"Bearer {member.user.token}")]
+        if kind == "post":
+            headers.append(("content-type", f"multipart/form-data; boundary={BOUNDARY}"))
+            return request("POST", "/v1/photos", headers, multipart(unlike(self._photo), "The harbour"))
+        path = {
+            "like": f"/v1/posts/{other.post}/like",
+            "follow": f"/v1/users/{other.user.id}/follow",
+            "comment": f"/v1/posts/{other.post}/comments",
+            "message": f"/v1/conversations/{member.conversation}/messages",
+        }[kind]
+        if kind in ("comment", "message"):
+            return request("POST", path, [*headers, ("content-type", "application/json")], TEXT)
+        self._given ^= {(member.user.id, path)}  # a repetition would write nothing, so it is taken back
+        return request("POST" if (member.user.id, path) in self._given else "DELETE", path, headers)

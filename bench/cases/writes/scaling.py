@@ -1,0 +1,135 @@
+"""Measures writes on 1, 3, 6 and 12 nodes: what each costs, the rate on slow machines, the latency for a
+single client, and overload. With `--against`, both versions run at once, and get their rounds in turn."""
+
+import shutil
+from collections import Counter
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import ExitStack
+from statistics import median
+from typing import Final
+
+from bench.cases.writes import community
+from bench.cases.writes.site_under_load import FLAGS, Outcome, Round, Site
+from bench.measure import percentile
+from bench.registry import Run
+from bench.results import Goal, Row, at_least, at_most, with_unit
+from bench.servers import cli_node
+from bench.servers.slow_machines import SLICES
+
+USERS: Final = 16  # of each node
+CLIENTS: Final = 16  # of each node; twice as many on slow machines
+CHORES_S: Final = 10.0  # a round lasts a multiple of this, so that it has its share of deferred work
+OVERLOAD_TIMES: Final = 5
+OVERLOAD_NODES: Final = 6
+CPU_GOAL: Final = at_least(1.6)  # for a like on three nodes, relative to commit 56f4824c
+COUNTS: Final = {
+    "Raft messages": "heliograph_raft_messages_total",
+    "entries": "heliograph_commands_applied_total",
+    "syncs": "heliograph_journal_sync_seconds_count",
+    "commits": "heliograph_shard_commit_seconds_count",
+}
+ELECTIONS: Final = "heliograph_raft_elections_won_total"
+TROUBLES: Final = {
+    "changes of leader": ELECTIONS,
+    "election timeouts": "heliograph_raft_election_timeouts_total",
+    "repeated photo jobs": "heliograph_media_jobs_repeated_total",
+    "unconfirmed sessions": "heliograph_stale_reads_total",
+}
+
+Rounds = Sequence[Outcome]  # of one version
+
+
+def measure(run: Run) -> list[Row]:
+    sizes = run.size((1, 3, 6, 12), quick=(1, 3, 6), tiny=(1, 3))
+    users = run.size(USERS, quick=USERS, tiny=4)
+    trees = [run.against, cli_node.ROOT] if run.against else [cli_node.ROOT]
+    folder = run.folder / "write-scaling"
+    shutil.rmtree(folder, ignore_errors=True)
+    folder.mkdir(parents=True)
+    with cli_node.running(trees[0], folder / "content", flags=FLAGS) as node:
+        members = community.create(node.port, users * sizes[-1])
+    rows: list[Row] = []
+    with ExitStack() as stack:
+        sites = [Site(stack, tree, node.data, folder / str(number)) for number, tree in enumerate(trees)]
+        for size in sizes:
+            for site in sites:
+                site.grow(size, members[: users * size])
+            rows += _Size(run, sites).rows(has_overload=size == min(OVERLOAD_NODES, sizes[-1]))
+    shutil.rmtree(folder)  # after a failure, the logs of the nodes stay
+    return rows
+
+
+class _Size:
+    """The measurements with the present number of nodes. The last site has this version."""
+
+    def __init__(self, run: Run, sites: Sequence[Site]) -> None:
+        self._run, self._sites = run, sites
+        self._size = len(sites[0].nodes)
+
+    def rows(self, *, has_overload: bool) -> Iterator[Row]:
+        run = self._run
+        seconds, warm_s = run.size((2 * CHORES_S, 4.0), quick=(CHORES_S, 2.0), tiny=(0.2, 0.0))
+        rounds, clients = run.size(3, quick=1), run.size(CLIENTS, quick=CLIENTS, tiny=2)
+        if self._size <= 3:
+            alone = self._in_turn(Round(seconds / 20, 0.0, 1, nodes=1), run.size(15, quick=9, tiny=1))
+            yield from self._cost("latency of a single client's like", alone, _latency_ms, at_least(1))
+        for name, is_mixed in (("like", False), ("mixed write", True)):
+            fast = self._in_turn(Round(seconds, warm_s, clients, is_mixed), rounds)
+            goal = CPU_GOAL if self._size == 3 and not is_mixed else None
+            yield from self._cost(f"CPU time of a {name}", fast, _cpu_ms, goal)
+            load = Round(seconds, warm_s, 2 * clients, is_mixed, SLICES)
+            slow = self._in_turn(load, rounds)
+            yield self._row(f"{name}s on slow machines", "/s", slow, _rate)
+        if has_overload:
+            load = load._replace(seconds=run.size(120.0, quick=20.0, tiny=0.2))
+            overloaded = [
+                [site.measure(load._replace(rate=OVERLOAD_TIMES * median(map(_rate, sustained))))]
+                for site, sustained in zip(self._sites, slow, strict=True)
+            ]
+            yield self._row(f"… at {OVERLOAD_TIMES} times that rate", "/s", overloaded, _rate)
+            what = f"… changes of leader in these {load.seconds:g} s"
+            yield Row(run.benchmark, what, "", overloaded[-1][0].grown[ELECTIONS], at_most(0))
+
+    def _in_turn(self, load: Round, rounds: int) -> list[Rounds]:
+        return list(zip(*([site.measure(load) for site in self._sites] for _ in range(rounds)), strict=True))
+
+    def _row(
+        self, what: str, unit: str, versions: Sequence[Rounds], value: Callable[[Outcome], float]
+    ) -> Row:
+        details = describe(versions[-1])
+        for other in versions[:-1]:
+            details += f". The other version: {with_unit(median(map(value, other)), unit)}; {describe(other)}"
+        what = f"{self._size} {'nodes' if self._size > 1 else 'node'}: {what}"
+        return Row(self._run.benchmark, what, unit, median(map(value, versions[-1])), None, details)
+
+    def _cost(
+        self, what: str, versions: Sequence[Rounds], cost_ms: Callable[[Outcome], float], goal: Goal | None
+    ) -> Iterator[Row]:
+        yield self._row(what, "ms", versions, cost_ms)
+        if len(versions) > 1:
+            ratio = median(cost_ms(other) / cost_ms(this) for other, this in zip(*versions, strict=True))
+            yield Row(self._run.benchmark, "… times less than the other version", "×", ratio, goal)
+
+
+def describe(rounds: Rounds) -> str:
+    """Return the counts for each write, and the sums of all that went wrong."""
+    grown: Counter[str] = sum((outcome.grown for outcome in rounds), Counter())
+    writes = max(1, sum(outcome.successes for outcome in rounds))
+    counts = ", ".join(
+        f"{grown[metric] / writes:.3g} {name}" for name, metric in COUNTS.items() if grown[metric]
+    )
+    troubles = Counter({name: grown[metric] for name, metric in TROUBLES.items()})
+    troubles = sum((outcome.answers.failures for outcome in rounds), troubles)
+    return f"{counts} for each of {writes:,}" + "".join(f"; {name}: {n:,.0f}" for name, n in troubles.items())
+
+
+def _rate(outcome: Outcome) -> float:
+    return outcome.answers.rate
+
+
+def _cpu_ms(outcome: Outcome) -> float:
+    return 1000 * outcome.cpu_s / max(1, len(outcome.answers.latencies_s))
+
+
+def _latency_ms(outcome: Outcome) -> float:
+    return 1000 * percentile(outcome.answers.latencies_s, 50)
