@@ -35,7 +35,8 @@ from cluster.replication.multiraft import LeaderChange
 from storage.rows import Reader
 
 RETRY_DELAY_MS: Final = 100  # after a task that found no leader
-TRIM_DELAY_MS: Final = 500  # after a delivery, so that one command trims many messages
+TRIM_DELAY_MS: Final = 10_000  # after a delivery, so that one command trims many messages …
+UNTRIMMED_MAX: Final = 2000  # … unless the node has so many, which new leaders would all deliver again
 
 
 class DeliverTask(msgspec.Struct, frozen=True):
@@ -76,6 +77,7 @@ class LeaderTasks:
         self._to_continue: deque[int] = deque()
         self._retries: deque[tuple[int, LeaderTask]] = deque()  # when, task; in this order
         self._trim_at: int | None = None
+        self._untrimmed = 0  # messages that were delivered since the last trims
 
     @property
     def idle(self) -> bool:
@@ -143,6 +145,9 @@ class LeaderTasks:
         """`cursors`: those of the destination's inbox after the delivery."""
         self.outbox_relay.delivered(task.partition, cursors)
         self._trim_later(now)
+        self._untrimmed += len(task.messages)
+        if self._untrimmed >= UNTRIMMED_MAX:
+            self.trim_now()
 
     def continued(self, task: ContinueTask, *, has_work: bool) -> None:
         """`has_work`: whether the partition has more."""
@@ -198,7 +203,7 @@ class LeaderTasks:
             if partition in self._working:
                 yield ContinueTask(partition)
         if self._trim_at is not None and self._trim_at <= now:
-            self._trim_at = None
+            self._trim_at, self._untrimmed = None, 0
             for source, cuts in self.outbox_relay.trims():
                 yield TrimTask(source, cuts)
 

@@ -49,6 +49,7 @@ from storage.entries import Entry, HardState, LogState, Record, Truncation
 TICK_MS: Final = 50  # how often `tick` is called
 ELECTION_TICKS: Final = 16  # a timeout of 0.8 to 1.6 s: longer than the pauses of a busy machine
 HEARTBEAT_TICKS: Final = 2  # between heartbeats of a group that is not quiet; an Append replaces one
+QUIET_TICKS: Final = 2  # until an idle group falls quiet, so that an entry causes no round of heartbeats
 NODE_HEARTBEAT_TICKS: Final = 2  # between heartbeats of the node, which serve all its quiet groups
 RARE_HEARTBEAT_TICKS: Final = 5  # … once gossip says which nodes are reachable, so relays are in use
 # If a node sends nothing for this long, the groups that it leads may elect a new leader.
@@ -57,7 +58,10 @@ SILENT_TICKS: Final = ELECTION_TICKS
 # is busy. Then they are told at the next tick, so that they apply many entries together.
 ANNOUNCED_MAX: Final = 8
 SETTINGS: Final = RaftSettings(
-    election_ticks=ELECTION_TICKS, heartbeat_ticks=HEARTBEAT_TICKS, window_bytes=64 << 10
+    election_ticks=ELECTION_TICKS,
+    heartbeat_ticks=HEARTBEAT_TICKS,
+    quiet_ticks=QUIET_TICKS,
+    window_bytes=64 << 10,
 )
 
 Ticket = Any

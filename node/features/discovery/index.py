@@ -51,8 +51,7 @@ REST_S: Final = 0.05  # after new changes, so that each step has several of them
 # changes repeatedly is processed once. Likes only change the order of results, so they may wait longer.
 BUSY_REST_RATIO: Final = 20
 REST_S_MAX: Final = 0.5
-LIKES_REST_S_MAX: Final = 10.0
-REST_S_PER_LIKE: Final = 0.01  # of the last step; so they wait longest from 100 likes a second on
+LIKES_REST_S: Final = 10.0  # after a step with several likes, unless other changes arrive
 STEP_S: Final = 0.01  # of work between two rests
 REST_RATIO: Final = 1.0  # seconds of rest for each second of such work
 LOOK_INTERVAL_S: Final = 60.0  # without changes, all streams are compared in case a report was missed
@@ -303,8 +302,8 @@ class DiscoveryIndex:
         ended = time.monotonic()
         self._woken.wait(self._idle_s)
         time.sleep(REST_S)
-        likes_rest_s = min(max(seconds, likes * REST_S_PER_LIKE), LIKES_REST_S_MAX)
-        self._hurried.wait(ended + likes_rest_s - time.monotonic())
+        if likes > 1:
+            self._hurried.wait(ended + LIKES_REST_S - time.monotonic())
         if not self._stopping:
             time.sleep(max(0.0, ended + min(seconds, REST_S_MAX) - time.monotonic()))
 
