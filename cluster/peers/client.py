@@ -30,6 +30,7 @@ from cluster.peers.handshake import BAD_FRAME, BROKEN, LinkBroken, LinkRefused, 
 from cluster.peers.hello import Admits, Hello, Name, Refusal
 from cluster.peers.link import RAFT_BYTES_MAX, RAFT_FRAMES_MAX, Link
 from cluster.peers.rejections import Rejections, log
+from cluster.portals import without_portal
 
 CONNECT_TIMEOUT_S: Final = 3.0
 RETRY_DELAY_FIRST_S: Final = 0.05  # a restarted node is back within a second
@@ -271,6 +272,7 @@ class Peer:
         self._calls.clear()
 
     # --- routes ---------------------------------------------------------------------------------------
+    @without_portal
     async def _avoid_silence(self, link: Link) -> None:
         """Replace a silent link if the node responds through a tunnel. That is before writes time out, and
         long before the link counts as broken."""

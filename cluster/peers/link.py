@@ -15,6 +15,7 @@ from cluster.peers import frames
 from cluster.peers.frames import Frame
 from cluster.peers.handshake import BROKEN, LinkBroken, Wire
 from cluster.peers.hello import Refusal
+from cluster.portals import without_portal
 
 QUEUE_BYTES_MAX: Final = 16 << 20  # per link: 0.3 s of a slow network
 QUEUE_FRAMES_MAX: Final = 16_384
@@ -102,7 +103,7 @@ class Link:
                 async with trio.open_nursery() as nursery:
                     nursery.start_soon(self._write)
                     nursery.start_soon(self._check_alive)
-                    await self._read()
+                    nursery.start_soon(self._read)
             if self._refusal is not None:
                 await self.wire.refuse(self._refusal)
         finally:
@@ -112,6 +113,7 @@ class Link:
         return self.ended
 
     # --- tasks ----------------------------------------------------------------------------------------
+    @without_portal
     async def _read(self) -> None:
         receive, handle = self.wire.receive, self._handle_frame
         try:
@@ -122,6 +124,7 @@ class Link:
         except LinkBroken as broken:
             self.end(broken.code, broken.detail)
 
+    @without_portal
     async def _write(self) -> None:
         try:
             while True:
@@ -157,6 +160,7 @@ class Link:
         _, kind, _, request, _ = frames.HEAD.unpack_from(frame)
         return kind == frames.REQUEST and request in self._withdrawn
 
+    @without_portal
     async def _check_alive(self) -> None:
         """Send pings, and end the link if nothing arrives any more. A half-open connection looks like an idle
         one."""

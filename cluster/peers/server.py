@@ -30,6 +30,7 @@ from cluster.peers.messages import (
 )
 from cluster.peers.rate_limit import RateLimit
 from cluster.peers.rejections import Rejections, log
+from cluster.portals import call_with_portal, without_portal
 
 HANDSHAKES_MAX: Final = 128  # at the same time; each uses a socket, 40 KB and up to 10 s
 HANDSHAKES_OF_ADDRESS_MAX: Final = 32  # seven nodes on one machine may connect at once
@@ -184,6 +185,7 @@ class PeerServer:
         else:
             self._receive_refusal(link, frame)
 
+    @without_portal
     async def _respond_on(self, link: Link, frame: Frame) -> None:
         try:
             with trio.CancelScope() as scope:
@@ -217,7 +219,7 @@ class PeerServer:
             if handler is None or (not node and not isinstance(request, UNAUTHENTICATED_REQUEST_TYPES)):
                 failed = Failed(UNKNOWN_REQUEST, f"{type(request).__name__} is not served here")
             else:
-                return _response(frame, await handler(node, request))
+                return _response(frame, await call_with_portal(handler, node, request))
         except msgspec.DecodeError as error:
             failed = Failed(UNKNOWN_REQUEST, str(error))
         except PeerRefused as refused:

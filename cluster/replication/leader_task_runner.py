@@ -15,6 +15,7 @@ from cluster.clock import now_ms
 from cluster.partition.apply import Applied
 from cluster.partition.commands import Command, Deliver
 from cluster.partition.keys import Head
+from cluster.portals import without_portal
 from cluster.raft.ready import LeaderStatus, NotLeader
 from cluster.raft.roles import Role
 from cluster.random_bytes import RandomBytes
@@ -102,6 +103,7 @@ class LeaderTaskRunner:
             self._timer.set()
 
     # --- results ---------------------------------------------------------------------------------------
+    @without_portal
     async def _deliver_elsewhere(self, task: DeliverTask, command: Deliver) -> None:
         try:
             cursors = await self.deliver_elsewhere(task.partition, command)

@@ -48,6 +48,7 @@ from cluster.peers.messages import (
     Propose,
     Proposed,
 )
+from cluster.portals import without_portal
 from cluster.raft.ready import LeaderStatus, Lost, NotLeader
 from cluster.replication.engine import Engine, Overloaded, StorageFull
 from cluster.replication.multiraft import Unknown
@@ -448,6 +449,7 @@ class Forwarding:
             return event, StorageFull(refused.detail) if event is Event.FULL else None
         return Event.APPLIED, _effects_in(response)
 
+    @without_portal
     async def serve(self, sender: bytes, request: Propose) -> Proposed:
         """Execute a command for another member, as the leader. Raises PeerRefused."""
         if request.partition not in self._partitions or len(request.command) > COMMAND_BYTES_MAX:

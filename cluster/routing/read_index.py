@@ -20,6 +20,7 @@ from cluster.partition.keys import OUTBOX_CURSORS, OutboxCursorKey
 from cluster.partition.outbox_relay import MessageId
 from cluster.peers.errors import PeerRefused, PeerSilent, PeerUnreachable
 from cluster.peers.messages import Index, ReadIndex
+from cluster.portals import without_portal
 from cluster.raft.messages import Configuration
 from cluster.raft.ready import NotLeader
 from cluster.replication.engine import Engine, Overloaded
@@ -222,11 +223,13 @@ class ReadIndexes:
             del self._running[way]
             query.completed.set()
 
+    @without_portal
     async def serve(self, sender: bytes, request: ReadIndex) -> Index:
         """Return the read indexes of the partitions that this node leads, and 0 for the others."""
         indexes = dict.fromkeys(request.partitions, 0)
         ends = trio.current_time() + SERVE_TIMEOUT_S + self.round_trip_s
 
+        @without_portal
         async def add_index(partition: int) -> None:
             if index := await self._own_index(partition):
                 indexes[partition] = index

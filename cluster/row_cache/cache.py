@@ -18,6 +18,7 @@ import trio
 from cluster.late_imports import LateModule
 from cluster.peers.links import Links
 from cluster.peers.messages import FetchRows, Notices
+from cluster.portals import open_portals
 from cluster.replication.holdings import Holdings, NotHeld
 from cluster.replication.waiters import Overloaded
 from cluster.routing.router import Router
@@ -49,24 +50,6 @@ class RowCacheStatistics(msgspec.Struct, frozen=True):
     notice_bytes: int  # made here
     resets: int  # copies that were emptied, because notices were missed
     evicted: int  # copies that were emptied to stay within the limit
-
-
-class _Portals(trio.abc.Instrument):
-    """Lets every task wait inside of plain functions. Callbacks of other threads must not."""
-
-    def task_spawned(self, task: trio.lowlevel.Task) -> None:
-        if task.parent_nursery is not None and task.parent_nursery.parent_task.parent_nursery is not None:
-            greenback.bestow_portal(task)
-
-    def add_to(self, task: trio.lowlevel.Task) -> None:
-        if task is not trio.lowlevel.current_task():
-            self.task_spawned(task)
-        for nursery in task.child_nurseries:
-            for child in nursery.child_tasks:
-                self.add_to(child)
-
-
-_PORTALS: Final = _Portals()
 
 
 class RowCache:
@@ -101,10 +84,7 @@ class RowCache:
         """Run until cancelled. It costs nothing until a layout distributes rows."""
         task_status.started()
         await self._is_needed.wait()
-        trio.lowlevel.add_instrument(_PORTALS)
-        root = trio.lowlevel.current_root_task()
-        assert root is not None
-        _PORTALS.add_to(root)
+        open_portals()
         async with trio.open_nursery() as nursery:
             nursery.start_soon(self.holder.run)
             nursery.start_soon(self.fetcher.run)

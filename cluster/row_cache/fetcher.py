@@ -13,6 +13,7 @@ from cluster.partition.outbox_relay import MessageId
 from cluster.peers.errors import PeerRefused, PeerSilent, PeerUnreachable
 from cluster.peers.messages import Done, FetchRows, Notices
 from cluster.peers.row_messages import Found, Notice, Wanted
+from cluster.portals import without_portal
 from cluster.replication.holdings import Holdings, Leader
 from cluster.routing.forwarding import Peers, Unavailable
 from cluster.row_cache.copies import Copies, Copy
@@ -71,6 +72,7 @@ class Fetcher:
         return trio.current_time() - self._current_at.get(partition, -STALE_S * 1e9) < STALE_S
 
     # --- notices ---------------------------------------------------------------------------------------
+    @without_portal
     async def receive(self, sender: bytes, message: Notices) -> Done:
         # After a gap, the holder is asked first: it may remember what this copy lacks.
         self._advance(sender, (n for n in message.notices if not 0 < self.index(n.partition) < n.since))
@@ -84,6 +86,7 @@ class Fetcher:
                     self._woken.set()
         return Done()
 
+    @without_portal
     async def run(self) -> None:
         """Fetch the notices that were missed, until cancelled."""
         while True:
@@ -147,6 +150,7 @@ class Fetcher:
         answers: list[tuple[Wanted, Found]] = []
         attempts = dict.fromkeys(pending, 0)
 
+        @without_portal
         async def ask(node: bytes, group: list[Wanted], timeout_s: float) -> None:
             found = await self._ask(node, group, timeout_s)
             for one, answer in zip(group, found or [Found(0)] * len(group), strict=False):

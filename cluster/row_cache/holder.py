@@ -16,6 +16,7 @@ from cluster.partition.keys import HEADS_PARTITION, INSTALLS, META_PARTITION, In
 from cluster.peers.errors import PeerRefused, PeerSilent, PeerUnreachable
 from cluster.peers.messages import FetchRows, FoundRows, Notices
 from cluster.peers.row_messages import Found, Wanted
+from cluster.portals import without_portal
 from cluster.replication.applier import ApplyReport
 from cluster.routing.forwarding import Peers
 from cluster.routing.router import Router
@@ -108,10 +109,12 @@ class Holder:
             self._views.pop().rows.close()
 
     # --- fetches ---------------------------------------------------------------------------------------
+    @without_portal
     async def serve(self, _sender: bytes, request: FetchRows) -> FoundRows:
         self.served += 1
         views: dict[int, _View | None] = {}
 
+        @without_portal
         async def wait(at: int) -> None:
             views[at] = await self._view_for(request.wanted[at])
 
@@ -160,6 +163,7 @@ class Holder:
         return view if index else None
 
     # --- notices ---------------------------------------------------------------------------------------
+    @without_portal
     async def run(self) -> None:
         """Send notices while rows are distributed, until cancelled."""
         heartbeat_at = 0.0
@@ -219,6 +223,7 @@ class Holder:
                     self._sending[node] = self._sending.get(node, 0) + 1
                     sends.start_soon(self._send_to, links, node, message)
 
+    @without_portal
     async def _send_to(self, links: Peers, node: bytes, message: Notices) -> None:
         try:
             await links.call(node, message, deadline_s=SEND_TIMEOUT_S)

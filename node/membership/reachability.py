@@ -24,6 +24,7 @@ from cluster.partition.keys import META_PARTITION
 from cluster.peers.links import Links
 from cluster.peers.messages import decode_frame
 from cluster.peers.tunnels import TUNNEL_LEVEL
+from cluster.portals import without_portal
 from cluster.replication.engine import Engine
 from node.runtime.logs import get_logger
 
@@ -99,6 +100,7 @@ class Reachability:
     def _is_active(self) -> bool:
         return self._links is not None
 
+    @without_portal
     async def run(self) -> None:
         """Run until cancelled."""
         while not self._is_active:

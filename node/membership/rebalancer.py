@@ -34,6 +34,7 @@ from cluster.partition.commands import Accepted, Execute
 from cluster.partition.keys import META_PARTITION
 from cluster.peers.errors import PeerRefused, PeerSilent, PeerUnreachable
 from cluster.peers.messages import Order, decode_frame
+from cluster.portals import without_portal
 from cluster.raft.messages import Configuration
 from cluster.raft.ready import ChangeRefused, LeaderStatus, Lost, NotLeader, Overfull, Promote
 from cluster.raft.roles import Role
@@ -111,6 +112,7 @@ class Rebalancer:
             return  # the engine counts it
         self._report(detector.clock_received(node, sent_ms, now_ms(), now))
 
+    @without_portal
     async def _watch(self) -> None:
         detector = self._planner.detector
         while True:
