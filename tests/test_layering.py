@@ -30,6 +30,7 @@ MAY_IMPORT = {  # layer → the layers that it may import
     "bench": set(LAYERS),
 }
 CLUSTER_MAY_IMPORT = {  # package or module of cluster/ → the others of cluster/ that it may import
+    "beat": set(),
     "clock": set(),
     "random_bytes": set(),
     "late_imports": set(),
@@ -40,8 +41,8 @@ CLUSTER_MAY_IMPORT = {  # package or module of cluster/ → the others of cluste
     "status": {"gossip", "partition", "raft", "standby_status"},
     "gossip": set(),
     "tls": set(),
-    "peers": {"gossip", "late_imports", "portals", "raft", "tls"},
-    "replication": {"clock", "gossip", "partition", "peers", "portals", "raft", "random_bytes"},
+    "peers": {"beat", "gossip", "late_imports", "portals", "raft", "tls"},
+    "replication": {"beat", "clock", "gossip", "partition", "peers", "portals", "raft", "random_bytes"},
     "snapshots": {"partition", "peers", "raft"},
     "blob_replication": {"peers", "raft"},
     "members": {"partition", "raft", "status", "replication", "snapshots"},  # the last two for recovery
@@ -49,6 +50,7 @@ CLUSTER_MAY_IMPORT = {  # package or module of cluster/ → the others of cluste
     "row_cache": {"late_imports", "partition", "peers", "portals", "replication", "routing"},
     "simulation": {
         *(
+            "beat",
             "row_cache",
             "blob_replication",
             "gossip",
@@ -70,6 +72,7 @@ CORES = (
             "part_list",
         )
     ),
+    "cluster/beat.py",
     "cluster/standby_status.py",
     "cluster/status.py",
     "cluster/partition/*.py",
@@ -194,6 +197,7 @@ SOURCES = sources(*(f"{layer}/**/*.py" for layer in LAYERS))
 HTTP_SERVER = sources("node/server/*.py", "node/http/files.py")
 # Pure, but their results are for people, or computed by one node and then stored for all.
 NOT_APPLIED = {
+    "cluster/beat.py",
     "cluster/standby_status.py",
     *("cluster/status.py", "cluster/members/assignment.py", "cluster/blob_replication/pace.py"),
     *("cluster/members/substitutes.py", "cluster/members/move_progress.py"),

@@ -22,6 +22,7 @@ import msgspec
 import outcome
 import trio
 
+from cluster.beat import Defer
 from cluster.peers import frames, hello, messages, tunnels
 from cluster.peers.bulk import Pool
 from cluster.peers.errors import PeerRefused, PeerSilent, PeerUnreachable
@@ -68,6 +69,7 @@ class PeerContext(NamedTuple):
     on_gossip: Callable[[bytes, bytes], None]
     is_on_demand: Callable[[], bool]  # whether unused links are closed
     helpers: Callable[[bytes], Sequence["Peer"]]  # the peers through which a tunnel to a node may lead
+    defer: Defer
 
 
 class PeerStatistics(msgspec.Struct, frozen=True):
@@ -234,7 +236,7 @@ class Peer:
         if wire is None:
             self._dialled.set()
             return 0.0
-        link = Link(wire, self._receive, pings=True)
+        link = Link(wire, self._receive, pings=True, defer=self._context.defer)
         if self._reported and self.hello is not None and wire.peer.start != self.hello.start:
             self._report(False)  # the node has restarted, even if that was quick
         self.hello, self.link = wire.peer, link

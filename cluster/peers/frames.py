@@ -69,6 +69,10 @@ class Frame(NamedTuple):
     flags: int = 0  # none is defined: sent as 0 and ignored
 
 
+def kind_of(encoded: bytes) -> int:
+    return encoded[4]  # after the length
+
+
 def encode(kind: int, body: bytes = b"", request: int = 0, deadline_ms: int = 0) -> bytes:
     """Encode a frame. Raises ValueError for a body that no peer would accept: a bug of the caller."""
     if len(body) > FRAME_BYTES_MAX:

@@ -11,6 +11,7 @@ from typing import Final
 
 import trio
 
+from cluster.beat import Defer, never
 from cluster.peers import frames
 from cluster.peers.frames import Frame
 from cluster.peers.handshake import BROKEN, LinkBroken, Wire
@@ -34,9 +35,11 @@ OVERFULL: Final = "overfull"  # the queue has no space for a response
 
 
 class Link:
-    """One link. `run` returns when it ends."""
+    """One link. `run` returns when it ends. `defer` may hold requests and responses until the beat."""
 
-    def __init__(self, wire: Wire, handle: Callable[[Frame], None], *, pings: bool) -> None:
+    def __init__(
+        self, wire: Wire, handle: Callable[[Frame], None], *, pings: bool, defer: Defer = never
+    ) -> None:
         self.wire = wire
         self.ended: LinkBroken | None = None
         self.queued_bytes = 0
@@ -45,6 +48,7 @@ class Link:
         self.round_trip_s: float | None = None  # of the last ping
         self._handle_frame = handle
         self._pings = pings
+        self._defer = defer
         self._opened_at = trio.current_time()
         self._missed = 0  # ping intervals in a row in which nothing arrived
         self._checked = trio.Event()
@@ -75,8 +79,14 @@ class Link:
         self.queued_frames += 1
         if request:
             self._last_request = request
-        self._wake.set()
+        # A busy node makes Raft's frames once per beat anyway, and pings and gossip measure time.
+        if frames.kind_of(frame) not in (frames.REQUEST, frames.RESPONSE) or not self._defer(self._flush):
+            self._wake.set()
         return True
+
+    def _flush(self) -> None:
+        if self._queue:
+            self._wake.set()
 
     def unsent(self, request: int) -> bool:
         """Return whether a request is still in the queue. Then nothing of it was sent. If the link has ended,

@@ -19,6 +19,7 @@ from typing import Final, TypeVar
 import msgspec
 import trio
 
+from cluster.beat import Defer, never
 from cluster.peers import frames, hello
 from cluster.peers.certificates import Credentials, client_context, server_context
 from cluster.peers.client import Peer, PeerContext, PeerStatistics, Transport
@@ -83,13 +84,16 @@ class Links:
         on_refused: Callable[[Refusal], None] | None = None,
         transport: Transport = tcp,
         chance: random.Random | None = None,
+        defer: Defer = never,
     ) -> None:
         self.rejections = Rejections()
         self._on_refused = on_refused
         self._connected_listeners: list[Callable[[bytes, bool], None]] = []
         self._is_alive: Callable[[bytes], bool] | None = None  # the opinion of membership by gossip
         self._allows_tunnels: Callable[[], bool] = lambda: False
-        self._acceptor = PeerServer(me, admits, self.rejections, self._refused, self._connect_for_tunnel)
+        self._acceptor = PeerServer(
+            me, admits, self.rejections, self._refused, self._connect_for_tunnel, defer
+        )
         self._acceptor.hello_listeners.append(self._hello_received)
         self._context = PeerContext(
             me=me,
@@ -103,6 +107,7 @@ class Links:
             on_gossip=self._acceptor.gossip_received,
             is_on_demand=lambda: self._is_alive is not None,
             helpers=self._helpers,
+            defer=defer,
         )
         self._peers: dict[bytes, Peer] = {}
         self._scopes: dict[bytes, trio.CancelScope] = {}

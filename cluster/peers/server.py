@@ -13,6 +13,7 @@ from typing import Any, Final
 import msgspec
 import trio
 
+from cluster.beat import Defer
 from cluster.peers import bulk, frames, hello, messages, tunnels
 from cluster.peers.errors import PeerRefused
 from cluster.peers.frames import Frame
@@ -57,6 +58,7 @@ class PeerServer:
         rejections: Rejections,
         on_refusal: Callable[[Refusal], None],
         connect: Callable[[bytes], Awaitable[trio.abc.Stream]],
+        defer: Defer,
     ) -> None:
         """`connect` opens a connection to a member, for a tunnel, or raises PeerRefused."""
         self.handlers: dict[type, Handler] = {}
@@ -73,6 +75,7 @@ class PeerServer:
         self._links: dict[bytes, Link] = {}  # the latest link of each node
         self._bulk: dict[Wire, trio.CancelScope] = {}
         self._connect = connect
+        self._defer = defer
         self._tunnels: set[Wire] = set()  # the bulk connections that have become tunnels
         self._handshakes: Counter[str] = Counter()
         self._rate_limit = RateLimit()
@@ -151,7 +154,9 @@ class PeerServer:
     async def _serve_control(self, wire: Wire) -> None:
         node = wire.peer.node
         async with trio.open_nursery() as nursery:
-            link = Link(wire, lambda frame: self._receive(link, frame, nursery), pings=False)
+            link = Link(
+                wire, lambda frame: self._receive(link, frame, nursery), pings=False, defer=self._defer
+            )
             older = self._links.get(node)
             self._links[node] = link
             if older is not None:

@@ -87,7 +87,8 @@ class Installation:
 
 
 class Applier:
-    """`now` is in milliseconds of a monotonic clock."""
+    """`now` is in milliseconds of a monotonic clock. `is_busy`: whether the node has a beat (`cluster.beat`);
+    then every batch counts as large."""
 
     def __init__(
         self,
@@ -96,6 +97,7 @@ class Applier:
         partitions: dict[int, Partition],
         settings: ApplySettings,
         post: Callable[[ApplyReport], None],
+        is_busy: Callable[[], bool] = lambda: False,
     ) -> None:
         self.partitions = partitions
         self.committed = {p.number: p.head.applied for p in partitions.values()}
@@ -106,6 +108,7 @@ class Applier:
         self._store = store
         self._settings = settings
         self._post = post
+        self._is_busy = is_busy
         self._installations: deque[Installation] = deque()
         self._overlay: Overlay | None = None  # the changes of the open transaction
         self._opened_at = 0
@@ -163,7 +166,7 @@ class Applier:
         case, because a reader waits for it, or because the shard must pause or stop."""
         settings, entries = self._settings, self._entries
         self._entries, self._finished_at = 0, now
-        is_large = entries >= settings.early_results_from
+        is_large = entries >= settings.early_results_from or self._is_busy()
         early = [type(ticket) is Proposal and ticket.early for ticket, applied in self._results if applied.id]
         self._has_early = self._has_early or sum(early) >= EARLY_COMMANDS_MIN
         self._is_loaded = self._is_loaded or is_large or self._has_early
@@ -184,6 +187,8 @@ class Applier:
         if self._overlay is None:
             return None
         settings = self._settings
+        if self._is_busy():
+            return self._opened_at + settings.commit_delay_ms
         waits_from = self._finished_at if self._is_loaded else self._committed_at
         return min(waits_from + settings.linger_ms, self._opened_at + settings.commit_delay_ms)
 

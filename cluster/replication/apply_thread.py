@@ -125,11 +125,13 @@ class ApplyThread:
         settings: ApplySettings,
         post: Callable[[ApplyReport], None],
         report: Report,
+        is_busy: Callable[[], bool] = lambda: False,
     ) -> None:
         self._shard = shard
         self._store = PatientStore(shard)
-        self._applier = Applier(number, self._store, partitions, settings, post)
+        self._applier = Applier(number, self._store, partitions, settings, post, is_busy)
         self._report = report
+        self._is_busy = is_busy
         self._queue: SimpleQueue[_Item] = SimpleQueue()
         # Two counters instead of one: `+=` is not atomic, so only one thread may change a counter.
         self._bytes_in = 0  # size of all submitted entries; changed by the Raft thread
@@ -186,7 +188,9 @@ class ApplyThread:
         self._queue.put(installation)
 
     def commit_soon(self) -> None:
-        self._queue.put(_CommitNow())
+        """A node with a beat commits at fixed intervals anyway, and nearly always has a waiting reader."""
+        if not self._is_busy():
+            self._queue.put(_CommitNow())
 
     def pause(self, pause: Pause) -> None:
         self._queue.put(pause)

@@ -14,6 +14,7 @@ entries of earlier terms; then it runs the partition's background tasks (`cluste
 import random
 from collections import deque
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
+from functools import partial
 from typing import Any, Final
 
 import trio
@@ -32,6 +33,7 @@ from cluster.raft.ready import Change, LeaderStatus, LogSummary, Lost, NeedSnaps
 from cluster.raft.roles import Role
 from cluster.replication.applier import ApplyReport, ApplySettings, Installation
 from cluster.replication.apply_thread import ApplyThread, load_partitions, load_starts, newest_time
+from cluster.replication.beat_timer import BeatTimer
 from cluster.replication.engine_statistics import EngineStatistics as EngineStatistics
 from cluster.replication.engine_statistics import gather
 from cluster.replication.holdings import HeldSnapshot, Holdings
@@ -87,6 +89,8 @@ class Engine:
         self.level = FEATURE_LEVEL  # of the cluster; commands carry it
         self.partitions = tuple(sorted(machines))
         self.holdings = Holdings()
+        self._beat_timer = BeatTimer()
+        self.beat = self._beat_timer.beat
         self.leader_tasks = LeaderTasks()
         self.task_runner = LeaderTaskRunner(self.leader_tasks, self, self._wake_idle_waiters)
         self._boot = boot
@@ -103,6 +107,7 @@ class Engine:
                 settings,
                 self._post_apply_report,
                 self._applied_indexes.append,
+                self.beat.is_on,
             )
             for number, shard in enumerate(shards)
         ]
@@ -242,12 +247,12 @@ class Engine:
 
     def connected(self, node: bytes, is_connected: bool) -> None:
         """Note that a link was made, or that it broke and could not be restored at once."""
-        if not is_connected:
-            self._raft_thread.silent(node)
+        if not is_connected:  # a frame that came after this would make the node a leader again
+            self.beat.call_now(partial(self._raft_thread.silent, node))
 
     def frame(self, sender: bytes, data: bytes) -> None:
         """Process an encoded `peers.messages.RaftFrame` of a peer."""
-        self._raft_thread.frame(sender, data)
+        self.beat.call(partial(self._raft_thread.frame, sender, data))
 
     async def change(self, partition: int, change: Change) -> int:
         """Propose a change of the group's members, and return the index of its entry. Raises NotLeader,
@@ -331,7 +336,7 @@ class Engine:
         self.calls.check_running()
         done, failed, wait = self.calls.slot()
         self._batches.flush()  # the question comes after earlier commands
-        self._raft_thread.ask(Question(ask, done, failed))
+        self.beat.call(partial(self._raft_thread.ask, Question(ask, done, failed)))
         return await wait()
 
     # --- commands --------------------------------------------------------------------------------------
@@ -383,7 +388,10 @@ class Engine:
         if size > commands.COMMAND_BYTES_MAX:
             raise AssertionError(f"a command of {size} bytes: at most {commands.COMMAND_BYTES_MAX}")
         self._in_progress += 1
-        self._batches.add(proposal)
+        if self._peers and self.beat.defer(partial(self._raft_thread.propose, proposal)):
+            self._batches.flush()  # commands from before the beat
+        else:
+            self._batches.add(proposal)
 
     def watch(self, partition: int, command_id: bytes, term: int) -> TrackedCommand:
         """Track a command before it is sent to the leader of `term`, to learn its outcome even if there is no
@@ -523,6 +531,7 @@ class Engine:
                         background.start_soon(self.task_runner.run)
                         background.start_soon(self._release_segments)
                         background.start_soon(self._batches.run)
+                        background.start_soon(self._beat_timer.run)
                         await self._started.wait()
                         task_status.started()
                         await trio.sleep_forever()

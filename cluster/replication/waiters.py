@@ -162,7 +162,7 @@ class CommitWaiters:
         self._reported = {number: index for thread in threads for number, index in thread.committed.items()}
         self._commit_waiters: list[list[trio.Event]] = [[] for _ in threads]
         self._index_waiters: list[list[tuple[int, int, trio.Event]]] = [[] for _ in threads]
-        self._message_waiters: list[list[trio.Event]] = [[] for _ in threads]
+        self._message_waiters: list[dict[trio.Event, int]] = [{} for _ in threads]  # with their destinations
 
     # --- reports of the apply threads ------------------------------------------------------------------
     def applied(self, shard: int, rows: Overlay | None) -> None:
@@ -184,8 +184,9 @@ class CommitWaiters:
         for partition, index, event in self._index_waiters[shard]:
             if self.index(partition) >= index:
                 event.set()
-        for event in self._message_waiters[shard]:
-            event.set()  # each waiting task checks its message again
+        for event, destination in self._message_waiters[shard].items():
+            if destination in indexes:
+                event.set()  # the task checks its message again
 
     def set_absent(self, partitions: frozenset[int]) -> None:
         """End the waits for these partitions, whose replicas may never get another entry."""
@@ -248,13 +249,13 @@ class CommitWaiters:
         number = destination & self._mask
         while (index := self._delivered_by(message)) is None:
             event = trio.Event()
-            self._message_waiters[number].append(event)
+            self._message_waiters[number][event] = destination
             if self.uncommitted[number]:
                 self._threads[number].commit_soon()
             try:
                 await self._calls.until(event)
             finally:
-                self._message_waiters[number].remove(event)
+                del self._message_waiters[number][event]
         await self.reached(destination, index)  # caches learn of a commit after snapshots show it
 
     def _delivered_by(self, message: MessageId) -> int | None:

@@ -169,6 +169,7 @@ class Forwarding:
         self.served = 0  # commands received from other nodes
         self.repeated = 0  # retries
         self.unavailable = 0
+        self._serving = 0  # commands of other nodes without a result
         self._engine = engine
         self._partitions = frozenset(engine.partitions)
         self._require_space = require_space  # raises StorageFull
@@ -247,7 +248,12 @@ class Forwarding:
         timeout."""
         if self.pending >= PENDING_MAX:
             raise Overloaded(f"{self.pending} commands are waiting for their leaders")
+        self._note_command()
         return _PendingCommand(self, partition, _now())
+
+    def _note_command(self) -> None:
+        if self._engine.peers:  # a node without any forms its batches in `ProposalBatches`
+            self._engine.beat.command_began(self.pending + self._serving + 1)
 
     # --- commands that must take effect once ----------------------------------------------------------
     async def execute_once(self, partition: int, command: Execute, grows: bool) -> CommandEffects:
@@ -461,7 +467,14 @@ class Forwarding:
         if (sender, request.lane) in self._closed:
             raise PeerRefused(LOST, "the lane is closed")
         self.served += 1
-        event, result = await self._propose(request.partition, request.command, request.term, request.grows)
+        self._note_command()
+        self._serving += 1
+        try:
+            event, result = await self._propose(
+                request.partition, request.command, request.term, request.grows
+            )
+        finally:
+            self._serving -= 1
         if isinstance(result, CommandEffects):
             return Proposed(result.index, _encode(result.outcome), result.sent, tuple(result.cursors.items()))
         raise self._refusal(request.partition, event, result)

@@ -37,6 +37,7 @@ SERVE_GRACE_S: Final = 0.02  # for the other partitions, which are usually confi
 # How long a reader waits for a known position before it asks the leader. Leaders announce what is committed
 # at once, and only busy ones later.
 ANNOUNCED_S: Final = 0.03
+BUSY_ANNOUNCED_S: Final = 0.12  # with a beat: the leader's next tick, and the next commit of the shard
 # A read waits for the previous request, its own, the leader's confirmation, and the entries.
 READ_ROUND_TRIPS: Final = 4
 CURRENT_CACHE_S: Final = 0.1  # how long the result for all partitions is cached: it takes 50 µs to compute
@@ -95,6 +96,10 @@ class ReadIndexes:
         """The time that a read may need because other nodes are distant."""
         return READ_ROUND_TRIPS * self.round_trip_s
 
+    @property
+    def _announced_s(self) -> float:
+        return (BUSY_ANNOUNCED_S if self._engine.beat.is_on() else ANNOUNCED_S) + self.round_trip_s
+
     async def confirmed(self, partition: int, request_timeout_s: float | None = None) -> int | None:
         """Return the index, or None if no leader is reachable. Has no timeout, only one for each request to
         the leader: by default READ_INDEX_TIMEOUT_S."""
@@ -124,7 +129,7 @@ class ReadIndexes:
                 newest = await self.confirmed(partition)
                 await engine.reached(partition, index if newest is None else min(index, newest))
             return
-        with trio.move_on_after(ANNOUNCED_S + self.round_trip_s):
+        with trio.move_on_after(self._announced_s):
             await engine.taken(position)
             return
         source, destination, sequence = position
@@ -139,7 +144,7 @@ class ReadIndexes:
 
     async def is_announced(self, partition: int, index: int) -> bool:
         """Return whether new snapshots show the entry at `index`, at once or before a request could."""
-        with trio.move_on_after(ANNOUNCED_S + self.round_trip_s):
+        with trio.move_on_after(self._announced_s):
             await self._engine.reached(partition, index)
             return True
         return False

@@ -205,9 +205,8 @@ class ClusterMember:
         if row is not None and self._can_certify and not join_state.is_certified(directory, row, now_ms()):
             join_state.certify(directory, row, self._secret, now_ms())
         me = introduction(cluster_id, self.me, directory.boots, self.start, FEATURE_LEVEL, listening.address)
-        links = Links(
-            me, join_state.credentials(directory, cluster_id), self._admits, on_refused=self._refused
-        )
+        credentials = join_state.credentials(directory, cluster_id)
+        links = Links(me, credentials, self._admits, on_refused=self._refused, defer=self._engine.beat.defer)
         links.on_raft(self._engine.frame)
         links.on_connected(self._engine.connected)
         links.on_hello(self._hello_received)

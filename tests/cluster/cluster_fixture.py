@@ -148,6 +148,7 @@ def make_node(path, number, network, *, founder, machine=None):
         credentials(folder, me, ca=authority()),
         lambda hello: None,
         transport=network.transport(me),
+        defer=engine.beat.defer,
     )
     links.on_raft(engine.frame)
     links.on_connected(engine.connected)
