@@ -14,12 +14,14 @@ import msgspec
 from cluster.partition.commands import Refused
 from cluster.replication.waiters import Overloaded, StorageFull
 from cluster.routing.forwarding import Unavailable
+from cluster.routing.parking import Turn
 
 
 class Footprint(msgspec.Struct):
     has_written: bool = False  # a command has taken effect, or may have
     is_watched: bool = False
     partitions: set[int] | None = None  # that were read; None if they are not known, and may be all
+    turn: Turn = msgspec.field(default_factory=Turn)
 
     def watch(self) -> None:
         """Begin to note the partitions that are read."""
@@ -31,6 +33,12 @@ class Footprint(msgspec.Struct):
 
 
 FOOTPRINT: Final = ContextVar[Footprint | None]("footprint", default=None)
+
+
+def parked() -> Turn:
+    """Return a context manager for a wait during which other requests may run in place of this one."""
+    footprint = FOOTPRINT.get()
+    return Turn() if footprint is None else footprint.turn
 
 
 def note_read_of_all() -> None:
@@ -51,7 +59,7 @@ def note_command(error: BaseException | None = None) -> None:
 def own_footprint() -> Iterator[Footprint]:
     """Keep what the block does apart from the request's footprint. That suits commands which only prepare a
     write, and whose effect nobody sees and which expires, such as the reservation of a blob."""
-    footprint = Footprint()
+    footprint = Footprint(turn=parked())
     token = FOOTPRINT.set(footprint)
     try:
         yield footprint

@@ -22,7 +22,7 @@ from cluster.random_bytes import RandomBytes
 from cluster.replication.engine import Engine, Undelivered
 from cluster.replication.engine import StorageFull as StorageFull  # raised by `execute`
 from cluster.replication.multiraft import Unknown
-from cluster.routing.footprint import note_command
+from cluster.routing.footprint import note_command, parked
 from cluster.routing.forwarding import Forwarded, Forwarding
 from cluster.routing.forwarding import Unavailable as Unavailable  # raised by `execute`
 from cluster.routing.read_index import CONFIRM_TIMEOUT_S, CURRENT_CACHE_S, READ_INDEX_TIMEOUT_S, ReadIndexes
@@ -173,7 +173,8 @@ class Router:
             now_ms(), self.engine.level, random[:16], scope, command_id or random[16:], fingerprint, body
         )
         try:
-            executed = await self._execute(partition, command, grows, early)
+            with parked():
+                executed = await self._execute(partition, command, grows, early)
         except BaseException as error:
             note_command(error)
             raise
@@ -246,7 +247,7 @@ class Router:
         undelivered = [
             message for message in executed.messages if destination is None or message[1] == destination
         ]
-        with trio.move_on_after(DELIVERY_TIMEOUT_S + self.transit_s):
+        with parked(), trio.move_on_after(DELIVERY_TIMEOUT_S + self.transit_s):
             while undelivered:
                 await self._taken(undelivered[0])
                 undelivered.pop(0)
@@ -355,7 +356,7 @@ class Router:
             await self.engine.reached(partition, index)
             unconfirmed.discard(partition)
 
-        with trio.move_on_after(timeout_s + self.transit_s) as scope:
+        with parked(), trio.move_on_after(timeout_s + self.transit_s) as scope:
             if len(partitions) == 1:
                 await (confirm_absent() if absent else confirm(partitions[0]))
             elif partitions:

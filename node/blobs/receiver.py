@@ -20,7 +20,7 @@ import trio
 
 from cluster.blob_replication.placement import Placement
 from cluster.clock import now_ms
-from cluster.routing.footprint import own_footprint
+from cluster.routing.footprint import own_footprint, parked
 from cluster.routing.router import StorageFull
 from node.blobs.account_quota import AccountQuota
 from node.images.probe import SNIFF_BYTES, SUPPORTED_TYPES, MediaType, name_of, sniff, sniff_video
@@ -213,7 +213,8 @@ class UploadReceiver:
         async def refer(photo: Received, number: int) -> None:
             assert photo.type is not None
             digest, index, size = photo.hash, indexes[photo.hash], photo.size
-            await self._placement.place(digest, size, index)
+            with parked():
+                await self._placement.place(digest, size, index)
             command = Reference(digest, index, number, owner, size, photo.type.mime)
             await self._prepare(blob_partition(digest), command)
 
@@ -286,7 +287,8 @@ class UploadReceiver:
             await trio.to_thread.run_sync(self._blobs.place, source, digest, index)
         except BlobsFull as error:
             raise StorageFull(str(error)) from None
-        await self._placement.place(digest, size, index)
+        with parked():
+            await self._placement.place(digest, size, index)
         await self._prepare(home, Reference(digest, index, media, owner, size, mime))
 
     async def _prepare(self, partition: int, command: msgspec.Struct, result: Any = None) -> Any:

@@ -75,7 +75,7 @@ class Request:
         self.peer = peer  # the address at the other end of the connection: a client or a proxy
         self.scheme = scheme
         self.http = http  # settings of the listener
-        self.end_turn = end_turn  # lets other requests run while this one waits for something to happen
+        self._end_turn = end_turn
         # These are sent with the response, even if the request fails: RateLimit-*, Heliograph-Token.
         self.answer_headers = {} if answer_headers is None else answer_headers
         # Set by the checks (request_checks.py).
@@ -89,6 +89,11 @@ class Request:
         self.footprint = Footprint()
         # Returns further headers, which are only known when the handler has finished.
         self.last_headers: Callable[[], list[tuple[str, str]]] | None = None
+
+    def end_turn(self) -> None:
+        """Let other requests run while this one waits for something to happen."""
+        self.footprint.turn.end()
+        self._end_turn()
 
     @property
     def viewer(self) -> int:

@@ -16,7 +16,7 @@ from cluster.partition import mailbox
 from cluster.partition.commands import Refused
 from cluster.partition.keys import META_PARTITION
 from cluster.partition.outbox_relay import MessageId
-from cluster.routing.footprint import FOOTPRINT
+from cluster.routing.footprint import FOOTPRINT, parked
 from cluster.routing.router import Router, SpaceBeingFreed, Unavailable
 from cluster.row_cache.cache import RowCache
 from cluster.row_cache.snapshot import WatchedSnapshot
@@ -291,7 +291,7 @@ class Database:
         """Wait until this node can read every result that it has returned from these partitions. Gives up
         after CATCH_UP_TIMEOUT_S, because a full disk may delay commits and must not stop reads."""
         if not self.router.readable(*partitions):
-            with trio.move_on_after(CATCH_UP_TIMEOUT_S + self.router.transit_s):
+            with parked(), trio.move_on_after(CATCH_UP_TIMEOUT_S + self.router.transit_s):
                 await self.router.visible(*partitions)
 
     async def require_visible(self, *partitions: int) -> None:
@@ -302,7 +302,7 @@ class Database:
         does not exist. If it lags for longer than VISIBLE_TIMEOUT_S, raises Unavailable (not settled).
         """
         if not self.router.readable(*partitions):
-            with trio.move_on_after(VISIBLE_TIMEOUT_S):
+            with parked(), trio.move_on_after(VISIBLE_TIMEOUT_S):
                 await self.router.visible(*partitions)
                 return
             raise Unavailable(partitions[0], int(VISIBLE_TIMEOUT_S * 1000), settled=False)
@@ -332,7 +332,7 @@ class Database:
             confirmed = await router.catch_up(*own)
         if not marks:
             return confirmed
-        with trio.move_on_after(CATCH_UP_TIMEOUT_S + router.transit_s) as deadline:
+        with parked(), trio.move_on_after(CATCH_UP_TIMEOUT_S + router.transit_s) as deadline:
             for mark in marks:
                 await router.wait_for(mark)
             if router.is_single_node:
@@ -371,7 +371,7 @@ class Database:
                 return list(mailbox.newest_under_way(rows, self._partitions, destination))
 
         messages = await self.whole(under_way)
-        with trio.move_on_after(VISIBLE_TIMEOUT_S) as waiting:
+        with parked(), trio.move_on_after(VISIBLE_TIMEOUT_S) as waiting:
             for message in messages:
                 await self.router.wait_for(message)
             if self.is_single_node:  # there, `require_current` waits only for results that were returned

@@ -14,7 +14,7 @@ import trio
 
 from node.server.asgi import Ends
 from node.server.client_socket import ClientSocket, has_left
-from node.server.early_answers import target_of
+from node.server.early_answers import is_read, target_of
 from node.server.guarded_stream import GuardedStream
 from node.server.http1 import Http1
 from node.server.http2.connection import Http2Connection
@@ -166,7 +166,7 @@ class Connection:
     def _queue(self, data: bytes, started: trio.Event) -> None:
         """Let a request from the waiting room wait for its turn, while this connection's task sleeps."""
         target = target_of(data)
-        if self._load.rejects(target):  # only a part has arrived, and `_take_turn` rejects that
+        if self._load.rejects(target, is_read(data)):  # only a part has arrived; `_take_turn` rejects it
             started.set()
             return
         self._is_idle = False
@@ -181,7 +181,7 @@ class Connection:
             return True
 
         self._turn = start
-        self._load.add(start, target)
+        self._load.add(start, target, is_read(data))
         has_waited = True
 
     async def _take_turn(self, data: bytes) -> bool:
@@ -191,7 +191,7 @@ class Connection:
         The request is not parsed before, because that costs more than a rejection.
         """
         target = target_of(data)
-        if self._load.rejects(target):
+        if self._load.rejects(target, is_read(data)):
             response, self._is_closing = self._room.reject(data)
             await self._stream.send(response)
             if not self._is_closing:
@@ -204,7 +204,7 @@ class Connection:
             return True
 
         self._turn = start
-        self._load.add(start, target)
+        self._load.add(start, target, is_read(data))
         if not turn.is_set():
             await turn.wait()
             if has_left(self._socket.descriptor):

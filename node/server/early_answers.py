@@ -68,6 +68,11 @@ def target_of(request: bytes) -> bytes:
     return request[:2048].partition(b"\r\n")[0].partition(b" ")[2].partition(b" ")[0]
 
 
+def is_read(request: bytes) -> bool:
+    """Return whether a request, or its method alone, only reads."""
+    return request.startswith((b"GET", b"HEAD"))
+
+
 def origin_of(request: bytes) -> bytes:
     """Return the value of the `Origin` header, or nothing."""
     match = ORIGIN.search(request)

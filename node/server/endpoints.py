@@ -15,6 +15,7 @@ from node.runtime.database import BEHIND
 from node.runtime.logs import get_logger
 from node.runtime.node import ForMainProcess
 from node.runtime.problems import Problem
+from node.server.overload import LOAD
 
 log = get_logger("http")
 
@@ -42,6 +43,8 @@ class Endpoint(msgspec.Struct, frozen=True):
         """Run the checks and the handler."""
         footprint = request.footprint
         token = FOOTPRINT.set(footprint)
+        if (load := LOAD.get()) is not None:
+            footprint.turn.parking = load.parked_reads if request.method in SAFE else load.parked_writes
         try:
             await self.check(self.route, request)
             footprint.has_written = False  # renewing a session's cookie is not what the client asked for
@@ -61,6 +64,7 @@ class Endpoint(msgspec.Struct, frozen=True):
             return self.on_problem(request, problem)
         finally:
             footprint.is_watched = False  # for tasks that the handler has left running
+            footprint.turn.end()
             FOOTPRINT.reset(token)
 
 

@@ -4,17 +4,25 @@ All requests share one event loop. If many run at once, each of them is late, un
 clients that have left. So only a few run at once while the loop is busy; the others wait for their turn, in
 order. When the queue is longer than the node can answer in WAIT_MAX_S, new requests are rejected before
 anything is done for them, which costs a small part of an answer.
+
+Requests that wait for a commit or for other nodes give up their turn, within the limits of
+`cluster.routing.parking`. Beyond them, the cluster is the bottleneck, however idle this node is. Then writes
+wait here, where they can be rejected without any effect, and reads pass them.
 """
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from contextvars import ContextVar, copy_context
+from functools import partial
 from typing import Final
 
 import trio
 
+from cluster.routing.parking import PARKED_MAX, Parking
 from node.runtime.problems import Problem
 
 RUNNING_MAX: Final = 8  # requests that run at once, unless the event loop is idle
+STUCK_MIN: Final = 16  # parked writes that an idle loop always allows, so that a few cannot block the others
 WAIT_MAX_S: Final = 0.5  # clients give up after a second or two
 FIRST_INTERVAL_S: Final = 0.0005  # between two responses, until measured; accepts bursts of 1000 requests
 FIRST_WEIGHT: Final = 16  # of that guess, in responses
@@ -29,12 +37,15 @@ STARTED: Final[Start] = bool  # stands for a request that never waited
 
 
 class Load:
-    """The requests that run and wait. Pure: times are parameters, in seconds on any clock."""
+    """The requests that run and wait. Pure: times are seconds of `clock`."""
 
-    def __init__(self) -> None:
+    def __init__(self, clock: Callable[[], float] = float) -> None:
+        self._clock = clock
         self.abandoned = 0  # requests that were not started, because their clients had left
         self.running = 0
-        self._waiting: dict[Start, None] = {}
+        self.parked_reads, self.parked_writes = Parking(), Parking()  # among those that run
+        self._waiting: dict[Start, float] = {}  # with the time of arrival
+        self._waiting_reads: dict[Start, float] = {}  # among them
         self._interval = FIRST_INTERVAL_S
         self._weight: float = FIRST_WEIGHT
         self._ended_at: float | None = None  # when the last request ended, if others waited then
@@ -50,40 +61,71 @@ class Load:
         """Whether requests wait for each other."""
         return bool(self._waiting)
 
-    def rejects(self, target: bytes) -> bool:
+    def _has_room(self) -> bool:
+        if self.running < RUNNING_MAX:
+            return True
+        freed = self.parked_reads.turns_freed + self.parked_writes.turns_freed
+        return self.running - min(freed, PARKED_MAX) < RUNNING_MAX
+
+    def _are_writes_stuck(self) -> bool:
+        writes = self.parked_writes
+        return writes.count >= STUCK_MIN and writes.count - writes.turns_freed >= RUNNING_MAX
+
+    def _startable(self) -> dict[Start, float]:
+        """Return the requests that an idle event loop may start."""
+        return self._waiting_reads if self._are_writes_stuck() else self._waiting
+
+    @property
+    def has_startable(self) -> bool:
+        return bool(self._waiting and self._startable())
+
+    def rejects(self, target: bytes, is_read: bool = False) -> bool:
         """Return whether to reject a new request for `target`."""
-        return self.waiting * self._interval > WAIT_MAX_S and not is_probe(target)
+        wait_s = len(self._waiting) * self._interval
+        if self._waiting and self._are_writes_stuck():
+            # Without answers, the interval says nothing about writes, but the age of the queue does.
+            age_s = self._clock() - next(iter(self._waiting.values()))
+            wait_s = len(self._waiting_reads) * self._interval if is_read else max(wait_s, age_s)
+        return wait_s > WAIT_MAX_S and not is_probe(target)
 
     def starts_at_once(self) -> bool:
         """Start a request if it need not wait. Then call `end` with STARTED."""
-        if self.is_busy or self.running >= RUNNING_MAX:
+        if self.is_busy or not self._has_room():
             return False
         self.running += 1
         return True
 
-    def add(self, start: Start, target: bytes = b"") -> None:
+    def add(self, start: Start, target: bytes = b"", is_read: bool = False) -> None:
         """Accept a request. `start` is called when it may run, now or later; then call `end` once."""
         if is_probe(target):
             self.running += start()
             return
-        self._waiting[start] = None
-        if self.running < RUNNING_MAX:
+        self._waiting[start] = now = self._clock()
+        if is_read:
+            self._waiting_reads[start] = now
+        self.start_if_room()
+
+    def start_if_room(self) -> None:
+        while self._waiting and self._has_room() and self._startable():
             self.start_next()
 
     def start_next(self) -> None:
         """Start the request that has waited longest."""
-        while self._waiting:
-            start = next(iter(self._waiting))
-            del self._waiting[start]
+        while startable := self._startable():
+            self._remove(start := next(iter(startable)))
             if start():
                 self.running += 1
                 return
             self.abandoned += 1
 
+    def _remove(self, start: Start) -> None:
+        del self._waiting[start]
+        self._waiting_reads.pop(start, None)
+
     def end(self, start: Start, now: float) -> None:
         """A request has ended, or does not want to wait any longer."""
         if start in self._waiting:
-            del self._waiting[start]
+            self._remove(start)
             return
         self.running -= 1
         if not self._waiting:
@@ -97,8 +139,10 @@ class Load:
             self._weight = 1 + self._weight * MEMORY_S / (MEMORY_S + interval)
             self._interval += (interval - self._interval) / self._weight
         self._ended_at = self._busy_at = now
-        if self.running < RUNNING_MAX:
-            self.start_next()
+        self.start_if_room()
+
+
+LOAD: Final = ContextVar[Load | None]("load", default=None)  # of the listener that a task belongs to
 
 
 def is_probe(target: bytes) -> bool:
@@ -117,19 +161,27 @@ class IdleInstrument(trio.abc.Instrument):
 
     def __init__(self, load: Load) -> None:
         self._load = load
+        self._context = copy_context()  # for the tasks of the requests
         self._token = trio.lowlevel.current_trio_token()
 
     def before_io_wait(self, timeout: float) -> None:
-        if timeout > 0 and self._load.is_busy:
-            self._token.run_sync_soon(self._load.start_next)
+        if timeout > 0 and self._load.has_startable:
+            self._token.run_sync_soon(self._context.run, self._load.start_next)
 
 
 @contextmanager
-def starting_when_idle(load: Load) -> Iterator[None]:
-    """Start the waiting requests of `load` whenever the event loop is idle."""
+def taking_turns(load: Load) -> Iterator[None]:
+    """Start the waiting requests of `load` whenever the event loop is idle, or a request of this block's tasks
+    is parked."""
+    token = LOAD.set(load)
+    # The next request must not inherit the context of the parked one.
+    load.parked_reads.on_parked = load.parked_writes.on_parked = partial(
+        copy_context().run, load.start_if_room
+    )
     instrument = IdleInstrument(load)
     trio.lowlevel.add_instrument(instrument)
     try:
         yield
     finally:
         trio.lowlevel.remove_instrument(instrument)
+        LOAD.reset(token)

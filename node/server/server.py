@@ -26,7 +26,7 @@ from node.server.asgi import Ends
 from node.server.certificate import Certificate, CertificateFiles
 from node.server.client_socket import ClientSocket, has_left
 from node.server.connections import Connection
-from node.server.early_answers import http1_answer, target_of
+from node.server.early_answers import http1_answer, is_read, target_of
 from node.server.overload import Load, Start
 from node.server.serving import Serving
 
@@ -260,7 +260,7 @@ class Server:
         """Serve a new connection in its turn. `data` is what `Leave` describes (waiting_room.py)."""
         if data == b"":
             client.close()
-        elif not data or self.load.rejects(target_of(data)):
+        elif not data or self.load.rejects(target_of(data), is_read(data)):
             connections.start_soon(self._guard, client, data or b"")
         else:
 
@@ -271,7 +271,7 @@ class Server:
                 connections.start_soon(self._guard, client, data, start)
                 return True
 
-            self.load.add(start, target_of(data))
+            self.load.add(start, target_of(data), is_read(data))
 
     def _end_turn(self, turn: Start | None) -> None:
         """Give up the turn of a request that no connection will run."""

@@ -9,7 +9,7 @@ from node.runtime.settings import Http
 from node.server.asgi import App
 from node.server.direct_routes import DirectRoutes
 from node.server.endpoints import Observe
-from node.server.overload import Load, starting_when_idle
+from node.server.overload import Load, taking_turns
 from node.server.socket_watch import SocketWatch
 from node.server.waiting_room import WaitingRoom
 from node.server.workers import Workers
@@ -26,7 +26,7 @@ class Serving:
         self.settings = settings
         self.observe: Observe = getattr(app, "observe", lambda _route, _method, _status, _seconds: None)
         self.direct: DirectRoutes = getattr(app, "direct", None) or DirectRoutes(settings, self.observe)
-        self.load = Load()
+        self.load = Load(trio.current_time)
         self.room = WaitingRoom(self.load, settings.cors_origins, self.observe)
         self.is_stopping = False
         self.http2_requests = 0  # that wait or run
@@ -35,7 +35,7 @@ class Serving:
     @asynccontextmanager
     async def running(self) -> AsyncIterator[None]:
         """Serve connections in this block. Event streams end with it."""
-        with starting_when_idle(self.load):
+        with taking_turns(self.load):
             async with trio.open_nursery() as nursery:
                 self.watch, self.new_requests, self.workers = SocketWatch(), SocketWatch(), Workers(nursery)
                 nursery.start_soon(self.watch.run)

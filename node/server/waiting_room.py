@@ -15,7 +15,7 @@ import trio
 
 from node.http.request import new_request_id
 from node.server.client_socket import ClientSocket
-from node.server.early_answers import http1_answer, is_whole, origin_of, target_of, wants_close
+from node.server.early_answers import http1_answer, is_read, is_whole, origin_of, target_of, wants_close
 from node.server.overload import Load, overloaded
 
 READS_MAX: Final = 16  # per turn of the event loop, so that running requests get most of its time
@@ -132,7 +132,7 @@ class WaitingRoom:
         if data and events & select.EPOLLRDHUP:  # the client sent a request and left
             self.load.abandoned += 1
             data = b""
-        if self.load.rejects(target_of(data)) and is_whole(data):
+        if self.load.rejects(target_of(data), is_read(data)) and is_whole(data):
             answer, closes = self.reject(data)
             try:
                 closes = bool(sock.write(answer)) or closes

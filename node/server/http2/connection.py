@@ -16,6 +16,7 @@ import trio
 from node.runtime.problems import Problem
 from node.server.asgi import Ends
 from node.server.client_socket import RECEIVE_BYTES, ClientSocket
+from node.server.early_answers import is_read
 from node.server.guarded_stream import NO_REQUEST, SEND_BYTES, STALLED
 from node.server.http1_parser import Malformed, RequestHead
 from node.server.http2.exchange import Exchange
@@ -219,7 +220,7 @@ class Http2Connection:
             frames.reset(stream, Code.REFUSED_STREAM)
         elif isinstance(head, Malformed):
             send_problem(frames, stream, Problem(head.code, head.detail), None, ())
-        elif (is_late := serving.load.rejects(head.target)) or (
+        elif (is_late := serving.load.rejects(head.target, is_read(head.method))) or (
             serving.http2_requests >= serving.settings.connections_max
         ):
             serving.observe("none", head.method.decode(), 503, 0.0)

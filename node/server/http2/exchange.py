@@ -19,6 +19,7 @@ from node.runtime.logs import get_logger
 from node.runtime.problems import Problem
 from node.server.asgi import Ends, scope_of
 from node.server.direct_routes import CLIENT_LEFT, Found
+from node.server.early_answers import is_read
 from node.server.event_streams import ENDS_TURN
 from node.server.guarded_stream import SEND_BYTES
 from node.server.http1_parser import RequestHead
@@ -89,7 +90,7 @@ class Exchange(ArrivedBody):
             self._submit()
         else:
             self._turn = self._submit
-            self._serving.load.add(self._turn, self._head.target)
+            self._serving.load.add(self._turn, self._head.target, is_read(self._head.method))
 
     def _submit(self) -> bool:
         self._is_submitted = True

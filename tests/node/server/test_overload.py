@@ -47,7 +47,7 @@ class FullLoad(Load):
 
     is_busy = True
 
-    def rejects(self, target):
+    def rejects(self, target, is_read=False):
         return not is_probe(target)
 
 
