@@ -123,20 +123,21 @@ class Raft(Heartbeats):
         self._update_members(added=self.configuration.learners)
 
     # --- ticks -------------------------------------------------------------------------------------------
-    def tick(self) -> None:
-        """One unit of time has passed. Quiet groups need no ticks."""
+    def tick(self, is_patient: bool = False) -> None:
+        """One unit of time has passed. Quiet groups need no ticks. `is_patient`: the time does not count
+        against other members, so it leads to no election and no quorum check."""
         if self.quiet:
             return
         if self.is_leader:
-            self._tick_leader()
-            return
-        self._elapsed += 1
-        if self._elapsed >= self._timeout:
-            self._start_pre_vote()
+            self._tick_leader(is_patient)
+        elif not is_patient:
+            self._elapsed += 1
+            if self._elapsed >= self._timeout:
+                self._start_pre_vote()
 
-    def _tick_leader(self) -> None:
+    def _tick_leader(self, is_patient: bool) -> None:
         settings = self._settings
-        self._quorum_ticks += 1
+        self._quorum_ticks += not is_patient
         self._heartbeat_ticks += 1
         self._idle_ticks += 1
         if self._transfer_target is not None:

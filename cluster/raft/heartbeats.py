@@ -10,6 +10,7 @@ from cluster.raft.messages import (
     HeartbeatResponse,
     Message,
     PreVote,
+    PreVoteResponse,
 )
 from cluster.raft.progress import Flow, Progress
 from cluster.raft.read_rounds import READS_MAX
@@ -128,10 +129,11 @@ class Heartbeats(LogReplication):
 
     def _wakes(self, sender: bytes, message: Message) -> bool:
         """Whether a message wakes a quiet group. PreVotes and heartbeats have rules of their own, and late
-        responses of followers with the whole log are no news."""
+        responses of followers with the whole log are no news. Nor is a late response to a pre-vote: the
+        follower would wake alone, miss its leader, and cause the next late response."""
         if self.is_leader and isinstance(message, HeartbeatResponse | AppendResponse):
             return sender in self._lagging()
-        return not isinstance(message, PreVote | Heartbeat)
+        return not isinstance(message, PreVote | PreVoteResponse | Heartbeat)
 
     def _lagging(self) -> list[bytes]:
         """Followers that lack entries."""

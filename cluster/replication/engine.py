@@ -40,6 +40,7 @@ from cluster.replication.holdings import HeldSnapshot, Holdings
 from cluster.replication.leader_task_runner import DeliverElsewhere, LeaderTaskRunner
 from cluster.replication.leader_task_runner import Undelivered as Undelivered
 from cluster.replication.leader_tasks import LeaderTasks
+from cluster.replication.loop_watch import LoopWatch
 from cluster.replication.multiraft import LATER, LeaderChange, MultiRaft, Proposal, Question
 from cluster.replication.proposal_batches import ProposalBatches
 from cluster.replication.raft_thread import RaftThread
@@ -89,6 +90,7 @@ class Engine:
         self.level = FEATURE_LEVEL  # of the cluster; commands carry it
         self.partitions = tuple(sorted(machines))
         self.holdings = Holdings()
+        self._loop_watch = LoopWatch()
         self._beat_timer = BeatTimer()
         self.beat = self._beat_timer.beat
         self.leader_tasks = LeaderTasks()
@@ -232,6 +234,8 @@ class Engine:
         """Set the other members of the cluster."""
         self._peers = frozenset(nodes) - {self.me}
         self._raft_thread.peers(sorted(self._peers))
+        if self._peers:
+            self._loop_watch.start()
 
     def relay_to(self, zones: Mapping[bytes, str]) -> None:
         """Set the reachable nodes, including this one, with their zones. From the first call on, learners get
@@ -494,6 +498,7 @@ class Engine:
             now_ms,
             lambda number, install, spool: self._install_pieces(number, install, spool),
             random.Random().randrange,
+            self._loop_watch.is_late,
         )
         self._raft_thread.save_recovered()
         if multiraft.dropped:
@@ -538,6 +543,7 @@ class Engine:
                 finally:
                     self._batches.flush()
                     self._raft_thread.stop()
+                    self._loop_watch.stop()
                     self._cuts.abandon()
         finally:
             stopped = Stopped("the Raft and apply threads stopped before there was a result")

@@ -54,6 +54,10 @@ NODE_HEARTBEAT_TICKS: Final = 2  # between heartbeats of the node, which serve a
 RARE_HEARTBEAT_TICKS: Final = 5  # … once gossip says which nodes are reachable, so relays are in use
 # If a node sends nothing for this long, the groups that it leads may elect a new leader.
 SILENT_TICKS: Final = ELECTION_TICKS
+LATE_MS: Final = 100  # since this node has read its sockets; then it blames nobody for their silence
+# A response waits in the event loops four times. So while the nodes of all followers send something, a leader
+# waits this many times longer for a majority before it steps down.
+QUORUM_PATIENCE: Final = 4
 # If at most this many groups have a new commit index, their followers are told at once. With more, the node
 # is busy. Then they are told at the next tick, so that they apply many entries together.
 ANNOUNCED_MAX: Final = 8
@@ -208,12 +212,13 @@ class MultiRaft:
         self._reads: dict[int, Ticket] = {}  # by the token that the core knows
         self._reads_asked = 0
         self._peers: frozenset[bytes] = frozenset()  # the other members of the cluster
-        # Peers that lead groups of this node or follow those led here, with the tick of their last heartbeat.
+        # Peers that lead groups of this node or follow those led here: `_punctual_ticks` of the last frame.
         self._last_contact: dict[bytes, int] = {}
         self._uses_relays = False
         self._are_partners_current = False  # no core has had an input since they were determined
         self._new_heartbeats: dict[bytes, NodeHeartbeat] = {}  # the newest of each peer, not yet processed
         self._ticks = 0
+        self._punctual_ticks = 0  # those at which this node was not late
         self._is_heartbeat_due = False
         # Groups led here with followers that may not know the commit index yet.
         self._unannounced: dict[int, Raft] = {}
@@ -364,20 +369,28 @@ class MultiRaft:
         self._touch(partition).snapshot_failed(node)
 
     # --- time and peers ----------------------------------------------------------------------------------
-    def tick(self) -> None:
-        """Note that TICK_MS have passed."""
+    def tick(self, is_late: bool = False) -> None:
+        """Note that TICK_MS have passed. `is_late`: frames may have waited in this node for LATE_MS. Then it
+        sends heartbeats, but advances no election timer, quorum check or silence."""
         self._ticks += 1
+        self._punctual_ticks += not is_late
+        silent = [
+            node for node, at in self._last_contact.items() if self._punctual_ticks - at >= SILENT_TICKS
+        ]
+        waits_for_quorum = bool(self._last_contact and self._punctual_ticks % QUORUM_PATIENCE)
         self._is_announcement_due = bool(self._unannounced)
         for number, raft in self._awake.items():
-            raft.tick()
+            raft.tick(
+                is_late or (waits_for_quorum and raft.is_leader and raft.progress.keys().isdisjoint(silent))
+            )
             if raft.quiet or raft.has_ready:
                 self._touched[number] = raft
         if self._ticks % self._heartbeat_ticks == 0 and self._peers:
             if self._uses_relays and not self._are_partners_current:
                 self._update_partners()
             self._is_heartbeat_due = bool(self._last_contact)
-            for node, at in self._last_contact.items():
-                if self._ticks - at >= SILENT_TICKS:
+            for node in silent:
+                if node in self._last_contact:
                     self.silent(node)
             for node in self._quiet.leaders():
                 if node not in self._peers:  # a former member, which the loop above does not check
@@ -403,7 +416,9 @@ class MultiRaft:
                 elif raft.leader is not None and not raft.is_relayed:
                     sharing.add(raft.leader)
             partners &= sharing
-        self._last_contact = {node: self._last_contact.get(node, self._ticks) for node in sorted(partners)}
+        self._last_contact = {
+            node: self._last_contact.get(node, self._punctual_ticks) for node in sorted(partners)
+        }
 
     def silent(self, node: bytes, *, is_lost: bool = False) -> None:
         """Note that a node has sent nothing for too long, or that its link broke (`is_lost`). The groups
@@ -418,9 +433,12 @@ class MultiRaft:
     def heartbeat(self, sender: bytes, heartbeat: NodeHeartbeat) -> None:
         """Store a heartbeat of a node. The next `ready` processes it, after all messages that arrived before
         it, because one of them may have made a group quiet."""
-        if sender in self._last_contact:
-            self._last_contact[sender] = self._ticks
+        self._note_contact(sender)
         self._new_heartbeats[sender] = heartbeat
+
+    def _note_contact(self, sender: bytes) -> None:
+        if sender in self._last_contact:
+            self._last_contact[sender] = self._punctual_ticks
 
     def _process_heartbeats(self) -> None:
         """Wake quiet groups: those whose leader has restarted or does not count them as quiet, and those led
@@ -435,6 +453,7 @@ class MultiRaft:
 
     def step(self, sender: bytes, messages: Iterable[Message]) -> None:
         """Process messages of a peer. Raises KeyError for an unknown partition, which is the peer's fault."""
+        self._note_contact(sender)
         rafts, touched = self._rafts, self._touched
         for message in self._admitted(sender, messages) if self.dropped else messages:
             raft = touched[message.group] = rafts[message.group]

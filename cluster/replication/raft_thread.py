@@ -49,7 +49,7 @@ class RaftThread:
     `applied_indexes`: filled by the apply threads; partition: last index applied. `post` is called in the
     Raft thread with reports, and must pass them to the event loop. `clock_ms`: the time that frames carry.
     `install_steps(partition, install, spool)` installs a received snapshot, one transaction per step.
-    `random(n)` returns a number from 0 to n - 1.
+    `random(n)` returns a number from 0 to n - 1. `is_late`: that of `LoopWatch`.
     """
 
     def __init__(
@@ -62,7 +62,9 @@ class RaftThread:
         clock_ms: Callable[[], int],
         install_steps: Callable[[int, Install, Any], Iterator[list[bytes]]],
         random: Callable[[int], int],
+        is_late: Callable[[float], bool],
     ) -> None:
+        self._is_late = is_late
         self._journal = journal
         self._groups = groups
         self._shards = shards
@@ -204,14 +206,15 @@ class RaftThread:
             self._align_heartbeats()
         requests, is_running = self._next_requests(empty_ticks)
         now = time.monotonic()
+        is_late = now >= self._next_tick and self._is_late(self._next_tick + empty_ticks * TICK_S)
         while empty_ticks and now >= self._next_tick:  # the thread has slept through them
             empty_ticks -= 1
             self._next_tick += TICK_S
-            self._replicator.turn((), is_tick=True)
+            self._replicator.turn((), is_tick=True, is_late=is_late)
         is_tick = now >= self._next_tick
         if is_tick:
             self._next_tick = max(self._next_tick + TICK_S, now)
-        self._replicator.turn(requests, is_tick=is_tick)
+        self._replicator.turn(requests, is_tick=is_tick, is_late=is_late)
         self._process_batches(until_idle=not is_running)
         return is_running
 

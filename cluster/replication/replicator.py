@@ -153,8 +153,9 @@ class Replicator:
         return bool(self._held)
 
     # --- requests --------------------------------------------------------------------------------------
-    def turn(self, requests: Iterable[Request], *, is_tick: bool) -> None:
-        """Process the requests that have arrived since the last turn. `is_tick`: TICK_MS have passed."""
+    def turn(self, requests: Iterable[Request], *, is_tick: bool, is_late: bool = False) -> None:
+        """Process the requests that have arrived since the last turn. `is_tick`: TICK_MS have passed.
+        `is_late`: as in `MultiRaft.tick`."""
         self._take_applied_indexes()
         proposals: list[Proposal] = []
         for request in requests:
@@ -169,7 +170,7 @@ class Replicator:
                 request()
         self._propose(proposals)
         if is_tick:
-            self._groups.tick()
+            self._groups.tick(is_late)
             self.relays.tick()
 
     def _take_applied_indexes(self) -> None:
