@@ -366,6 +366,7 @@ class TrackedCommand:
 
     def __exit__(self, *_: object) -> None:
         self._tracker.forget(self._tracking)
+        del self._tracking  # a cycle, for which the garbage collector would pause all threads
 
     def _settle(self, result: Applied | Exception) -> None:
         if self._result is None:

@@ -96,7 +96,7 @@ class RowCache:
         wait: in the engine's listeners, and in threads that trio has not started."""
         if not trio.lowlevel.in_trio_run():
             return self._read_in_thread()
-        reading = self._guessing or Reading(self.fetcher.copies, lambda: self._wait(reading))
+        reading = self._guessing or Reading(self.fetcher.copies, self._wait)
         snapshot = PartialSnapshot(self._engine.snapshot(), self._holdings.absent, reading, self._closed)
         self._open.append(snapshot)
         return snapshot
@@ -104,7 +104,7 @@ class RowCache:
     def _read_in_thread(self) -> PartialSnapshot:
         """A thread fetches all that it reads, because the copies belong to the event loop."""
 
-        def wait() -> bool:
+        def wait(reading: Reading) -> bool:
             try:
                 trio.from_thread.run(self._fetch, reading)
             except Moved as moved:
@@ -194,6 +194,6 @@ class RowCache:
         )  # fmt: skip
 
 
-def _guess() -> bool:
+def _guess(_reading: Reading | None = None) -> bool:
     exactness.is_exact, exactness.is_guess = False, True
     return False

@@ -24,7 +24,7 @@ class Reading:
     """`on_miss` is called when rows are lacking. If it returns True, it has fetched some of `wanted`;
     otherwise they pass for absent."""
 
-    def __init__(self, copies: Mapping[int, Copy], on_miss: Callable[[], bool]) -> None:
+    def __init__(self, copies: Mapping[int, Copy], on_miss: Callable[["Reading"], bool]) -> None:
         self._copies = copies
         self._on_miss = on_miss
         self._own: dict[int, Copy] = {}  # at the pinned indexes
@@ -58,7 +58,7 @@ class Reading:
                     self._used.add(partition)
                     if known[0] is not None:
                         values[key] = known[0]
-            if not missing or not self._on_miss():
+            if not missing or not self._on_miss(self):
                 return
             keys = missing
 
@@ -68,7 +68,7 @@ class Reading:
             piece = self._piece(partition, stop if reverse else start, reverse)
             if piece is None:
                 self._ranges[partition][start, stop, reverse, rows_max] = None
-                if not self._on_miss():
+                if not self._on_miss(self):
                     return
                 continue
             self._used.add(partition)

@@ -50,7 +50,7 @@ class World:
             self.copies[1].advance(notice)
 
     def reading(self):
-        def fetch():
+        def fetch(reading):
             (wanted,) = reading.wanted()
             self.fetches += 1
             found = self.history.answer(
