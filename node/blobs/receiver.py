@@ -12,6 +12,7 @@ An upload of more than PART_BYTES is stored as parts (`storage/part_list.py`), e
 import os
 from collections.abc import AsyncIterable, Callable, Sequence
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from typing import Any, Final, TypeVar
 
@@ -23,6 +24,7 @@ from cluster.clock import now_ms
 from cluster.routing.footprint import own_footprint, parked
 from cluster.routing.router import StorageFull
 from node.blobs.account_quota import AccountQuota
+from node.blobs.step_retries import with_retries
 from node.images.probe import SNIFF_BYTES, SUPPORTED_TYPES, MediaType, name_of, sniff, sniff_video
 from node.runtime.database import Database
 from node.runtime.problems import CodedError
@@ -271,16 +273,24 @@ class UploadReceiver:
         return name
 
     async def place(
-        self, source: Staged | Path, digest: bytes, size: int, mime: str, owner: int, media: int
+        self,
+        source: Staged | Path,
+        digest: bytes,
+        size: int,
+        mime: str,
+        owner: int,
+        media: int,
+        retries: int = 0,
     ) -> None:
-        """Reserve, place and reference the file of an upload, or of a variant that a worker wrote."""
+        """Reserve, place and reference the file of an upload, or of a variant that a worker wrote.
+        `retries`: of each of these steps."""
         home = blob_partition(digest)
         try:
             async with trio.open_nursery() as nursery:
                 if isinstance(source, Staged):
                     nursery.start_soon(_sync, source)  # takes as long as the command
                 reserve = Reserve(digest, now_ms() + RESERVED_MS)
-                index = (await self._prepare(home, reserve, Reserved)).index
+                index = (await with_retries(retries, partial(self._prepare, home, reserve, Reserved))).index
         except BaseExceptionGroup as failures:
             raise first_error(failures) from failures
         try:
@@ -288,8 +298,9 @@ class UploadReceiver:
         except BlobsFull as error:
             raise StorageFull(str(error)) from None
         with parked():
-            await self._placement.place(digest, size, index)
-        await self._prepare(home, Reference(digest, index, media, owner, size, mime))
+            await with_retries(retries, partial(self._placement.place, digest, size, index))
+        reference = Reference(digest, index, media, owner, size, mime)
+        await with_retries(retries, partial(self._prepare, home, reference))
 
     async def _prepare(self, partition: int, command: msgspec.Struct, result: Any = None) -> Any:
         """Execute a command that nobody notices until a later one uses the blob."""

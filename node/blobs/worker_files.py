@@ -21,6 +21,7 @@ from cluster.routing.router import StorageFull
 from node.blobs.receiver import UploadReceiver, first_error
 from node.blobs.restores import SITE
 from node.blobs.restoring import request_restore
+from node.blobs.step_retries import JOB_RETRIES
 from node.images.variant_specs import MIME, RECIPES, Processed
 from node.images.worker_pool import PoolFull, WorkerHindered
 from node.runtime.database import Database
@@ -143,14 +144,16 @@ HINDERED: Final = (*CLUSTER_ERRORS, BlobUnavailable, BlobMissing, BlobDamaged, W
 
 
 async def store_variants(
-    receiver: UploadReceiver, media: int, owner: int, processed: Processed
+    receiver: UploadReceiver, media: int, owner: int, processed: Processed, retries: int = JOB_RETRIES
 ) -> tuple[VariantPair, ...]:
     """Store the files of a worker as blobs, and refer to them."""
     try:
         async with trio.open_nursery() as nursery:
             for file in processed.variants:
                 mime = MIME[file.format]
-                nursery.start_soon(receiver.place, file.path, file.digest, file.size, mime, owner, media)
+                nursery.start_soon(
+                    receiver.place, file.path, file.digest, file.size, mime, owner, media, retries
+                )
     except BaseExceptionGroup as group:
         raise first_error(group) from group
     by_name = {(file.name, file.format): file for file in processed.variants}

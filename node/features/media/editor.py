@@ -51,7 +51,7 @@ class PhotoEditor:
                 folder / ORIGINAL, folder / "made", focus or CENTRE, self._lists.files(lists), edit
             )
             made = await self._pool.run(job)
-            variants = await store_variants(self._receiver, media, owner, made)
+            variants = await store_variants(self._receiver, media, owner, made, retries=0)  # a client waits
         checks = self._lists.result(lists, made.listed)
         size = made.width, made.height
         return EditPhoto(owner, media, edit, focus, *size, made.placeholder, variants, checks)

@@ -21,6 +21,7 @@ import math
 import shutil
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -32,6 +33,7 @@ from cluster.clock import now_ms
 from cluster.partition.commands import Refused
 from cluster.raft.ready import LeaderStatus
 from node.blobs.receiver import UploadReceiver
+from node.blobs.step_retries import JOB_RETRIES, with_retries
 from node.blobs.worker_files import (
     CLUSTER_ERRORS,
     HINDERED,
@@ -451,7 +453,7 @@ class JobRunner:
         """Run an attempt. Returns when its end is reported. The attempt counts if the report was accepted."""
         self._repeated += job.attempt > 1
         report = await self._outcome(media, job, claimed, folder)
-        if not await self._tell(media, report):
+        if not await with_retries(JOB_RETRIES, partial(self._tell, media, report)):
             return
         if not isinstance(report, media_jobs.FailJob):
             self._done += 1
@@ -517,7 +519,7 @@ class JobRunner:
         except (ImageRefused, *FAILED_TRIES) as error:
             log.info("loop_not_made", media=str(media), reason=str(error))
             return None
-        await self._intake.place(loop.path, loop.digest, loop.size, MP4.mime, owner, media)
+        await self._intake.place(loop.path, loop.digest, loop.size, MP4.mime, owner, media, JOB_RETRIES)
         return loop
 
     async def _inspect_video(
