@@ -4,7 +4,7 @@ Waking a thread, writing to a link and syncing the journal cost almost the same 
 With hundreds of groups, no batches form by themselves. So while several commands are in progress, that work
 waits for the next beat. Only the timing changes. A node with few commands has no beat, and waits for nothing.
 
-`cluster.replication.beat_timer` runs it in the event loop, `cluster.simulation.node` in virtual time.
+`cluster.replication.raft_input` runs it in the event loop, `cluster.simulation.node` in virtual time.
 """
 
 import math
@@ -33,7 +33,6 @@ class Beat:
     lasting_from = 16
 
     def __init__(self, clock: Callable[[], float], set_timer: Callable[[float], None]) -> None:
-        self.beats = 0
         self._clock = clock
         self._set_timer = set_timer
         self._calls: dict[Call, None] = {}
@@ -75,7 +74,6 @@ class Beat:
         call()
 
     def fire(self) -> None:
-        self.beats += 1
         self._has_timer, self._fired_at = False, self._clock()
         self._flush()
 

@@ -14,7 +14,6 @@ entries of earlier terms; then it runs the partition's background tasks (`cluste
 import random
 from collections import deque
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
-from functools import partial
 from typing import Any, Final
 
 import trio
@@ -33,16 +32,14 @@ from cluster.raft.ready import Change, LeaderStatus, LogSummary, Lost, NeedSnaps
 from cluster.raft.roles import Role
 from cluster.replication.applier import ApplyReport, ApplySettings, Installation
 from cluster.replication.apply_thread import ApplyThread, load_partitions, load_starts, newest_time
-from cluster.replication.beat_timer import BeatTimer
 from cluster.replication.engine_statistics import EngineStatistics as EngineStatistics
 from cluster.replication.engine_statistics import gather
 from cluster.replication.holdings import HeldSnapshot, Holdings
 from cluster.replication.leader_task_runner import DeliverElsewhere, LeaderTaskRunner
 from cluster.replication.leader_task_runner import Undelivered as Undelivered
 from cluster.replication.leader_tasks import LeaderTasks
-from cluster.replication.loop_watch import LoopWatch
 from cluster.replication.multiraft import LATER, LeaderChange, MultiRaft, Proposal, Question
-from cluster.replication.proposal_batches import ProposalBatches
+from cluster.replication.raft_input import RaftInput
 from cluster.replication.raft_thread import RaftThread
 from cluster.replication.recent_outcomes import RecentOutcomes
 from cluster.replication.replicator import RaftReport
@@ -90,9 +87,8 @@ class Engine:
         self.level = FEATURE_LEVEL  # of the cluster; commands carry it
         self.partitions = tuple(sorted(machines))
         self.holdings = Holdings()
-        self._loop_watch = LoopWatch()
-        self._beat_timer = BeatTimer()
-        self.beat = self._beat_timer.beat
+        self._input = RaftInput(lambda: self._in_progress)
+        self.beat = self._input.beat
         self.leader_tasks = LeaderTasks()
         self.task_runner = LeaderTaskRunner(self.leader_tasks, self, self._wake_idle_waiters)
         self._boot = boot
@@ -114,10 +110,6 @@ class Engine:
             for number, shard in enumerate(shards)
         ]
         self._raft_thread: RaftThread
-        self._batches = ProposalBatches(
-            lambda proposal: self._raft_thread.propose(proposal),
-            lambda: 0 if self._peers else self._in_progress,
-        )
         self._token: trio.lowlevel.TrioToken | None = None
         self._peers: frozenset[bytes] = frozenset()
         self._statuses = {number: LeaderStatus(Role.FOLLOWER, 0, None) for number in self.partitions}
@@ -233,9 +225,7 @@ class Engine:
     def set_peers(self, nodes: Iterable[bytes]) -> None:
         """Set the other members of the cluster."""
         self._peers = frozenset(nodes) - {self.me}
-        self._raft_thread.peers(sorted(self._peers))
-        if self._peers:
-            self._loop_watch.start()
+        self._input.set_peers(self._peers)
 
     def relay_to(self, zones: Mapping[bytes, str]) -> None:
         """Set the reachable nodes, including this one, with their zones. From the first call on, learners get
@@ -251,12 +241,12 @@ class Engine:
 
     def connected(self, node: bytes, is_connected: bool) -> None:
         """Note that a link was made, or that it broke and could not be restored at once."""
-        if not is_connected:  # a frame that came after this would make the node a leader again
-            self.beat.call_now(partial(self._raft_thread.silent, node))
+        if not is_connected:
+            self._input.link_broke(node)
 
     def frame(self, sender: bytes, data: bytes) -> None:
         """Process an encoded `peers.messages.RaftFrame` of a peer."""
-        self.beat.call(partial(self._raft_thread.frame, sender, data))
+        self._input.frame(sender, data)
 
     async def change(self, partition: int, change: Change) -> int:
         """Propose a change of the group's members, and return the index of its entry. Raises NotLeader,
@@ -339,8 +329,7 @@ class Engine:
         """Run `ask` in the Raft thread, and return its answer or raise its error."""
         self.calls.check_running()
         done, failed, wait = self.calls.slot()
-        self._batches.flush()  # the question comes after earlier commands
-        self.beat.call(partial(self._raft_thread.ask, Question(ask, done, failed)))
+        self._input.ask(Question(ask, done, failed))
         return await wait()
 
     # --- commands --------------------------------------------------------------------------------------
@@ -392,10 +381,7 @@ class Engine:
         if size > commands.COMMAND_BYTES_MAX:
             raise AssertionError(f"a command of {size} bytes: at most {commands.COMMAND_BYTES_MAX}")
         self._in_progress += 1
-        if self._peers and self.beat.defer(partial(self._raft_thread.propose, proposal)):
-            self._batches.flush()  # commands from before the beat
-        else:
-            self._batches.add(proposal)
+        self._input.propose(proposal)
 
     def watch(self, partition: int, command_id: bytes, term: int) -> TrackedCommand:
         """Track a command before it is sent to the leader of `term`, to learn its outcome even if there is no
@@ -489,7 +475,7 @@ class Engine:
         journal are not yet in the shards. Blocks; call it before `run`. Raises storage.shard.ShardDamaged."""
         starts = load_starts(self._journal, self._shards, self._apply_threads, self._members)
         multiraft = MultiRaft(self.me, self._boot, starts, random.Random().randrange)
-        self._raft_thread = RaftThread(
+        self._raft_thread = self._input.thread = RaftThread(
             self._journal,
             multiraft,
             self._apply_threads,
@@ -498,7 +484,7 @@ class Engine:
             now_ms,
             lambda number, install, spool: self._install_pieces(number, install, spool),
             random.Random().randrange,
-            self._loop_watch.is_late,
+            self._input.loop_watch.is_late,
         )
         self._raft_thread.save_recovered()
         if multiraft.dropped:
@@ -535,15 +521,12 @@ class Engine:
                     async with trio.open_nursery() as background:
                         background.start_soon(self.task_runner.run)
                         background.start_soon(self._release_segments)
-                        background.start_soon(self._batches.run)
-                        background.start_soon(self._beat_timer.run)
+                        background.start_soon(self._input.run)
                         await self._started.wait()
                         task_status.started()
                         await trio.sleep_forever()
                 finally:
-                    self._batches.flush()
-                    self._raft_thread.stop()
-                    self._loop_watch.stop()
+                    self._input.stop()
                     self._cuts.abandon()
         finally:
             stopped = Stopped("the Raft and apply threads stopped before there was a result")

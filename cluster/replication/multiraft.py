@@ -44,6 +44,7 @@ from cluster.raft.ready import (
     Ready,
     Start,
 )
+from cluster.raft.summaries import log_summary_of, statistics_of
 from storage.entries import Entry, HardState, LogState, Record, Truncation
 
 TICK_MS: Final = 50  # how often `tick` is called
@@ -255,14 +256,7 @@ class MultiRaft:
         return statistics_of(self._rafts[partition])
 
     def log_summary(self, partition: int) -> LogSummary:
-        raft = self._rafts[partition]
-        terms: list[tuple[int, int]] = []
-        first, last = raft.commit, raft.log.last
-        while first <= last:
-            term, end = raft.log.run_end(first, last)
-            terms.append((first, term))
-            first = end + 1
-        return LogSummary(partition, raft.term, raft.commit, last, tuple(terms), raft.configuration.voters)
+        return log_summary_of(self._rafts[partition])
 
     def hard_states(self) -> list[HardState]:
         """Return the hard states of all groups, for a checkpoint of the journal."""
@@ -686,24 +680,6 @@ class MultiRaft:
         waiting = self._proposed.get(number)
         while waiting and waiting[-1].index >= index:
             self._undecided.setdefault(number, []).append(waiting.pop())
-
-
-def statistics_of(raft: Raft) -> RaftStatistics:
-    log = raft.log
-    return RaftStatistics(
-        role=raft.role.value,
-        term=raft.term,
-        leader=raft.leader,
-        quiet=raft.quiet,
-        last=log.last,
-        synced=log.synced,
-        commit=raft.commit,
-        applied=raft.applied_index,
-        base=log.base,
-        window_entries=log.last + 1 - log.window_first,
-        window_bytes=log.window_bytes,
-        followers={node: (one.flow.value, one.match, one.next) for node, one in raft.progress.items()},
-    )
 
 
 _NOTHING: Final = Batch()

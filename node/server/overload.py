@@ -171,8 +171,8 @@ class IdleInstrument(trio.abc.Instrument):
 
 @contextmanager
 def taking_turns(load: Load) -> Iterator[None]:
-    """Start the waiting requests of `load` whenever the event loop is idle, or a request of this block's tasks
-    is parked."""
+    """Start the waiting requests of `load` whenever the event loop is idle, or a request of this block's
+    tasks is parked."""
     token = LOAD.set(load)
     # The next request must not inherit the context of the parked one.
     load.parked_reads.on_parked = load.parked_writes.on_parked = partial(

@@ -272,7 +272,7 @@ async def test_a_bug_loses_no_answered_command(tmp_path):
 
 def hand_on(node):
     """Replace the Raft thread: write proposals, and pass them to the shards."""
-    node.engine._batches.flush()
+    node.engine._input._batches.flush()
     journal = node.engine._raft_thread
     journal._lead_alone()
     journal._process_requests()

@@ -6,7 +6,7 @@ from hypothesis import strategies as st
 from cluster.members.layout import LayoutMember, layout_of
 from cluster.members.reconcile import Transfer, next_step
 from cluster.raft.messages import is_configuration
-from cluster.replication.multiraft import statistics_of
+from cluster.raft.summaries import statistics_of
 from tests.cluster.raft.manual_network import ManualNetwork
 from tests.cluster.raft.replica_fixture import name, node
 from tests.storage.examples import examples
