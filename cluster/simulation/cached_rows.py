@@ -199,7 +199,7 @@ class SimulatedCache:
     # --- readers -------------------------------------------------------------------------------------------
     def _snapshot(self, partition: int) -> tuple[Reading, Reader]:
         """Return a new reading, in which missing rows pass for absent, and its rows."""
-        reading = self._node.world.build.reading(self._copies, lambda: False)
+        reading = self._node.world.build.reading(self._copies, lambda _: False)
         held = cast(Snapshot, AllRows([shard.rows.last_commit() for shard in self._node.shards]))
         return reading, PartialSnapshot(held, self._holdings.absent | {partition}, reading, _ignore)
 

@@ -22,6 +22,9 @@ class Calls:
 
     def call(self, to: bytes, what: str, arguments: tuple[Any, ...], done: Done, failed: Failed) -> None:
         """Call `done` or `failed` once, unless this node is killed first."""
+        self._node.beat.call(partial(self._send, to, what, arguments, done, failed))
+
+    def _send(self, to: bytes, what: str, arguments: tuple[Any, ...], done: Done, failed: Failed) -> None:
         node, network, scheduler = self._node, self._node.world.network, self._node.scheduler
         peer = node.world.node(to)
         reachable = peer is not None and peer.alive and network.connected(node.number, peer.number)
@@ -58,6 +61,9 @@ class Calls:
         peer_life = peer.life
 
         def answer(ok: bool, value: Any) -> None:
+            peer.beat.call(partial(respond, ok, value))
+
+        def respond(ok: bool, value: Any) -> None:
             if self._node.life != life:
                 return
             network = self._node.world.network

@@ -10,10 +10,9 @@ from cluster.partition.apply import Partition
 from cluster.raft.core import Raft
 from cluster.raft.messages import Configuration
 from cluster.raft.ready import RaftSettings
+from cluster.replication import multiraft
 from cluster.replication.log_recovery import LogRecovery
 from cluster.replication.multiraft import (
-    ELECTION_TICKS,
-    HEARTBEAT_TICKS,
     MultiRaft,
     Proposal,
     Question,
@@ -25,9 +24,8 @@ from cluster.snapshots.state_stream import state_pieces
 from storage.rows import Reader
 
 # Windows and messages are small, so that followers also need entries from the journal, and snapshots.
-SETTINGS = RaftSettings(
-    election_ticks=ELECTION_TICKS,
-    heartbeat_ticks=HEARTBEAT_TICKS,
+SETTINGS = msgspec.structs.replace(
+    multiraft.SETTINGS,
     append_entries=16,
     append_bytes=4 << 10,
     inflight_messages=8,

@@ -57,6 +57,7 @@ DEPOSED_MS: Final = (1_500, 3_500)  # long enough for the other nodes to elect a
 CUT_MS: Final = (100, 7_000)
 WAITS_FOR_REPLICATION: Final = 0.3  # share of the faults that need it
 REPLICATION_MS_MAX: Final = 8_000
+ONLY_THE_LOOP: Final = 0.3  # share of the stalls in which the other threads go on
 CALM_MS: Final = (2_000, 8_000)
 
 
@@ -157,8 +158,12 @@ class Faults:
     def stall(self) -> None:
         node = self._any()
         self.world.history.stalls += 1
-        node.stalled_until = self.scheduler.now + self.scheduler.between(100, 4_000) * MS
-        self.scheduler.note(f"{node} is frozen")
+        duration = self.scheduler.between(100, 4_000) * MS
+        if self.scheduler.chance(ONLY_THE_LOOP):
+            node.block_loop(duration)
+        else:
+            node.stalled_until = self.scheduler.now + duration
+            self.scheduler.note(f"{node} is frozen")
 
     def jump(self) -> None:
         node = self._any()

@@ -28,7 +28,7 @@ class History(msgspec.Struct):
     cuts: int = 0
     storms: int = 0  # changes of the network's delay and loss
     jumps: int = 0  # of clocks
-    stalls: int = 0  # nodes that were frozen for a while
+    stalls: int = 0  # nodes that were frozen for a while, or whose event loops were
     full: int = 0  # full disks
     changes: int = 0  # of the members of groups
     transfers: int = 0
@@ -53,6 +53,7 @@ class History(msgspec.Struct):
     rejoined: int = 0  # … and received again
     outcomes_found: int = 0  # of commands whose response was lost, by asking the leader
     cached_reads: int = 0  # of partitions that the node does not hold
+    beats: int = 0
     frames: int = 0
     events: int = 0
 

@@ -7,18 +7,20 @@ loop, and `cluster.simulation.shard` the apply threads.
 
 from collections import deque
 from collections.abc import Callable, Iterator
+from functools import partial
 from typing import Any, Final
 
+from cluster.beat import Beat
 from cluster.partition.apply import Partition
 from cluster.partition.keys import GROUPS, HEADS, HEADS_PARTITION, META_PARTITION
 from cluster.raft.messages import Configuration, Install
 from cluster.replication.applier import ApplyReport, find_members
 from cluster.replication.holdings import Holdings
-from cluster.replication.multiraft import TICK_MS, Committed
+from cluster.replication.multiraft import LATE_MS, TICK_MS, Committed
 from cluster.replication.replicator import Frame, RaftReport, Replicator, Request
 from cluster.simulation.disk import SHARDS, Disk
 from cluster.simulation.interfaces import NodeView, ShardView, WorldView
-from cluster.simulation.scheduler import EPOCH_MS, MS
+from cluster.simulation.scheduler import EPOCH_MS, MS, SECOND
 from cluster.simulation.shard import SimulatedShard
 from cluster.snapshots.installing import install_steps
 from storage.entries import JournalFull, Record
@@ -64,6 +66,10 @@ class CheckedReplicator(Replicator):
             node.world.invariants.leader_changed(node, change)
 
 
+class EagerBeat(Beat):
+    busy_from = lasting_from = 1
+
+
 class Node(NodeView):
     def __init__(self, world: WorldView, number: int, disk: Disk, *, is_copy: bool = False) -> None:
         self.world = world
@@ -96,8 +102,13 @@ class Node(NodeView):
         self.alive = True
         self.life += 1
         self._requests: list[Request] = []
-        self._is_tick_due = self._is_writing = False
-        self._posts_until = 0
+        self._is_tick_due = self._is_writing = self._is_firing = False
+        self._posts_until = self._blocked_from = self._blocked_until = 0
+        is_eager = self.world.options.eager_beats and (self.number + self.boot) % 2 == 1
+        self.beat = (EagerBeat if is_eager else Beat)(
+            lambda: self.scheduler.now / SECOND,
+            lambda seconds: self.after(round(seconds * SECOND), self._fire),
+        )
         self.holdings = Holdings()
         self.applied_indexes: deque[dict[int, int]] = deque()
         self._founders = Configuration((self.id,)) if disk.founder else Configuration(())
@@ -172,6 +183,25 @@ class Node(NodeView):
         random order when the node continues."""
         return self.stalled_until - self.scheduler.now + self.scheduler.between(0, 4 * MS)
 
+    def block_loop(self, duration: int) -> None:
+        """Let no frame or report pass the event loop for this time, while the other threads go on."""
+        self.scheduler.note(f"the event loop of {self} is blocked")
+        self._blocked_from, self._blocked_until = self.scheduler.now, self.scheduler.now + duration
+
+    def _in_loop(self, call: Callable[..., None], *arguments: Any) -> None:
+        if self.scheduler.now < self._blocked_until:
+            self.after(self._blocked_until - self.scheduler.now, call, *arguments)
+        else:
+            call(*arguments)
+
+    def _fire(self) -> None:
+        """The Raft thread gets all requests of a beat together."""
+        self.world.history.beats += 1
+        self._is_firing = True
+        self.beat.fire()
+        self._is_firing = False
+        self._run()
+
     def partition(self, number: int) -> Partition:
         return self.shards[number % SHARDS].partitions[number]
 
@@ -184,6 +214,12 @@ class Node(NodeView):
         self._requests.append(request)
         self._run()
 
+    def put_at_beat(self, request: Request) -> None:
+        self.beat.call(partial(self.put, request))
+
+    def link_broke(self, peer: bytes) -> None:
+        self._in_loop(self.beat.call_now, partial(self.put, partial(self.groups.silent, peer, is_lost=True)))
+
     def frame(self, sender: NodeView, life: int, data: bytes) -> None:
         if not self.alive or sender.life != life or not self.service.membership.admits(sender):
             return
@@ -192,7 +228,7 @@ class Node(NodeView):
             self.scheduler.after(self.wakes_in(), self.frame, sender, life, data)
             return
         self.service.membership.frame_received(sender.id, data)
-        self.put(Frame(sender.id, data))
+        self._in_loop(self.put_at_beat, Frame(sender.id, data))
 
     def _tick(self) -> None:
         self.after(int(TICK_MS * MS / self.clock_rate), self._tick)
@@ -205,10 +241,11 @@ class Node(NodeView):
         self.put(self.replicator.maintain_journal)
 
     def _run(self) -> None:
-        while (self._requests or self._is_tick_due) and not self._is_writing:
+        while (self._requests or self._is_tick_due) and not (self._is_writing or self._is_firing):
             requests, self._requests = self._requests, []
             is_tick, self._is_tick_due = self._is_tick_due, False
-            self.replicator.turn(requests, is_tick=is_tick)
+            is_late = self._blocked_from + LATE_MS * MS < self.scheduler.now < self._blocked_until
+            self.replicator.turn(requests, is_tick=is_tick, is_late=is_late)
             self._drive()
 
     def _drive(self) -> None:
@@ -266,12 +303,14 @@ class Node(NodeView):
 
     def post_raft_report(self, report: RaftReport) -> None:
         for node, frame in report.frames:  # the network delays them anyway
-            self.service.send_frame(node, frame)
+            self._in_loop(self.service.send_frame, node, frame)
         if report != RaftReport(frames=report.frames):
             self._post(self.service.take_raft_report, report)
 
     def _post(self, take: Callable[..., None], report: ApplyReport | RaftReport) -> None:
         """Reports arrive in order, a little later."""
-        due = max(self._posts_until, self.scheduler.now + self.scheduler.between(0, POST_US))
+        due = max(
+            self._posts_until, self._blocked_until, self.scheduler.now + self.scheduler.between(0, POST_US)
+        )
         self._posts_until = due
         self.after(due - self.scheduler.now, take, report)

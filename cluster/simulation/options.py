@@ -14,4 +14,5 @@ class Options(msgspec.Struct, frozen=True):
     clients: int = 7
     pause_ms: int = 800  # of a client between two requests, on average
     operations_ms: int = 0  # between two operations of admins, on average; 0: none, except those of `faults`
+    eager_beats: bool = True  # on every other start of a node, because so few clients seldom start a beat
     faults: str = ""  # a key of `cluster.simulation.faults.PROFILES`; empty: determined by the seed

@@ -54,6 +54,7 @@ class Service(ServiceView):
         self.blobs = node.world.build.blobs(node)
         self.statuses: dict[int, LeaderStatus] = {}
         self._timer_at: int | None = None  # the deadline of the next task, ms
+        self._commands = 0  # in progress, counted as `cluster.routing.forwarding` does
         self._reached: list[tuple[int, int, Callable[[], None]]] = []
 
     def start(self) -> None:
@@ -131,7 +132,7 @@ class Service(ServiceView):
         waits: bool = False,
     ) -> None:
         build = self.world.build
-        self.node.put(build.proposal(partition, data, done, failed, term=term, waits=waits))
+        self.node.put_at_beat(build.proposal(partition, data, done, failed, term=term, waits=waits))
 
     def accept(
         self, partition: int, term: int, data: bytes, done: Callable[[Applied], None], failed: Failed
@@ -147,7 +148,17 @@ class Service(ServiceView):
         self.propose(partition, data, done, rejected, term=term)
 
     def execute(self, partition: int, command: Execute, ended: Ended) -> None:
-        self.world.build.forwarded_command(self, partition, command, ended)
+        self.world.build.forwarded_command(self, partition, command, partial(self._begin_command(), ended))
+
+    def _begin_command(self) -> Callable[..., None]:
+        """Count a command for the beat. Returns a function through which to make the call that ends it."""
+        self._commands += 1
+        self.node.beat.command_began(self._commands)
+        return self._end_command
+
+    def _end_command(self, call: Callable[..., None], *arguments: Any) -> None:
+        self._commands -= 1
+        call(*arguments)
 
     def execute_meta(self, body: bytes, ended: Ended) -> None:
         """Execute a command of the meta group, which may take effect twice."""
@@ -181,7 +192,8 @@ class Service(ServiceView):
         elif leader is None:
             failed(Unreachable())
         else:
-            self.calls.call(leader, "propose", (partition, 0, data), done, failed)
+            end = self._begin_command()
+            self.calls.call(leader, "propose", (partition, 0, data), partial(end, done), partial(end, failed))
 
     def _task_done(self, task: LeaderTask, applied: Applied) -> None:
         if isinstance(task, DeliverTask):
@@ -233,7 +245,7 @@ class Service(ServiceView):
             groups.read(partition, question)
             return LATER
 
-        self.node.put(self.world.build.question(ask, done, failed))
+        self.node.put_at_beat(self.world.build.question(ask, done, failed))
 
     def reached(self, partition: int, index: int, call: Callable[[], None]) -> None:
         if self.node.shard(partition).committed[partition] >= index:
@@ -255,7 +267,8 @@ class Service(ServiceView):
             self.world.network.send(node.number, peer.number, peer.frame, node, node.life, data)
 
     def serve_propose(self, sender: NodeView, partition: int, term: int, data: bytes, answer: Answer) -> None:
-        self.accept(partition, term, data, partial(answer, True), partial(answer, False))
+        end = self._begin_command()
+        self.accept(partition, term, data, partial(end, answer, True), partial(end, answer, False))
 
     def serve_read_index(self, sender: NodeView, partition: int, answer: Answer) -> None:
         self.read_index(partition, partial(answer, True), partial(answer, False))

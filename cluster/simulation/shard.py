@@ -21,7 +21,7 @@ class CheckedApplier(Applier):
     def __init__(
         self, node: NodeView, number: int, store: MemoryStore, partitions: dict[int, Partition]
     ) -> None:
-        super().__init__(number, store, partitions, SETTINGS, node.post)
+        super().__init__(number, store, partitions, SETTINGS, node.post, node.beat.is_on)
         self._node = node
 
     def apply_run(self, run: Committed, rows: Overlay) -> list[Applied | None]:

@@ -155,7 +155,7 @@ class World(WorldView):
         if peer.life == life:
             node.service.membership.link_broke(peer.id)
         if peer.life == life and self.scheduler.chance(0.5):
-            node.put(lambda: node.groups.silent(peer.id, is_lost=True))
+            node.link_broke(peer.id)
 
     def refused(self, node: NodeView, sender: NodeView, why: Declined) -> None:
         self.scheduler.note(f"{node} rejects {sender}: {why.code}")

@@ -128,9 +128,9 @@ class ProposesInAnyTerm(MultiRaft):
 class IgnoresRemovedLeaders(MultiRaft):
     """Idle groups whose leader was removed from the cluster never elect another leader."""
 
-    def tick(self):
+    def tick(self, is_late=False):
         self._quiet.leaders = list
-        super().tick()
+        super().tick(is_late)
 
 
 # --- the disk --------------------------------------------------------------------------------------------

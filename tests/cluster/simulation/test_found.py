@@ -27,6 +27,7 @@ class Three:
     def __init__(self, *learners):
         self.start = Start(configuration=Configuration((A, B, C), learners))
         self.members = (A, B, C, *learners)
+        self.entries = {}  # committed ones, which a quiet leader has only in its journal
         self.nodes = {me: self.begin(me) for me in self.members}
 
     def begin(self, me):
@@ -48,6 +49,11 @@ class Three:
             groups.synced()
             for run in batch.committed:
                 groups.applied(GROUP, run.first + len(run.entries) - 1)
+                self.entries.update(enumerate(run.entries, run.first))
+            for _, need in batch.needs:
+                groups.supply(
+                    GROUP, need, [self.entries[index] for index in range(need.first, need.last + 1)]
+                )
             for to, message in batch.messages:
                 if to in self.nodes:
                     self.nodes[to].step(me, [message])
@@ -95,7 +101,8 @@ def test_a_node_finds_the_new_leader_of_an_idle_group():
     cluster.nodes[C] = cluster.begin(C)
     cluster.nodes[C].use_relays()
     cluster.tick(QUIET_BY)
-    assert cluster.nodes[C].raft(GROUP).leader == D and not cluster.nodes[D].raft(GROUP).quiet
+    returned, leader = cluster.nodes[C].raft(GROUP), cluster.nodes[D].raft(GROUP)
+    assert returned.leader == D and returned.log.last == leader.log.last
 
 
 def test_an_idle_group_elects_a_new_leader_when_its_leader_leaves_the_cluster():
