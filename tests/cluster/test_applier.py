@@ -21,8 +21,11 @@ class Shard:
 
     def __init__(self):
         self.rows, self.reports = MemoryRows(), []
+        self.is_busy = False
         partitions = {number: Partition(number, Bank()) for number in (0, 1)}
-        self.applier = Applier(0, MemoryStore(self.rows), partitions, SETTINGS, self.reports.append)
+        self.applier = Applier(
+            0, MemoryStore(self.rows), partitions, SETTINGS, self.reports.append, lambda: self.is_busy
+        )
 
     def apply(self, count, now, *, tickets=True, **finish):
         """Add 1 to the account of partition 0, `count` times."""
@@ -107,3 +110,11 @@ def test_a_partition_is_unreadable_while_a_snapshot_is_installed(shard):
     assert installed and not shard.applier.is_installing
     assert shard.applier.committed[0] == 1
     assert [one.installed for one in shard.reports if one.installed is not None] == [0]
+
+
+def test_a_node_with_a_beat_reports_first_and_commits_after_the_full_delay(shard):
+    shard.is_busy = True
+    shard.apply(1, 100)
+    shard.apply(1, 120)
+    assert shard.take_reports() == [([2], False), ([3], False)]
+    assert shard.applier.deadline == 100 + SETTINGS.commit_delay_ms

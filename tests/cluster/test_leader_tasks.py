@@ -11,6 +11,7 @@ from cluster.raft.roles import Role
 from cluster.replication.leader_tasks import (
     RETRY_DELAY_MS,
     TRIM_DELAY_MS,
+    UNTRIMMED_MAX,
     ContinueTask,
     DeliverTask,
     LeaderTasks,
@@ -95,3 +96,12 @@ def test_a_node_forgets_its_tasks_with_the_leadership(tasks):
     tasks.failed(go_on, 0)
     assert not list(tasks.due(RETRY_DELAY_MS))
     assert tasks.idle and tasks.deadline is None
+
+
+def test_many_delivered_messages_are_trimmed_without_the_delay(tasks):
+    for sequence in range(1, 2 * UNTRIMMED_MAX + 1):
+        tasks.applied(applied(1, Message(5, Delivery(1, sequence - 1, sequence, b"hello"))))
+        (task,) = tasks.due(0)
+        tasks.delivered(task, {1: sequence}, 0)
+        trimmed = sum(len(trim.cuts) for trim in tasks.due(0))
+        assert trimmed == (0 if sequence % UNTRIMMED_MAX else UNTRIMMED_MAX)

@@ -14,6 +14,7 @@ import trio.testing
 from cluster.clock import now_ms, now_s
 from cluster.routing.router import Unavailable
 from node.app import open_node
+from node.blobs import step_retries
 from node.blobs.receiver import UploadReceiver
 from node.blobs.services import BlobServices
 from node.features.accounts import commands as accounts
@@ -80,6 +81,7 @@ def short_retry_delays(monkeypatch):
     """Retry jobs after milliseconds."""
     for name in ("RETRY_DELAY_MS", "RETRY_DELAY_MS_MAX", "CLUSTER_RETRY_DELAY_MS_MAX", "POLL_INTERVAL_MS"):
         monkeypatch.setattr(module, name, 5)
+    monkeypatch.setattr(step_retries, "RETRY_DELAY_S", 0)
 
 
 async def post_photo(services, home=1):
@@ -504,3 +506,25 @@ async def test_a_job_is_released_when_another_node_leads_and_resumed_later(tmp_p
         with trio.fail_after(20):
             while not services.get(JobRunner).statistics().done:
                 await trio.sleep(0.01)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("takes_effect", [False, True])
+async def test_commands_that_time_out_repeat_no_job(tmp_path, monkeypatch, short_retry_delays, takes_effect):
+    async with node(tmp_path / "node") as services:
+        ada, receiver = await sign_up(services, 1), services.get(UploadReceiver)
+        stored = await receiver.store(await receiver.receive(single_chunk(picture()), 1 << 20), ada)
+        do, untried = services.database.do, {"Reserve", "Reference", "CompleteJob"}
+
+        async def times_out_once(partition, command, *arguments, **options):
+            if (name := type(command).__name__) not in untried:
+                return await do(partition, command, *arguments, **options)
+            untried.remove(name)
+            if takes_effect:
+                await do(partition, command, *arguments, **options)
+            raise Unavailable(partition, 10_000, settled=False)
+
+        monkeypatch.setattr(services.database, "do", times_out_once)
+        media, runner = await create(services, 1, ada, stored), services.get(JobRunner)
+        await until(lambda: not untried and runner.attempt_of(media) is None)
+        assert runner.statistics().repeated == 0
