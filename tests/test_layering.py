@@ -47,7 +47,7 @@ CLUSTER_MAY_IMPORT = {  # package or module of cluster/ → the others of cluste
     "blob_replication": {"peers", "raft"},
     "members": {"partition", "raft", "status", "replication", "snapshots"},  # the last two for recovery
     "routing": {"clock", "partition", "peers", "portals", "raft", "random_bytes", "replication"},
-    "row_cache": {"late_imports", "partition", "peers", "portals", "replication", "routing"},
+    "row_cache": {"clock", "late_imports", "partition", "peers", "portals", "replication", "routing"},
     "simulation": {
         *(
             "beat",

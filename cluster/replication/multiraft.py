@@ -55,6 +55,9 @@ NODE_HEARTBEAT_TICKS: Final = 2  # between heartbeats of the node, which serve a
 RARE_HEARTBEAT_TICKS: Final = 5  # … once gossip says which nodes are reachable, so relays are in use
 # If a node sends nothing for this long, the groups that it leads may elect a new leader.
 SILENT_TICKS: Final = ELECTION_TICKS
+# With distributed rows, teams share no groups. Up to so many peers all get heartbeats nevertheless, because
+# these cost less than the pings of gossip that they replace.
+ALL_PARTNERS_MAX: Final = 5
 LATE_MS: Final = 100  # since this node has read its sockets; then it blames nobody for their silence
 # A response waits in the event loops four times. So while the nodes of all followers send something, a leader
 # waits this many times longer for a majority before it steps down.
@@ -402,7 +405,8 @@ class MultiRaft:
         partners = set(self._peers)
         self._are_partners_current = True
         unused = self.dropped.keys() & (self.unwanted or ())
-        if self._uses_relays and all(r.leader is not None or n in unused for n, r in self._rafts.items()):
+        has_all = not self._uses_relays or (self.unwanted is not None and len(partners) <= ALL_PARTNERS_MAX)
+        if not has_all and all(r.leader is not None or n in unused for n, r in self._rafts.items()):
             sharing: set[bytes] = set()
             for raft in self._rafts.values():
                 if raft.is_leader:

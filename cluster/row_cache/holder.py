@@ -12,6 +12,7 @@ from typing import Final
 import structlog
 import trio
 
+from cluster.clock import aligned_delay_s
 from cluster.partition.keys import HEADS_PARTITION, INSTALLS, META_PARTITION, InstallKey
 from cluster.peers.errors import PeerRefused, PeerSilent, PeerUnreachable
 from cluster.peers.messages import FetchRows, FoundRows, Notices
@@ -27,7 +28,8 @@ log = structlog.stdlib.get_logger("heliograph.rows")
 
 NOTICE_INTERVAL_S: Final = 0.05  # at least
 PEER_INTERVAL_S: Final = 0.03  # for each receiver, so that a large cluster does not spend its time on notices
-HEARTBEAT_INTERVAL_S: Final = 0.4  # also without changes, so that receivers know that they miss none
+NOTICE_INTERVAL_S_MAX: Final = 0.4
+HEARTBEAT_INTERVAL_S: Final = 0.5  # also without changes, so that receivers know that they miss none
 VIEW_KEPT_S: Final = 3.0  # after a newer one was opened; meanwhile LMDB cannot reuse its pages
 VIEWS_MAX: Final = 400  # each takes one of LMDB's 1024 slots for readers
 WAIT_S: Final = 1.0  # for the position that a fetch names
@@ -174,9 +176,9 @@ class Holder:
                         self.close()
                     elif self._changed or trio.current_time() >= heartbeat_at:
                         if is_heartbeat := trio.current_time() >= heartbeat_at:
-                            heartbeat_at = trio.current_time() + HEARTBEAT_INTERVAL_S
+                            heartbeat_at = trio.current_time() + aligned_delay_s(HEARTBEAT_INTERVAL_S)
                         self._send(sends, self.notices(is_heartbeat))
-                        interval_s = min(PEER_INTERVAL_S * len(self._engine.peers), HEARTBEAT_INTERVAL_S)
+                        interval_s = min(PEER_INTERVAL_S * len(self._engine.peers), NOTICE_INTERVAL_S_MAX)
                         await trio.sleep(max(NOTICE_INTERVAL_S, interval_s))
                         continue
                     self._woken = trio.Event()

@@ -17,7 +17,7 @@ from typing import Any, Final
 import msgspec
 import trio
 
-from cluster.clock import now_ms
+from cluster.clock import aligned_delay_s, now_ms
 from cluster.members import meta, meta_rows
 from cluster.members.clock_offsets import OFF_MS_MAX, Pauses
 from cluster.members.failure_detector import ClockChanged, Event, State, StateChanged
@@ -117,9 +117,9 @@ class Rebalancer:
         detector = self._planner.detector
         while True:
             is_calm = self._links.asks_membership and not self._pauses.percent(_monotonic_ms())
-            interval_ms = CALM_INTERVAL_MS if is_calm else WATCH_INTERVAL_MS
-            due = _monotonic_ms() + interval_ms
-            await trio.sleep(interval_ms / 1000)
+            delay_s = aligned_delay_s(CALM_INTERVAL_MS / 1000) if is_calm else WATCH_INTERVAL_MS / 1000
+            due = _monotonic_ms() + round(1000 * delay_s)
+            await trio.sleep(delay_s)
             self._pauses.timer_fired(due, _monotonic_ms())
             if self._links.asks_membership:
                 # Only nodes that share a group exchange frames, so gossip says who else is alive.
