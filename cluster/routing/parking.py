@@ -5,6 +5,7 @@ are in progress, the larger are all batches. But more than the node answers in P
 late, until they time out with an unknown outcome.
 """
 
+import math
 from collections import deque
 from collections.abc import Callable
 from typing import Final
@@ -14,6 +15,7 @@ import trio
 
 PARKED_MAX: Final = 256  # requests that give up their turn …
 PARKED_S: Final = 2.0  # … but not more than were answered in this time
+QUICK_S: Final = 0.25  # an answer within this time shows that the cluster as a whole has no backlog
 
 
 class Parking:
@@ -21,6 +23,7 @@ class Parking:
 
     def __init__(self) -> None:
         self.count = 0
+        self.quick_at = -math.inf  # when a request was last answered within QUICK_S
         self.on_parked: Callable[[], None] = lambda: None
         self._answered_at: deque[float] = deque(maxlen=PARKED_MAX)
 
@@ -37,9 +40,11 @@ class Parking:
     def leave(self) -> None:
         self.count -= 1
 
-    def answered(self, now: float) -> None:
-        """Note the end of a request that was parked."""
+    def answered(self, parked_at: float, now: float) -> None:
+        """Note the end of a request that was first parked at `parked_at`."""
         self._answered_at.append(now)
+        if now - parked_at < QUICK_S:
+            self.quick_at = now
 
 
 class Turn(msgspec.Struct):
@@ -47,13 +52,15 @@ class Turn(msgspec.Struct):
 
     parking: Parking | None = None  # None without a turn
     waits: int = 0
-    has_waited: bool = False
+    parked_at: float | None = None  # for the first time
 
     def __enter__(self) -> None:
         self.waits += 1
         if self.waits == 1 and self.parking is not None:
-            self.has_waited = True
-            self.parking.enter(trio.current_time())
+            now = trio.current_time()
+            if self.parked_at is None:
+                self.parked_at = now
+            self.parking.enter(now)
 
     def __exit__(self, *_: object) -> None:
         self.waits -= 1
@@ -63,7 +70,7 @@ class Turn(msgspec.Struct):
     def end(self) -> None:
         """Stop counting, also for tasks that the request leaves running."""
         parking, self.parking = self.parking, None
-        if parking is not None and self.has_waited:
-            parking.answered(trio.current_time())
+        if parking is not None and self.parked_at is not None:
+            parking.answered(self.parked_at, trio.current_time())
             if self.waits:
                 parking.leave()

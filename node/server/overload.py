@@ -18,7 +18,7 @@ from typing import Final
 
 import trio
 
-from cluster.routing.parking import PARKED_MAX, Parking
+from cluster.routing.parking import PARKED_MAX, QUICK_S, Parking
 from node.runtime.problems import Problem
 
 RUNNING_MAX: Final = 8  # requests that run at once, unless the event loop is idle
@@ -46,6 +46,7 @@ class Load:
         self.parked_reads, self.parked_writes = Parking(), Parking()  # among those that run
         self._waiting: dict[Start, float] = {}  # with the time of arrival
         self._waiting_reads: dict[Start, float] = {}  # among them
+        self._write_started_at = 0.0  # the last one of them
         self._interval = FIRST_INTERVAL_S
         self._weight: float = FIRST_WEIGHT
         self._ended_at: float | None = None  # when the last request ended, if others waited then
@@ -64,16 +65,26 @@ class Load:
     def _has_room(self) -> bool:
         if self.running < RUNNING_MAX:
             return True
-        freed = self.parked_reads.turns_freed + self.parked_writes.turns_freed
-        return self.running - min(freed, PARKED_MAX) < RUNNING_MAX
+        reads, writes = self.parked_reads, self.parked_writes
+        if self._are_writes_stuck():  # then the room is for reads
+            return self.running - writes.count - reads.turns_freed < RUNNING_MAX
+        return self.running - min(reads.turns_freed + writes.turns_freed, PARKED_MAX) < RUNNING_MAX
 
     def _are_writes_stuck(self) -> bool:
+        """Return whether more writes would only wait too. While some are quick, the parked ones may just wait
+        for one slow partition."""
         writes = self.parked_writes
-        return writes.count >= STUCK_MIN and writes.count - writes.turns_freed >= RUNNING_MAX
+        if writes.count < STUCK_MIN or writes.count - writes.turns_freed < RUNNING_MAX:
+            return False
+        return writes.count >= PARKED_MAX or self._clock() - writes.quick_at > QUICK_S
 
     def _startable(self) -> dict[Start, float]:
-        """Return the requests that an idle event loop may start."""
-        return self._waiting_reads if self._are_writes_stuck() else self._waiting
+        """Return the requests that an idle event loop may start. Among stuck writes, one is tried now and
+        then, to find out whether it is quick."""
+        if not self._are_writes_stuck():
+            return self._waiting
+        is_due = self._clock() - self._write_started_at > WAIT_MAX_S and self.parked_writes.count < PARKED_MAX
+        return self._waiting if is_due else self._waiting_reads
 
     @property
     def has_startable(self) -> bool:
@@ -83,14 +94,15 @@ class Load:
         """Return whether to reject a new request for `target`."""
         wait_s = len(self._waiting) * self._interval
         if self._waiting and self._are_writes_stuck():
-            # Without answers, the interval says nothing about writes, but the age of the queue does.
-            age_s = self._clock() - next(iter(self._waiting.values()))
-            wait_s = len(self._waiting_reads) * self._interval if is_read else max(wait_s, age_s)
+            # The interval then says nothing about reads, and without answers nothing at all.
+            now, ahead = self._clock(), self._waiting_reads if is_read else self._waiting
+            age_s = now - next(iter(ahead.values()), now)
+            wait_s = age_s if is_read else max(wait_s, age_s)
         return wait_s > WAIT_MAX_S and not is_probe(target)
 
     def starts_at_once(self) -> bool:
         """Start a request if it need not wait. Then call `end` with STARTED."""
-        if self.is_busy or not self._has_room():
+        if self.is_busy or self.running >= RUNNING_MAX:  # `add` knows who may use a freed turn
             return False
         self.running += 1
         return True
@@ -112,7 +124,9 @@ class Load:
     def start_next(self) -> None:
         """Start the request that has waited longest."""
         while startable := self._startable():
-            self._remove(start := next(iter(startable)))
+            if (start := next(iter(startable))) not in self._waiting_reads:
+                self._write_started_at = self._clock()
+            self._remove(start)
             if start():
                 self.running += 1
                 return

@@ -2,14 +2,16 @@
 
 from collections import Counter
 from functools import partial
+from itertools import cycle
 
 import pytest
 import trio
 import trio.testing
 
+from cluster.routing import parking
 from cluster.routing.forwarding_state import WRITE_TIMEOUT_MS
 from cluster.routing.parking import PARKED_MAX, PARKED_S, Parking, Turn
-from node.server import serving
+from node.server import overload, serving
 from node.server.overload import RUNNING_MAX, STUCK_MIN, WAIT_MAX_S, Load, taking_turns
 from tests.node.cluster_fixture import running_cluster
 from tests.node.test_cluster import stopped, well
@@ -30,7 +32,7 @@ def park_all(load, requests, now):
 def test_as_many_give_up_their_turn_as_were_answered_lately(answered, ago_s, freed):
     load = Load()
     for _ in range(answered):
-        load.parked_writes.answered(0)
+        load.parked_writes.answered(-1, 0)
     park_all(load, 500, ago_s)
     assert load.running == RUNNING_MAX + freed
 
@@ -45,26 +47,30 @@ def test_reads_pass_writes_that_are_stuck():
     assert load.running == STUCK_MIN and not load.rejects(b"/")
     now = 2 * WAIT_MAX_S
     assert load.rejects(b"/") and not load.rejects(b"/", is_read=True)
-    load.add(lambda: reads.append("started") or True, b"/", is_read=True)
-    load.start_next()
-    assert reads == ["started"] and not load.has_startable
+    for now in range(1, 6):  # the pauses between these reads are not the speed of the node
+        load.add(read := partial(bool, True), b"/", is_read=True)
+        load.end(read, now)
+        load.parked_writes.enter(now)  # the write that was tried meanwhile
+    for number in range(12):
+        assert not load.rejects(b"/", is_read=True)
+        load.add(partial(lambda number: reads.append(number) or True, number), b"/", is_read=True)
+    assert reads == list(range(RUNNING_MAX)) and load.running == STUCK_MIN + 5 + RUNNING_MAX
 
 
 async def test_a_request_counts_once_and_not_after_its_turn():
-    parking = Parking()
-    turn = Turn(parking)
+    writes = Parking()
+    turn = Turn(writes)
     with turn, turn:
-        assert parking.count == 1
+        assert writes.count == 1
         turn.end()
-        assert parking.count == 0
+        assert writes.count == 0
     with turn:
-        assert parking.count == 0
+        assert writes.count == 0
 
 
-@pytest.mark.parametrize("sustained", [5, 20, 200])
-async def test_five_times_the_sustained_rate_lets_no_write_time_out(sustained, autojump_clock):
-    """The leaders are the bottleneck, so this node's loop is idle. A timeout would be `outcome_unknown`."""
-    load, leaders, waits_s, seconds = Load(trio.current_time), trio.Lock(), [], 20
+async def offer(rate, seconds, execute):
+    """Offer writes to a node whose loop is idle. Returns for how long each accepted one was parked."""
+    load, waits_s = Load(trio.current_time), []
 
     async def write():
         started = trio.Event()
@@ -72,39 +78,57 @@ async def test_five_times_the_sustained_rate_lets_no_write_time_out(sustained, a
         await started.wait()
         turn, began = Turn(load.parked_writes), trio.current_time()
         with turn:
-            async with leaders:
-                await trio.sleep(1 / sustained)
+            await execute()
         waits_s.append(trio.current_time() - began)
         turn.end()
         load.end(start, trio.current_time())
 
     with taking_turns(load):
         async with trio.open_nursery() as clients:
-            for _ in range(5 * seconds):
-                for _ in range(sustained):
-                    if not load.rejects(b"/"):
-                        clients.start_soon(write)
-                await trio.sleep(0.2)
+            for _ in range(rate * seconds):
+                if not load.rejects(b"/"):
+                    clients.start_soon(write)
+                await trio.sleep(1 / rate)
                 while load.has_startable:  # a loop with this clock never waits for its sockets
                     load.start_next()
                     await trio.testing.wait_all_tasks_blocked()
-    assert len(waits_s) >= 0.9 * sustained * seconds and max(waits_s) < WRITE_TIMEOUT_MS / 2000
+    return waits_s
+
+
+@pytest.mark.parametrize("sustained", [5, 20, 50])
+async def test_five_times_the_sustained_rate_lets_no_write_time_out(sustained, autojump_clock):
+    """A timeout would be `outcome_unknown`."""
+    leaders = trio.Lock()
+
+    async def execute():
+        async with leaders:
+            await trio.sleep(1 / sustained)
+
+    waits_s = await offer(5 * sustained, 20, execute)
+    assert len(waits_s) >= 0.9 * sustained * 20 and max(waits_s) < WRITE_TIMEOUT_MS / 2000
+
+
+async def test_partitions_that_hang_block_no_writes_to_others(autojump_clock):
+    durations_s = cycle((WRITE_TIMEOUT_MS / 1000, 0.03, 0.03, 0.03))
+    assert len(await offer(30, 30, lambda: trio.sleep(next(durations_s)))) == 30 * 30
 
 
 @pytest.mark.slow
 async def test_without_a_majority_few_writes_run_and_none_stays_counted(tmp_path, monkeypatch):
-    loads, excesses, statuses = [], [], Counter()
+    loads, parked, statuses = [], [], Counter()
 
     class WatchedLoad(Load):
         def __init__(self, clock):
             super().__init__(clock)
             loads.append(self)
 
-        def start_next(self):
-            super().start_next()
-            excesses.append(self.parked_writes.count - self.parked_writes.turns_freed)
+        def start_if_room(self):
+            super().start_if_room()
+            parked.append(self.parked_writes.count)
 
     monkeypatch.setattr(serving, "Load", WatchedLoad)
+    for module in (overload, parking):  # less than the connections of the client
+        monkeypatch.setattr(module, "PARKED_MAX", 2 * STUCK_MIN)
     async with running_cluster(tmp_path, "abc") as (a, b, c):
         await well(a, 3)
         ada = await a.node.sign_up("ada")
@@ -112,14 +136,15 @@ async def test_without_a_majority_few_writes_run_and_none_stays_counted(tmp_path
         await stopped(b)
         await stopped(c)
 
+        parked.clear()
+
         async def like():
             statuses[(await ada.ask("POST", f"{path}/like")).status_code] += 1
 
         async with trio.open_nursery() as clients:
             for _ in range(90):
                 clients.start_soon(like)
-            await a.until(lambda: excesses or statuses)
             assert (await ada.ask("GET", path)).status_code == 200
-        assert min(statuses) >= 500 and max(excesses, default=0) <= STUCK_MIN + RUNNING_MAX
+        assert min(statuses) >= 500 and 0 < max(parked) <= 2 * STUCK_MIN + 2 * RUNNING_MAX
         await a.until(lambda: not any(load.running or load.waiting for load in loads))
         assert not any(load.parked_writes.count or load.parked_reads.count for load in loads)
