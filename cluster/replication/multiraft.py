@@ -371,14 +371,13 @@ class MultiRaft:
         sends heartbeats, but advances no election timer, quorum check or silence."""
         self._ticks += 1
         self._punctual_ticks += not is_late
-        silent = [
-            node for node, at in self._last_contact.items() if self._punctual_ticks - at >= SILENT_TICKS
-        ]
+        silences = {node: self._punctual_ticks - at for node, at in self._last_contact.items()}
+        overdue = [node for node, ticks in silences.items() if ticks >= SILENT_TICKS // 2]
         waits_for_quorum = bool(self._last_contact and self._punctual_ticks % QUORUM_PATIENCE)
         self._is_announcement_due = bool(self._unannounced)
         for number, raft in self._awake.items():
             raft.tick(
-                is_late or (waits_for_quorum and raft.is_leader and raft.progress.keys().isdisjoint(silent))
+                is_late or (waits_for_quorum and raft.is_leader and raft.progress.keys().isdisjoint(overdue))
             )
             if raft.quiet or raft.has_ready:
                 self._touched[number] = raft
@@ -386,8 +385,8 @@ class MultiRaft:
             if self._uses_relays and not self._are_partners_current:
                 self._update_partners()
             self._is_heartbeat_due = bool(self._last_contact)
-            for node in silent:
-                if node in self._last_contact:
+            for node in overdue:
+                if silences[node] >= SILENT_TICKS and node in self._last_contact:
                     self.silent(node)
             for node in self._quiet.leaders():
                 if node not in self._peers:  # a former member, which the loop above does not check

@@ -109,3 +109,11 @@ def test_one_false_alarm_causes_no_further_ones():
     timeouts = cluster.count("election_timeouts")
     cluster.run(20)
     assert cluster.count("election_timeouts") == timeouts
+
+
+def test_a_leader_that_receives_nothing_steps_down_after_two_quorum_checks():
+    cluster = BusyCluster()
+    leader = cluster.leader(0)
+    cluster.world.network.cuts = {(other.number, leader.number) for other in cluster.others(leader)}
+    cluster.pay(leader, 0, 1)
+    assert cluster.seconds_until(lambda: not leader.service.leads(0)) <= 2
