@@ -18,6 +18,7 @@ from cluster.routing.parking import Turn
 
 
 class Footprint(msgspec.Struct):
+    is_write: bool = False  # by its method
     has_written: bool = False  # a command has taken effect, or may have
     is_watched: bool = False
     partitions: set[int] | None = None  # that were read; None if they are not known, and may be all

@@ -37,7 +37,7 @@ SERVE_GRACE_S: Final = 0.02  # for the other partitions, which are usually confi
 # How long a reader waits for a known position before it asks the leader. Leaders announce what is committed
 # at once, and only busy ones later.
 ANNOUNCED_S: Final = 0.03
-BUSY_ANNOUNCED_S: Final = 0.12  # with a beat: the leader's next tick, and the next commit of the shard
+BEAT_DELAY_S: Final = 0.1  # that a beat adds to a read: its hops, and the next commit of the shard
 # A read waits for the previous request, its own, the leader's confirmation, and the entries.
 READ_ROUND_TRIPS: Final = 4
 CURRENT_CACHE_S: Final = 0.1  # how long the result for all partitions is cached: it takes 50 µs to compute
@@ -93,12 +93,12 @@ class ReadIndexes:
 
     @property
     def transit_s(self) -> float:
-        """The time that a read may need because other nodes are distant."""
-        return READ_ROUND_TRIPS * self.round_trip_s
+        """The time that a read may need because other nodes are distant, or this one has a beat."""
+        return READ_ROUND_TRIPS * self.round_trip_s + BEAT_DELAY_S * self._engine.beat.is_on()
 
     @property
     def _announced_s(self) -> float:
-        return (BUSY_ANNOUNCED_S if self._engine.beat.is_on() else ANNOUNCED_S) + self.round_trip_s
+        return ANNOUNCED_S + self.round_trip_s + BEAT_DELAY_S * self._engine.beat.is_on()
 
     async def confirmed(self, partition: int, request_timeout_s: float | None = None) -> int | None:
         """Return the index, or None if no leader is reachable. Has no timeout, only one for each request to

@@ -22,7 +22,7 @@ from cluster.random_bytes import RandomBytes
 from cluster.replication.engine import Engine, Undelivered
 from cluster.replication.engine import StorageFull as StorageFull  # raised by `execute`
 from cluster.replication.multiraft import Unknown
-from cluster.routing.footprint import note_command, parked
+from cluster.routing.footprint import FOOTPRINT, note_command, parked
 from cluster.routing.forwarding import Forwarded, Forwarding
 from cluster.routing.forwarding import Unavailable as Unavailable  # raised by `execute`
 from cluster.routing.read_index import CONFIRM_TIMEOUT_S, CURRENT_CACHE_S, READ_INDEX_TIMEOUT_S, ReadIndexes
@@ -324,8 +324,12 @@ class Router:
 
     async def catch_up(self, *partitions: int) -> bool:
         """Return True when every command of these partitions that any node has acknowledged before now can be
-        read here; False if that is not confirmed within READ_INDEX_TIMEOUT_S and `transit_s`."""
-        is_confirmed = await self._is_confirmed(partitions, READ_INDEX_TIMEOUT_S)
+        read here; False if that is not confirmed within READ_INDEX_TIMEOUT_S and `transit_s`. On a busy node,
+        a write waits for CONFIRM_TIMEOUT_S, so that a queue does not hide the end of its session."""
+        footprint = FOOTPRINT.get()
+        is_patient = footprint is not None and footprint.is_write and self.engine.beat.is_on()
+        timeout_s = CONFIRM_TIMEOUT_S if is_patient else READ_INDEX_TIMEOUT_S
+        is_confirmed = await self._is_confirmed(partitions, timeout_s)
         self._stale += not is_confirmed
         return is_confirmed
 

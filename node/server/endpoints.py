@@ -43,8 +43,9 @@ class Endpoint(msgspec.Struct, frozen=True):
         """Run the checks and the handler."""
         footprint = request.footprint
         token = FOOTPRINT.set(footprint)
+        footprint.is_write = request.method not in SAFE
         if (load := LOAD.get()) is not None:
-            footprint.turn.parking = load.parked_reads if request.method in SAFE else load.parked_writes
+            footprint.turn.parking = load.parked_writes if footprint.is_write else load.parked_reads
         try:
             await self.check(self.route, request)
             footprint.has_written = False  # renewing a session's cookie is not what the client asked for
