@@ -43,7 +43,7 @@ def test_a_version_is_compared_with_itself(bench):
     done, rows = bench("--against", ROOT)
     assert done.exit_code == 0, done.stderr
     assert len(rows) >= len(AGAINST_PARTS)
-    assert all(row["value"] > 0 or "changes of leader" in row["what"] for row in rows)
+    assert all(row["value"] > 0 or row["goal"] == {"value": 0, "at_most": True} for row in rows)
 
 
 def test_a_benchmark_that_crashes_fails_the_run(bench, tmp_path):

@@ -22,6 +22,7 @@ CHORES_S: Final = 10.0  # a round lasts a multiple of this, so that it has its s
 OVERLOAD_TIMES: Final = 5
 OVERLOAD_NODES: Final = 6
 CPU_GOAL: Final = at_least(1.6)  # for a like on three nodes, relative to commit 56f4824c
+LATENCY_GOAL: Final = at_least(0.95)  # no worse, within the noise of the measurement
 COUNTS: Final = {
     "Raft messages": "heliograph_raft_messages_total",
     "entries": "heliograph_commands_applied_total",
@@ -29,10 +30,11 @@ COUNTS: Final = {
     "commits": "heliograph_shard_commit_seconds_count",
 }
 ELECTIONS: Final = "heliograph_raft_elections_won_total"
+REPEATED_JOBS: Final = "heliograph_media_jobs_repeated_total"
 TROUBLES: Final = {
     "changes of leader": ELECTIONS,
     "election timeouts": "heliograph_raft_election_timeouts_total",
-    "repeated photo jobs": "heliograph_media_jobs_repeated_total",
+    "repeated photo jobs": REPEATED_JOBS,
     "unconfirmed sessions": "heliograph_stale_reads_total",
 }
 
@@ -72,23 +74,29 @@ class _Size:
         rounds, clients = run.size(3, quick=1), run.size(CLIENTS, quick=CLIENTS, tiny=2)
         if self._size <= 3:
             alone = self._in_turn(Round(seconds / 20, 0.0, 1, nodes=1), run.size(15, quick=9, tiny=1))
-            yield from self._cost("latency of a single client's like", alone, _latency_ms, at_least(1))
+            yield from self._cost("latency of a single client's like", alone, _latency_ms, LATENCY_GOAL)
         for name, is_mixed in (("like", False), ("mixed write", True)):
-            fast = self._in_turn(Round(seconds, warm_s, clients, is_mixed), rounds)
             goal = CPU_GOAL if self._size == 3 and not is_mixed else None
+            load = Round(seconds, warm_s, clients, is_mixed)
+            fast = self._in_turn(load, run.size(5, quick=3, tiny=1) if goal else rounds)
             yield from self._cost(f"CPU time of a {name}", fast, _cpu_ms, goal)
             load = Round(seconds, warm_s, 2 * clients, is_mixed, SLICES)
             slow = self._in_turn(load, rounds)
             yield self._row(f"{name}s on slow machines", "/s", slow, _rate)
         if has_overload:
             load = load._replace(seconds=run.size(120.0, quick=20.0, tiny=0.2))
-            overloaded = [
-                [site.measure(load._replace(rate=OVERLOAD_TIMES * median(map(_rate, sustained))))]
-                for site, sustained in zip(self._sites, slow, strict=True)
-            ]
-            yield self._row(f"… at {OVERLOAD_TIMES} times that rate", "/s", overloaded, _rate)
-            what = f"… changes of leader in these {load.seconds:g} s"
-            yield Row(run.benchmark, what, "", overloaded[-1][0].grown[ELECTIONS], at_most(0))
+            load = load._replace(rate=OVERLOAD_TIMES * max(1.0, median(map(_rate, slow[-1]))))
+            overloaded = self._in_turn(load, 1)
+            (outcome,) = overloaded[-1]
+            yield self._row(
+                f"… at {OVERLOAD_TIMES} times that rate, {load.rate:.0f}/s", "/s", overloaded, _rate
+            )
+            for what, count in (
+                ("changes of leader", outcome.grown[ELECTIONS]),
+                ("repeated photo jobs", outcome.grown[REPEATED_JOBS]),
+                ("unknown outcomes", outcome.answers.failures["outcome_unknown"]),
+            ):
+                yield Row(run.benchmark, f"… {what} in these {load.seconds:g} s", "", count, at_most(0))
 
     def _in_turn(self, load: Round, rounds: int) -> list[Rounds]:
         return list(zip(*([site.measure(load) for site in self._sites] for _ in range(rounds)), strict=True))
@@ -128,7 +136,9 @@ def _rate(outcome: Outcome) -> float:
 
 
 def _cpu_ms(outcome: Outcome) -> float:
-    return 1000 * outcome.cpu_s / max(1, len(outcome.answers.latencies_s))
+    if not outcome.answers.latencies_s:
+        raise RuntimeError(f"no write succeeded in time: {outcome.answers.failures}")
+    return 1000 * outcome.cpu_s / len(outcome.answers.latencies_s)
 
 
 def _latency_ms(outcome: Outcome) -> float:

@@ -9,6 +9,7 @@ from typing import Final, NamedTuple
 
 from bench.cases.writes.community import Member, Writes
 from bench.clients.cluster_load import Answers, ClusterLoad
+from bench.content.api_content import wait_until
 from bench.measure import CpuMeter
 from bench.servers import cli_node
 from bench.servers.certificate import tls_flags, write_certificate
@@ -17,6 +18,7 @@ from bench.servers.slow_machines import slowed
 
 FLAGS: Final = ("http.processes=1", "media.workers=1", "moderation.new_account_days=0")
 REPLICAS: Final = 3  # with more nodes, rows are distributed
+JOBS_RUNNING: Final = "heliograph_media_jobs_running"  # they must not slow down the next round
 COUNTS_MODULE: Final = "cluster/replication/raft_counts.py"
 COLLECTOR_MODULE: Final = "node/operations/admin/gauges.py"  # which `older_node` extends
 
@@ -36,7 +38,7 @@ class Round(NamedTuple):
 class Outcome(NamedTuple):
     answers: Answers
     cpu_s: float  # of all nodes and their workers
-    grown: Counter[str]  # the metrics of all nodes, from before the first request until after the last answer
+    grown: Counter[str]  # the metrics of all nodes, from before the first request until after the last job
     successes: int  # in that time
 
 
@@ -84,4 +86,5 @@ class Site:
             cpu = CpuMeter(pids)
             answers = clients.run(load.seconds, until_success=True)
             cpu_s = cpu.lap()
-        return Outcome(answers, cpu_s, cli_node.metrics(self.nodes) - before, clients.successes)
+        after = wait_until(lambda: cli_node.metrics(self.nodes), lambda sums: not sums[JOBS_RUNNING])
+        return Outcome(answers, cpu_s, after - before, clients.successes)
