@@ -31,6 +31,10 @@ class Parking:
     def turns_freed(self) -> int:
         return min(self.count, len(self._answered_at))
 
+    @property
+    def turns_kept(self) -> int:
+        return max(0, self.count - len(self._answered_at))
+
     def enter(self, now: float) -> None:
         while self._answered_at and self._answered_at[0] < now - PARKED_S:
             self._answered_at.popleft()

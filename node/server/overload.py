@@ -74,7 +74,7 @@ class Load:
         """Return whether more writes would only wait too. While some are quick, the parked ones may just wait
         for one slow partition."""
         writes = self.parked_writes
-        if writes.count < STUCK_MIN or writes.count - writes.turns_freed < RUNNING_MAX:
+        if writes.count < STUCK_MIN or writes.turns_kept < RUNNING_MAX:
             return False
         return writes.count >= PARKED_MAX or self._clock() - writes.quick_at > QUICK_S
 
@@ -93,12 +93,15 @@ class Load:
     def rejects(self, target: bytes, is_read: bool = False) -> bool:
         """Return whether to reject a new request for `target`."""
         wait_s = len(self._waiting) * self._interval
-        if self._waiting and self._are_writes_stuck():
-            # The interval then says nothing about reads, and without answers nothing at all.
-            now, ahead = self._clock(), self._waiting_reads if is_read else self._waiting
-            age_s = now - next(iter(ahead.values()), now)
-            wait_s = age_s if is_read else max(wait_s, age_s)
+        if self._waiting and self.parked_writes.turns_kept >= RUNNING_MAX:
+            if not is_read:  # without answers, the interval is only a guess
+                wait_s = max(wait_s, self._age_s(self._waiting))
+            elif self._are_writes_stuck():
+                wait_s = self._age_s(self._waiting_reads)
         return wait_s > WAIT_MAX_S and not is_probe(target)
+
+    def _age_s(self, queue: dict[Start, float]) -> float:
+        return self._clock() - next(iter(queue.values())) if queue else 0.0
 
     def starts_at_once(self) -> bool:
         """Start a request if it need not wait. Then call `end` with STARTED."""

@@ -36,7 +36,7 @@ async def test_mixed_writes_need_no_missing_portal_and_sessions_still_end(tmp_pa
             await user.call("POST", f"/v1/conversations/{talk['id']}/messages", json={"text": "Hello"})
             await user.feed()
             second = await user.node.sign_in(user.name)
-            await second.call("DELETE", "/v1/sessions/current")
+            await second.call("DELETE", "/v1/sessions")
             second.node = author.node
             assert (await second.ask("DELETE", f"{path}/like")).status_code == 401
 
