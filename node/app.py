@@ -79,8 +79,9 @@ BLOB_CHECK_INTERVAL_S: Final = 1.0
 STALL_CHECK_INTERVAL_S: Final = 1.0
 STALLS_MAX: Final = 5  # checks at which a command finds the disk full; releasing the reserve takes two
 # A page creates hundreds of short-lived objects and no cycles. With Python's default thresholds, looking for
-# cycles takes a fourteenth of a request's time. 50,000 objects occupy about 5 MB.
-GC_THRESHOLDS: Final = (50_000, 20, 100)
+# cycles takes a fourteenth of a request's time. But a search pauses all threads, and on a slow machine one
+# through 50,000 objects takes a third of an election timeout.
+GC_THRESHOLDS: Final = (10_000, 100, 100)
 CLUSTER_SECRET: Final = cluster_secret.SECRET
 
 

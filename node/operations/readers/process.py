@@ -68,7 +68,7 @@ REPORT_INTERVAL_S: Final = 0.5
 REQUESTS_REPORTED_MAX: Final = 1000  # in one message
 log = get_logger("readers")
 
-GC_THRESHOLDS: Final = (50_000, 20, 100)  # as in node.app
+GC_THRESHOLDS: Final = (50_000, 20, 100)  # see node.app; here no heartbeat waits for a search
 
 
 class Reader:
