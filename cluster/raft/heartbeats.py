@@ -159,8 +159,8 @@ class Heartbeats(LogReplication):
 
     def node_silent(self, sender: bytes, *, is_lost: bool = False) -> None:
         """The node `sender` was unreachable for an election timeout, or has restarted. If it was the leader,
-        the other voters campaign in turn. `is_lost`: its link broke, so it is not just paused, and the first
-        turn begins at once."""
+        the other voters campaign in turn. `is_lost`: it is not just paused, so the first turn begins at
+        once."""
         if sender == self.leader and self.role is Role.FOLLOWER:
             self.wake()
             self.leader = None

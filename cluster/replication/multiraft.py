@@ -53,8 +53,9 @@ HEARTBEAT_TICKS: Final = 2  # between heartbeats of a group that is not quiet; a
 QUIET_TICKS: Final = 2  # until an idle group falls quiet, so that an entry causes no round of heartbeats
 NODE_HEARTBEAT_TICKS: Final = 2  # between heartbeats of the node, which serve all its quiet groups
 RARE_HEARTBEAT_TICKS: Final = 5  # … once gossip says which nodes are reachable, so relays are in use
-# If a node sends nothing for this long, the groups that it leads may elect a new leader.
-SILENT_TICKS: Final = ELECTION_TICKS
+# If a node sends nothing for this long, the groups that it leads elect new leaders, in two turns within 1.5 s.
+SILENT_TICKS: Final = 20
+OVERDUE_TICKS: Final = 8  # of such a silence: a heartbeat is missing
 # With distributed rows, teams share no groups. Up to so many peers all get heartbeats nevertheless, because
 # these cost less than the pings of gossip that they replace.
 ALL_PARTNERS_MAX: Final = 5
@@ -239,7 +240,9 @@ class MultiRaft:
         """How many of the next ticks only count the time, unless there is another input."""
         if self._awake or self._touched or self._unannounced:
             return 0
-        return self._heartbeat_ticks - 1 - self._ticks % self._heartbeat_ticks
+        until_silent = [at + SILENT_TICKS - self._punctual_ticks for at in self._last_contact.values()]
+        until_heartbeat = self._heartbeat_ticks - self._ticks % self._heartbeat_ticks
+        return min(ticks for ticks in (until_heartbeat, *until_silent) if ticks > 0) - 1
 
     @property
     def _heartbeat_ticks(self) -> int:
@@ -372,22 +375,23 @@ class MultiRaft:
         self._ticks += 1
         self._punctual_ticks += not is_late
         silences = {node: self._punctual_ticks - at for node, at in self._last_contact.items()}
-        overdue = [node for node, ticks in silences.items() if ticks >= SILENT_TICKS // 2]
-        waits_for_quorum = bool(self._last_contact and self._punctual_ticks % QUORUM_PATIENCE)
+        overdue = [node for node, ticks in silences.items() if ticks >= OVERDUE_TICKS]
+        waits_for_quorum = bool(silences and self._punctual_ticks % QUORUM_PATIENCE)
         self._is_announcement_due = bool(self._unannounced)
         for number, raft in self._awake.items():
-            raft.tick(
-                is_late or (waits_for_quorum and raft.is_leader and raft.progress.keys().isdisjoint(overdue))
-            )
+            if raft.is_leader:
+                raft.tick(is_late or (waits_for_quorum and raft.progress.keys().isdisjoint(overdue)))
+            else:  # the silence of a whole node is judged once, for all its groups
+                raft.tick(is_late or raft.leader in overdue)
             if raft.quiet or raft.has_ready:
                 self._touched[number] = raft
+        for node in overdue:  # the first turn is at the next tick, when the other voters have noticed it too
+            if silences[node] >= SILENT_TICKS:
+                self.silent(node, is_lost=True)
         if self._ticks % self._heartbeat_ticks == 0 and self._peers:
             if self._uses_relays and not self._are_partners_current:
                 self._update_partners()
             self._is_heartbeat_due = bool(self._last_contact)
-            for node in overdue:
-                if silences[node] >= SILENT_TICKS and node in self._last_contact:
-                    self.silent(node)
             for node in self._quiet.leaders():
                 if node not in self._peers:  # a former member, which the loop above does not check
                     self.silent(node)
@@ -418,8 +422,8 @@ class MultiRaft:
         }
 
     def silent(self, node: bytes, *, is_lost: bool = False) -> None:
-        """Note that a node has sent nothing for too long, or that its link broke (`is_lost`). The groups
-        that it led may elect a new leader."""
+        """Let the groups that a node led elect new leaders. `is_lost`: at once, because its link broke or it
+        has sent nothing for too long."""
         for number in self._quiet.silent(node):
             self._touch(number).node_silent(node, is_lost=is_lost)
         for number, raft in self._awake.items():

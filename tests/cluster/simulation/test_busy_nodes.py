@@ -117,3 +117,14 @@ def test_a_leader_that_receives_nothing_steps_down_after_two_quorum_checks():
     cluster.world.network.cuts = {(other.number, leader.number) for other in cluster.others(leader)}
     cluster.pay(leader, 0, 1)
     assert cluster.seconds_until(lambda: not leader.service.leads(0)) <= 2
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_a_busy_leader_that_pauses_for_less_than_a_second_stays(seed):
+    cluster = BusyCluster(seed)
+    cluster.start_clients(12)
+    cluster.run(0.2)
+    timeouts = cluster.count("election_timeouts")
+    cluster.leader().block_loop(900 * MS)
+    cluster.run(2)
+    assert cluster.count("election_timeouts") == timeouts
