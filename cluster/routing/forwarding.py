@@ -401,7 +401,9 @@ class Forwarding:
                     _, result = await self._propose(partition, data, 0, grows=False)
                 elif status is not None:
                     request = Propose(partition, 0, data, grows=False)
-                    _, result = await self._call(status.leader or b"", request)
+                    pending.term = status.term
+                    with trio.CancelScope() as pending.call:  # ends when another leader is elected
+                        _, result = await self._call(status.leader or b"", request)
                 if isinstance(result, CommandEffects):
                     return result
                 if result is not None:

@@ -22,7 +22,7 @@ from cluster.peers.errors import PeerRefused, PeerSilent, PeerUnreachable
 from cluster.peers.messages import Index, ReadIndex
 from cluster.portals import without_portal
 from cluster.raft.messages import Configuration
-from cluster.raft.ready import NotLeader
+from cluster.raft.ready import LeaderStatus, NotLeader
 from cluster.replication.engine import Engine, Overloaded
 from cluster.routing.forwarding import Forwarding
 
@@ -63,6 +63,7 @@ class _Query:
         self.partitions: set[int] = set()
         self.indexes: dict[int, int] = {}
         self.completed = trio.Event()
+        self.call = trio.CancelScope()
 
 
 class ReadIndexes:
@@ -78,6 +79,13 @@ class ReadIndexes:
         self._check_at = 0.0  # when to check that again
         self._round_trip_s = 0.0
         self._measure_at = 0.0
+        engine.on_leader_status(self._leader_changed)
+
+    def _leader_changed(self, partition: int, status: LeaderStatus) -> None:
+        """End the requests to a former leader, which may be frozen."""
+        for way, query in (*self._running.items(), *self._next.items()):
+            if partition in query.partitions and way.leader != status.leader:
+                query.call.cancel()
 
     @property
     def round_trip_s(self) -> float:
@@ -220,8 +228,9 @@ class ReadIndexes:
         try:
             if links is not None:
                 deadline_s = way.timeout_s + self.round_trip_s  # the leader's voters may be distant too
-                response = await links.call(way.leader, ReadIndex(partitions), deadline_s=deadline_s)
-                query.indexes.update(zip(partitions, response.indexes, strict=False))
+                with query.call:
+                    response = await links.call(way.leader, ReadIndex(partitions), deadline_s=deadline_s)
+                    query.indexes.update(zip(partitions, response.indexes, strict=False))
         except (PeerUnreachable, PeerSilent, PeerRefused):
             pass  # not confirmed, so readers try again, or use the local state
         finally:

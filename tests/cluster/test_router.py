@@ -5,7 +5,7 @@ from contextlib import asynccontextmanager
 import pytest
 import trio
 
-from cluster.partition.commands import Declined, Deliver, Delivery, DropDeadLetter, Refused
+from cluster.partition.commands import Declined, Deliver, Delivery, Digest, DropDeadLetter, Refused
 from cluster.peers.errors import PeerRefused
 from cluster.peers.messages import OVERLOADED, UNKNOWN_REQUEST, CloseLane, Index, Propose, ReadIndex
 from cluster.raft.roles import Role
@@ -554,3 +554,20 @@ async def test_repeatable_commands_and_messages_reach_the_leader(tmp_path):
         for node in (follower, leader, follower):  # repeated from any node
             assert await node.router.deliver(P, message) == {7000: 1}
         assert await follower.router.catch_up(P) and follower.balance(P) == 4
+
+
+@pytest.mark.slow
+async def test_repeatable_commands_and_confirmations_leave_a_frozen_leader_for_the_next_one(
+    tmp_path, monkeypatch
+):
+    monkeypatch.setattr("cluster.peers.link.PINGS_MISSED_MAX", 10**6)  # the link never counts as broken
+    monkeypatch.setattr("cluster.routing.router.CONFIRM_TIMEOUT_S", 60)
+    monkeypatch.setattr("cluster.routing.forwarding_state.LEADERLESS_TIMEOUT_MS", 60_000)
+    async with formed(tmp_path) as cluster:
+        leader, node = cluster.leader(0), cluster.follower(0)
+        for other in cluster.nodes:
+            cluster.network.freeze(leader, other)
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(node.router.execute_repeatable, 0, Digest())
+            assert await node.router.confirm(0)
+        assert node.engine.leader_status(0).leader != leader.me
