@@ -21,7 +21,7 @@ from cluster.peers.messages import FetchRows, Notices
 from cluster.portals import open_portals
 from cluster.replication.holdings import Holdings, NotHeld
 from cluster.replication.waiters import Overloaded
-from cluster.routing.footprint import parked
+from cluster.routing.footprint import FOOTPRINT, parked
 from cluster.routing.router import Router
 from cluster.row_cache.copies import Copy
 from cluster.row_cache.exactness import exactness
@@ -181,8 +181,9 @@ class RowCache:
 
     async def _fetch(self, reading: Reading) -> None:
         self._rounds += 1
+        has_written = (footprint := FOOTPRINT.get()) is not None and footprint.has_written
         with parked():
-            answers = await self.fetcher.fetch(reading.wanted())
+            answers = await self.fetcher.fetch(reading.wanted(), is_patient=has_written)
         for wanted, found in answers:
             reading.add(wanted, found)
 

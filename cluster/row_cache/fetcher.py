@@ -23,6 +23,7 @@ log = structlog.stdlib.get_logger("heliograph.rows")
 STALE_S: Final = 1.5  # without a notice; pages then say that they may be old
 FIRST_TIMEOUT_S: Final = 0.5  # for each holder, before the next one is asked; doubles with each turn
 FETCH_TIMEOUT_S: Final = 3.0  # for all of them
+PATIENT_TIMEOUT_S: Final = 10.0  # … for the response to a write, whose outcome would otherwise be unknown
 RETRY_DELAY_S: Final = 0.05
 KEYS_MAX: Final = 4000  # of a partition in one request, and a tenth as many ranges
 
@@ -141,7 +142,9 @@ class Fetcher:
         )
 
     # --- fetching --------------------------------------------------------------------------------------
-    async def fetch(self, wanted: Sequence[Wanted]) -> list[tuple[Wanted, Found]]:
+    async def fetch(
+        self, wanted: Sequence[Wanted], *, is_patient: bool = False
+    ) -> list[tuple[Wanted, Found]]:
         """Return an answer for each partition, with one request to each node. Raises NoHolder."""
         pending = {
             one.partition: replace(one, keys=one.keys[:KEYS_MAX], ranges=one.ranges[: KEYS_MAX // 10])
@@ -159,7 +162,7 @@ class Fetcher:
                 else:
                     attempts[one.partition] += 1
 
-        with trio.move_on_after(FETCH_TIMEOUT_S):
+        with trio.move_on_after(PATIENT_TIMEOUT_S if is_patient else FETCH_TIMEOUT_S):
             while pending:
                 groups: defaultdict[bytes, list[Wanted]] = defaultdict(list)
                 turn = 0
