@@ -23,6 +23,10 @@ class Convergence:
         end = scheduler.now + seconds * SECOND
         pending = ["nothing was checked"]
         while pending and scheduler.now < end:
+            for node in self._world.nodes:
+                if node.alive:  # the delay of trims must not count as a lack of progress
+                    node.service.leader_tasks.trim_now()
+                    node.after(0, node.service.start_due)
             scheduler.run_until(scheduler.now + SECOND // 2)
             pending = list(self.pending())
         if pending:

@@ -20,24 +20,18 @@ SEEDS_TO_FIND_A_BUG_MAX = 40
 # Seeds that found a bug before are tried first, because all seeds before them take up to a minute. When the
 # simulated nodes behave differently, other seeds find it, and the summary of the tests says which.
 FOUND_BY = {
-    "AcceptsCommitsOfFormerMembers": 5,
-    "AcceptsRestoredCopies": 7,
-    "AcknowledgesBeforeFsync": 12,
+    "AcceptsCommitsOfFormerMembers": 8,
+    "AcceptsRestoredCopies": 4,
+    "AcknowledgesBeforeFsync": 6,
     "AnswersReadsOfADeposedLeader": 9,
-    "AppendsWithoutMatching": 6,
-    "CollectsBlobsWithoutRows": 55,
-    "CountsWhatItHasNotSynced": 20,
+    "CountsWhatItHasNotSynced": 22,
     "DeletesBeforeTheNewOwnersHaveEverything": 4,
-    "DropsObjectsThatWereNotBroughtBack": 6,
-    "ForgetsTermsAtTheStart": 5,
-    "ForgetsWhoHasSeenAStory": 111,
-    "IgnoresRemovedLeaders": 11,
-    "InstallsWithoutInboxCursors": 6,
-    "LeavesBeforeItIsDrained": 18,
-    "ProposesInAnyTerm": 11,
-    "ReadsWithoutQuorum": 26,
-    "SkipsTheTermCheck": 7,
-    "VotesTwice": 8,
+    "DeletesObjectsThatAreNewerThanItsRows": 5,
+    "DropsObjectsThatWereNotBroughtBack": 8,
+    "ForgetsWhoHasSeenAStory": 220,
+    "IgnoresRemovedLeaders": 10,
+    "LeavesBeforeItIsDrained": 9,
+    "ProposesInAnyTerm": 5,
 }
 SEEDS_TO_REPORT = 5  # if more were tried, the seed that found the bug is worth an entry above
 
