@@ -23,7 +23,9 @@ log = structlog.stdlib.get_logger("heliograph.rows")
 STALE_S: Final = 1.5  # without a notice; pages then say that they may be old
 FIRST_TIMEOUT_S: Final = 0.5  # for each holder, before the next one is asked; doubles with each turn
 FETCH_TIMEOUT_S: Final = 3.0  # for all of them
-PATIENT_TIMEOUT_S: Final = 10.0  # … for the response to a write, whose outcome would otherwise be unknown
+# Both are this many times longer for the response to a write, whose outcome would otherwise be unknown. The
+# next holder may not have the moment of the rows that were already read.
+PATIENCE: Final = 4
 RETRY_DELAY_S: Final = 0.05
 KEYS_MAX: Final = 4000  # of a partition in one request, and a tenth as many ranges
 
@@ -162,7 +164,8 @@ class Fetcher:
                 else:
                     attempts[one.partition] += 1
 
-        with trio.move_on_after(PATIENT_TIMEOUT_S if is_patient else FETCH_TIMEOUT_S):
+        patience = PATIENCE if is_patient else 1
+        with trio.move_on_after(patience * FETCH_TIMEOUT_S):
             while pending:
                 groups: defaultdict[bytes, list[Wanted]] = defaultdict(list)
                 turn = 0
@@ -173,7 +176,7 @@ class Fetcher:
                     turn = max(turn, attempts[partition] // len(nodes))
                 if turn:
                     await trio.sleep(RETRY_DELAY_S)
-                timeout_s = FIRST_TIMEOUT_S * 2 ** min(turn, 2)
+                timeout_s = patience * FIRST_TIMEOUT_S * 2 ** min(turn, 2)
                 if len(groups) == 1:
                     await ask(*groups.popitem(), timeout_s)
                     continue
