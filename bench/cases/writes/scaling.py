@@ -18,7 +18,7 @@ from bench.servers.slow_machines import SLICES
 
 USERS: Final = 16  # of each node
 CLIENTS: Final = 16  # of each node; twice as many on slow machines
-CHORES_S: Final = 10.0  # a round lasts a multiple of this, so that it has its share of deferred work
+CHORES_S: Final = 10.0  # rounds for CPU time last a multiple of this, to have their share of deferred work
 OVERLOAD_TIMES: Final = 5
 OVERLOAD_NODES: Final = 6
 CPU_GOAL: Final = at_least(1.6)  # for a like on three nodes, relative to commit 56f4824c
@@ -73,18 +73,18 @@ class _Size:
         seconds, warm_s = run.size((2 * CHORES_S, 4.0), quick=(CHORES_S, 2.0), tiny=(0.2, 0.0))
         rounds, clients = run.size(3, quick=1), run.size(CLIENTS, quick=CLIENTS, tiny=2)
         if self._size <= 3:
-            alone = self._in_turn(Round(seconds / 20, 0.0, 1, nodes=1), run.size(15, quick=9, tiny=1))
+            alone = self._in_turn(Round(seconds / 50, 0.0, 1, nodes=1), run.size(51, quick=19, tiny=1))
             yield from self._cost("latency of a single client's like", alone, _latency_ms, LATENCY_GOAL)
         for name, is_mixed in (("like", False), ("mixed write", True)):
             goal = CPU_GOAL if self._size == 3 and not is_mixed else None
             load = Round(seconds, warm_s, clients, is_mixed)
             fast = self._in_turn(load, run.size(5, quick=3, tiny=1) if goal else rounds)
             yield from self._cost(f"CPU time of a {name}", fast, _cpu_ms, goal)
-            load = Round(seconds, warm_s, 2 * clients, is_mixed, SLICES)
+            load = Round(run.size(seconds, quick=6.0, tiny=seconds), warm_s, 2 * clients, is_mixed, SLICES)
             slow = self._in_turn(load, rounds)
             yield self._row(f"{name}s on slow machines", "/s", slow, _rate)
         if has_overload:
-            load = load._replace(seconds=run.size(120.0, quick=20.0, tiny=0.2))
+            load = load._replace(seconds=run.size(120.0, quick=10.0, tiny=0.2))
             load = load._replace(rate=OVERLOAD_TIMES * max(1.0, median(map(_rate, slow[-1]))))
             overloaded = self._in_turn(load, 1)
             (outcome,) = overloaded[-1]
