@@ -53,7 +53,7 @@ HEARTBEAT_TICKS: Final = 2  # between heartbeats of a group that is not quiet; a
 QUIET_TICKS: Final = 2  # until an idle group falls quiet, so that an entry causes no round of heartbeats
 NODE_HEARTBEAT_TICKS: Final = 2  # between heartbeats of the node, which serve all its quiet groups
 RARE_HEARTBEAT_TICKS: Final = 5  # … once gossip says which nodes are reachable, so relays are in use
-# If a node sends nothing for this long, the groups that it leads elect new leaders, in two turns within 1.5 s.
+# If a node sends nothing for this long, its groups elect new leaders, in two turns within 1.5 s.
 SILENT_TICKS: Final = 20
 OVERDUE_TICKS: Final = 8  # of such a silence: a heartbeat is missing
 # With distributed rows, teams share no groups. Up to so many peers all get heartbeats nevertheless, because

@@ -91,7 +91,7 @@ async def test_real_nodes_with_a_beat_lose_their_leader_but_no_command(tmp_path)
         assert any(beats) and sum(node.balances()) == 480
 
 
-# --- late event loops ----------------------------------------------------------------------------------------
+# --- late event loops ------------------------------------------------------------------------------------
 @pytest.fixture
 def watch(monkeypatch):
     watch = LoopWatch()

@@ -159,7 +159,7 @@ async def test_listeners_get_changed_rows_before_waiting_readers_continue(tmp_pa
         engine.on_rows(received.extend)
         message = Delivery(4, 0, 1, encode(("note", b"x")))
         engine.submit(2, Deliver(0, 1, b"r" * 16, (message,)), None)
-        engine._batches.flush()
+        engine._input._batches.flush()
         ends = time.monotonic() + LONG_S
         while engine._apply_threads[0].committed[2] < 2 and time.monotonic() < ends:
             time.sleep(0.001)  # blocks the event loop, so the report is not processed
