@@ -30,6 +30,7 @@ from cluster.replication.multiraft import Committed, Proposal, Ticket
 from storage.rows import BulkWriter, Overlay, Reader
 
 EARLY_COMMANDS_MIN: Final = 2  # in one batch, which shows that several clients write
+BUSY_DELAY_MS_MAX: Final = 50  # of a commit during a beat, when readers wait for it and cannot force it
 _NOTHING: Final[Mapping[int, int]] = {}
 
 
@@ -177,9 +178,14 @@ class Applier:
             return
         self._report(committed=False)
         if self._overlay is not None and (
-            now - self._opened_at > settings.commit_delay_ms or len(self._overlay) > settings.commit_rows
+            now - self._opened_at > self._delay_ms or len(self._overlay) > settings.commit_rows
         ):
             self.commit(now)
+
+    @property
+    def _delay_ms(self) -> int:
+        delay_ms = self._settings.commit_delay_ms
+        return min(delay_ms, BUSY_DELAY_MS_MAX) if self._is_busy() else delay_ms
 
     @property
     def deadline(self) -> int | None:
@@ -188,7 +194,7 @@ class Applier:
             return None
         settings = self._settings
         if self._is_busy():
-            return self._opened_at + settings.commit_delay_ms
+            return self._opened_at + self._delay_ms
         waits_from = self._finished_at if self._is_loaded else self._committed_at
         return min(waits_from + settings.linger_ms, self._opened_at + settings.commit_delay_ms)
 

@@ -19,12 +19,12 @@ SETTINGS = ApplySettings(commit_delay_ms=50, linger_ms=15, early_results_from=3,
 class Shard:
     """An applier for two partitions, its rows and its reports."""
 
-    def __init__(self):
+    def __init__(self, settings=SETTINGS):
         self.rows, self.reports = MemoryRows(), []
         self.is_busy = False
         partitions = {number: Partition(number, Bank()) for number in (0, 1)}
         self.applier = Applier(
-            0, MemoryStore(self.rows), partitions, SETTINGS, self.reports.append, lambda: self.is_busy
+            0, MemoryStore(self.rows), partitions, settings, self.reports.append, lambda: self.is_busy
         )
 
     def apply(self, count, now, *, tickets=True, **finish):
@@ -118,3 +118,12 @@ def test_a_node_with_a_beat_reports_first_and_commits_after_the_full_delay(shard
     shard.apply(1, 120)
     assert shard.take_reports() == [([2], False), ([3], False)]
     assert shard.applier.deadline == 100 + SETTINGS.commit_delay_ms
+
+
+def test_a_long_commit_delay_does_not_hold_up_the_readers_of_a_node_with_a_beat():
+    shard = Shard(ApplySettings(commit_delay_ms=1000))
+    shard.is_busy = True
+    shard.apply(1, 0)
+    assert shard.applier.deadline == 50
+    shard.apply(1, 51)
+    assert shard.take_reports()[-1] == ([], True)
