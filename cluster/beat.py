@@ -64,7 +64,7 @@ class Beat:
         return True
 
     def call(self, call: Call) -> None:
-        """Call this at the next beat, or now if there is none."""
+        """Run `call` at the next beat, or at once on a node without a beat."""
         if not self.defer(call):
             call()
 

@@ -1,1 +1,1 @@
-"""What a write costs in a cluster, and whether more nodes take more writes."""
+"""Measures the cost of a write in a cluster, and whether more nodes take more writes."""
