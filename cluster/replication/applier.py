@@ -26,7 +26,8 @@ from cluster.partition.apply import Applied, Partition
 from cluster.partition.change_stream import StreamRecord
 from cluster.partition.keys import GROUPS, HEADS_PARTITION, GroupKey, GroupRow
 from cluster.raft.messages import Configuration, decode_configuration, is_configuration
-from cluster.replication.multiraft import Committed, Proposal, Ticket
+from cluster.replication.multiraft import Committed, Proposal
+from cluster.replication.tickets import Ticket
 from storage.rows import BulkWriter, Overlay, Reader
 
 EARLY_COMMANDS_MIN: Final = 2  # in one batch, which shows that several clients write

@@ -18,7 +18,6 @@ and acknowledgements must wait until this node has synced what they promise. The
 in the first batch after `synced`.
 """
 
-from collections import deque
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
@@ -45,6 +44,7 @@ from cluster.raft.ready import (
     Start,
 )
 from cluster.raft.summaries import log_summary_of, statistics_of
+from cluster.replication.tickets import Ticket, Tickets
 from storage.entries import Entry, HardState, LogState, Record, Truncation
 
 TICK_MS: Final = 50  # how often `tick` is called
@@ -72,8 +72,6 @@ SETTINGS: Final = RaftSettings(
     quiet_ticks=QUIET_TICKS,
     window_bytes=64 << 10,
 )
-
-Ticket = Any
 
 
 class Unknown(Exception):
@@ -169,14 +167,6 @@ class Batch(msgspec.Struct):
     leader_changes: list[LeaderChange] = []
 
 
-class _Proposed(NamedTuple):
-    """The position at which a command was appended to this node's log."""
-
-    index: int  # type: ignore[assignment]
-    term: int
-    ticket: Ticket
-
-
 class MultiRaft:
     """The cores of the node `me`. `boot`: how often the node was started. `random(n)` returns a number from 0
     to n - 1."""
@@ -205,9 +195,7 @@ class MultiRaft:
             n: r for n, r in self._rafts.items() if n not in self.dropped
         }  # need ticks
         self._touched: dict[int, Raft] = dict(self._awake)  # cores with an input since their last Ready
-        self._proposed: dict[int, deque[_Proposed]] = {}
-        # Commands whose entries were truncated here, although another node may still commit them.
-        self._undecided: dict[int, list[_Proposed]] = {}
+        self._tickets = Tickets()
         self._writing: dict[int, int] = {}  # groups in the current batch, with the number of their Ready
         # Groups that install a snapshot, with the last Ready that is synced. Their cores learn of that sync
         # only when the snapshot is installed.
@@ -282,13 +270,7 @@ class MultiRaft:
         raft = self._touch(partition)
         if term and raft.term != term:
             raise NotLeader(partition, raft.leader)
-        first = raft.propose(entries)
-        waiting = self._proposed.get(partition)
-        if waiting is None:
-            waiting = self._proposed[partition] = deque()
-        self._mark_undecided(partition, first)
-        own = raft.term
-        waiting.extend(_Proposed(first + at, own, ticket) for at, ticket in enumerate(tickets))
+        self._tickets.add(partition, raft.propose(entries), raft.term, tickets)
 
     def change(self, partition: int, change: Change) -> int:
         """Raises NotLeader, ChangeRefused, Overfull."""
@@ -483,9 +465,7 @@ class MultiRaft:
         self._deleting.add(number)
         self._are_partners_current = False
         batch = self._begun = self._begun or Batch()
-        batch.unknown += [
-            p.ticket for p in (*self._proposed.pop(number, ()), *self._undecided.pop(number, ()))
-        ]
+        batch.unknown += self._tickets.drop(number)
         batch.leader_changes.append(LeaderChange(number, self._rafts[number].leader_status, 0))
         return self.dropped.setdefault(number, dropped.end_of(raft))
 
@@ -612,11 +592,8 @@ class MultiRaft:
             if number not in self._writing and number not in self._installing:
                 raise AssertionError(f"group {number}: messages wait for a write, but there is none")
         for first, term, entries in ready.committed:
-            batch.committed.append(
-                Committed(
-                    number, first, term, entries, self._tickets(number, first, term, len(entries), batch)
-                )
-            )
+            tickets = self._tickets.committed(number, first, term, len(entries), batch.lost)
+            batch.committed.append(Committed(number, first, term, entries, tickets))
         if ready.reads or ready.reads_lost:
             batch.reads += [(self._reads.pop(token), index) for token, index in ready.reads]
             batch.reads_lost += [self._reads.pop(token) for token in ready.reads_lost]
@@ -632,7 +609,7 @@ class MultiRaft:
             records.append(HardState(number, *ready.hard_state))
         if ready.truncate:
             records.append(Truncation(number, ready.truncate))
-            self._mark_undecided(number, ready.truncate)
+            self._tickets.truncated(number, ready.truncate)
         for first, term, entries in ready.appends:
             if len(entries) == 1:
                 records.append(Entry(number, term, first, entries[0]))
@@ -645,48 +622,10 @@ class MultiRaft:
     def _add_install(self, number: int, install: Install, batch: Batch) -> None:
         self._installing[number] = 0
         batch.installs.append((number, install))
-        self._mark_undecided(number, 1)
-        for index, _, ticket in self._decided(number, install.last + 1, install.last_term):
+        self._tickets.truncated(number, 1)
+        for index, _, ticket in self._tickets.decided(number, install.last + 1, install.last_term):
             # The snapshot may contain the effects of the command, but not its result.
             (batch.unknown if index <= install.last else batch.lost).append(ticket)
-
-    def _tickets(self, number: int, first: int, term: int, count: int, batch: Batch) -> list[Ticket]:
-        """Return the tickets for `count` committed entries of `term`, as `Committed` describes them. Add the
-        tickets of commands that can no longer be committed to `batch.lost`."""
-        taken: list[_Proposed] = []
-        waiting = self._proposed.get(number)
-        while waiting and waiting[0].index < first + count:
-            taken.append(waiting.popleft())
-        taken += self._decided(number, first + count, term)
-        if not taken:
-            return []
-        tickets: list[Ticket] = [None] * count
-        for index, proposed_in, ticket in taken:
-            if index >= first and proposed_in == term:
-                tickets[index - first] = ticket
-            else:
-                batch.lost.append(ticket)
-        return tickets
-
-    def _decided(self, number: int, end: int, term: int) -> list[_Proposed]:
-        """Remove and return the undecided commands whose outcome is certain now. All entries before the index
-        `end` are committed, the last of them in `term`. This decides every command before `end`. A command of
-        an earlier term can no longer be committed at any index, because terms never decrease in a log."""
-        undecided = self._undecided.pop(number, None)
-        if undecided is None:
-            return []
-        remaining = [proposed for proposed in undecided if proposed.index >= end and proposed.term >= term]
-        if remaining:
-            self._undecided[number] = remaining
-        return [proposed for proposed in undecided if proposed.index < end or proposed.term < term]
-
-    def _mark_undecided(self, number: int, index: int) -> None:
-        """Note that this node truncates its log from `index` on. The commands there are not lost yet: a node
-        that still has their entries may become the leader and commit them (figure 8 of the Raft paper). They
-        are decided when other entries are committed."""
-        waiting = self._proposed.get(number)
-        while waiting and waiting[-1].index >= index:
-            self._undecided.setdefault(number, []).append(waiting.pop())
 
 
 _NOTHING: Final = Batch()
