@@ -84,6 +84,7 @@ CORES = (
     ),
     "cluster/replication/raft_counts.py",
     "cluster/replication/recent_outcomes.py",
+    "cluster/replication/tickets.py",
     "cluster/members/holding.py",
     "cluster/routing/forwarding_state.py",
     "cluster/peers/row_messages.py",

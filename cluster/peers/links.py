@@ -120,7 +120,12 @@ class Links:
     def serve(self, request: type[R], handler: Callable[[bytes, R], Awaitable[Response]]) -> None:
         """Call `handler(sender, request)` for requests of this type. The sender of a Describe or Join may be
         b"", a node without a certificate. A handler refuses a request with PeerRefused."""
+        self._acceptor.instant_handlers.pop(request, None)
         self._acceptor.handlers[request] = handler
+
+    def serve_at_once(self, request: type[R], handler: Callable[[bytes, R], Response]) -> None:
+        """Like `serve`, for a handler that never waits. It runs as the request arrives, without a task."""
+        self._acceptor.instant_handlers[request] = handler
 
     def serve_stream(self, request: type[R], handler: Callable[[bytes, R], AsyncIterator[bytes]]) -> None:
         """Call `handler(sender, request)` for requests of this type, and send the bytes that it yields."""

@@ -18,6 +18,7 @@ from cluster.raft.messages import Message
 from cluster.raft.quiescence import NodeHeartbeat
 from cluster.raft.ready import GroupReport as GroupReport
 from cluster.raft.ready import LogSummary
+from cluster.raft.term_views import TermView
 
 HASHES_MAX: Final = 1000  # of one HaveBlobs
 
@@ -80,6 +81,16 @@ class Index(_PeerMessage, frozen=True, tag=4):
     """For each partition of the request; 0 if the receiver could not confirm that it leads."""
 
     indexes: tuple[int, ...]
+
+
+class CompareTerms(_PeerMessage, frozen=True, tag=1900):
+    """Replaces `ReadIndex` where sender and receiver are a majority; see `cluster.raft.term_views`."""
+
+    partitions: tuple[int, ...]
+
+
+class Terms(_PeerMessage, frozen=True, tag=1901):
+    views: tuple[TermView, ...]  # for each partition of the request
 
 
 class CloseLane(_PeerMessage, frozen=True, tag=25):
@@ -442,6 +453,7 @@ class Failed(_PeerMessage, frozen=True, tag=20):
 Request = (
     Propose
     | ReadIndex
+    | CompareTerms
     | OfferSnapshot
     | FetchSnapshot
     | OfferBlob
@@ -479,6 +491,7 @@ Request = (
 Response = (
     Proposed
     | Index
+    | Terms
     | GroupReports
     | BlobSizes
     | Held
@@ -506,6 +519,7 @@ Response = (
 RESPONSES: Final[dict[type, type]] = {
     Propose: Proposed,
     ReadIndex: Index,
+    CompareTerms: Terms,
     OfferSnapshot: Index,
     OfferBlob: Done,
     HaveBlobs: Held,

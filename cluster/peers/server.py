@@ -62,6 +62,7 @@ class PeerServer:
     ) -> None:
         """`connect` opens a connection to a member, for a tunnel, or raises PeerRefused."""
         self.handlers: dict[type, Handler] = {}
+        self.instant_handlers: dict[type, Callable[[bytes, Any], Any]] = {}
         self.stream_handlers: dict[type, StreamHandler] = {}
         self.raft_listeners: list[Callable[[bytes, bytes], None]] = []
         self.gossip_listeners: list[Callable[[bytes, bytes], None]] = []
@@ -175,14 +176,7 @@ class PeerServer:
             for listener in self.raft_listeners:
                 listener(link.wire.peer.node, frame.body)
         elif frame.kind == frames.REQUEST:
-            if link.requests >= IN_FLIGHT_MAX:
-                self._rejections.counts[OVERLOADED] += 1
-                failed = Failed(OVERLOADED, f"{IN_FLIGHT_MAX} requests of this node are in progress")
-                self._respond(link, _response(frame, failed))
-                return
-            link.requests += 1
-            self.in_flight += 1
-            nursery.start_soon(self._respond_on, link, frame)
+            self._receive_request(link, frame, nursery)
         elif frame.kind == frames.GOSSIP:
             self.gossip_received(link.wire.peer.node, frame.body)
         elif frame.kind == frames.PING:
@@ -190,13 +184,30 @@ class PeerServer:
         else:
             self._receive_refusal(link, frame)
 
+    def _receive_request(self, link: Link, frame: Frame, nursery: trio.Nursery) -> None:
+        node, request = link.wire.peer.node, _request_in(frame)
+        if (handler := self.instant_handlers.get(type(request))) is not None:
+            try:
+                response = _response(frame, handler(node, request))
+            except Exception as error:  # noqa: BLE001  # the peer gets it
+                response = _response(frame, self._failure(node, error))
+            self._respond(link, response)
+        elif link.requests >= IN_FLIGHT_MAX:
+            self._rejections.counts[OVERLOADED] += 1
+            failed = Failed(OVERLOADED, f"{IN_FLIGHT_MAX} requests of this node are in progress")
+            self._respond(link, _response(frame, failed))
+        else:
+            link.requests += 1
+            self.in_flight += 1
+            nursery.start_soon(self._respond_on, link, frame, request)
+
     @without_portal
-    async def _respond_on(self, link: Link, frame: Frame) -> None:
+    async def _respond_on(self, link: Link, frame: Frame, request: Any) -> None:
         try:
             with trio.CancelScope() as scope:
                 if frame.deadline_ms:
                     scope.deadline = trio.current_time() + frame.deadline_ms / 1000
-                self._respond(link, await self._handle_request(link.wire.peer.node, frame))
+                self._respond(link, await self._handle_request(link.wire.peer.node, frame, request))
         finally:
             link.requests -= 1
             self.in_flight -= 1
@@ -215,25 +226,24 @@ class PeerServer:
         link.end(refusal.code, refusal.detail)
         self._on_refusal(refusal)
 
-    async def _handle_request(self, node: bytes, frame: Frame) -> bytes:
-        """Call the handler, and return a frame with its response or with the error. An unexpected exception
-        is a bug: it is logged in full, and the peer gets only its type."""
+    async def _handle_request(self, node: bytes, frame: Frame, request: Any) -> bytes:
+        """Call the handler, and return a frame with its response or with the error."""
+        if isinstance(request, Failed):
+            return _response(frame, request)
         try:
-            request = messages.decode_request(frame.body)
             handler = self.handlers.get(type(request))
             if handler is None or (not node and not isinstance(request, UNAUTHENTICATED_REQUEST_TYPES)):
-                failed = Failed(UNKNOWN_REQUEST, f"{type(request).__name__} is not served here")
-            else:
-                return _response(frame, await call_with_portal(handler, node, request))
-        except msgspec.DecodeError as error:
-            failed = Failed(UNKNOWN_REQUEST, str(error))
-        except PeerRefused as refused:
-            failed = Failed(refused.code, refused.detail, refused.leader)
-        except Exception as error:  # noqa: BLE001  # logged in full, and counted
-            failed = self._internal_error(node, error)
-        return _response(frame, failed)
+                raise PeerRefused(UNKNOWN_REQUEST, f"{type(request).__name__} is not served here")
+            return _response(frame, await call_with_portal(handler, node, request))
+        except Exception as error:  # noqa: BLE001  # the peer gets it
+            return _response(frame, self._failure(node, error))
 
-    def _internal_error(self, node: bytes, error: Exception) -> Failed:
+    def _failure(self, node: bytes, error: Exception) -> Failed:
+        """An unexpected exception is a bug: it is logged in full, and the peer gets only its type."""
+        if isinstance(error, msgspec.DecodeError):
+            return Failed(UNKNOWN_REQUEST, str(error))
+        if isinstance(error, PeerRefused):
+            return Failed(error.code, error.detail, error.leader)
         log.error("peer_request_failed", peer=node.hex(), exc_info=error)
         self._rejections.counts[INTERNAL] += 1
         return Failed(INTERNAL, type(error).__name__)
@@ -279,12 +289,8 @@ class PeerServer:
             return
         except LinkBroken:
             raise
-        except msgspec.DecodeError as error:
-            failed = Failed(UNKNOWN_REQUEST, str(error))
-        except PeerRefused as refused:
-            failed = Failed(refused.code, refused.detail, refused.leader)
-        except Exception as error:  # noqa: BLE001  # logged in full, and counted
-            failed = self._internal_error(node, error)
+        except Exception as error:  # noqa: BLE001  # the peer gets it
+            failed = self._failure(node, error)
         await bulk.send_frame(wire, frames.encode(frames.FAILED, messages.encode(failed), frame.request))
 
     async def _serve_tunnel(self, wire: Wire, target: bytes) -> None:
@@ -311,11 +317,19 @@ class PeerServer:
                 for _ in range(UNAUTHENTICATED_REQUESTS_MAX):
                     if (frame := await _next(wire, UNAUTHENTICATED_TIMEOUT_S)) is None:
                         return
-                    await wire.send(await self._handle_request(b"", frame))
+                    await wire.send(await self._handle_request(b"", frame, _request_in(frame)))
         except LinkBroken as broken:
             self._rejections.counts[broken.code] += 1
         finally:
             self._unauthenticated_links -= 1
+
+
+def _request_in(frame: Frame) -> Any:
+    """Return the request, or the `Failed` that answers an unreadable one."""
+    try:
+        return messages.decode_request(frame.body)
+    except msgspec.DecodeError as error:
+        return Failed(UNKNOWN_REQUEST, str(error))
 
 
 def _response(request: Frame, response: Any) -> bytes:

@@ -59,6 +59,7 @@ class ApplyReport(msgspec.Struct):
     indexes: Mapping[int, int] = {}  # partition: the index up to which the commit made it readable
     commit: int = 0  # the number of the shard's last commit, if `committed`
     uncommitted: Overlay | None = None  # the open transaction, of which only `has_changed` may be called
+    applied_to: Mapping[int, int] = {}  # partition: its last index in that transaction
 
 
 class Store(Protocol):
@@ -234,7 +235,7 @@ class Applier:
         self._post(
             ApplyReport(
                 self._shard, results, changes, committed, written, seen, terms, installed, indexes, commit,
-                self._overlay,
+                self._overlay, {number: replica.head.applied for number, replica in self._dirty.items()},
             )
         )  # fmt: skip
 

@@ -116,7 +116,7 @@ class Engine:
         self._in_progress = 0
         self._bad_frames = 0
         self.calls = PendingCalls()
-        self._commit_waiters = CommitWaiters(self._apply_threads, self.snapshot, self.calls)
+        self.commits = CommitWaiters(self._apply_threads, self.snapshot, self.calls)
         self._cuts = ConsistentCut(self._apply_threads, self.calls)
         self.outcomes = OutcomeTracker(
             {number: p.head.term for t in self._apply_threads for number, p in t.partitions.items()},
@@ -299,7 +299,7 @@ class Engine:
         return True
 
     def _holdings_changed(self, moved: frozenset[int]) -> None:
-        self._commit_waiters.set_absent(self.holdings.absent)
+        self.commits.set_absent(self.holdings.absent)
         for partition in moved & self.holdings.absent:
             self.outcomes.installed(partition)
         if (tracks := self.holdings.is_distributed) != (self.outcomes.recent is not None):
@@ -406,15 +406,11 @@ class Engine:
 
     def readable(self, *partitions: int) -> bool:
         """Return whether `visible` would return at once."""
-        return self._commit_waiters.readable(*partitions)
-
-    def shows(self, keys: Iterable[bytes]) -> bool:
-        """Return whether new snapshots show these rows as all returned results have left them."""
-        return self._commit_waiters.shows(keys)
+        return self.commits.readable(*partitions)
 
     async def visible(self, *partitions: int) -> None:
         """Wait until new snapshots show all results returned for these partitions."""
-        await self._commit_waiters.visible(*partitions)
+        await self.commits.visible(*partitions)
 
     async def read_index(self, partition: int) -> int:
         """Return the read index: a replica that has applied it shows all writes that were acknowledged before
@@ -439,7 +435,7 @@ class Engine:
 
     async def reached(self, partition: int, index: int) -> None:
         """Wait until new snapshots show the entry at `index`."""
-        await self._commit_waiters.reached(partition, index)
+        await self.commits.reached(partition, index)
         if partition in self.holdings.absent:
             await self.holdings.reads_of(partition).reached(partition, index)
 
@@ -447,7 +443,7 @@ class Engine:
         """Wait until the message has taken effect in this node's replica of its destination. On a single node
         this may be before the commit; `visible` waits for that."""
         if self._peers or not self.leads(message[0]):
-            await self._commit_waiters.delivered(message)
+            await self.commits.delivered(message)
             if message[1] in self.holdings.absent:
                 await self.holdings.reads_of(message[1]).wait_for(message)
             return
@@ -461,12 +457,12 @@ class Engine:
 
     async def at_rest(self) -> None:
         """Wait until no command, message or work is in progress and everything is committed."""
-        while self._in_progress or not self.leader_tasks.idle or any(self._commit_waiters.uncommitted):
+        while self._in_progress or not self.leader_tasks.idle or any(self.commits.uncommitted):
             event = trio.Event()
             self._idle_waiters.append(event)
             self.leader_tasks.trim_now()
             self.task_runner.start_due()
-            self._commit_waiters.commit_all()
+            self.commits.commit_all()
             await self.calls.until(event)
 
     # --- starting and stopping -------------------------------------------------------------------------
@@ -475,6 +471,7 @@ class Engine:
         journal are not yet in the shards. Blocks; call it before `run`. Raises storage.shard.ShardDamaged."""
         starts = load_starts(self._journal, self._shards, self._apply_threads, self._members)
         multiraft = MultiRaft(self.me, self._boot, starts, random.Random().randrange)
+        self.terms = multiraft.terms
         self._raft_thread = self._input.thread = RaftThread(
             self._journal,
             multiraft,
@@ -575,7 +572,7 @@ class Engine:
         self.leader_tasks.leader_changed(change)
         if change.status.role is Role.LEADER:
             shard = change.partition & self._mask
-            if self._commit_waiters.uncommitted[shard]:
+            if self.commits.uncommitted[shard]:
                 self._commit_if_elected(shard)
             else:
                 self._activate(shard)
@@ -604,10 +601,10 @@ class Engine:
             for changed in self._change_listeners:
                 changed(held.changes)
         if report.committed:
-            self._commit_waiters.committed(report.shard, report.indexes)
+            self.commits.committed(report.shard, report.indexes)
             self._activate(report.shard)
         else:
-            self._commit_waiters.applied(report.shard, report.uncommitted)
+            self.commits.applied(report.shard, report.uncommitted, report.applied_to)
             self._commit_if_elected(report.shard)
         for take in self._report_listeners:
             take(held)
@@ -669,7 +666,7 @@ class Engine:
 
     def committed_index(self, partition: int) -> int:
         """Return the last index that snapshots show."""
-        return self._commit_waiters.index(partition)
+        return self.commits.index(partition)
 
     @property
     def messages_queued(self) -> int:

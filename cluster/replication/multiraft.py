@@ -44,6 +44,7 @@ from cluster.raft.ready import (
     Start,
 )
 from cluster.raft.summaries import log_summary_of, statistics_of
+from cluster.raft.term_views import TermViews
 from cluster.replication.tickets import Ticket, Tickets
 from storage.entries import Entry, HardState, LogState, Record, Truncation
 
@@ -181,6 +182,7 @@ class MultiRaft:
         raft_type: type[Raft] = Raft,
     ) -> None:
         self.me = me
+        self.terms = TermViews(me)
         self._new_core: Callable[[int, Start], Raft] = lambda n, at: raft_type(n, me, at, random, settings)
         self._rafts = {number: self._new_core(number, start) for number, start in starts.items()}
         # Replicas whose empty cores get no input, with the ends of their former logs.
@@ -580,6 +582,7 @@ class MultiRaft:
             self._quiet.fell_quiet(number, raft.term, raft.leader, *raft.quiet_followers())
 
     def _add_results(self, number: int, raft: Raft, ready: Ready, batch: Batch) -> None:
+        self.terms.publish(raft)
         if ready.writes:
             self._add_records(number, ready, batch)
         if ready.messages:

@@ -163,12 +163,15 @@ class CommitWaiters:
         self._commit_waiters: list[list[trio.Event]] = [[] for _ in threads]
         self._index_waiters: list[list[tuple[int, int, trio.Event]]] = [[] for _ in threads]
         self._message_waiters: list[dict[trio.Event, int]] = [{} for _ in threads]  # with their destinations
+        self._applied_to: list[Mapping[int, int]] = [{} for _ in threads]  # in the open transactions
+        self._apply_waiters: list[dict[trio.Event, tuple[int, int]]] = [{} for _ in threads]
 
     # --- reports of the apply threads ------------------------------------------------------------------
-    def applied(self, shard: int, rows: Overlay | None) -> None:
-        """Note that the results of a batch were returned before its commit."""
+    def applied(self, shard: int, rows: Overlay | None, indexes: Mapping[int, int]) -> None:
+        """Note that the results of a batch were returned before its commit, up to these indexes."""
         self.uncommitted[shard] += 1
         self._open[shard] = rows
+        self._wake_applied(shard, indexes)
         if self._index_waiters[shard] or self._message_waiters[shard]:
             self._threads[shard].commit_soon()
 
@@ -177,6 +180,7 @@ class CommitWaiters:
         self.uncommitted[shard] = 0
         self._open[shard] = None
         self._reported.update(indexes)
+        self._wake_applied(shard, {})
         if self._commit_waiters[shard]:
             waiters, self._commit_waiters[shard] = self._commit_waiters[shard], []
             for event in waiters:
@@ -188,11 +192,22 @@ class CommitWaiters:
             if destination in indexes:
                 event.set()  # the task checks its message again
 
+    def _wake_applied(self, shard: int, indexes: Mapping[int, int]) -> None:
+        self._applied_to[shard] = indexes
+        for event, (partition, index) in self._apply_waiters[shard].items():
+            if self._is_applied(partition, index):
+                event.set()
+
+    def _is_applied(self, partition: int, index: int) -> bool:
+        uncommitted = self._applied_to[partition & self._mask].get(partition, 0)
+        return uncommitted >= index or self.index(partition) >= index
+
     def set_absent(self, partitions: frozenset[int]) -> None:
         """End the waits for these partitions, whose replicas may never get another entry."""
         self._absent = partitions
-        for indexes, messages in zip(self._index_waiters, self._message_waiters, strict=True):
-            for event in (*(waiter[2] for waiter in indexes), *messages):
+        for shard, indexes in enumerate(self._index_waiters):
+            others = *self._message_waiters[shard], *self._apply_waiters[shard]
+            for event in (*(waiter[2] for waiter in indexes), *others):
                 event.set()
 
     def commit_all(self) -> None:
@@ -242,6 +257,18 @@ class CommitWaiters:
             finally:
                 waiters = self._index_waiters[number]
                 self._index_waiters[number] = [waiter for waiter in waiters if waiter[2] is not event]
+
+    async def shows_as_of(self, partition: int, index: int, keys: Iterable[bytes]) -> bool:
+        """Wait until the entry at `index` is applied, and return whether new snapshots show these rows of its
+        partition as of then. Unlike `reached`, this causes no commit of the shard, and waits for none."""
+        waiters = self._apply_waiters[partition & self._mask]
+        while partition not in self._absent and not self._is_applied(partition, index):
+            waiters[event := trio.Event()] = partition, index
+            try:
+                await self._calls.until(event)
+            finally:
+                del waiters[event]
+        return partition not in self._absent and self.shows(keys)
 
     async def delivered(self, message: MessageId) -> None:
         """Wait until new snapshots show the effects of the message in its destination, or that is absent."""

@@ -127,9 +127,22 @@ class Peers(Protocol):
 class _PendingCommand:
     """A context manager for one command: it limits the time, and can cancel the request to a leader."""
 
-    __slots__ = ("_forwarding", "call", "deadline", "deadline_event", "partition", "scope", "started", "term")
+    __slots__ = (
+        "_forwarding",
+        "call",
+        "deadline",
+        "deadline_event",
+        "is_command",
+        "partition",
+        "scope",
+        "started",
+        "term",
+    )
 
-    def __init__(self, forwarding: "Forwarding", partition: int, started: int) -> None:
+    def __init__(
+        self, forwarding: "Forwarding", partition: int, started: int, *, is_command: bool = True
+    ) -> None:
+        self.is_command = is_command
         self._forwarding = forwarding
         self.partition = partition
         self.started = started
@@ -139,7 +152,7 @@ class _PendingCommand:
         self.term = 0  # the term of the request
 
     def __enter__(self) -> "_PendingCommand":
-        self._forwarding.pending += 1
+        self._forwarding.pending += self.is_command
         self._forwarding._pending[self.partition].add(self)
         self.scope.__enter__()
         return self
@@ -147,7 +160,7 @@ class _PendingCommand:
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> bool:
-        self._forwarding.pending -= 1
+        self._forwarding.pending -= self.is_command
         self._forwarding._pending[self.partition].discard(self)
         return self.scope.__exit__(kind, error, trace)
 
@@ -224,7 +237,7 @@ class Forwarding:
             return self._leaderless.setdefault(partition, _now())
         return self._unreachable[leader][0]
 
-    def _leader_for(self, pending: _PendingCommand) -> LeaderStatus | None:
+    def leader_for(self, pending: _PendingCommand) -> LeaderStatus | None:
         """Return what `leader` does, and give the command less time for as long as that is None."""
         status = self.leader(pending.partition)
         pending.update_deadline(_now(), None if status else self._leaderless_since(pending.partition))
@@ -251,6 +264,10 @@ class Forwarding:
         self._note_command()
         return _PendingCommand(self, partition, _now())
 
+    def time_limit(self, partition: int) -> _PendingCommand:
+        """Return the same limit for a wait that precedes a command."""
+        return _PendingCommand(self, partition, _now(), is_command=False)
+
     def _note_command(self) -> None:
         if self._engine.peers:  # a node without any forms its batches in `ProposalBatches`
             self._engine.beat.command_began(self.pending + self._serving + 1)
@@ -263,7 +280,7 @@ class Forwarding:
         result: Result = None
         with self._begin(partition) as pending:
             while progress.state not in forwarding_state.FINAL_STATES:
-                status = self._leader_for(pending)
+                status = self.leader_for(pending)
                 if status is None:
                     await self.changed(partition)
                     continue
@@ -283,7 +300,7 @@ class Forwarding:
         if progress.state is State.REJECTED and result is not None:
             raise result
         settled = progress.state is State.NO_EFFECT
-        raise self._unavailable(pending, settled)
+        raise self.timed_out(pending, settled)
 
     async def _forward_once(
         self,
@@ -334,7 +351,7 @@ class Forwarding:
         """Find out from the present leader whether the command took effect. Has no timeout."""
         assert self.links is not None
         while True:
-            status = self._leader_for(pending)
+            status = self.leader_for(pending)
             try:
                 if status is not None and status.leader == self._engine.me:
                     return Event.APPLIED, _effects_in(await self.find_outcome(self._engine.me, request))
@@ -395,7 +412,7 @@ class Forwarding:
         data = commands.encode(command)
         with self._begin(partition) as pending:
             while True:
-                status = self._leader_for(pending)
+                status = self.leader_for(pending)
                 result: Result = None
                 if status is not None and status.leader == self._engine.me:
                     _, result = await self._propose(partition, data, 0, grows=False)
@@ -409,9 +426,9 @@ class Forwarding:
                 if result is not None:
                     raise result
                 await self.changed(partition)
-        raise self._unavailable(pending, settled=False)
+        raise self.timed_out(pending, settled=False)
 
-    def _unavailable(self, pending: _PendingCommand, settled: bool) -> Unavailable:
+    def timed_out(self, pending: _PendingCommand, settled: bool) -> Unavailable:
         self.unavailable += 1
         return Unavailable(pending.partition, _now() - pending.started, settled=settled)
 

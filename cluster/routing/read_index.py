@@ -3,28 +3,29 @@
 `confirmed` requests this index from the leader. `wait_for` waits for the position in a client's token.
 `is_current` returns, without a request, whether this node can reach the leaders.
 
-The leader returns the index after a majority has confirmed that it still leads (§6.4 of Ongaro's
-dissertation). At most one request per node and timeout is in progress, for all partitions for which readers
-wait. Readers that arrive after it was sent wait for the next one, because a response covers only commands
-that were acknowledged before its request.
+A majority must confirm that the leader still leads. Where this node and one more voter are that majority,
+they compare their terms (`cluster.raft.term_views`). Otherwise, or if that fails, the leader sends a round of
+heartbeats (§6.4 of Ongaro's dissertation).
 
 The timeouts below are those of nodes next to each other. `transit_s` is added for distant ones.
 """
 
-from collections.abc import Collection, Iterable
-from typing import Final, NamedTuple
+from collections.abc import Collection, Iterable, Sequence
+from typing import Final
 
 import trio
 
 from cluster.partition.keys import OUTBOX_CURSORS, OutboxCursorKey
 from cluster.partition.outbox_relay import MessageId
 from cluster.peers.errors import PeerRefused, PeerSilent, PeerUnreachable
-from cluster.peers.messages import Index, ReadIndex
+from cluster.peers.messages import UNKNOWN_REQUEST, CompareTerms, Index, ReadIndex, Terms
 from cluster.portals import without_portal
 from cluster.raft.messages import Configuration
 from cluster.raft.ready import LeaderStatus, NotLeader
+from cluster.raft.term_views import read_index_of
 from cluster.replication.engine import Engine, Overloaded
 from cluster.routing.forwarding import Forwarding
+from cluster.routing.shared_requests import SharedRequests
 
 # After this, the local state is used, so that readers do not wait for an election.
 READ_INDEX_TIMEOUT_S: Final = 0.25
@@ -34,6 +35,11 @@ CONFIRM_TIMEOUT_S: Final = 1.0
 # readers have given up, but decisions wait longer, for voters that are distant or busy.
 SERVE_TIMEOUT_S: Final = 0.2
 SERVE_GRACE_S: Final = 0.02  # for the other partitions, which are usually confirmed at the same time
+COMPARE_TIMEOUT_S: Final = 0.1  # then a leader asks its whole group, because the one follower may be frozen
+AVOID_S: Final = 5.0  # for how long that follower is the last choice, and an older node is not asked
+NEAR_S: Final = (
+    0.01  # followers are ordered by their round trips in steps of this size, so the order is stable
+)
 # How long a reader waits for a known position before it asks the leader. Leaders announce what is committed
 # at once, and only busy ones later.
 ANNOUNCED_S: Final = 0.03
@@ -49,32 +55,16 @@ def is_majority(configuration: Configuration, unreachable: Collection[bytes]) ->
     return sum(voter not in unreachable for voter in configuration.voters) >= configuration.quorum
 
 
-class _Way(NamedTuple):
-    """Requests to the same leader with the same timeout follow each other."""
-
-    leader: bytes
-    timeout_s: float
-
-
-class _Query:
-    """A request to a leader, about all partitions for which readers wait."""
-
-    def __init__(self) -> None:
-        self.partitions: set[int] = set()
-        self.indexes: dict[int, int] = {}
-        self.completed = trio.Event()
-        self.call = trio.CancelScope()
-
-
 class ReadIndexes:
     """The read indexes of one node. All methods must be called in the event loop."""
 
     def __init__(self, engine: Engine, forwarding: Forwarding) -> None:
-        self.queries = 0  # requests to other nodes
         self._engine = engine
         self._forwarding = forwarding
-        self._running: dict[_Way, _Query] = {}  # the request in progress
-        self._next: dict[_Way, _Query] = {}  # the next request
+        self._rounds = SharedRequests(self._request_indexes)
+        self._comparisons = SharedRequests(self._compare_terms)
+        self._silent_until: dict[bytes, float] = {}  # voters that have not compared their terms in time
+        self._older_until: dict[bytes, float] = {}  # … and those that do not know the request
         self._all_current = True
         self._check_at = 0.0  # when to check that again
         self._round_trip_s = 0.0
@@ -82,10 +72,13 @@ class ReadIndexes:
         engine.on_leader_status(self._leader_changed)
 
     def _leader_changed(self, partition: int, status: LeaderStatus) -> None:
-        """End the requests to a former leader, which may be frozen."""
-        for way, query in (*self._running.items(), *self._next.items()):
-            if partition in query.partitions and way.leader != status.leader:
-                query.call.cancel()
+        self._rounds.leader_changed(partition, status.leader)
+        self._comparisons.leader_changed(partition, status.leader)
+
+    @property
+    def queries(self) -> int:
+        """The number of requests to other nodes."""
+        return self._rounds.sent + self._comparisons.sent
 
     @property
     def round_trip_s(self) -> float:
@@ -113,10 +106,15 @@ class ReadIndexes:
         the leader: by default READ_INDEX_TIMEOUT_S."""
         timeout_s = request_timeout_s or READ_INDEX_TIMEOUT_S
         while (status := self._forwarding.leader(partition)) is not None:
-            if status.leader == self._engine.me:
+            leader = status.leader or b""
+            if index := await self._index_by_terms(partition, leader, timeout_s):
+                return index
+            if self._engine.leader_status(partition).leader != leader:
+                continue
+            if leader == self._engine.me:
                 index = await self._own_index(partition)
             else:
-                index = await self._remote_index(_Way(status.leader or b"", timeout_s), partition)
+                index = (await self._rounds.ask(leader, (partition,), timeout_s)).get(partition, 0)
             if index:
                 return index
             await self._forwarding.changed(partition)
@@ -198,44 +196,60 @@ class ReadIndexes:
         unreachable = {node for node in engine.peers if not links.reachable(node)}
         return not unreachable or is_majority(engine.configuration(partition), unreachable)
 
+    # --- by the terms of two voters -------------------------------------------------------------------
+    async def _index_by_terms(self, partition: int, leader: bytes, timeout_s: float) -> int:
+        """Return the read index, or 0 if no other voter confirms one together with this node."""
+        me, links, now = self._engine.me, self._forwarding.links, trio.current_time()
+        voters = self._engine.terms.partners(partition, leader)
+        partners = [node for node in voters if self._older_until.get(node, now) <= now]
+        if links is None or not partners:
+            return 0
+
+        def rank(node: bytes) -> tuple[bool, bool, float, bool]:
+            is_silent = self._silent_until.get(node, now) > now
+            return not links.reachable(node), is_silent, links.round_trip_s(node) // NEAR_S, node < me
+
+        partner, timeout_s = (
+            (min(partners, key=rank), COMPARE_TIMEOUT_S) if leader == me else (leader, timeout_s)
+        )
+        return (await self._comparisons.ask(partner, (partition,), timeout_s)).get(partition, 0)
+
+    async def _compare_terms(
+        self, partner: bytes, partitions: tuple[int, ...], timeout_s: float
+    ) -> Sequence[int]:
+        links, request = self._forwarding.links, CompareTerms(partitions)
+        assert links is not None
+        own = self.serve_terms(partner, request)
+        deadline_s = timeout_s + BEAT_DELAY_S * self._engine.beat.is_on()
+        try:
+            theirs: Terms = await links.call(partner, request, deadline_s=deadline_s)
+        except (PeerUnreachable, PeerSilent, PeerRefused) as error:
+            is_older = isinstance(error, PeerRefused) and error.code == UNKNOWN_REQUEST
+            (self._older_until if is_older else self._silent_until)[partner] = trio.current_time() + AVOID_S
+            return ()
+        return list(map(read_index_of, own.views, theirs.views))
+
+    def serve_terms(self, sender: bytes, request: CompareTerms) -> Terms:
+        return Terms(tuple([self._engine.terms.view(partition, sender) for partition in request.partitions]))
+
+    # --- by a round of heartbeats ---------------------------------------------------------------------
     async def _own_index(self, partition: int) -> int:
         try:
             return await self._engine.read_index(partition)
         except (NotLeader, Overloaded):
             return 0
 
-    async def _remote_index(self, way: _Way, partition: int) -> int:
-        query = self._next.get(way)
-        if query is not None:
-            query.partitions.add(partition)
-            await query.completed.wait()
-        else:
-            query = self._next[way] = _Query()
-            query.partitions.add(partition)
-            with trio.CancelScope(shield=True):  # other readers wait for it too; it has a timeout
-                await self._send(way, query)
-        return query.indexes.get(partition, 0)
-
-    async def _send(self, way: _Way, query: _Query) -> None:
-        previous = self._running.get(way)
-        if previous is not None:
-            await previous.completed.wait()
-        del self._next[way]
-        self._running[way] = query
-        self.queries += 1
-        partitions = tuple(query.partitions)
+    async def _request_indexes(
+        self, leader: bytes, partitions: tuple[int, ...], timeout_s: float
+    ) -> Sequence[int]:
         links = self._forwarding.links
+        assert links is not None
+        deadline_s = timeout_s + self.round_trip_s  # the leader's voters may be distant too
         try:
-            if links is not None:
-                deadline_s = way.timeout_s + self.round_trip_s  # the leader's voters may be distant too
-                with query.call:
-                    response = await links.call(way.leader, ReadIndex(partitions), deadline_s=deadline_s)
-                    query.indexes.update(zip(partitions, response.indexes, strict=False))
+            response: Index = await links.call(leader, ReadIndex(partitions), deadline_s=deadline_s)
         except (PeerUnreachable, PeerSilent, PeerRefused):
-            pass  # not confirmed, so readers try again, or use the local state
-        finally:
-            del self._running[way]
-            query.completed.set()
+            return ()  # not confirmed, so readers try again, or use the local state
+        return response.indexes
 
     @without_portal
     async def serve(self, sender: bytes, request: ReadIndex) -> Index:

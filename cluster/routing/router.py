@@ -6,6 +6,7 @@ all of this happens in this process, at no extra cost.
 """
 
 from collections.abc import Callable, Collection, Iterable, Sequence
+from contextlib import suppress
 from itertools import cycle
 from typing import Final, Protocol
 
@@ -16,7 +17,7 @@ from cluster.clock import now_ms
 from cluster.partition.commands import Declined, Deliver, Execute, Outcome, Refused
 from cluster.partition.outbox_relay import MessageId
 from cluster.peers.links import Links
-from cluster.peers.messages import CloseLane, FindOutcome, Propose, ReadIndex
+from cluster.peers.messages import CloseLane, CompareTerms, FindOutcome, Propose, ReadIndex
 from cluster.raft.ready import Lost, NotLeader
 from cluster.random_bytes import RandomBytes
 from cluster.replication.engine import Engine, Undelivered
@@ -117,6 +118,7 @@ class Router:
         links.serve(FindOutcome, self._forwarding.find_outcome)
         self.engine.holdings.reads = self
         links.serve(ReadIndex, self._indexes.serve)
+        links.serve_at_once(CompareTerms, self._indexes.serve_terms)
 
     def on_hand_over(
         self, hands_over: Callable[[int], bool], others_have_space: Callable[[], bool] = lambda: False
@@ -325,7 +327,7 @@ class Router:
     async def catch_up(self, *partitions: int) -> bool:
         """Return True when every command of these partitions that any node has acknowledged before now can be
         read here; False if that is not confirmed within READ_INDEX_TIMEOUT_S and `transit_s`. On a busy node,
-        a write waits for CONFIRM_TIMEOUT_S, so that a queue does not hide the end of its session."""
+        a write waits for CONFIRM_TIMEOUT_S, because it would otherwise fail."""
         footprint = FOOTPRINT.get()
         is_patient = footprint is not None and footprint.is_write and self.engine.beat.is_on()
         timeout_s = CONFIRM_TIMEOUT_S if is_patient else READ_INDEX_TIMEOUT_S
@@ -337,6 +339,22 @@ class Router:
         """Like `catch_up`, for decisions that must not rest on old rows, within CONFIRM_TIMEOUT_S. Like a
         write, it waits for a leader that is being elected."""
         return await self._is_confirmed(partitions, CONFIRM_TIMEOUT_S, waits_for_leader=True)
+
+    async def confirm_for_write(self, partition: int, keys: Sequence[bytes] = ()) -> None:
+        """Like `confirm`, but wait as long as a command would. With `keys`, only these rows need to be
+        readable. Raises Unavailable."""
+        with parked(), self._forwarding.time_limit(partition) as limit:
+            while True:
+                self._forwarding.leader_for(limit)
+                if partition in self.holdings.absent:
+                    with suppress(Unavailable):  # another holder may lead soon
+                        return await self.copies.confirm((partition,))
+                elif index := await self._indexes.confirmed(partition, CONFIRM_TIMEOUT_S):
+                    if not (keys and await self.engine.commits.shows_as_of(partition, index, keys)):
+                        await self.engine.reached(partition, index)
+                    return None
+                await self._forwarding.changed(partition)
+        raise self._forwarding.timed_out(limit, settled=True)
 
     async def _is_confirmed(
         self, partitions: Sequence[int], timeout_s: float, *, waits_for_leader: bool = False

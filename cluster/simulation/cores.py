@@ -10,6 +10,7 @@ from cluster.partition.apply import Partition
 from cluster.raft.core import Raft
 from cluster.raft.messages import Configuration
 from cluster.raft.ready import RaftSettings
+from cluster.raft.term_views import TermView, read_index_of
 from cluster.replication import multiraft
 from cluster.replication.log_recovery import LogRecovery
 from cluster.replication.multiraft import (
@@ -41,6 +42,7 @@ def whole_state(rows: Reader, partition: int, founder: Configuration) -> list[by
 class Cores(msgspec.Struct, frozen=True, kw_only=True):
     groups: type[MultiRaft] = MultiRaft
     raft: type[Raft] = Raft
+    read_index_of: Callable[[TermView, TermView], int] = read_index_of
     partition: type[Partition] = Partition
     proposal: type[Proposal] = Proposal
     question: type[Question] = Question

@@ -16,6 +16,7 @@ from cluster.partition.keys import META_PARTITION
 from cluster.raft.messages import Configuration, Install
 from cluster.raft.ready import LeaderStatus, NeedSnapshot, NotLeader
 from cluster.raft.roles import Role
+from cluster.raft.term_views import TermView
 from cluster.replication.applier import ApplyReport
 from cluster.replication.leader_tasks import ContinueTask, DeliverTask, LeaderTask, LeaderTasks
 from cluster.replication.multiraft import LATER, LeaderChange, MultiRaft
@@ -230,12 +231,32 @@ class Service(ServiceView):
 
         leader = self.leader(partition)
         self.node.after(READ_TIMEOUT_MS * MS, once, failed)
-        if leader == self.node.id:
-            self.read_index(partition, indexed, lost)
-        elif leader is not None:
-            self.calls.call(leader, "read_index", (partition,), indexed, lost)
-        else:
+        if leader is None:
             once(failed)
+        elif leader == self.node.id:
+            self._compare_terms(
+                partition, leader, indexed, partial(self.read_index, partition, indexed, lost)
+            )
+        else:
+            by_round = partial(self.calls.call, leader, "read_index", (partition,), indexed, lost)
+            self._compare_terms(partition, leader, indexed, by_round)
+
+    def _compare_terms(
+        self, partition: int, leader: bytes, indexed: Callable[[int], None], by_round: Callable[[], None]
+    ) -> None:
+        """Confirm a read together with one other voter, or else call `by_round`."""
+        node, terms = self.node, self.node.groups.terms
+        partners = terms.partners(partition, leader)
+        if not partners:
+            return by_round()
+        partner = node.scheduler.random.choice(partners)
+        own = terms.view(partition, partner)
+
+        def compared(theirs: TermView) -> None:
+            index = self.world.build.read_index_of(own, theirs)
+            return indexed(index) if index else by_round()
+
+        return self.calls.call(partner, "terms", (partition,), compared, lambda _: by_round())
 
     def _look(self, partition: int, look: Callable[[Reader], Any], saw: Done) -> None:
         saw(look(self.node.shard(partition).rows.last_commit()))
@@ -272,6 +293,9 @@ class Service(ServiceView):
 
     def serve_read_index(self, sender: NodeView, partition: int, answer: Answer) -> None:
         self.read_index(partition, partial(answer, True), partial(answer, False))
+
+    def serve_terms(self, sender: NodeView, partition: int, answer: Answer) -> None:
+        answer(True, self.node.groups.terms.view(partition, sender.id))
 
     def serve_blobs(self, sender: NodeView, request: Any, answer: Answer) -> None:
         self.blobs.serve(sender.id, request, answer)

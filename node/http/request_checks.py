@@ -87,11 +87,19 @@ class RequestChecks:
             return
         # Checked before anything waits, because a waiting request costs everybody a commit.
         if limit := _limit_of(route, request):
-            keys = [f"user:{claims.user_id}"] if claims else [request.address]
-            node.limits.check(limit, keys, now_s())
+            node.limits.check(limit, [f"user:{claims.user_id}" if claims else request.address], now_s())
         needs_no_leader = claims is not None and await self._needs_no_leader(route, request, claims, own)
         if claims is not None and needs_no_leader and self._has_session(route, request, claims):
             return
+        if (
+            claims
+            and request.method not in SAFE
+            and isinstance(node, Node)
+            and not node.database.is_single_node
+        ):
+            keys = _session_keys(claims) if route.reads_only_session else ()
+            await node.database.router.confirm_for_write(own[0], keys)
+            own = ()
         is_current = await consistency.catch_up(node, request, own)
         if claims is not None:
             request.signed = auth.find_session(node, claims, is_current=is_current)
@@ -112,11 +120,10 @@ class RequestChecks:
         """Return whether this node's copy is new enough, if it has the session."""
         if not route.needs_newest and request.header("heliograph-token") is None:
             return self._node.database.is_current(own)
-        if route.reads_only_session and isinstance(self._node, Node):
-            user, session = claims.user_id, claims.session_id
-            keys = (*session_keys(user, session), ApiKeyKey(user, session).encode())
-            if self._node.database.can_write_after(request.header("heliograph-token"), keys):
-                return True
+        if route.reads_only_session and isinstance(self._node, Node) and self._node.database.is_single_node:
+            return self._node.database.can_write_after(
+                request.header("heliograph-token"), _session_keys(claims)
+            )
         is_privileged = route.admins_only or route.moderators_only
         return not is_privileged and await consistency.shows_own_writes(self._node, request)
 
@@ -134,6 +141,11 @@ class RequestChecks:
             if route.tag == WEB and problem.code == "forbidden":
                 raise Problem("not_found") from None  # for others, these pages do not exist
             raise
+
+
+def _session_keys(claims: Claims) -> tuple[bytes, ...]:
+    user, session = claims.user_id, claims.session_id
+    return *session_keys(user, session), ApiKeyKey(user, session).encode()
 
 
 def _limit_of(route: Route, request: Request) -> str | None:

@@ -245,7 +245,7 @@ class Database:
         """Return whether a command would come after all writes that the token names, and snapshots show all
         acknowledged writes of these rows. Only a single node knows that without asking."""
         engine = self.router.engine
-        if not self.router.is_single_node or not engine.shows(keys):
+        if not self.router.is_single_node or not engine.commits.shows(keys):
             return False
         if token is None:
             return True

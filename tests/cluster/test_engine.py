@@ -469,11 +469,14 @@ async def test_the_engine_knows_which_rows_early_results_have_changed(tmp_path):
             if engine.readable(0):
                 await add_together(node, True, True, True)
         assert not engine.readable(0)
-        assert not engine.shows([account])
-        assert engine.shows([account + b"other"])
+        assert not engine.commits.shows([account])
+        assert engine.commits.shows([account + b"other"])
+        for key, is_shown in ((account, False), (account + b"other", True)):
+            assert await engine.commits.shows_as_of(0, engine.applied_index(0), [key]) is is_shown
+        assert not engine.readable(0)  # that caused no commit
         await add_together(node, False)
         assert engine.readable(0)
-        assert engine.shows([account])
+        assert engine.commits.shows([account])
 
 
 async def test_listeners_get_only_the_kinds_of_rows_that_they_use(tmp_path):

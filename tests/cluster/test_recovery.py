@@ -299,7 +299,7 @@ async def test_every_waiting_call_ends_when_a_thread_dies(tmp_path, name):
         await trio.testing.wait_all_tasks_blocked()
         hand_on(node)
         node.engine.leader_tasks.outbox_relay.add([message])  # never delivered: its destination is dead
-        node.engine._commit_waiters.uncommitted[0] = 1  # as if a result had preceded its commit
+        node.engine.commits.uncommitted[0] = 1  # as if a result had preceded its commit
         nursery.start_soon(expect_stopped, waits[name])
         await trio.testing.wait_all_tasks_blocked()
         assert isinstance(await run_to_its_end(node), Bug)

@@ -7,7 +7,15 @@ import trio
 
 from cluster.partition.commands import Declined, Deliver, Delivery, Digest, DropDeadLetter, Refused
 from cluster.peers.errors import PeerRefused
-from cluster.peers.messages import OVERLOADED, UNKNOWN_REQUEST, CloseLane, Index, Propose, ReadIndex
+from cluster.peers.messages import (
+    OVERLOADED,
+    UNKNOWN_REQUEST,
+    CloseLane,
+    CompareTerms,
+    Index,
+    Propose,
+    ReadIndex,
+)
 from cluster.raft.roles import Role
 from cluster.replication.apply_thread import Pause
 from cluster.replication.engine import Overloaded, StorageFull
@@ -45,6 +53,11 @@ def never_given_up(patience, monkeypatch):
     monkeypatch.setattr("cluster.routing.forwarding.WRITE_TIMEOUT_MS", 3_600_000)
     monkeypatch.setattr("cluster.routing.forwarding_state.WRITE_TIMEOUT_MS", 3_600_000)
     monkeypatch.setattr("cluster.routing.forwarding_state.LEADERLESS_TIMEOUT_MS", 3_600_000)
+
+
+def make_older(node):
+    """Let a node answer like one that confirms reads only with `ReadIndex`."""
+    del node.links._acceptor.instant_handlers[CompareTerms]
 
 
 @asynccontextmanager
@@ -183,6 +196,7 @@ async def test_a_request_in_progress_does_not_serve_later_readers(tmp_path):
             return Index((index,) * len(request.partitions))
 
         go_on = trio.Event()
+        make_older(leader)
         leader.links.serve(ReadIndex, held)
         async with trio.open_nursery() as nursery:
             nursery.start_soon(follower.router.catch_up, P)
@@ -204,6 +218,7 @@ async def test_decisions_wait_longer_than_readers_for_a_distant_leader(tmp_path,
             await go_on.wait()
             return Index(tuple(leader.engine.committed_index(one) for one in request.partitions))
 
+        make_older(leader)
         leader.links.serve(ReadIndex, distant)
         monkeypatch.setattr("cluster.routing.router.READ_INDEX_TIMEOUT_S", 0.02)
         monkeypatch.setattr("cluster.routing.read_index.READ_INDEX_TIMEOUT_S", 0.02)
@@ -253,6 +268,7 @@ async def test_concurrent_readers_do_not_disturb_each_other(tmp_path, monkeypatc
             await go_on.wait()
             return Index(tuple(leader.engine.committed_index(one) for one in request.partitions))
 
+        make_older(leader)
         leader.links.serve(ReadIndex, held)
         with trio.fail_after(30):
             while not asked.is_set():  # until a response arrives before its command is applied here

@@ -2,6 +2,7 @@
 
 import pytest
 
+from node.features.discovery import feature
 from tests.node.idle_clock import IdleClock
 from tests.node.node_fixture import running
 from tests.node.social.media_fixture import MediaNetwork
@@ -36,3 +37,11 @@ def cat(network):
 async def node(tmp_path):
     async with running(tmp_path / "node") as node:
         yield node
+
+
+@pytest.fixture
+def started_nodes(monkeypatch):
+    """The services of all nodes that the test starts, in that order."""
+    nodes, install = [], feature.install
+    monkeypatch.setattr(feature, "install", lambda app: (nodes.append(app.node), install(app)))
+    return nodes

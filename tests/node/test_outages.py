@@ -10,7 +10,6 @@ from structlog.testing import capture_logs
 
 from cluster.partition.keys import META_PARTITION
 from node.blobs.services import BlobServices
-from node.features.discovery import feature
 from node.features.live_events import service as live_events
 from node.features.notifications.admin_alerts import AdminAlerts
 from node.runtime import supervision
@@ -65,15 +64,13 @@ class Site:
 
 
 @pytest.fixture
-def site_of(monkeypatch):
-    nodes, install = [], feature.install
-    monkeypatch.setattr(feature, "install", lambda app: (nodes.append(app.node), install(app)))
+def site_of(monkeypatch, started_nodes):
     monkeypatch.setattr(supervision, "CATCH_UP_S", 0.1)
     monkeypatch.setattr("node.features.archives.builder.RETRY_DELAY_S", 0.5)
     monkeypatch.setattr(live_events, "RELOAD_S", 0.1)
 
     async def site_of(members, rows):
-        for member, node in zip(members, nodes, strict=True):
+        for member, node in zip(members, started_nodes, strict=True):
             member.services = node
         site = Site(members, rows)
         await site.spread()

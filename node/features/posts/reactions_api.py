@@ -50,7 +50,7 @@ async def like(caller: Caller, post_id: int) -> Response:
 
 @routes.add(
     "DELETE", "/v1/posts/<id:post_id>/like", "Remove a like", answers={200: LikeState},
-    problems=("not_found",),
+    problems=("not_found",), reads_only_session=True,
 )  # fmt: skip
 async def unlike(caller: Caller, post_id: int) -> Response:
     likes = await actions.unlike(caller, post_id)

@@ -230,6 +230,14 @@ class AnswersReadsOfADeposedLeader(Service):
             done(self.node.shard(partition).committed[partition])
 
 
+inject(
+    "IgnoresThePartnersTerm",
+    READS,
+    FEW_PARTITIONS,
+    read_index_of=lambda own, partner: own.commit or partner.commit,
+)
+
+
 @injected_into("service", *READS, options=FEW_PARTITIONS)
 class ReadsWithoutWaiting(Service):
     def reached(self, partition, index, call):

@@ -43,7 +43,7 @@ async def delayed_commits(services):
 
 async def test_a_read_waits_for_a_delayed_commit_until_a_timeout(tmp_path):
     async with node(tmp_path) as services:
-        unread = services.engine._commit_waiters.uncommitted
+        unread = services.engine.commits.uncommitted
         for wait in (services.database.visible(3), services.database.catch_up(None, (3,))):
             async with delayed_commits(services):
                 unread[0] = 1  # as if a batch was answered whose commit finds no disk space
