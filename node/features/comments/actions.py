@@ -32,7 +32,8 @@ async def like_comment(caller: Caller, comment_id: int, *, is_liked: bool) -> in
             if not account_access(rows, comment.author, caller.user).account:
                 raise no_comment(comment_id)
         require_opt_in(caller, user=comment.author)
-    likes = await caller.do(partition, LikeComment(caller.user, comment_id, is_liked), int, grows=is_liked)
+    command = LikeComment(caller.user, comment_id, is_liked)
+    likes = await caller.do(partition, command, int, grows=is_liked, delivered_to=caller.home)
     await database.visible(partition)
     return likes
 

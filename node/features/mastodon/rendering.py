@@ -24,10 +24,10 @@ from node.features.mastodon.entities import Account, Attachment, Status, StatusM
 from node.features.mastodon.status_ids import Target, find_target, status_id_of
 from node.features.pins.commands import PINS, PinsKey
 from node.features.posts.comment_mark_rows import (
-    COMMENT_LIKES,
+    COMMENT_LIKES_GIVEN,
     COMMENT_MARKS,
     NO_MARKS,
-    CommentLikeKey,
+    CommentLikeGivenKey,
     CommentMarksKey,
 )
 from node.features.posts.reads import visible_users
@@ -40,7 +40,7 @@ from node.runtime.node import Node
 from node.runtime.remote_lookup import Origin, RemoteOrigins
 from node.social.audiences import audience_of
 from node.social.hashtags import Hashtag
-from node.social.keys import CommentKey, LikeKey, PostKey, UserKey
+from node.social.keys import CommentKey, LikeGivenKey, PostKey, UserKey
 from node.social.media import signed_until
 from node.social.mentions import COMMENT_LINKS, MENTIONS_MAX, REPLIES, CommentLinksKey, ReplyKey
 from node.social.people import NOBODY, UserView, rfc3339, user_views, usernames
@@ -63,7 +63,6 @@ class EncodedPost(NamedTuple):
     id: int  # of the status
     author: int
     visibility: Visibility
-    like_prefix: bytes
     mentioned: tuple[int, ...]
     start: bytes  # the JSON up to its account; empty if it must be encoded for each reader
 
@@ -211,8 +210,8 @@ class Rendering:
         viewer, posts = self.viewer, [self.encoded(post_id) for post_id in post_ids]
         if viewer == NOBODY:
             return [(post, Raw(b"%b%b}" % (post.start, self.author(post.author)))) for post in posts]
-        viewer_bytes, saved_prefix = viewer.to_bytes(8, "big"), SavedKey.prefix(viewer)
-        likes = [post.like_prefix + viewer_bytes for post in posts]
+        like_prefix, saved_prefix = LikeGivenKey.prefix(viewer), SavedKey.prefix(viewer)
+        likes = [like_prefix + post_id.to_bytes(8, "big") for post_id in post_ids]
         saves = [saved_prefix + post_id.to_bytes(8, "big") for post_id in post_ids]
         marks, statuses = self.rows.get_many(likes + saves), []
         reposted, pinned = self._own_lists
@@ -249,11 +248,11 @@ class Rendering:
         post = POSTS.get(rows, PostKey(post_id))
         author = USERS.get(rows, UserKey(post.author)) if post else None
         if post is None or author is None:  # only while rows of other nodes are guessed
-            return EncodedPost(post_id, NOBODY, "private", LikeKey.prefix(post_id), (), b"")
+            return EncodedPost(post_id, NOBODY, "private", (), b"")
         status_id, is_open = status_id_of(post_id, post), is_public(post, author)
         visibility: Visibility = "private" if audience_of(post) or is_closed(author) else "public"
         if viewer == NOBODY and not is_open:
-            return EncodedPost(status_id, post.author, visibility, b"", (), b"")
+            return EncodedPost(status_id, post.author, visibility, (), b"")
         warning, text = split_caption(rows, post_id, post)
         rules = [tag_rule_commands.rule_of(rows, tag) for tag in post.hashtags]
         origin = self.origin(rows, post_id, f"{self.base}/p/{post_id}")
@@ -274,7 +273,7 @@ class Rendering:
         )  # fmt: skip
         mentioned = tuple(int(mention.id) for mention in mentions)
         start = _encode(status)[:-1] + b',"account":'
-        return EncodedPost(status_id, post.author, visibility, LikeKey.prefix(post_id), mentioned, start)
+        return EncodedPost(status_id, post.author, visibility, mentioned, start)
 
     def attachments(self, post_id: int, post: Post, viewer: int) -> tuple[Attachment, ...]:
         """Return the processed media of a post, with URLs for `viewer`."""
@@ -327,6 +326,7 @@ class Rendering:
         answered, url = self.answered(post_id, comment_id), f"{self.base}/p/{post_id}#comment-{comment_id}"
         origin = self.origin(self.rows, comment_id, url)
         unlinked = mention_reads.in_comment(self.rows, self.node.find_user, post_id, comment_id, comment.text)
+        like = CommentLikeGivenKey(self.viewer, comment_id)
         return Status(
             id=str(comment_id), uri=origin.id, url=origin.page, created_at=rfc3339(comment.created_ms),
             content=self.html(comment.text, (), unlinked),
@@ -336,7 +336,7 @@ class Rendering:
             mentions=self.mentions(comment.text, unlinked), favourites_count=marks.likes,
             replies_count=len([*islice(REPLIES.scan(self.rows, post_id, comment_id), REPLIES_READ_MAX)]),
             account=Raw(self.author(comment.author)), reblogged=False, bookmarked=False, muted=False,
-            favourited=COMMENT_LIKES.has(self.rows, CommentLikeKey(post_id, comment_id, self.viewer)),
+            favourited=self.viewer != NOBODY and COMMENT_LIKES_GIVEN.has(self.rows, like),
         )  # fmt: skip
 
     def answered(self, post_id: int, comment_id: int) -> Answered:

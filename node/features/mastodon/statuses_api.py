@@ -68,13 +68,20 @@ async def _post(caller: Caller, request: Request, status_id: int, verb: str) -> 
     return target.post
 
 
-async def _written(caller: Caller, request: Request, target: Target) -> Response:
+async def _written(
+    caller: Caller, request: Request, target: Target, *, is_liked: bool | None = None
+) -> Response:
+    """`is_liked`: the result of the write, whose message may not have reached the user's partition yet."""
     node = caller.node
     await node.database.require_visible(partition_of(target.post), caller.home)
     shown = await node.database.with_rows(lambda rows: rendering_for(node, rows, request).target(target))
     if shown is None:
         raise no_status(target.comment or target.post)
-    return render(shown)
+    if is_liked is None:
+        return render(shown)
+    status = msgspec.json.decode(shown)
+    status["favourited"] = (status.get("reblog") or status)["favourited"] = is_liked
+    return render(status)
 
 
 async def _open_status(node: ReadNode, request: Request) -> None:
@@ -204,7 +211,7 @@ async def favourite(caller: Caller, request: Request, status_id: int) -> Respons
         if target.comment
         else actions.like(caller, target.post)
     )
-    return await _written(caller, request, target)
+    return await _written(caller, request, target, is_liked=True)
 
 
 @routes.add("POST", f"{STATUS}/unfavourite", "Remove a like", scope="write:favourites")
@@ -215,7 +222,7 @@ async def unfavourite(caller: Caller, request: Request, status_id: int) -> Respo
         if target.comment
         else actions.unlike(caller, target.post)
     )
-    return await _written(caller, request, target)
+    return await _written(caller, request, target, is_liked=False)
 
 
 @routes.add("POST", f"{STATUS}/reblog", "Repost a status", scope=WRITE, publishes=True)

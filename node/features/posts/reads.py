@@ -13,9 +13,9 @@ import msgspec
 from node.features.accounts.mention_reads import FindUser, in_comment, no_user
 from node.features.posts import draft_commands
 from node.features.posts.comment_mark_rows import (
-    COMMENT_LIKES,
+    COMMENT_LIKES_GIVEN,
     COMMENT_MARKS,
-    CommentLikeKey,
+    CommentLikeGivenKey,
     CommentMarksKey,
 )
 from node.social import grids
@@ -23,7 +23,7 @@ from node.social.audiences import audience_of
 from node.social.keys import (
     BlockKey,
     CommentKey,
-    LikeKey,
+    LikeGivenKey,
     LikeListKey,
     PostKey,
     UserKey,
@@ -34,7 +34,7 @@ from node.social.records import (
     BLOCKS,
     COMMENTS,
     LIKE_LIST,
-    LIKES,
+    LIKES_GIVEN,
     POSTS,
     USERS,
     Comment,
@@ -42,6 +42,7 @@ from node.social.records import (
 )
 from node.social.validation import id_ms
 from node.social.visibility import (
+    GUESTS,
     audiences,
     is_gone,
     listed,
@@ -112,8 +113,14 @@ class CommentPage(NamedTuple):
 def post_page(rows: Reader, post_id: int, viewer: int) -> SeenPost:
     """Raises Refused `not_found` for a post that is absent or hidden from the viewer (0: nobody)."""
     post = require_visible_post(rows, post_id, viewer)
-    liked = viewer != NOBODY and LIKES.has(rows, LikeKey(post_id, viewer))
-    return SeenPost(post_id, post, liked)
+    return SeenPost(
+        post_id, post, _is_member(viewer) and LIKES_GIVEN.has(rows, LikeGivenKey(viewer, post_id))
+    )
+
+
+def _is_member(viewer: int) -> bool:
+    """Members' likes are read from their own partitions, because only those are confirmed without a token."""
+    return viewer not in (NOBODY, GUESTS)
 
 
 def grid_page(rows: Reader, author: int, viewer: int, after: GridCursor | None, limit: int) -> GridPage:
@@ -158,8 +165,8 @@ def load_posts(rows: Reader, posts: Iterable[int], viewer: int) -> tuple[SeenPos
     caller has checked that the viewer may see them."""
     keys = [PostKey(post) for post in posts]
     stored = POSTS.get_many(rows, keys)
-    likes = [LikeKey(key.post, viewer) for key in keys] if viewer != NOBODY else []
-    liked = {key.post for key in LIKES.get_many(rows, likes)}
+    likes = [LikeGivenKey(viewer, key.post) for key in keys] if _is_member(viewer) else []
+    liked = {key.post for key in LIKES_GIVEN.get_many(rows, likes)}
     return tuple(
         SeenPost(key.post, stored[key], key.post in liked)
         for key in keys
@@ -224,11 +231,14 @@ def with_marks(
     """Return the comments with their likes, the times of their edits, and their unlinked mentions."""
     keys = [CommentMarksKey(int(comment.post_id), int(comment.id)) for comment in comments]
     stored, marked = COMMENT_MARKS.get_many(rows, keys), []
+    likes = [CommentLikeGivenKey(viewer, key.comment) for key in keys] if _is_member(viewer) else []
+    liked = {key.comment for key in COMMENT_LIKES_GIVEN.get_many(rows, likes)}
     for key, comment in zip(keys, comments, strict=True):
+        if key.comment in liked:
+            comment = msgspec.structs.replace(comment, liked_by_me=True)
         if marks := stored.get(key):
             comment = msgspec.structs.replace(
                 comment, like_count=marks.likes,
-                liked_by_me=COMMENT_LIKES.has(rows, CommentLikeKey(key.post, key.comment, viewer)),
                 edited_at=rfc3339(marks.edited_ms) if marks.edited_ms else None,
             )  # fmt: skip
         marked.append(with_mentions(rows, comment, find_user))

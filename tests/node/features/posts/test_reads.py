@@ -39,6 +39,7 @@ def walk(network, author, viewer, limit, between=lambda: None):
 def test_a_post_shows_whether_the_viewer_likes_it(network, ann, bob):
     post = network.post(ann)
     network.run(post, Like(bob, post))
+    network.settle()
     assert post_pages.post_page(network.rows, post, bob) == (post, network.row(post), True)
     assert not post_pages.post_page(network.rows, post, ann).liked
     assert not post_pages.post_page(network.rows, post, NOBODY).liked
