@@ -59,6 +59,7 @@ class Propose(_PeerMessage, frozen=True, tag=1):
     command: bytes
     grows: bool = True  # refused with `storage_full` if the leader has no space for new data
     lane: int = 0  # number of the sender's forwarding lane, see `CloseLane`
+    awaits: int | None = None  # respond when its messages to this partition are delivered, or after 1 s
 
 
 class Proposed(_PeerMessage, frozen=True, tag=2):
@@ -68,6 +69,8 @@ class Proposed(_PeerMessage, frozen=True, tag=2):
     outcome: bytes
     sent: tuple[tuple[int, int], ...]  # (destination, sequence) of each message that the command sent
     cursors: tuple[tuple[int, int], ...]  # (source, inbox cursor), after a Deliver
+    is_delivered: bool = False  # the messages that `awaits` names have taken effect in their destination
+    waited_ms: int = 0  # for them
 
 
 class ReadIndex(_PeerMessage, frozen=True, tag=3):

@@ -446,14 +446,19 @@ class Engine:
             await self.commits.delivered(message)
             if message[1] in self.holdings.absent:
                 await self.holdings.reads_of(message[1]).wait_for(message)
-            return
+        else:
+            await self.has_delivered(message)
+
+    async def has_delivered(self, message: MessageId) -> bool:
+        """Wait until the destination's leader has acknowledged a message of an applied command. Returns False
+        if this node does not lead its source, or ceases to, because it then forgets the message."""
         event, relay = trio.Event(), self.leader_tasks.outbox_relay
-        wake = event.set
-        if relay.on_delivery(message, wake):
+        if relay.on_delivery(message, event.set):
             try:
                 await self.calls.until(event)
             finally:
-                relay.remove_waiter(message, wake)
+                relay.remove_waiter(message, event.set)
+        return self.leads(message[0]) and not relay.is_under_way(message)
 
     async def at_rest(self) -> None:
         """Wait until no command, message or work is in progress and everything is committed."""

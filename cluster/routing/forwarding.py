@@ -63,6 +63,7 @@ RETRY_DELAY_S: Final = 0.05  # between attempts while no leader is known: short 
 CUT_OFF_CHECK_MS: Final = 1000
 CLOSE_LANE_TIMEOUT_S: Final = 2.0  # for one request; then it is repeated
 CLOSED_LANES_MAX: Final = 1024  # stored closed lanes; each belonged to a link that broke
+DELIVERY_TIMEOUT_S: Final = 1.0  # how long a response waits for the messages of its command
 PENDING_MAX: Final = 8192  # commands at the same time; more are rejected, not queued
 
 NO_OP: Final = commands.encode(Trim(()))
@@ -112,6 +113,8 @@ class CommandEffects(msgspec.Struct, frozen=True):
     outcome: Outcome
     sent: tuple[tuple[int, int], ...]  # (destination, sequence) of each message
     cursors: dict[int, int]  # inbox cursors by source, after a Deliver
+    is_delivered: bool = False  # this and the next as in `Proposed`
+    waited_ms: int = 0
 
 
 class Peers(Protocol):
@@ -273,9 +276,11 @@ class Forwarding:
             self._engine.beat.command_began(self.pending + self._serving + 1)
 
     # --- commands that must take effect once ----------------------------------------------------------
-    async def execute_once(self, partition: int, command: Execute, grows: bool) -> CommandEffects:
-        """Execute a command that must take effect once. Raises Overloaded, StorageFull, Unavailable, and
-        Stopped of the engine."""
+    async def execute_once(
+        self, partition: int, command: Execute, grows: bool, awaits: int | None = None
+    ) -> CommandEffects:
+        """Execute a command that must take effect once. `awaits`: as in `Propose`, if another node leads.
+        Raises Overloaded, StorageFull, Unavailable, and Stopped of the engine."""
         progress = ForwardingState()
         result: Result = None
         with self._begin(partition) as pending:
@@ -289,7 +294,9 @@ class Forwarding:
                     event, result = await self._propose(partition, commands.encode(command), 0, grows)
                     progress.on(event)
                 else:
-                    event, result = await self._forward_once(progress, pending, status, command, grows)
+                    event, result = await self._forward_once(
+                        progress, pending, status, command, grows, awaits
+                    )
                 if event in (Event.NOT_LEADER, Event.UNREACHABLE):
                     await self.changed(partition)
         if progress.state not in forwarding_state.FINAL_STATES:
@@ -309,6 +316,7 @@ class Forwarding:
         status: LeaderStatus,
         command: Execute,
         grows: bool,
+        awaits: int | None,
     ) -> tuple[Event, "Result"]:
         """Send the command to the leader. If the response is lost, find out whether the command took
         effect."""
@@ -318,7 +326,7 @@ class Forwarding:
             pending.term, after = status.term, self._committed_before(pending.partition)
             with trio.CancelScope() as pending.call:
                 data = commands.encode(command)
-                request = Propose(pending.partition, status.term, data, grows, lane)
+                request = Propose(pending.partition, status.term, data, grows, lane, awaits)
                 event, result = await self._call(leader, request)
             if pending.call.cancelled_caught:
                 event, result = Event.LINK_LOST, None
@@ -494,9 +502,23 @@ class Forwarding:
             )
         finally:
             self._serving -= 1
-        if isinstance(result, CommandEffects):
-            return Proposed(result.index, _encode(result.outcome), result.sent, tuple(result.cursors.items()))
-        raise self._refusal(request.partition, event, result)
+        if not isinstance(result, CommandEffects):
+            raise self._refusal(request.partition, event, result)
+        delivery = await self._wait_for_delivery(request, result)
+        return Proposed(
+            result.index, _encode(result.outcome), result.sent, tuple(result.cursors.items()), *delivery
+        )
+
+    async def _wait_for_delivery(self, request: Propose, effects: CommandEffects) -> tuple[bool, int]:
+        """Return `is_delivered` and `waited_ms` of the response, which must still meet its deadline."""
+        awaited = [(request.partition, *sent) for sent in effects.sent if sent[0] == request.awaits]
+        if not awaited:
+            return False, 0
+        is_delivered, began = False, _now()
+        left_s = max(0.0, trio.current_effective_deadline() - trio.current_time())
+        with trio.move_on_after(min(DELIVERY_TIMEOUT_S, left_s / 2)):
+            is_delivered = await self._engine.has_delivered(max(awaited))  # they take effect in order
+        return is_delivered, _now() - began
 
     def _refusal(self, partition: int, event: Event, result: "Result") -> PeerRefused:
         leader = self._engine.leader_status(partition).leader or b""
@@ -549,7 +571,14 @@ async def _outcome_of(watch: TrackedCommand) -> tuple[Event, Result]:
 
 def _effects_in(response: Proposed) -> CommandEffects:
     outcome = _decode_outcome(response.outcome)
-    return CommandEffects(response.index, outcome, response.sent, dict(response.cursors))
+    return CommandEffects(
+        response.index,
+        outcome,
+        response.sent,
+        dict(response.cursors),
+        response.is_delivered,
+        response.waited_ms,
+    )
 
 
 def _effects_of(applied: Applied) -> CommandEffects:

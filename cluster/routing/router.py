@@ -24,13 +24,12 @@ from cluster.replication.engine import Engine, Undelivered
 from cluster.replication.engine import StorageFull as StorageFull  # raised by `execute`
 from cluster.replication.multiraft import Unknown
 from cluster.routing.footprint import FOOTPRINT, note_command, parked
-from cluster.routing.forwarding import Forwarded, Forwarding
+from cluster.routing.forwarding import DELIVERY_TIMEOUT_S, Forwarded, Forwarding
 from cluster.routing.forwarding import Unavailable as Unavailable  # raised by `execute`
 from cluster.routing.read_index import CONFIRM_TIMEOUT_S, CURRENT_CACHE_S, READ_INDEX_TIMEOUT_S, ReadIndexes
 from storage.ids import partition_of
 from storage.shard import Snapshot
 
-DELIVERY_TIMEOUT_S: Final = 1.0  # how long a response waits for the messages of its command
 # How long `ready` is cached: it is checked before each request, and slow to compute.
 READY_CACHE_S: Final = 0.1
 LAG_PROBE_INTERVAL_S: Final = 1.0  # between two checks of `watch_lag`, each of another partition
@@ -45,6 +44,8 @@ class Executed(msgspec.Struct, frozen=True):
     partition: int
     index: int
     messages: tuple[MessageId, ...]  # the messages it sent
+    is_delivered: bool = False  # this and the next as in `Proposed`
+    waited_ms: int = 0
 
 
 class RouterStatistics(msgspec.Struct, frozen=True):
@@ -161,12 +162,13 @@ class Router:
         fingerprint: bytes = b"",
         grows: bool = True,
         early: bool = False,
+        awaits: int | None = None,
     ) -> Executed:
         """Execute a command once, however often it is sent with the same `command_id` (16 bytes; random if
         empty) in the same `scope` (a user of this partition, or 0 if no result is kept).
 
         `grows`: the command adds data, so it is rejected when the leader has no space. `early`: as in
-        `multiraft.Proposal`, on a single node.
+        `multiraft.Proposal`, on a single node. `awaits`: as in `Propose`; call `acknowledged` afterwards.
         """
         if scope and partition_of(scope) != partition:
             raise ValueError(f"scope {scope} does not belong to partition {partition}")
@@ -176,14 +178,16 @@ class Router:
         )
         try:
             with parked():
-                executed = await self._execute(partition, command, grows, early)
+                executed = await self._execute(partition, command, grows, early, awaits)
         except BaseException as error:
             note_command(error)
             raise
         note_command()
         return executed
 
-    async def _execute(self, partition: int, command: Execute, grows: bool, early: bool) -> Executed:
+    async def _execute(
+        self, partition: int, command: Execute, grows: bool, early: bool, awaits: int | None
+    ) -> Executed:
         if self._links is None:
             if grows:
                 self._require_own_space()
@@ -200,10 +204,17 @@ class Router:
                     for message in applied.sent
                 )
                 return Executed(result, partition, applied.index, messages)
-        completed = await self._forwarding.execute_once(partition, command, grows)
+        completed = await self._forwarding.execute_once(partition, command, grows, awaits)
         self._note_response(partition, completed.index)
         sent = tuple([(partition, destination, sequence) for destination, sequence in completed.sent])
-        return Executed(_result_of(completed.outcome), partition, completed.index, sent)
+        return Executed(
+            _result_of(completed.outcome),
+            partition,
+            completed.index,
+            sent,
+            completed.is_delivered,
+            completed.waited_ms,
+        )
 
     async def execute_repeatable(self, partition: int, command: Forwarded) -> Outcome:
         """Execute a command of the cluster that may take effect twice. Raises Overloaded, StorageFull,
@@ -254,6 +265,19 @@ class Router:
                 await self._taken(undelivered[0])
                 undelivered.pop(0)
         return tuple(undelivered)
+
+    async def acknowledged(self, executed: Executed, destination: int) -> tuple[MessageId, ...]:
+        """Like `delivered`, but the messages need to be readable here only after `catch_up(destination)`. The
+        leader that delivers them learns that without a commit of a shard, and without a fetch."""
+        awaited = tuple([message for message in executed.messages if message[1] == destination])
+        if executed.is_delivered or not awaited:
+            return ()
+        left_s = max(0.0, DELIVERY_TIMEOUT_S - executed.waited_ms / 1000)
+        with parked(), trio.move_on_after(left_s + self.transit_s):
+            if not await self.engine.has_delivered(max(awaited)):
+                await self._taken(max(awaited))
+            return ()
+        return awaited
 
     async def wait_for(self, position: tuple[int, int] | MessageId) -> None:
         """Return when a position in a client's token can be read here: (partition, index), or a message. Does

@@ -184,7 +184,8 @@ class Database:
         effect. Usually it is the partition of the acting user, who then sees the change in their own lists.
         ALL_DESTINATIONS waits for all messages, and then at most 1 s until this node can read the changes.
 
-        With `early`, the result comes before the rows can be read as soon as several clients write.
+        With `early`, the result comes before the rows can be read as soon as several clients write. That
+        includes those of `delivered_to`, which the user's later requests confirm with its leader.
 
         With `retry`, the result is stored under the user `by` and an id derived from `step`, and a retry gets
         the stored result. Call `visible` before reading rows that the command wrote. Raises Refused
@@ -202,13 +203,15 @@ class Database:
             fingerprint=retry.fingerprint if retry else b"",
             grows=grows,
             early=early,
+            awaits=delivered_to if early else None,
         )
         undelivered: tuple[MessageId, ...] = ()
         if delivered_to == ALL_DESTINATIONS:
             undelivered = await self.router.delivered(executed)
             await self.visible(partition, *{destination for _, destination, _ in executed.messages})
         elif delivered_to is not None and executed.messages:
-            undelivered = await self.router.delivered(executed, delivered_to)
+            wait = self.router.acknowledged if early else self.router.delivered
+            undelivered = await wait(executed, delivered_to)
         kind: Any = type(None) if result is None else result
         decoded: Any = msgspec.msgpack.decode(executed.result, type=kind)
         return CommandResult(decoded, executed.partition, executed.index, undelivered, executed.messages)

@@ -163,9 +163,11 @@ async def like(caller: Caller, post: int, *, early: bool = False) -> Likes:
     )
 
 
-async def unlike(caller: Caller, post: int) -> Likes:
+async def unlike(caller: Caller, post: int, *, early: bool = False) -> Likes:
     command = Unlike(caller.user, post)
-    return await caller.do(partition_of(post), command, Likes, grows=False, delivered_to=caller.home)
+    return await caller.do(
+        partition_of(post), command, Likes, grows=False, delivered_to=caller.home, early=early
+    )
 
 
 async def add_comment(

@@ -53,7 +53,7 @@ async def like(caller: Caller, post_id: int) -> Response:
     problems=("not_found",), reads_only_session=True,
 )  # fmt: skip
 async def unlike(caller: Caller, post_id: int) -> Response:
-    likes = await actions.unlike(caller, post_id)
+    likes = await actions.unlike(caller, post_id, early=True)
     return render(LikeState(likes.like_count, likes.liked_by_me))
 
 
