@@ -5,7 +5,7 @@ replicas, and `catch_up` waits until they show every command that any node has a
 all of this happens in this process, at no extra cost.
 """
 
-from collections.abc import Callable, Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
 from itertools import cycle
 from typing import Final, Protocol
@@ -84,7 +84,7 @@ class Copies(Protocol):
 
     async def taken(self, message: MessageId) -> None: ...
 
-    async def confirm(self, partitions: Iterable[int]) -> None: ...
+    async def confirm(self, partitions: Collection[int], timeout_s: float) -> None: ...
 
 
 class Router:
@@ -372,7 +372,7 @@ class Router:
                 self._forwarding.leader_for(limit)
                 if partition in self.holdings.absent:
                     with suppress(Unavailable):  # another holder may lead soon
-                        return await self.copies.confirm((partition,))
+                        return await self.copies.confirm((partition,), CONFIRM_TIMEOUT_S)
                 elif index := await self._indexes.confirmed(partition, CONFIRM_TIMEOUT_S):
                     if not (keys and await self.engine.commits.shows_as_of(partition, index, keys)):
                         await self.engine.reached(partition, index)
@@ -389,7 +389,7 @@ class Router:
 
         async def confirm_absent() -> None:
             try:
-                await self.copies.confirm(absent)
+                await self.copies.confirm(absent, timeout_s)
             except Unavailable:
                 return scope.cancel()
             unconfirmed.difference_update(absent)

@@ -1,7 +1,7 @@
 """Keeps the copies of absent partitions current, and fetches rows from their holders."""
 
 from collections import defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from typing import Final
 
 import structlog
@@ -16,6 +16,7 @@ from cluster.peers.row_messages import Found, Notice, Wanted
 from cluster.portals import without_portal
 from cluster.replication.holdings import Holdings, Leader
 from cluster.routing.forwarding import Peers, Unavailable
+from cluster.routing.shared_requests import SharedRequests
 from cluster.row_cache.copies import Copies, Copy
 
 log = structlog.stdlib.get_logger("heliograph.rows")
@@ -50,6 +51,7 @@ class Fetcher:
         self._current_at: dict[int, float] = {}
         self._behind: dict[int, int] = {}  # copies that have missed a notice, with its index
         self._woken = trio.Event()
+        self._confirmations = SharedRequests(self._confirm_at)
         holdings.on_change(self._holdings_changed)
         self._holdings_changed(holdings.absent)
 
@@ -138,22 +140,35 @@ class Fetcher:
         source, partition, sequence = message
         await self.fetch([Wanted(partition, self.index(partition), receives=(source, sequence))])
 
-    async def confirm(self, partitions: Iterable[int]) -> None:
-        await self.fetch(
-            [Wanted(partition, self.index(partition), confirms=True) for partition in partitions]
-        )
+    async def confirm(self, partitions: Collection[int], timeout_s: float) -> None:
+        """A cancellation can take twice `timeout_s`, because other readers share the request."""
+        attempt, first = 0, min(partitions)
+        # A partition without notices may lack a leader, and would delay the answer for all others.
+        if len(partitions) == 1 and self.is_current(first) and (nodes := self._candidates(first)):
+            indexes = await self._confirmations.ask(nodes[0], partitions, min(timeout_s, FIRST_TIMEOUT_S))
+            if indexes.get(first):
+                return
+            attempt = 1
+        await self.fetch(self._newest(partitions), attempt=attempt)
+
+    def _newest(self, partitions: Iterable[int]) -> list[Wanted]:
+        return [Wanted(partition, self.index(partition), confirms=True) for partition in partitions]
+
+    async def _confirm_at(self, node: bytes, partitions: tuple[int, ...], timeout_s: float) -> list[int]:
+        return [found.index for found in await self._ask(node, self._newest(partitions), timeout_s)]
 
     # --- fetching --------------------------------------------------------------------------------------
     async def fetch(
-        self, wanted: Sequence[Wanted], *, is_patient: bool = False
+        self, wanted: Sequence[Wanted], *, is_patient: bool = False, attempt: int = 0
     ) -> list[tuple[Wanted, Found]]:
-        """Return an answer for each partition, with one request to each node. Raises NoHolder."""
+        """Return an answer for each partition, with one request to each node. `attempt`: how many holders
+        have failed already. Raises NoHolder."""
         pending = {
             one.partition: replace(one, keys=one.keys[:KEYS_MAX], ranges=one.ranges[: KEYS_MAX // 10])
             for one in wanted
         }
         answers: list[tuple[Wanted, Found]] = []
-        attempts = dict.fromkeys(pending, 0)
+        attempts = dict.fromkeys(pending, attempt)
 
         @without_portal
         async def ask(node: bytes, group: list[Wanted], timeout_s: float) -> None:
