@@ -108,7 +108,7 @@ class Heartbeats(LogReplication):
         log, configuration, limit = self.log, self.configuration, self._settings.quiet_ticks
         if not limit or self._idle_ticks < limit or self._transfer_target is not None or self._reads:
             return False
-        if not log.last == self.commit == log.handed == self.applied_index:
+        if not log.last == self.commit == log.handed:
             return False
         behind = [one for one in self.progress.values() if one.match < log.last]
         if any(one.missed_checks < MISSED_CHECKS_MAX or one.flow is Flow.SNAPSHOT for one in behind):
@@ -119,6 +119,12 @@ class Heartbeats(LogReplication):
         ):
             return False  # the learner will be released soon
         return sum(node not in lagging for node in configuration.voters) >= configuration.quorum
+
+    def announce(self) -> None:
+        """If the group has nothing else to do, the message with the commit index also makes it quiet."""
+        if self.is_leader and not self.quiet and self._can_fall_quiet():
+            self._fall_quiet()
+        super().announce()
 
     def _fall_quiet(self) -> None:
         for progress in self.progress.values():

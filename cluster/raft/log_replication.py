@@ -78,7 +78,10 @@ class LogReplication(ReplicaState):
         for entry in entries:
             if not entry or entry[0] == CONFIGURATION_MARK:
                 raise ValueError("a command must not be empty or start with the mark of configurations")
+        was_quiet = self.quiet
         self._require_leader()
+        if was_quiet:
+            self._heartbeat_ticks = 0  # The Append wakes the followers.
         log, settings = self.log, self._settings
         if self._transfer_target is not None:
             raise HandingOver(self.group)

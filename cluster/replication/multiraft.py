@@ -50,7 +50,9 @@ from storage.entries import Entry, HardState, LogState, Record, Truncation
 
 TICK_MS: Final = 50  # how often `tick` is called
 ELECTION_TICKS: Final = 16  # a timeout of 0.8 to 1.6 s: longer than the pauses of a busy machine
-HEARTBEAT_TICKS: Final = 2  # between heartbeats of a group that is not quiet; an Append replaces one
+# Between heartbeats of a group that is not quiet. An Append replaces one, so followers can get nothing for
+# twice as long. Together with OVERDUE_TICKS, that must not exceed ELECTION_TICKS.
+HEARTBEAT_TICKS: Final = 4
 QUIET_TICKS: Final = 2  # until an idle group falls quiet, so that an entry causes no round of heartbeats
 NODE_HEARTBEAT_TICKS: Final = 2  # between heartbeats of the node, which serve all its quiet groups
 RARE_HEARTBEAT_TICKS: Final = 5  # … once gossip says which nodes are reachable, so relays are in use
@@ -561,7 +563,7 @@ class MultiRaft:
         unannounced, self._unannounced = self._unannounced, {}
         for number, raft in unannounced.items():
             raft.announce()
-            if raft.has_ready:
+            if raft.quiet or raft.has_ready:
                 self._touched[number] = raft
         self._collect_results(batch)
 

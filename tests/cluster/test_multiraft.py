@@ -10,12 +10,13 @@ from cluster.raft.messages import (
     AppendResponse,
     Commit,
     Configuration,
+    Heartbeat,
     Install,
     PreVoteResponse,
     VoteResponse,
 )
 from cluster.raft.ready import Start
-from cluster.replication.multiraft import ANNOUNCED_MAX, ELECTION_TICKS, MultiRaft
+from cluster.replication.multiraft import ANNOUNCED_MAX, ELECTION_TICKS, HEARTBEAT_TICKS, MultiRaft
 from storage.entries import HardState
 from tests.cluster.raft.replica_fixture import node
 
@@ -174,3 +175,22 @@ def test_a_busy_leader_announces_all_commit_indexes_at_the_next_tick():
     assert len(batches[0].committed) == count and told(batches) == []
     groups.tick()
     assert told(drive(groups)) == [(B, number, 2) for number in range(count)]
+
+
+def test_the_late_commit_of_a_single_entry_makes_its_group_quiet():
+    groups = of_five()
+    lead(groups)
+
+    def confirm_late():
+        sent = drive(groups)
+        for _ in range(2 * HEARTBEAT_TICKS - 1):
+            groups.tick()
+            sent += drive(groups)
+        for follower in (B, C, D, E):
+            groups.step(follower, [AppendResponse(GROUP, 1, groups.raft(GROUP).log.last)])
+        return [message for batch in sent + drive(groups) for to, message in batch.messages if to == B]
+
+    confirm_late()
+    groups.propose(GROUP, [b"\x01like"], ["ticket"])
+    assert confirm_late() == [Append(GROUP, 1, 1, 1, 1, 1, [b"\x01like"]), Heartbeat(GROUP, 1, 2, 0, True)]
+    assert groups.idle
