@@ -29,7 +29,7 @@ from cluster.peers.errors import PeerRefused, PeerSilent, PeerUnreachable
 from cluster.peers.frames import Frame
 from cluster.peers.handshake import BAD_FRAME, BROKEN, LinkBroken, LinkRefused, Wire, open_wire
 from cluster.peers.hello import Admits, Hello, Name, Refusal
-from cluster.peers.link import RAFT_BYTES_MAX, RAFT_FRAMES_MAX, Link
+from cluster.peers.link import ONE_WAY_BYTES_MAX, ONE_WAY_FRAMES_MAX, RAFT_BYTES_MAX, RAFT_FRAMES_MAX, Link
 from cluster.peers.rejections import Rejections, log
 from cluster.portals import without_portal
 
@@ -140,6 +140,11 @@ class Peer:
             self._raft_sent += 1
         else:
             self._raft_dropped += 1
+
+    def send_one_way(self, frame: bytes) -> None:
+        self._use()
+        if self.link is not None:
+            self.link.send(frame, bytes_max=ONE_WAY_BYTES_MAX, frames_max=ONE_WAY_FRAMES_MAX)
 
     async def call(self, request: Any, deadline_s: float) -> Any:
         """Send a request and return the response. The node has `deadline_s` to respond; the time in transit

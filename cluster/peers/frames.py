@@ -54,6 +54,7 @@ CHUNK_BYTES_MAX: Final = 256 << 10  # larger chunks are not faster, and use memo
 HELLO_BYTES_MAX: Final = 4 << 10  # an unknown peer cannot make this node store more
 # From a node without a certificate; a Join with its certificate request has 1 KiB.
 UNAUTHENTICATED_BYTES_MAX: Final = 32 << 10
+ONE_WAY: Final = 0  # the number of a request whose sender wants no response
 DEADLINE_MS_MAX: Final = 2**32 - 1
 
 

@@ -11,7 +11,7 @@ At first, a node keeps a link to every other member, and another node is reachab
 import os
 import random
 import ssl
-from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
 from functools import partial
 from typing import Final, TypeVar
@@ -20,7 +20,7 @@ import msgspec
 import trio
 
 from cluster.beat import Defer, never
-from cluster.peers import frames, hello
+from cluster.peers import frames, hello, messages
 from cluster.peers.certificates import Credentials, client_context, server_context
 from cluster.peers.client import Peer, PeerContext, PeerStatistics, Transport
 from cluster.peers.errors import PeerRefused, PeerSilent, PeerUnreachable
@@ -202,6 +202,12 @@ class Links:
         prefers_own = self._context.me.node < node and peer is not None and peer.link is not None
         if (prefers_own or not self._acceptor.send_gossip(node, frame)) and peer is not None:
             peer.send_gossip(frame)
+
+    def broadcast(self, nodes: Iterable[bytes], request: Request) -> None:
+        """Send a request that needs no response, and may get lost, to the reachable ones of these nodes."""
+        frame = frames.encode(frames.REQUEST, messages.encode(request), frames.ONE_WAY)
+        for node in filter(self.reachable, nodes):
+            self._peers[node].send_one_way(frame)
 
     async def call(self, node: bytes, request: Request, *, deadline_s: float) -> Response:
         """Send a request and return the response. The node has `deadline_s` to respond; the measured time in

@@ -191,7 +191,8 @@ class PeerServer:
                 response = _response(frame, handler(node, request))
             except Exception as error:  # noqa: BLE001  # the peer gets it
                 response = _response(frame, self._failure(node, error))
-            self._respond(link, response)
+            if frame.request != frames.ONE_WAY:
+                self._respond(link, response)
         elif link.requests >= IN_FLIGHT_MAX:
             self._rejections.counts[OVERLOADED] += 1
             failed = Failed(OVERLOADED, f"{IN_FLIGHT_MAX} requests of this node are in progress")

@@ -75,7 +75,7 @@ class RowCache:
     def attach(self, links: Links) -> None:
         self.holder.links = self.fetcher.links = links
         links.serve(FetchRows, self.holder.serve)
-        links.serve(Notices, self.fetcher.receive)
+        links.serve_at_once(Notices, self.fetcher.receive)
 
     def _holdings_changed(self, _moved: frozenset[int]) -> None:
         if self._holdings.is_distributed:

@@ -77,8 +77,7 @@ class Fetcher:
         return trio.current_time() - self._current_at.get(partition, -STALE_S * 1e9) < STALE_S
 
     # --- notices ---------------------------------------------------------------------------------------
-    @without_portal
-    async def receive(self, sender: bytes, message: Notices) -> Done:
+    def receive(self, sender: bytes, message: Notices) -> Done:
         # After a gap, the holder is asked first: it may remember what this copy lacks.
         self._advance(sender, (n for n in message.notices if not 0 < self.index(n.partition) < n.since))
         for partition, term, index in message.leading:

@@ -9,33 +9,27 @@ from collections.abc import Callable
 from itertools import chain
 from typing import Final
 
-import structlog
 import trio
 
 from cluster.clock import aligned_delay_s
 from cluster.partition.keys import HEADS_PARTITION, INSTALLS, META_PARTITION, InstallKey
-from cluster.peers.errors import PeerRefused, PeerSilent, PeerUnreachable
+from cluster.peers.links import Links
 from cluster.peers.messages import FetchRows, FoundRows, Notices
 from cluster.peers.row_messages import Found, Wanted
 from cluster.portals import without_portal
 from cluster.replication.applier import ApplyReport
-from cluster.routing.forwarding import Peers
 from cluster.routing.router import Router
 from cluster.row_cache.history import History, bytes_of, head_of
 from storage.shard import Snapshot
 
-log = structlog.stdlib.get_logger("heliograph.rows")
-
 NOTICE_INTERVAL_S: Final = 0.05  # at least
 PEER_INTERVAL_S: Final = 0.03  # for each receiver, so that a large cluster does not spend its time on notices
-NOTICE_INTERVAL_S_MAX: Final = 0.4
+NOTICE_INTERVAL_S_MAX: Final = 0.4  # also that of a busy node; restrictions must arrive within 2 s
 HEARTBEAT_INTERVAL_S: Final = 0.5  # also without changes, so that receivers know that they miss none
 VIEW_KEPT_S: Final = 3.0  # after a newer one was opened; meanwhile LMDB cannot reuse its pages
 VIEWS_MAX: Final = 400  # each takes one of LMDB's 1024 slots for readers
 WAIT_S: Final = 1.0  # for the position that a fetch names
 MESSAGE_BYTES: Final = 1 << 20  # a message ends after this size, which leaves a frame room for one more row
-SENDS_MAX: Final = 8  # unanswered notices to one node, which fetches what it has missed
-SEND_TIMEOUT_S: Final = 2.0
 
 
 class _View:
@@ -57,7 +51,7 @@ class _View:
 
 class Holder:
     def __init__(self, router: Router, carries: Callable[[bytes], bool]) -> None:
-        self.links: Peers | None = None
+        self.links: Links | None = None
         self.notice_bytes = self.served = 0
         self._router = router
         self._engine = engine = router.engine
@@ -68,7 +62,6 @@ class Holder:
         self._is_view_old = True
         self._announced: dict[int, int] = {}  # the index of the last notice
         self._changed: set[int] = set()  # since then
-        self._sending: dict[bytes, int] = {}
         self._is_recording = False
         self._woken = trio.Event()
         self._holdings.on_change(self._holdings_changed)
@@ -170,20 +163,20 @@ class Holder:
         """Send notices while rows are distributed, until cancelled."""
         heartbeat_at = 0.0
         try:
-            async with trio.open_nursery() as sends:
-                while True:
-                    if not self._holdings.is_distributed:
-                        self.close()
-                    elif self._changed or trio.current_time() >= heartbeat_at:
-                        if is_heartbeat := trio.current_time() >= heartbeat_at:
-                            heartbeat_at = trio.current_time() + aligned_delay_s(HEARTBEAT_INTERVAL_S)
-                        self._send(sends, self.notices(is_heartbeat))
-                        interval_s = min(PEER_INTERVAL_S * len(self._engine.peers), NOTICE_INTERVAL_S_MAX)
-                        await trio.sleep(max(NOTICE_INTERVAL_S, interval_s))
-                        continue
-                    self._woken = trio.Event()
-                    with trio.move_on_at(heartbeat_at if self._holdings.is_distributed else float("inf")):
-                        await self._woken.wait()
+            while True:
+                if not self._holdings.is_distributed:
+                    self.close()
+                elif self._changed or trio.current_time() >= heartbeat_at:
+                    if is_heartbeat := trio.current_time() >= heartbeat_at:
+                        heartbeat_at = trio.current_time() + aligned_delay_s(HEARTBEAT_INTERVAL_S)
+                    self._send(self.notices(is_heartbeat))
+                    interval_s = min(PEER_INTERVAL_S * len(self._engine.peers), NOTICE_INTERVAL_S_MAX)
+                    is_busy = self._engine.beat.is_on()
+                    await trio.sleep(NOTICE_INTERVAL_S_MAX if is_busy else max(NOTICE_INTERVAL_S, interval_s))
+                    continue
+                self._woken = trio.Event()
+                with trio.move_on_at(heartbeat_at if self._holdings.is_distributed else float("inf")):
+                    await self._woken.wait()
         finally:
             self.close()
 
@@ -216,23 +209,11 @@ class Holder:
     def _leads(self, partition: int) -> bool:
         return partition != META_PARTITION and self._engine.leads(partition)
 
-    def _send(self, sends: trio.Nursery, message: Notices) -> None:
-        """Send it to all nodes, also to holders by the layout, which may still wait for their rows."""
-        links = self.links
-        if links is not None and (message.leading or message.notices):
-            for node in self._engine.peers:
-                if links.reachable(node) and self._sending.get(node, 0) < SENDS_MAX:
-                    self._sending[node] = self._sending.get(node, 0) + 1
-                    sends.start_soon(self._send_to, links, node, message)
-
-    @without_portal
-    async def _send_to(self, links: Peers, node: bytes, message: Notices) -> None:
-        try:
-            await links.call(node, message, deadline_s=SEND_TIMEOUT_S)
-        except (PeerUnreachable, PeerSilent, PeerRefused) as error:
-            log.debug("notices_not_sent", peer=node.hex(), reason=str(error))
-        finally:
-            self._sending[node] -= 1
+    def _send(self, message: Notices) -> None:
+        """Send it to all nodes, also to holders by the layout, which may still wait for their rows. A node
+        that misses it sees the gap in the next one."""
+        if self.links is not None and (message.leading or message.notices):
+            self.links.broadcast(self._engine.peers, message)
 
 
 def _waits(wanted: Wanted) -> bool:

@@ -1,14 +1,19 @@
-"""What a like costs on three nodes, summed over them. Raising a budget takes a commit that gives the reason.
+"""What a like costs on all nodes of a cluster. Raising a budget takes a commit that gives the reason.
 
 Messages and syncs depend on time, so they are counted in the simulation. Real nodes show the entries.
 """
 
+from collections import Counter
+
 import pytest
 import trio
 
+from cluster.peers.client import Peer
 from cluster.replication import leader_tasks
+from cluster.simulation.network import Weather
+from cluster.simulation.scheduler import MS
 from tests.cluster.simulation.busy_cluster import BusyCluster
-from tests.node.cluster_fixture import running_cluster
+from tests.node.cluster_fixture import distributed_cluster, running_cluster
 from tests.node.test_cluster import well
 
 pytestmark = pytest.mark.budget
@@ -28,14 +33,18 @@ def costs(cluster):
 
 
 @pytest.mark.parametrize(
-    ("partitions", "clients", "pause_s", "seconds", "budgets"),
+    ("partitions", "clients", "pause_s", "delay_ms", "seconds", "budgets"),
     [
-        pytest.param(4, 1, 0.5, 20, {"messages": 24, "entries": 7, "syncs": 7}, id="seldom"),
-        pytest.param(64, 48, 0, 2, {"messages": 21, "entries": 6.5, "syncs": 1}, id="48 clients"),
+        pytest.param(4, 1, 0.5, 0, 20, {"messages": 18, "entries": 7, "syncs": 7}, id="seldom"),
+        pytest.param(64, 48, 0, 0, 2, {"messages": 14, "entries": 6.5, "syncs": 1}, id="48 clients"),
+        # Responses are late, as between slow machines. One round of heartbeats per entry would add eight.
+        pytest.param(64, 12, 0, 100, 10, {"messages": 17, "entries": 7.5, "syncs": 6}, id="slow"),
     ],
 )
-def test_simulated_likes_stay_within_their_budgets(partitions, clients, pause_s, seconds, budgets):
+def test_simulated_likes_stay_within_their_budgets(partitions, clients, pause_s, delay_ms, seconds, budgets):
     cluster = BusyCluster(partitions=partitions)
+    if delay_ms:
+        cluster.world.network.weather = Weather((delay_ms * MS, delay_ms * MS), stragglers=0)
     before = costs(cluster)
     cluster.start_clients(clients, pause_s=pause_s)
     cluster.run(seconds)
@@ -71,3 +80,38 @@ async def test_a_real_like_takes_two_entries(tmp_path, monkeypatch):
                 await user.call(method, f"/v1/posts/{post['id']}/like")
         # The margin is for elections and background tasks. One more entry would add three.
         assert 3 <= (await applied(members) - before) / (len(methods) * len(users)) < ENTRIES + 1
+
+
+@pytest.mark.slow
+async def test_a_like_with_distributed_rows_takes_at_most_four_requests(tmp_path, monkeypatch):
+    """One fetch and one comparison for the session, the like, and its delivery. Notices need no response."""
+    for name in (
+        "routing.read_index.COMPARE_TIMEOUT_S",
+        "routing.router.CONFIRM_TIMEOUT_S",
+        "routing.forwarding.DELIVERY_TIMEOUT_S",
+        "row_cache.fetcher.FIRST_TIMEOUT_S",
+    ):
+        monkeypatch.setattr(f"cluster.{name}", 30.0)
+    requests, call = Counter(), Peer.call
+
+    def counted(peer, request, deadline_s):
+        requests[type(request).__name__] += 1
+        requests["fetched deliveries"] += any(wanted.receives for wanted in getattr(request, "wanted", ()))
+        return call(peer, request, deadline_s)
+
+    async with distributed_cluster(tmp_path, "abcd") as members:
+        ada = await members[0].node.sign_up("ada")
+        path, methods = f"/v1/posts/{(await ada.post_photo())['id']}/like", ("POST", "DELETE") * 10
+        bob = await members[0].node.sign_up("bob")
+        await applied(members)
+        monkeypatch.setattr(Peer, "call", counted)
+        for member in members:
+            bob.node = member.node
+            for method in methods:
+                await bob.call(method, path)
+        likes = len(methods) * len(members)
+        assert likes <= sum(requests[name] for name in ("FetchRows", "CompareTerms", "Propose")) <= 4 * likes
+        # The margin is for elections and background tasks.
+        assert sum(requests[name] for name in ("ReadIndex", "Notices", "fetched deliveries")) < likes / 5, (
+            requests
+        )

@@ -5,7 +5,7 @@ import pytest
 from cluster.partition.outbox_relay import OutboxRelay
 from cluster.row_cache.holder import Holder
 from storage.ids import partition_of
-from tests.node.cluster_fixture import distributed_cluster
+from tests.node.test_absent_partitions import node_without_ada
 from tests.node.test_any_node import session_at
 from tests.node.test_consistent_reads import long_timeouts  # noqa: F401
 from tests.node.test_outages import eventually
@@ -18,7 +18,7 @@ async def marks_of(user, post, comment):
         (await user.call("GET", "/v1/feed"))["posts"][0]["liked_by_me"],
         (await user.call("GET", path))["liked_by_me"],
         (await user.call("GET", f"/v1/users/{post['user']['id']}/photos"))["photos"][0]["liked_by_me"],
-        (await user.call("GET", f"{path}/comments"))["comments"][0]["liked_by_me"],
+        (await user.call("GET", f"{path}/comments"))["comments"][0].get("liked_by_me", False),
         (await user.call("GET", status + post["id"]))["favourited"],
         (await user.call("GET", status + comment["id"]))["favourited"],
     ]
@@ -28,22 +28,20 @@ async def marks_of(user, post, comment):
 async def test_a_node_whose_copy_of_the_post_lags_shows_the_like(tmp_path, monkeypatch, started_nodes):
     for module in ("forwarding", "router"):
         monkeypatch.setattr(f"cluster.routing.{module}.DELIVERY_TIMEOUT_S", 30.0)
-    async with distributed_cluster(tmp_path, "abcd") as members:
-        ada, bob = await members[0].node.sign_up("ada"), await members[0].node.sign_up("bob")
-        home = partition_of(int(ada.id))
-        while partition_of(int(bob.id)) == home:
-            bob = await members[0].node.sign_up(f"{bob.name}b")
+    async with node_without_ada(tmp_path, started_nodes) as (ada, member, _):
+        bob = await ada.node.sign_up("bob")
+        while partition_of(int(bob.id)) == partition_of(int(ada.id)):
+            bob = await ada.node.sign_up(f"{bob.name}b")
         await bob.follow(ada)
         post = await ada.post_photo()
         comment = await ada.call("POST", f"/v1/posts/{post['id']}/comments", json={"text": "Mine"})
-        (at,) = [at for at, node in enumerate(started_nodes) if home in node.database.holdings.absent]
-        reader, writer = session_at(members[at].node, bob), session_at(members[at - 1].node, bob)
+        reader = session_at(member.node, bob)
         await eventually(lambda: reader.ask("GET", "/v1/feed"), lambda feed: '"comment_count":1' in feed.text)
         assert not any(await marks_of(reader, post, comment))
         monkeypatch.setattr(Holder, "_send", lambda *_: None)  # notices are late
         for method, is_liked in (("POST", True), ("DELETE", False)):
-            await writer.call(method, f"/v1/comments/{comment['id']}/like")
-            await writer.call(method, f"/v1/posts/{post['id']}/like")
+            await bob.call(method, f"/v1/comments/{comment['id']}/like")
+            await bob.call(method, f"/v1/posts/{post['id']}/like")
             assert await marks_of(reader, post, comment) == [is_liked] * 6
 
 

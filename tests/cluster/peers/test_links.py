@@ -131,3 +131,33 @@ async def test_a_stopped_node_is_lost_at_once_and_found_again(tmp_path):
             await nursery.start(again.links.run, listeners)
             await a.until(lambda: a.connections[-1] == (B, True))
             nursery.cancel_scope.cancel()
+
+
+@pytest.mark.parametrize("is_older", [False, True])
+async def test_only_an_older_node_answers_a_broadcast_and_the_link_ignores_that(
+    tmp_path, monkeypatch, is_older
+):
+    received, responses = [], []
+
+    def at_once(_sender, request):
+        received.append(request.partitions)
+        return Index(request.partitions)
+
+    async def in_a_task(sender, request):
+        return at_once(sender, request)
+
+    async with pair(tmp_path) as (a, b):
+        respond = b.links._acceptor._respond
+        monkeypatch.setattr(b.links._acceptor, "_respond", lambda *sent: responses.append(respond(*sent)))
+        b.links.serve(ReadIndex, in_a_task) if is_older else b.links.serve_at_once(ReadIndex, at_once)
+        a.links.broadcast((B, C), ReadIndex((1,)))
+        assert await a.links.call(B, ReadIndex((2,)), deadline_s=10) == Index((2,))
+        assert (sorted(received), len(responses)) == ([(1,), (2,)], 1 + is_older)
+
+
+async def test_a_bug_in_a_handler_without_a_task_ends_only_its_request(tmp_path):
+    async with pair(tmp_path) as (a, b):
+        b.links.serve_at_once(ReadIndex, lambda _, request: Index((request.partitions[0],)))
+        with pytest.raises(PeerRefused, match="IndexError"):
+            await a.links.call(B, ReadIndex(()), deadline_s=10)
+        assert await a.links.call(B, ReadIndex((2,)), deadline_s=10) == Index((2,))

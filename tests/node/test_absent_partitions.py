@@ -1,0 +1,59 @@
+"""How a busy node keeps its copy of a partition current: by shared confirmations, and by notices."""
+
+from contextlib import asynccontextmanager
+
+import pytest
+import trio
+
+from cluster.beat import Beat
+from cluster.row_cache.holder import Holder
+from node.social.keys import SITE_PARTITION
+from storage.ids import partition_of
+from tests.node.cluster_fixture import distributed_cluster
+from tests.node.test_outages import eventually
+
+pytestmark = pytest.mark.slow
+
+
+@asynccontextmanager
+async def node_without_ada(path, started_nodes):
+    """Yield Ada, at a node that holds her partition, and the member and the database that lack it."""
+    async with distributed_cluster(path, "abcd") as members:
+        ada = await members[0].node.sign_up("ada")
+        while (home := partition_of(int(ada.id))) == SITE_PARTITION:  # all nodes hold that one
+            ada = await members[0].node.sign_up(f"{ada.name}a")
+        (at,) = [at for at, node in enumerate(started_nodes) if home in node.database.holdings.absent]
+        ada.node = members[at - 1].node
+        yield ada, members[at], started_nodes[at].database
+
+
+async def test_readers_share_their_confirmations(tmp_path, monkeypatch, started_nodes):
+    for name in ("FIRST_TIMEOUT_S", "STALE_S"):
+        monkeypatch.setattr(f"cluster.row_cache.fetcher.{name}", 30.0)
+    async with node_without_ada(tmp_path, started_nodes) as (ada, member, database):
+        fetcher, home = database.row_cache.fetcher, partition_of(int(ada.id))
+        await member.until(lambda: fetcher.is_current(home))
+        monkeypatch.setattr(Holder, "_send", lambda *_: None)
+        await ada.node.sign_in(ada.name)
+        index, requests = fetcher.index(home), fetcher.requests
+        async with trio.open_nursery() as nursery:
+            for _ in range(100):
+                nursery.start_soon(fetcher.confirm, (home,), 30.0)
+        assert fetcher.index(home) > index
+        assert 2 <= fetcher.requests - requests < 20  # the first, all others, and those of background tasks
+
+
+async def test_a_deletion_arrives_although_its_notice_is_lost(tmp_path, monkeypatch, started_nodes):
+    async with node_without_ada(tmp_path, started_nodes) as (ada, member, _):
+        path, home = f"/v1/posts/{(await ada.post_photo())['id']}", partition_of(int(ada.id))
+        await eventually(lambda: member.node.http.get(path), lambda answer: answer.is_success)
+        send = Holder._send
+
+        def lose_changes(holder, message):
+            if all(notice.partition != home for notice in message.notices):
+                send(holder, message)
+
+        monkeypatch.setattr(Holder, "_send", lose_changes)
+        monkeypatch.setattr(Beat, "is_on", lambda _: True)
+        await ada.call("DELETE", path)
+        await eventually(lambda: member.node.http.get(path), lambda answer: answer.status_code == 404)
