@@ -191,10 +191,16 @@ class Journal:
         Raises JournalFull, and nothing has changed; JournalFailed.
         """
         self._check_open()
+        if not self.has_room(records, size):
+            self._add_segment(HEADER_BYTES + self._needed(records, size))
+
+    def has_room(self, records: int, size: int) -> bool:
+        """Return whether `make_room` would touch no file."""
         segment = self._segments[-1]
-        needed = _MARK_BYTES + records * (PREFIX_BYTES + VOTE_BYTES) + size + self._room
-        if segment.end + needed > segment.size:
-            self._add_segment(HEADER_BYTES + needed)
+        return segment.end + self._needed(records, size) <= segment.size
+
+    def _needed(self, records: int, size: int) -> int:
+        return _MARK_BYTES + records * (PREFIX_BYTES + VOTE_BYTES) + size + self._room
 
     def mark(self) -> int:
         """Write a mark after the last batch. Without it, start-up would mistake damage to this batch for an

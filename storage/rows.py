@@ -50,7 +50,7 @@ class Overlay:
     """Changes of a batch of commands that are not yet written to the write transaction `base`.
 
     If many commands of a batch change the same row, it is written only once. Call `savepoint` before each
-    command; `rollback` undoes all changes since then. Not thread-safe: only the shard's apply thread uses it.
+    command; `rollback` undoes all changes since then. Not thread-safe: one thread at a time may use it.
     """
 
     def __init__(self, base: BulkWriter) -> None:

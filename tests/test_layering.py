@@ -69,7 +69,7 @@ CORES = (
         f"storage/{name}.py"
         for name in (
             *("ids", "keys", "entries", "entry_offsets", "records", "rows", "memory_rows", "eviction"),
-            "part_list",
+            *("deferred_write", "part_list"),
         )
     ),
     "cluster/beat.py",

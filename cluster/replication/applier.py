@@ -167,6 +167,11 @@ class Applier:
     def finish(self, now: int, *, commit: bool = False) -> None:
         """Report the results of the applied entries, after or before their commit. `commit`: commit in any
         case, because a reader waits for it, or because the shard must pause or stop."""
+        if commit or not self.finish_without_commit(now):
+            self.commit(now)
+
+    def finish_without_commit(self, now: int) -> bool:
+        """Report the results if they need not wait for their commit. Returns False if `commit` is due."""
         settings, entries = self._settings, self._entries
         self._entries, self._finished_at = 0, now
         is_large = entries >= settings.early_results_from or self._is_busy()
@@ -175,14 +180,12 @@ class Applier:
         self._is_loaded = self._is_loaded or is_large or self._has_early
         is_awaited = bool(self._terms) or (not all(early) if self._has_early else bool(self._results))
         is_due = not self._is_loaded and now - self._committed_at >= settings.linger_ms
-        if commit or is_due or (is_awaited and not is_large):
-            self.commit(now)
-            return
+        if is_due or (is_awaited and not is_large):
+            return False
         self._report(committed=False)
-        if self._overlay is not None and (
-            now - self._opened_at > self._delay_ms or len(self._overlay) > settings.commit_rows
-        ):
-            self.commit(now)
+        return self._overlay is None or (
+            now - self._opened_at <= self._delay_ms and len(self._overlay) <= settings.commit_rows
+        )
 
     @property
     def _delay_ms(self) -> int:
@@ -202,7 +205,7 @@ class Applier:
 
     def commit(self, now: int) -> None:
         """Commit the open transaction, if there is one, and report that everything applied is readable."""
-        self._committed_at, self._is_loaded, self._has_early = now, False, False
+        self._committed_at, self._entries, self._is_loaded, self._has_early = now, 0, False, False
         written: Sequence[Iterable[bytes]] = ()
         indexes: dict[int, int] = {}
         if self._overlay is not None:

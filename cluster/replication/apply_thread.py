@@ -6,7 +6,8 @@ Other threads put committed entries and requests into its queue. The thread give
 
 import time
 from collections.abc import Callable, Iterable, Sequence
-from contextlib import AbstractContextManager
+from contextlib import AbstractContextManager, ExitStack
+from functools import partial
 from queue import Empty, SimpleQueue
 from threading import Event, Lock
 from typing import Final
@@ -16,13 +17,16 @@ from cluster.partition.keys import GROUPS, HEADS, HEADS_PARTITION, GroupRow
 from cluster.raft.messages import Configuration
 from cluster.raft.ready import Start
 from cluster.replication.applier import Applier, ApplyReport, ApplySettings, Installation, find_members
+from cluster.replication.loan import Loan
 from cluster.replication.log_recovery import LogGap, LogRecovery
 from cluster.replication.multiraft import Committed
+from storage.deferred_write import DeferredWrite
 from storage.journal import Journal
-from storage.rows import Overlay, Reader
+from storage.rows import BulkWriter, Overlay, Reader
 from storage.shard import FrozenShard, Shard, ShardDamaged, ShardFull, WriteTransaction
 
 ENTRIES_AT_ONCE_MAX: Final = 1024  # applied before results are returned: about 30 ms
+BORROWED_MS_MAX: Final = 5  # for which the event loop applies a batch; the thread gets the rest
 FULL_RETRY_S: Final = 0.5  # between two checks whether a full disk has space again
 
 TURN_TIMEOUT_S: Final = 0.05  # then a thread applies next to the other one, which may wait for its disk
@@ -67,8 +71,22 @@ class PatientStore:
         self.commit_seconds = 0.0
         self._shard = shard
         self._transaction: WriteTransaction | None = None
+        self._deferred: DeferredWrite | None = None
+        self._reads = ExitStack()  # the transaction below it
+        self.defers_next = False  # the next transaction must suit any thread
 
-    def begin(self) -> WriteTransaction:
+    @property
+    def is_tied_to_thread(self) -> bool:
+        return self._transaction is not None
+
+    def begin(self) -> BulkWriter:
+        if not self.defers_next:
+            return self._begin_in_lmdb()
+        self.defers_next = False
+        self._deferred = DeferredWrite(self._reads.enter_context(self._shard.reading()))
+        return self._deferred
+
+    def _begin_in_lmdb(self) -> WriteTransaction:
         """Begin a transaction once LMDB's map has enough space for it. A transaction that fills the map could
         only be aborted."""
         while True:
@@ -82,9 +100,13 @@ class PatientStore:
         return self._transaction
 
     def commit(self, rows: Overlay) -> None:
-        assert self._transaction is not None
         started = time.monotonic()
         rows.flush()
+        if self._deferred is not None:
+            self._reads.close()
+            self._begin_in_lmdb().write(self._deferred.changes)
+            self._deferred = None
+        assert self._transaction is not None
         transaction, self._transaction = self._transaction, None
         while True:
             try:
@@ -110,6 +132,7 @@ class PatientStore:
         return self._shard.reading()
 
     def abort(self) -> None:
+        self._reads.close()
         if self._transaction is not None:
             self._transaction.abort()
 
@@ -132,7 +155,9 @@ class ApplyThread:
         self._applier = Applier(number, self._store, partitions, settings, post, is_busy)
         self._report = report
         self._is_busy = is_busy
-        self._queue: SimpleQueue[_Item] = SimpleQueue()
+        self._queue: SimpleQueue[_Item | None] = SimpleQueue()  # None only ends a wait
+        self._loan = Loan(partial(self._queue.put, None))
+        self.is_called_by_loop = False  # set by the owner of the Raft thread's state, around `submit`
         # Two counters instead of one: `+=` is not atomic, so only one thread may change a counter.
         self._bytes_in = 0  # size of all submitted entries; changed by the Raft thread
         self._bytes_applied = 0  # size of those that are applied; changed by this thread
@@ -180,9 +205,34 @@ class ApplyThread:
         return {number: replica.head.applied for number, replica in self.partitions.items()}
 
     def submit(self, batch: list[Committed]) -> None:
-        """Apply these entries after all earlier ones. Only the Raft thread may call this."""
+        """Apply these entries after all earlier ones. Only the owner of the Raft cores may call this."""
+        if not (self.is_called_by_loop and self._try_in_loop(batch)):
+            self._enqueue(batch)
+
+    def _enqueue(self, batch: list[Committed]) -> None:
         self._bytes_in += _size(batch)
         self._queue.put(batch)
+
+    def _try_in_loop(self, batch: list[Committed]) -> bool:
+        self._store.defers_next = True  # if the thread gets this batch, it can still lend the next one
+        return self._loan.borrow(partial(self._apply_in_loop, batch))
+
+    def _apply_in_loop(self, batch: list[Committed]) -> bool:
+        """Apply entries without a wait and without a write. Returns False if the thread must do it."""
+        applier, began = self._applier, _now()
+        if self.backlog_bytes or self._store.is_tied_to_thread or applier.is_installing:
+            return False
+        self._store.defers_next, deadline = True, applier.deadline
+        for at, run in enumerate(batch):
+            if _now() - began > BORROWED_MS_MAX:
+                self._enqueue(batch[at:])
+                return True
+            self._report(applier.apply((run,), began))
+        if not applier.finish_without_commit(_now()):
+            self._queue.put(_CommitNow())
+        elif deadline is None:
+            self._queue.put(None)  # the thread waits without a timeout
+        return True
 
     def install(self, installation: Installation) -> None:
         self._queue.put(installation)
@@ -232,16 +282,15 @@ class ApplyThread:
 
     def _next(self) -> _Item | None:
         """Wait for the next item of the queue. Returns None at once if the queue is empty and a snapshot is
-        being installed, so that `loop` continues the installation."""
+        being installed, so that `loop` continues the installation; and if the deadline has changed."""
         if self._applier.is_installing and self._queue.empty():
             return None
         deadline = self._applier.deadline
-        if deadline is None:
-            return self._queue.get()
+        timeout_s = None if deadline is None else max(0, deadline - _now()) / 1000
         try:
-            return self._queue.get(timeout=max(0, deadline - _now()) / 1000)
+            return self._loan.lend_while_waiting(self._queue, timeout_s)
         except Empty:
-            return _CommitNow()
+            return _CommitNow() if self._applier.deadline == deadline else None
 
     def _apply(self, batch: list[Committed]) -> _Item | None:
         """Apply this batch together with those that follow it in the queue, up to a limit. If they are
@@ -268,10 +317,10 @@ class ApplyThread:
             if isinstance(item, list):
                 batch = batch + item
                 entries += sum(len(run.entries) for run in item)
-                continue
-            end = item
-            if not isinstance(item, _CommitNow):
-                break
+            elif item is not None:
+                end = item
+                if not isinstance(item, _CommitNow):
+                    break
         return batch, end
 
     def _freeze(self, pause: Pause) -> None:
@@ -287,7 +336,8 @@ def _now() -> int:
 
 
 def _size(batch: list[Committed]) -> int:
-    return sum(sum(map(len, run.entries)) for run in batch)
+    """Return more than 0 even for empty entries, so that a backlog of them shows."""
+    return sum(1 + sum(map(len, run.entries)) for run in batch)
 
 
 def load_partitions(

@@ -372,9 +372,10 @@ class Engine:
     ) -> None:
         """Propose a command of a background task, and call `done` or `failed` later. PROPOSALS_MAX does not
         apply to it. If the disk is full, the command waits for space."""
-        self._submit(
-            Proposal(partition, commands.encode(command), done or _ignore, failed or _ignore, waits=True)
-        )
+        data = commands.encode(command)
+        proposal = Proposal(partition, data, done or _ignore, failed or _ignore, waits=True)
+        proposal.is_delivery = isinstance(command, commands.Deliver)
+        self._submit(proposal)
 
     def _submit(self, proposal: Proposal) -> None:
         size = len(proposal.data)

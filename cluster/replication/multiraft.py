@@ -89,7 +89,7 @@ class Proposal:
     without waiting for them, so the result need not wait for the commit of the shard.
     """
 
-    __slots__ = ("data", "done", "early", "failed", "partition", "term", "waits")
+    __slots__ = ("data", "done", "early", "failed", "is_delivery", "partition", "term", "waits")
 
     def __init__(
         self,
@@ -109,6 +109,7 @@ class Proposal:
         self.term = term
         self.waits = waits
         self.early = early
+        self.is_delivery = False  # of messages between partitions
 
 
 class Question:

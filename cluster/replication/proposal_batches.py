@@ -22,7 +22,7 @@ class ProposalBatches(trio.abc.Instrument):
     """`propose` gets the commands in the order in which they were added. `in_progress` returns how many
     commands a batch may wait for, including its own."""
 
-    def __init__(self, propose: Callable[[Proposal], None], in_progress: Callable[[], int]) -> None:
+    def __init__(self, propose: Callable[[list[Proposal]], None], in_progress: Callable[[], int]) -> None:
         self._in_progress = in_progress
         self._timer = trio.CancelScope()  # ends the wait for earlier commands
         self._propose = propose
@@ -42,8 +42,8 @@ class ProposalBatches(trio.abc.Instrument):
         """Hand over all commands now."""
         proposals, self._proposals, self._size_when_idle = self._proposals, [], 0
         self._timer.deadline = math.inf
-        for proposal in proposals:
-            self._propose(proposal)
+        if proposals:
+            self._propose(proposals)
 
     async def run(self) -> None:
         """Hand over batches until cancelled. Call `flush` afterwards."""

@@ -12,12 +12,15 @@ import trio
 
 from cluster.beat import BEAT_S, Beat
 from cluster.portals import without_portal
+from cluster.replication.applier import EARLY_COMMANDS_MIN
 from cluster.replication.loop_watch import LoopWatch
 from cluster.replication.multiraft import Proposal, Question
 from cluster.replication.proposal_batches import ProposalBatches
 from cluster.replication.raft_thread import RaftThread
 
 ROUNDS_MAX: Final = 3  # of the event loop, for which a beat waits, so that it includes what has just arrived
+IN_LOOP_BYTES_MAX: Final = 16 << 10  # of a batch that the event loop takes itself: about 200 likes
+IN_LOOP_S: Final = 0.1  # for which it does so after several clients have written together
 
 
 class RaftInput:
@@ -29,10 +32,9 @@ class RaftInput:
         self.beat = Beat(monotonic, self._set_timer)
         self.loop_watch = LoopWatch()
         self._has_peers = False
-        self._batches = ProposalBatches(
-            lambda proposal: self.thread.propose(proposal), lambda: 0 if self._has_peers else in_progress()
-        )
+        self._batches = ProposalBatches(self._propose_batch, lambda: 0 if self._has_peers else in_progress())
         self._timer = trio.CancelScope()
+        self._in_loop_until = 0.0
 
     def set_peers(self, nodes: frozenset[bytes]) -> None:
         self._has_peers = bool(nodes)
@@ -45,6 +47,21 @@ class RaftInput:
             self._batches.flush()  # commands from before the beat
         else:
             self._batches.add(proposal)
+
+    def _propose_batch(self, proposals: list[Proposal]) -> None:
+        if self._has_peers or not self._suits_loop(proposals) or not self.thread.propose_in_loop(proposals):
+            for proposal in proposals:
+                self.thread.propose(proposal)
+
+    def _suits_loop(self, proposals: list[Proposal]) -> bool:
+        """The event loop takes short commands with early results, and then the deliveries of their messages.
+        All others need the apply thread anyway, for the commit before their result."""
+        is_short = all(proposal.early or proposal.is_delivery for proposal in proposals)
+        if not is_short or sum([len(proposal.data) for proposal in proposals]) > IN_LOOP_BYTES_MAX:
+            return False
+        if sum([proposal.early for proposal in proposals]) >= EARLY_COMMANDS_MIN:
+            self._in_loop_until = monotonic() + IN_LOOP_S
+        return monotonic() < self._in_loop_until
 
     def ask(self, question: Question) -> None:
         self._batches.flush()  # the question comes after earlier commands

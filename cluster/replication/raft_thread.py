@@ -20,6 +20,7 @@ from typing import Any, Final
 from cluster.gossip.fan_out import FanOutStatistics
 from cluster.raft.messages import Install
 from cluster.replication.apply_thread import ApplyThread
+from cluster.replication.loan import Loan
 from cluster.replication.multiraft import RARE_HEARTBEAT_TICKS, TICK_MS, MultiRaft, Proposal, Question
 from cluster.replication.raft_counts import RaftCounts
 from cluster.replication.replicator import Frame, RaftReport, Replicator, Request
@@ -37,6 +38,10 @@ FRAMES_WAITING_BYTES_MAX: Final = 64 << 20
 BACKLOG_BYTES_MAX: Final = 64 << 20
 BACKLOG_POLL_S: Final = 0.02  # between two checks of the backlog
 FULL_RETRY_S: Final = 0.5  # between two checks whether a full disk has space again
+
+
+def _nothing() -> None:
+    """The request that only ends the thread's wait."""
 
 
 class _Stop:
@@ -72,6 +77,11 @@ class RaftThread:
         self._replicator = Replicator(
             groups, journal, shards, applied_indexes, post, self._queue.put, clock_ms, install_steps, random
         )
+        self._wake = partial(self._queue.put, _nothing)
+        self._loan = Loan(self._wake)
+        self._unwritten: list[Record] | None = None  # of a batch that the event loop has begun
+        self._is_written = False  # that batch is, and whoever owns the cores next completes it
+        self._offer = lambda: post(RaftReport(called=[self._continue_in_loop]))
         # Two counters instead of one: `+=` is not atomic, so only one thread may change a counter.
         self._frames_in = self._frame_bytes_in = 0  # put into the queue by the event loop
         self._frames_out = self._frame_bytes_out = 0  # taken out by this thread
@@ -164,6 +174,43 @@ class RaftThread:
         """Set whether segments are released even if an unreachable follower may need them."""
         self._replicator.saves_space = saves
 
+    # --- in the event loop of a single node: see `cluster.replication.loan` ------------------------------
+    def propose_in_loop(self, proposals: list[Proposal]) -> bool:
+        """Append the commands to their logs, for the thread to write. Returns False if it must do both."""
+        return self._loan.borrow(partial(self._begin_batch, proposals))
+
+    def _begin_batch(self, proposals: list[Proposal]) -> bool:
+        replicator, size = self._replicator, sum([len(proposal.data) for proposal in proposals])
+        has_batch = self._unwritten is not None or self._is_written
+        if has_batch or not self._queue.empty() or self.lack or replicator.holds_commands:
+            return False
+        if not self._journal.has_room(len(proposals), size):
+            return False
+        replicator.turn(proposals, is_tick=False)
+        self._unwritten = replicator.next_records()
+        self._wake()
+        return True
+
+    def _continue_in_loop(self) -> None:
+        self._loan.borrow(self._complete_batch)  # otherwise the thread is at work, and completes it
+
+    def _complete_batch(self) -> bool:
+        if not self._is_written:
+            return False
+        self._is_written, replicator = False, self._replicator
+        replicator.synced()
+        for shard in self._shards:
+            shard.is_called_by_loop = True
+        while (records := replicator.next_records()) == []:
+            replicator.synced()
+        for shard in self._shards:
+            shard.is_called_by_loop = False
+        replicator.report()
+        if records is not None:
+            self._unwritten = records
+            self._wake()
+        return True
+
     # --- the thread ------------------------------------------------------------------------------------
     def save_recovered(self) -> None:
         """Save the Raft state that was recovered from the journal. Call this before the thread starts, so
@@ -205,6 +252,16 @@ class RaftThread:
         if empty_ticks == RARE_HEARTBEAT_TICKS - 1:
             self._align_heartbeats()
         requests, is_running = self._next_requests(empty_ticks)
+        if self._unwritten is not None:
+            records, self._unwritten, self._is_written = self._unwritten, None, True
+            if records:
+                self._write(records)
+            if is_running and requests == [_nothing] and self._queue.empty():
+                self._next_tick = time.monotonic() + TICK_S  # without peers, ticks only make groups quiet
+                return True
+        if self._is_written:
+            self._is_written = False
+            self._replicator.synced()
         now = time.monotonic()
         is_late = now >= self._next_tick and self._is_late(self._next_tick + empty_ticks * TICK_S)
         while empty_ticks and now >= self._next_tick:  # the thread has slept through them
@@ -243,7 +300,9 @@ class RaftThread:
         size = 0
         queue = self._queue
         try:
-            item = queue.get(timeout=self._queue_timeout(empty_ticks))
+            item = self._loan.lend_while_waiting(
+                queue, self._queue_timeout(empty_ticks), self._offer if self._is_written else None
+            )
         except Empty:
             return requests, True
         while True:

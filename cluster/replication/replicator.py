@@ -70,7 +70,7 @@ class RaftReport(msgspec.Struct):
     failed: list[tuple[Proposal | Question, Exception]] = []
     snapshots: list[tuple[int, NeedSnapshot]] = []  # to be sent: partition, request
     bad_frames: list[tuple[bytes, Exception]] = []  # could not be decoded: sender, error
-    called: list[Callable[[], None]] = []  # callbacks of installed snapshots, to be called
+    called: list[Callable[[], None]] = []  # to be called, such as the callbacks of installed snapshots
 
 
 class Shard(Protocol):
