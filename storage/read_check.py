@@ -52,9 +52,11 @@ def _from(cursor: Any, key: bytes) -> bytes:
 
 
 def check_absent(transaction: Any, keys: Iterable[bytes]) -> None:
-    """Raise ShardDamaged unless it is certain that no row has any of these keys."""
-    for key in keys:
-        if find_gap(transaction, key)[1] == key:
+    """Raise ShardDamaged unless it is certain that no row has any of these keys. Keys in the same gap share
+    its proof."""
+    after = b""
+    for key in sorted(keys):
+        if key >= after and (after := find_gap(transaction, key)[1]) == key:
             raise ShardDamaged(f"one lookup finds key {key.hex()}, another does not")
 
 

@@ -13,7 +13,6 @@ from contextlib import suppress
 from functools import partial
 from typing import Final
 
-from cluster.members import meta_rows
 from cluster.partition.keys import META_PARTITION
 from node.http.conditions import SAFE
 from node.http.request import STALE_HEADER, Request
@@ -88,9 +87,8 @@ def remember_write(node: ReadNode, request: Request) -> None:
     a cookie, because forms cannot keep a token, and scripts lose theirs with the page."""
     if request.signed is None or not isinstance(node, Node) or node.database.is_single_node:
         return
-    with node.database.read() as rows:
-        if meta_rows.edges(rows):
-            request.last_headers = partial(_name_write, node.database, request, request.signed.user)
+    if node.database.has_edges():
+        request.last_headers = partial(_name_write, node.database, request, request.signed.user)
 
 
 def _name_write(database: Database, request: Request, user: int) -> list[tuple[str, str]]:

@@ -82,13 +82,19 @@ class RequestChecks:
         own: Sequence[int] = (partition_of(claims.user_id),) if claims else ()
         if request.method in SAFE and node.database.is_single_node:
             own = node.database.shards  # a single node shows all writes that it has acknowledged
-        must_wait = not node.database.shows_all(own) or request.header("heliograph-token") is not None
+        token = request.header("heliograph-token")
+        keys: Sequence[bytes] = ()  # the only rows that the route needs; none if it needs the whole partition
+        if claims is not None and route.reads_only_session and isinstance(node, Node):
+            keys = _session_keys(claims)
+            must_wait = not node.database.can_write_after(token, keys)
+        else:
+            must_wait = token is not None or not node.database.shows_all(own)
         if not must_wait and (claims is None or self._has_session(route, request, claims)):
             return
         # Checked before anything waits, because a waiting request costs everybody a commit.
         if limit := _limit_of(route, request):
             node.limits.check(limit, [f"user:{claims.user_id}" if claims else request.address], now_s())
-        needs_no_leader = claims is not None and await self._needs_no_leader(route, request, claims, own)
+        needs_no_leader = claims is not None and await self._needs_no_leader(route, request, own)
         if claims is not None and needs_no_leader and self._has_session(route, request, claims):
             return
         if (
@@ -97,7 +103,6 @@ class RequestChecks:
             and isinstance(node, Node)
             and not node.database.is_single_node
         ):
-            keys = _session_keys(claims) if route.reads_only_session else ()
             await node.database.router.confirm_for_write(own[0], keys)
             own = ()
         is_current = await consistency.catch_up(node, request, own)
@@ -114,16 +119,10 @@ class RequestChecks:
         check_scope(route, request.signed)
         return True
 
-    async def _needs_no_leader(
-        self, route: Route, request: Request, claims: Claims, own: Sequence[int]
-    ) -> bool:
+    async def _needs_no_leader(self, route: Route, request: Request, own: Sequence[int]) -> bool:
         """Return whether this node's copy is new enough, if it has the session."""
         if not route.needs_newest and request.header("heliograph-token") is None:
             return self._node.database.is_current(own)
-        if route.reads_only_session and isinstance(self._node, Node) and self._node.database.is_single_node:
-            return self._node.database.can_write_after(
-                request.header("heliograph-token"), _session_keys(claims)
-            )
         is_privileged = route.admins_only or route.moderators_only
         return not is_privileged and await consistency.shows_own_writes(self._node, request)
 

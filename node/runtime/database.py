@@ -12,6 +12,7 @@ import msgspec
 import trio
 from blake3 import blake3
 
+from cluster.members import meta_rows
 from cluster.partition import mailbox
 from cluster.partition.commands import Refused
 from cluster.partition.keys import META_PARTITION
@@ -134,6 +135,7 @@ class Database:
         self.shards = range(shard_count)
         self.activity = Activity(router.engine)
         self._partitions = frozenset(router.engine.partitions) - {META_PARTITION}
+        self._edges = -1, False  # the version of the meta group at the last `has_edges`, and the result
 
     @overload
     async def do(
@@ -225,6 +227,13 @@ class Database:
     def is_in_step(self) -> bool:
         """Whether this is an edge node that is known to be at most seconds behind."""
         return self.router.is_in_step
+
+    def has_edges(self) -> bool:
+        """Return whether the cluster has edge nodes; cached, because every write needs it."""
+        if (version := self.version(META_PARTITION)) != self._edges[0]:
+            with self.read() as rows:
+                self._edges = version, bool(meta_rows.edges(rows))
+        return self._edges[1]
 
     @property
     def level(self) -> int:

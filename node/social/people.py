@@ -128,7 +128,7 @@ def rfc3339(at_ms: int) -> str:
     """Format Unix milliseconds as `2027-01-15T08:00:00.000Z`, without a float. Times before 1970 or after
     9999 become the nearest possible one: what somebody has stored must not break a list for others."""
     seconds, milliseconds = divmod(min(max(at_ms, 0), TIME_MS_MAX), 1000)
-    return f"{datetime.fromtimestamp(seconds, UTC):%Y-%m-%dT%H:%M:%S}.{milliseconds:03d}Z"
+    return f"{datetime.fromtimestamp(seconds, UTC).isoformat()[:19]}.{milliseconds:03d}Z"
 
 
 # --- signing in ----------------------------------------------------------------------------------------

@@ -113,9 +113,8 @@ class SearchTables:
             batch.pause()
         if batch.posts:
             update.posts(batch)
-        for comment in batch.comments:
-            update.comment(comment)
-            batch.pause()
+        if batch.comments:
+            update.comments(batch)
         update.vocabulary()
 
 
@@ -346,22 +345,30 @@ class _Update:
             self._run(f"DELETE FROM search_{kind} WHERE id = ?", (number,))
 
     # --- comments --------------------------------------------------------------------------------------
-    def comment(self, number: int) -> None:
-        of = COMMENT_POSTS.get(self._rows, CommentPostKey(number))
-        comment = COMMENTS.get(self._rows, CommentKey(of.post, number)) if of else None
-        post = self._find_post(of.post) if of and comment else None
-        old = self._words_of("comments", number)
+    def comments(self, batch: Batch) -> None:
+        """Update the comments of a batch, which share their reads and statements."""
+        rows, known = self._rows, self._among("search_comments", batch.comments)
+        places = COMMENT_POSTS.get_many(rows, map(CommentPostKey, batch.comments))
+        posts = set(filter(self._find_post, {of.post for of in places.values()}))
+        keys = {
+            key.comment: CommentKey(of.post, key.comment) for key, of in places.items() if of.post in posts
+        }
+        stored = COMMENTS.get_many(rows, keys.values())
         # The author's partition may be absent, but that of the comment knows its origin too.
-        origin = self._rows.get(RemoteObjectKey(partition_of(number), number).encode())
-        if of is None or comment is None or post is None or origin is not None:
-            if old is not None:
+        origins = {RemoteObjectKey(partition_of(number), number).encode(): number for number in keys}
+        remote = {origins[key] for key in rows.get_many(origins)}
+        added: list[tuple[int, int, int]] = []
+        for number in dict.fromkeys(batch.comments):
+            comment = stored.get(keys[number]) if number in keys and number not in remote else None
+            old = self._words_of("comments", number) if number in known else None
+            if comment is not None:
+                self._replace_words("comments", number, old, " ".join(words(comment.text)))
+                if number not in known:
+                    added.append((number, keys[number].post, comment.author))
+            elif number in known:
                 self._remove_comment(number, old)
-        elif old is None:
-            new = " ".join(words(comment.text))
-            self._run("INSERT INTO search_comments VALUES (?, ?, ?)", (number, of.post, comment.author))
-            self._replace_words("comments", number, None, new)
-        elif (new := " ".join(words(comment.text))) != old:
-            self._replace_words("comments", number, old, new)
+            batch.pause()
+        self._run_many("INSERT INTO search_comments VALUES (?, ?, ?)", added)
 
     def _remove_comment(self, number: int, old: str | None) -> None:
         self._replace_words("comments", number, old, None)

@@ -81,7 +81,7 @@ async def add_comment(
         caller = caller_of(node, request, retry)
         added = await actions.add_comment(caller, post_id, body.text, reply_to, early=True)
     with node.database.read() as rows:
-        author = short_users(rows, [viewer], node.avatar_url)[viewer]
+        author = short_users(node.hot.over(rows), [viewer], node.avatar_url)[viewer]
     at, thread = rfc3339(added.created_ms), str(added.thread) if added.thread else None
     return render(CommentView(str(added.id), str(post_id), author, body.text, at, added.is_held, thread), 201)
 
