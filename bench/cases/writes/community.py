@@ -12,6 +12,7 @@ from bench.content.api_content import CLIENTS, PHOTO_BYTES, PHOTO_SIZE, User, ca
 from bench.content.pictures import BOUNDARY, multipart, photograph_of, unlike
 
 MIX: Final = {"like": 70, "comment": 12, "message": 10, "follow": 6, "post": 2}  # in percent
+MIXED: Final = "mixed write"
 TEXT: Final = msgspec.json.encode({"text": "What a light on the water this morning."})
 
 
@@ -53,13 +54,10 @@ class Writes:
         self._photo = photograph_of(PHOTO_BYTES, PHOTO_SIZE)
         self._given: set[tuple[str, str]] = set()  # the user and the path of each like and follow
 
-    def like(self, node: int) -> bytes:
-        return self._request(node, "like")
-
-    def mixed(self, node: int) -> bytes:
-        return self._request(node, *self._chance.choices(list(MIX), list(MIX.values())))
-
-    def _request(self, node: int, kind: str) -> bytes:
+    def request(self, kind: str, node: int) -> bytes:
+        """`kind` is MIXED, or one of MIX."""
+        if kind == MIXED:
+            (kind,) = self._chance.choices(list(MIX), list(MIX.values()))
         member = self._chance.choice(self.members[node :: self.nodes])
         while (other := self._chance.choice(self.members)).user.id in (member.user.id, member.friend):
             pass

@@ -9,6 +9,7 @@ from statistics import median
 from typing import Final
 
 from bench.cases.writes import community
+from bench.cases.writes.community import MIXED
 from bench.cases.writes.site_under_load import FLAGS, Outcome, Round, Site
 from bench.measure import percentile
 from bench.registry import Run
@@ -21,8 +22,11 @@ CLIENTS: Final = 16  # of each node; twice as many on slow machines
 CHORES_S: Final = 10.0  # rounds for CPU time last a multiple of this, to have their share of deferred work
 OVERLOAD_TIMES: Final = 5
 OVERLOAD_NODES: Final = 6
-CPU_GOAL: Final = at_least(1.6)  # for a like on three nodes, relative to commit 56f4824c
-LATENCY_GOAL: Final = at_least(0.95)  # no worse, within the noise of the measurement
+BOTH_VERSIONS_MAX: Final = 6  # nodes; more need all cores, and the other version's would idle next to them
+# Relative to commit 56f4824c: CPU time by nodes and kind of write, and likes by slow nodes against its one.
+CPU_GOALS: Final = {(1, "like"): at_most(0.75), (1, "comment"): at_most(0.75), (3, "like"): at_most(0.45)}
+RATE_GOALS: Final = {6: at_least(1.5), 12: at_least(2.5)}
+LATENCY_GOAL: Final = at_most(1.05)  # no worse, within the noise of the measurement
 COUNTS: Final = {
     "Raft messages": "heliograph_raft_messages_total",
     "entries": "heliograph_commands_applied_total",
@@ -51,21 +55,29 @@ def measure(run: Run) -> list[Row]:
     with cli_node.running(trees[0], folder / "content", flags=FLAGS) as node:
         members = community.create(node.port, users * sizes[-1])
     rows: list[Row] = []
-    with ExitStack() as stack:
-        sites = [Site(stack, tree, node.data, folder / str(number)) for number, tree in enumerate(trees)]
+    with ExitStack() as stack, ExitStack() as other:
+        singles = [Site(stack, tree, node.data, folder / f"single-{n}") for n, tree in enumerate(trees)]
+        sites = [Site(other, tree, node.data, folder / "other") for tree in trees[:-1]]
+        sites.append(Site(stack, trees[-1], node.data, folder / "this"))
+        for site in singles:
+            site.grow(1, members[:users])
         for size in sizes:
+            if size > BOTH_VERSIONS_MAX:
+                other.close()
+                del sites[:-1]
             for site in sites:
                 site.grow(size, members[: users * size])
-            rows += _Size(run, sites).rows(has_overload=size == min(OVERLOAD_NODES, sizes[-1]))
+            rows += _Size(run, sites, singles).rows(has_overload=size == min(OVERLOAD_NODES, sizes[-1]))
     shutil.rmtree(folder)  # after a failure, the logs of the nodes stay
     return rows
 
 
 class _Size:
-    """The measurements with the present number of nodes. The last site has this version."""
+    """The measurements with the present number of nodes. The last site has this version, and so has the
+    last of the `singles`, which stay at one node."""
 
-    def __init__(self, run: Run, sites: Sequence[Site]) -> None:
-        self._run, self._sites = run, sites
+    def __init__(self, run: Run, sites: Sequence[Site], singles: Sequence[Site]) -> None:
+        self._run, self._sites, self._singles = run, sites, singles
         self._size = len(sites[0].nodes)
 
     def rows(self, *, has_overload: bool) -> Iterator[Row]:
@@ -75,14 +87,18 @@ class _Size:
         if self._size <= 3:
             alone = self._in_turn(Round(seconds / 50, 0.0, 1, nodes=1), run.size(51, quick=19, tiny=1))
             yield from self._cost("latency of a single client's like", alone, _latency_ms, LATENCY_GOAL)
-        for name, is_mixed in (("like", False), ("mixed write", True)):
-            goal = CPU_GOAL if self._size == 3 and not is_mixed else None
-            load = Round(seconds, warm_s, clients, is_mixed)
+        for kind in ("like", "comment", MIXED) if self._size == 1 else ("like", MIXED):
+            goal = CPU_GOALS.get((self._size, kind))
+            load = Round(seconds, warm_s, clients, kind)
             fast = self._in_turn(load, run.size(5, quick=3, tiny=1) if goal else rounds)
-            yield from self._cost(f"CPU time of a {name}", fast, _cpu_ms, goal)
-            load = Round(run.size(seconds, quick=6.0, tiny=seconds), warm_s, 2 * clients, is_mixed, SLICES)
-            slow = self._in_turn(load, rounds)
-            yield self._row(f"{name}s on slow machines", "/s", slow, _rate)
+            yield from self._cost(f"CPU time of a {kind}", fast, _cpu_ms, goal)
+            if kind == "comment":
+                continue
+            load = Round(run.size(seconds, quick=6.0, tiny=seconds), warm_s, 2 * clients, kind, SLICES)
+            singles = self._singles if self._size > 1 else ()
+            slow = self._in_turn(load, rounds, singles)
+            yield self._row(f"{kind}s on slow machines", "/s", slow[len(singles) :], _rate)
+            yield from self._gains(slow[-1], slow[: len(singles)], kind)
         if has_overload:
             load = load._replace(seconds=run.size(120.0, quick=10.0, tiny=0.2))
             load = load._replace(rate=OVERLOAD_TIMES * max(1.0, median(map(_rate, slow[-1]))))
@@ -98,8 +114,15 @@ class _Size:
             ):
                 yield Row(run.benchmark, f"… {what} in these {load.seconds:g} s", "", count, at_most(0))
 
-    def _in_turn(self, load: Round, rounds: int) -> list[Rounds]:
-        return list(zip(*([site.measure(load) for site in self._sites] for _ in range(rounds)), strict=True))
+    def _in_turn(self, load: Round, rounds: int, before: Sequence[Site] = ()) -> list[Rounds]:
+        sites = *before, *self._sites
+        return list(zip(*([site.measure(load) for site in sites] for _ in range(rounds)), strict=True))
+
+    def _gains(self, cluster: Rounds, singles: Sequence[Rounds], kind: str) -> Iterator[Row]:
+        goals = {"this": None, "the other": RATE_GOALS.get(self._size) if kind == "like" else None}
+        for (version, goal), single in zip(goals.items(), reversed(singles), strict=False):
+            ratio = median(map(_rate, cluster)) / max(1.0, median(map(_rate, single)))
+            yield Row(self._run.benchmark, f"… relative to one node of {version} version", "×", ratio, goal)
 
     def _row(
         self, what: str, unit: str, versions: Sequence[Rounds], value: Callable[[Outcome], float]
@@ -115,8 +138,8 @@ class _Size:
     ) -> Iterator[Row]:
         yield self._row(what, "ms", versions, cost_ms)
         if len(versions) > 1:
-            ratio = median(cost_ms(other) / cost_ms(this) for other, this in zip(*versions, strict=True))
-            yield Row(self._run.benchmark, "… times less than the other version", "×", ratio, goal)
+            ratio = median(cost_ms(this) / cost_ms(other) for other, this in zip(*versions, strict=True))
+            yield Row(self._run.benchmark, "… relative to the other version", "×", ratio, goal)
 
 
 def describe(rounds: Rounds) -> str:

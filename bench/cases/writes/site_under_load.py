@@ -4,6 +4,7 @@ import shutil
 from collections import Counter
 from collections.abc import Sequence
 from contextlib import ExitStack, closing, nullcontext
+from functools import partial
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -29,7 +30,7 @@ class Round(NamedTuple):
     seconds: float
     warm_s: float
     clients: int  # of each node
-    is_mixed: bool = False  # otherwise only likes
+    kind: str = "like"  # as in `Writes.request`
     slices: int = 1  # each node runs in one of so many
     rate: float = 0.0  # as in `ClusterLoad`
     nodes: int | None = None  # that have clients; by default all
@@ -76,7 +77,7 @@ class Site:
 
     def measure(self, load: Round) -> Outcome:
         pids, ports = [node.pid for node in self.nodes], [node.port for node in self.nodes[: load.nodes]]
-        write = self._writes.mixed if load.is_mixed else self._writes.like
+        write = partial(self._writes.request, load.kind)
         before = cli_node.metrics(self.nodes)
         with (
             closing(ClusterLoad(ports, load.clients, write, load.rate)) as clients,
