@@ -116,6 +116,6 @@ def decode(data: bytes) -> Message:
         raise msgspec.DecodeError(f"{len(data)} bytes: expected at most {MESSAGE_BYTES_MAX}")
     try:
         message: Message = _decode(data)
-    except UnicodeDecodeError as error:  # msgspec does not convert it
+    except (UnicodeDecodeError, RecursionError) as error:  # msgspec does not convert them
         raise msgspec.DecodeError(str(error)) from None
     return message

@@ -95,7 +95,7 @@ def decode_refusal(data: bytes) -> Refusal:
 def _decoded(decode: Callable[[bytes], Any], data: bytes) -> Any:
     try:
         return decode(data)
-    except UnicodeDecodeError as error:  # msgspec does not convert it
+    except (UnicodeDecodeError, RecursionError) as error:  # msgspec does not convert them
         raise msgspec.DecodeError(str(error)) from None
 
 

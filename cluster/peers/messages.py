@@ -585,5 +585,5 @@ def decode_messages(data: bytes | memoryview) -> DecodedFrame:
 def _decoded(decode: Callable[[bytes | memoryview], Any], data: bytes | memoryview) -> Any:
     try:
         return decode(data)
-    except UnicodeDecodeError as error:  # msgspec does not convert it
+    except (UnicodeDecodeError, RecursionError) as error:  # msgspec does not convert them
         raise msgspec.DecodeError(str(error)) from None
