@@ -52,6 +52,7 @@ class Fetcher:
         self._behind: dict[int, int] = {}  # copies that have missed a notice, with its index
         self._woken = trio.Event()
         self._confirmations = SharedRequests(self._confirm_at)
+        holdings.leader_listeners.append(self._leader_changed)
         holdings.on_change(self._holdings_changed)
         self._holdings_changed(holdings.absent)
 
@@ -61,6 +62,9 @@ class Fetcher:
             self._next_offsets.pop(partition, None)
             if self.copies.pop(partition, None) is None and partition in self._holdings.absent:
                 self.copies[partition] = Copy()
+
+    def _leader_changed(self, partition: int) -> None:
+        self._confirmations.leader_changed(partition, self._holdings.leader_status(partition).leader)
 
     def forget(self) -> None:
         """Empty all copies, because they may be ahead of the holders that survive a lost majority."""
@@ -147,7 +151,7 @@ class Fetcher:
             indexes = await self._confirmations.ask(nodes[0], partitions, min(timeout_s, FIRST_TIMEOUT_S))
             if indexes.get(first):
                 return
-            attempt = 1
+            attempt = int(self._candidates(first)[:1] == nodes[:1])
         await self.fetch(self._newest(partitions), attempt=attempt)
 
     def _newest(self, partitions: Iterable[int]) -> list[Wanted]:

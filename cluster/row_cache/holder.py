@@ -167,11 +167,11 @@ class Holder:
                 if not self._holdings.is_distributed:
                     self.close()
                 elif self._changed or trio.current_time() >= heartbeat_at:
-                    if is_heartbeat := trio.current_time() >= heartbeat_at:
+                    is_busy = self._engine.beat.is_on()  # then the pause may outlast `heartbeat_at`
+                    if is_heartbeat := is_busy or trio.current_time() >= heartbeat_at:
                         heartbeat_at = trio.current_time() + aligned_delay_s(HEARTBEAT_INTERVAL_S)
                     self._send(self.notices(is_heartbeat))
                     interval_s = min(PEER_INTERVAL_S * len(self._engine.peers), NOTICE_INTERVAL_S_MAX)
-                    is_busy = self._engine.beat.is_on()
                     await trio.sleep(NOTICE_INTERVAL_S_MAX if is_busy else max(NOTICE_INTERVAL_S, interval_s))
                     continue
                 self._woken = trio.Event()
