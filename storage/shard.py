@@ -1,8 +1,8 @@
 """A shard: one LMDB environment with the rows of many partitions.
 
 While the node runs, only the shard's apply thread writes. Any thread may read, each with its own
-transactions. A read transaction must end within one synchronous block. As long as it is open, LMDB cannot
-reuse freed pages, and the file grows.
+transactions. A read transaction must end within one synchronous block, or before the next commit. As long as
+it is open, LMDB cannot reuse freed pages, and the file grows.
 
 While an environment is open, no other code in the process may open and close its files, because closing them
 releases LMDB's locks (see `_allocate_blocks`). So sizes are read with `stat`, and LMDB itself writes copies.

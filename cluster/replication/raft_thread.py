@@ -176,7 +176,8 @@ class RaftThread:
 
     # --- in the event loop of a single node: see `cluster.replication.loan` ------------------------------
     def propose_in_loop(self, proposals: list[Proposal]) -> bool:
-        """Append the commands to their logs, for the thread to write. Returns False if it must do both."""
+        """Append the commands to their logs, for the thread to write. Returns False if it must do both. They
+        may overtake a request that the thread has just got, which has no result yet either."""
         return self._loan.borrow(partial(self._begin_batch, proposals))
 
     def _begin_batch(self, proposals: list[Proposal]) -> bool:

@@ -374,6 +374,8 @@ class Router:
                     with suppress(Unavailable):  # another holder may lead soon
                         return await self.copies.confirm((partition,), CONFIRM_TIMEOUT_S)
                 elif index := await self._indexes.confirmed(partition, CONFIRM_TIMEOUT_S):
+                    if self.engine.lack and self.engine.committed_index(partition) < index:
+                        break  # without disk space, this replica would not get there
                     if not (keys and await self.engine.commits.shows_as_of(partition, index, keys)):
                         await self.engine.reached(partition, index)
                     return None

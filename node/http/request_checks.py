@@ -97,12 +97,8 @@ class RequestChecks:
         needs_no_leader = claims is not None and await self._needs_no_leader(route, request, own)
         if claims is not None and needs_no_leader and self._has_session(route, request, claims):
             return
-        if (
-            claims
-            and request.method not in SAFE
-            and isinstance(node, Node)
-            and not node.database.is_single_node
-        ):
+        is_write = request.method not in SAFE and not route.works_without_majority
+        if own and is_write and isinstance(node, Node) and not node.database.is_single_node:
             await node.database.router.confirm_for_write(own[0], keys)
             own = ()
         is_current = await consistency.catch_up(node, request, own)

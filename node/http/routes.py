@@ -81,6 +81,8 @@ class Route(msgspec.Struct, frozen=True):
     needs_newest: bool = True
     # The state machine decides everything but the session, so the user's other writes need not be readable.
     reads_only_session: bool = False
+    # It changes no rows, or restores a lost majority. So its session is checked like that of a read.
+    works_without_majority: bool = False
     admins_only: bool = False
     moderators_only: bool = False  # for moderators and admins
     publishes: bool = False  # only for users who have accepted the site's present texts

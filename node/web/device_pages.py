@@ -12,7 +12,7 @@ YEAR_S: Final = 365 * 86400
 routes = Routes(WEB)
 
 
-@routes.add("POST", "/preferences", "Theme and language on this device")
+@routes.add("POST", "/preferences", "Theme and language on this device", works_without_majority=True)
 async def preferences(web: Web, request: Request) -> Response:
     fields = await web.session_form(request, "/settings", "settings")
     theme, language = fields.get("theme", ""), fields.get("language", "")

@@ -33,6 +33,7 @@ async def test_two_of_three_voters_need_no_round(tmp_path, monkeypatch):
 
 
 async def test_older_nodes_confirm_with_a_round_and_are_not_asked_again(tmp_path, monkeypatch):
+    monkeypatch.setattr("cluster.routing.read_index.COMPARE_TIMEOUT_S", 10.0)
     monkeypatch.setattr("cluster.routing.read_index.AVOID_S", 3600)
     async with three(tmp_path) as (cluster, leader, follower, _other):
         for node in cluster.nodes:

@@ -38,6 +38,7 @@ async def test_a_node_without_a_leader_asks_clients_to_try_again(tmp_path):
         assert await statuses() == [404] * 5
         with pytest.MonkeyPatch.context() as patch:
             patch.setattr("node.runtime.database.CURRENT_TIMEOUT_S", 0.1)
+            patch.setattr("cluster.routing.forwarding_state.WRITE_TIMEOUT_MS", 100)
             patch.setattr(ReadIndexes, "confirmed", no_leader_answers)
             assert await statuses() == [503] * 5
 

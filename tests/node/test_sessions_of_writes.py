@@ -36,6 +36,7 @@ def deposed(tmp_path, monkeypatch, started_nodes):
             ada = await members[0].node.sign_up("ada")
             path, home = f"/v1/posts/{(await ada.post_photo())['id']}", partition_of(int(ada.id))
             bob = await members[0].node.sign_up("bob")
+            await members[0].until(lambda: sum(node.engine.leads(home) for node in started_nodes) == 1)
             (at,) = [at for at, node in enumerate(started_nodes) if node.engine.leads(home)]
             engine, other = started_nodes[at].engine, members[at - 1].node
             frozen.add(engine.me)
@@ -76,3 +77,18 @@ async def test_writes_without_a_confirmation_are_unavailable(deposed, monkeypatc
         for method, end in (("POST", "/like"), ("POST", "/comments"), ("DELETE", "")):
             answer = await site.ada.ask(method, site.path + end, json={"text": "Late"})
             assert (answer.status_code, answer.json()["code"]) == (503, "unavailable")
+        # This route works without a majority, so it gets as far as checking the role.
+        assert (await site.ada.ask("POST", "/v1/admin/cluster/recovery", json={})).status_code == 403
+
+
+async def test_a_node_without_space_does_not_wait_for_entries_that_it_cannot_store(tmp_path, monkeypatch):
+    async def far_ahead(*_):
+        return 10**9
+
+    async with running_cluster(tmp_path, "a") as (a,):
+        ada = await a.node.sign_up("ada")
+        with monkeypatch.context() as patch:
+            patch.setattr("cluster.routing.forwarding_state.WRITE_TIMEOUT_MS", 3_600_000)
+            patch.setattr("cluster.replication.engine.Engine.lack", "bytes")
+            patch.setattr("cluster.routing.read_index.ReadIndexes.confirmed", far_ahead)
+            assert (await ada.ask("DELETE", "/v1/sessions")).json()["code"] == "unavailable"

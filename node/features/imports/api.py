@@ -80,6 +80,7 @@ def documents(node: Node) -> Response:
     "POST", "/v1/imports/plan", "Which posts the items of a document are", body=ImportedItems,
     answers={200: ImportPlan}, problems=("not_found", "invalid_field"), limit="reads",
     idempotent_by_key=True, publishes=True,
+    works_without_majority=True,
 )  # fmt: skip
 async def plan(node: Node, viewer: int, body: ImportedItems) -> Response:
     return render(

@@ -27,6 +27,7 @@ from node.features.topics.batches import KAFKA
 from node.features.topics.kafka_batches import BadBatch, Checked
 from node.features.topics.service import TopicInfo, Topics
 from node.features.topics.state.logs import Appended, Sequence
+from storage.ids import partition_of
 
 ACKS: Final = (-1, 0, 1)  # -1 means all. Every answer comes after a majority has stored the batch
 WAIT_S_MAX: Final = 30.0  # for a topic that gets more than it can store
@@ -89,6 +90,8 @@ class Producer:
             async def append(topic: str, data: PartitionProduceData) -> None:
                 place = topic, data.index
                 code = _check(request, topics, topic, data) if call.may_publish else Code.POLICY_VIOLATION
+                if code is Code.NONE and not self._server.node.database.is_reachable(partition_of(call.user)):
+                    code = Code.NOT_LEADER  # this node would not learn that the key was revoked
                 if code is Code.NONE:
                     results[place] = await self._append(call, request, topics[topic], data, turns[place])
                 else:

@@ -83,6 +83,7 @@ def _location(node: Node, name: str, body: NewBackup | PhotoRestore) -> Location
 @routes.add(
     "POST", "/v1/admin/storage/check", "Write, read, list and delete an object in each bucket",
     answers={200: list[Checked]},
+    works_without_majority=True,
 )  # fmt: skip
 async def check_storage(node: Node) -> Response:
     return render(await trio.to_thread.run_sync(check_buckets, node.settings, abandon_on_cancel=True))

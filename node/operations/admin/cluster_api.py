@@ -193,6 +193,7 @@ async def cluster_recovery_plan(node: Node) -> Response:
 @routes.add(
     "POST", "/v1/admin/cluster/recovery", "Continue with the reachable nodes, and revoke all others",
     body=Recovery, answers={200: SurvivorsResult}, problems=("conflict", "not_found"),
+    works_without_majority=True,
 )  # fmt: skip
 async def cluster_recover(node: Node, body: Recovery) -> Response:
     with member_errors():
@@ -222,6 +223,7 @@ async def change_cluster_setting(node: Node, body: ChangedSetting) -> Response:
 @routes.add(
     "POST", "/v1/admin/cluster/repair", "Search for missing files on all nodes", body=Ordered,
     answers={200: StartResult},
+    works_without_majority=True,
 )  # fmt: skip
 async def cluster_repair(node: Node) -> Response:
     return render(await node.get(ClusterAdmin).order("repair"))
@@ -230,6 +232,7 @@ async def cluster_repair(node: Node) -> Response:
 @routes.add(
     "POST", "/v1/admin/cluster/scrub", "Check all files on all nodes", body=Ordered,
     answers={200: StartResult},
+    works_without_majority=True,
 )  # fmt: skip
 async def cluster_scrub(node: Node) -> Response:
     return render(await node.get(ClusterAdmin).order("scrub"))

@@ -100,8 +100,9 @@ def status(node: Node) -> Response:
 
 
 @routes.add(
-    "POST", "/v1/admin/search/reindex", "Build the search index of this node again", answers={204: None}
-)
+    "POST", "/v1/admin/search/reindex", "Build the search index of this node again", answers={204: None},
+    works_without_majority=True,
+)  # fmt: skip
 def reindex(node: Node) -> Response:
     node.get(DiscoveryIndex).rebuild()
     return empty()

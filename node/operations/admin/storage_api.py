@@ -102,6 +102,7 @@ async def _classes(node: Node) -> list[StoredBytes]:
 @routes.add(
     "POST", "/v1/admin/storage/plan", "Count what a setting would move to a bucket; changes nothing",
     body=PlanRequest, answers={200: StoragePlan}, problems=("conflict",), idempotent_by_key=True,
+    works_without_majority=True,
 )  # fmt: skip
 async def plan_storage(node: Node, body: PlanRequest) -> Response:
     services = node.get(BlobServices)

@@ -96,3 +96,16 @@ async def test_positions_have_no_epoch_that_a_new_leader_would_have_to_confirm(t
         place = FetchTopic("tides", (FetchPartition(0, -1, 0, -1, -1, 1 << 20),))
         fetched = await client.ask(FetchRequest(-1, 10, 1, 1 << 20, 0, 0, -1, (place,)))
         assert bytes(fetched.responses[0].partitions[0].records[12:16]) == b"\xff" * 4
+
+
+async def test_a_node_that_would_miss_the_end_of_a_key_accepts_no_records(tmp_path, monkeypatch):
+    async with running(tmp_path / "node", *KAFKA) as node:
+        ada, site = await site_of(node)
+        await ada.call("POST", "/v1/topics", json={"name": "tides", "partitions": 1})
+        host, _, port = site.address.rpartition(":")
+        client = Client(await trio.open_tcp_stream(host, int(port)))
+        await client.sign_in(site)
+        monkeypatch.setattr(Database, "is_reachable", lambda *_: False)
+        batch = TopicProduceData("tides", (PartitionProduceData(0, b"never read"),))
+        produced = await client.ask(ProduceRequest(None, 1, 1000, (batch,)))
+        assert produced.responses[0].partition_responses[0].error_code == Code.NOT_LEADER
