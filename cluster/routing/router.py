@@ -33,6 +33,9 @@ from storage.shard import Snapshot
 # How long `ready` is cached: it is checked before each request, and slow to compute.
 READY_CACHE_S: Final = 0.1
 LAG_PROBE_INTERVAL_S: Final = 1.0  # between two checks of `watch_lag`, each of another partition
+# For one request that confirms the session of a write. Repeating it sooner would only add to an overload, and
+# a change of the leader ends it anyway.
+WRITE_REQUEST_TIMEOUT_S: Final = 2.0
 ABSENT_RETRY_S: Final = 0.05  # while no holder of a partition answers
 LAG_S_MAX: Final = 5.0  # how long such a check counts
 
@@ -372,8 +375,8 @@ class Router:
                 self._forwarding.leader_for(limit)
                 if partition in self.holdings.absent:
                     with suppress(Unavailable):  # another holder may lead soon
-                        return await self.copies.confirm((partition,), CONFIRM_TIMEOUT_S)
-                elif index := await self._indexes.confirmed(partition, CONFIRM_TIMEOUT_S):
+                        return await self.copies.confirm((partition,), WRITE_REQUEST_TIMEOUT_S)
+                elif index := await self._indexes.confirmed(partition, WRITE_REQUEST_TIMEOUT_S):
                     if self.engine.lack and self.engine.committed_index(partition) < index:
                         break  # without disk space, this replica would not get there
                     if not (keys and await self.engine.commits.shows_as_of(partition, index, keys)):

@@ -146,12 +146,12 @@ class Fetcher:
     async def confirm(self, partitions: Collection[int], timeout_s: float) -> None:
         """A cancellation can take twice `timeout_s`, because other readers share the request."""
         attempt, first = 0, min(partitions)
-        # A partition without notices may lack a leader, and would delay the answer for all others.
-        if len(partitions) == 1 and self.is_current(first) and (nodes := self._candidates(first)):
-            indexes = await self._confirmations.ask(nodes[0], partitions, min(timeout_s, FIRST_TIMEOUT_S))
-            if indexes.get(first):
+        leader = self._holdings.leader_status(first).leader
+        # A partition without notices may lack a majority, and would delay the answer for all others.
+        if leader and len(partitions) == 1 and self.is_current(first):
+            if (await self._confirmations.ask(leader, partitions, timeout_s)).get(first):
                 return
-            attempt = int(self._candidates(first)[:1] == nodes[:1])
+            attempt = int(self._candidates(first)[:1] == [leader])
         await self.fetch(self._newest(partitions), attempt=attempt)
 
     def _newest(self, partitions: Iterable[int]) -> list[Wanted]:

@@ -116,7 +116,7 @@ class Holder:
         for at, wanted in enumerate(request.wanted):
             views[at] = None if _waits(wanted) else self._view_at(wanted.partition, wanted.index)
         if waiting := [at for at, view in views.items() if view is None]:
-            with trio.move_on_after(WAIT_S):
+            with trio.move_on_after(WAIT_S + self._router.transit_s):
                 async with trio.open_nursery() as nursery:
                     for at in waiting:
                         nursery.start_soon(wait, at)

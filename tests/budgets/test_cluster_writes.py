@@ -88,6 +88,7 @@ async def test_a_like_with_distributed_rows_takes_at_most_four_requests(tmp_path
     for name in (
         "routing.read_index.COMPARE_TIMEOUT_S",
         "routing.router.CONFIRM_TIMEOUT_S",
+        "routing.router.WRITE_REQUEST_TIMEOUT_S",
         "routing.forwarding.DELIVERY_TIMEOUT_S",
         "row_cache.fetcher.FIRST_TIMEOUT_S",
     ):
