@@ -48,6 +48,8 @@ PROFILES: Final = {
     "none": FaultProfile(0, ()),
     "isolated leaders": FaultProfile(1_500, ("cut_leader",)),
     "transfers": FaultProfile(200, ("transfer", "transfer", "transfer", "weather")),
+    "rival candidates": FaultProfile(100, (*("transfer",) * 8, "slow_disk", "weather")),
+    "hanging disks": FaultProfile(2_500, ("hang_disk",)),
     "damaged files": FaultProfile(150, ("damage_file",)),
 }
 DRAWN: Final = tuple(PROFILES)[:6]
@@ -178,6 +180,13 @@ class Faults:
         node.disk_is_slow = True
         self.scheduler.note(f"{node} has a slow disk")
         self._later(CUT_MS, partial(self._good_disk, node))
+
+    def hang_disk(self) -> None:
+        """Block the node's syncs, and so its Raft thread. Its event loop goes on answering, and does not
+        learn of new leaders."""
+        node = self._any()
+        node.disk_hangs_until = self.scheduler.now + self.scheduler.between(*DEPOSED_MS) * MS
+        self.scheduler.note(f"the disk of {node} hangs")
 
     def failed_sync(self) -> None:
         """Make the node's next sync fail. The disk works again after the next start."""

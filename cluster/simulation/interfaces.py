@@ -108,6 +108,7 @@ class NodeView(Protocol):
     clock_rate: float
     clock_off_ms: int
     disk_is_slow: bool
+    disk_hangs_until: int
     stalled_until: int
 
     def clock_ms(self) -> int: ...

@@ -84,6 +84,7 @@ class Node(NodeView):
         self.clock_rate = 1.0
         self.clock_off_ms = 0
         self.disk_is_slow = False
+        self.disk_hangs_until = 0
         self.stalled_until = 0
 
     def __repr__(self) -> str:
@@ -271,7 +272,7 @@ class Node(NodeView):
         low, high = SYNC_US
         if self.disk_is_slow:
             low, high = SLOW_SYNC_MS[0] * MS, SLOW_SYNC_MS[1] * MS
-        return self.scheduler.between(low, high)
+        return max(self.scheduler.between(low, high), self.disk_hangs_until - self.scheduler.now)
 
     def _sync(self) -> None:
         try:

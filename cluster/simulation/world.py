@@ -193,6 +193,7 @@ class World(WorldView):
         self.network.weather = FAIR
         for node in self.nodes:
             node.disk.journal.disk_full = node.disk_is_slow = False
+            node.disk_hangs_until = 0
             node.clock_off_ms, node.clock_rate = 0, 1.0  # otherwise the clock would soon be wrong again
             if not node.alive:
                 node.start()

@@ -41,6 +41,15 @@ FEW_PARTITIONS = Options(
 TRANSFERS = msgspec.structs.replace(FEW_PARTITIONS, faults="transfers")
 # Relays bring entries to nodes that do not vote.
 MANY_LEARNERS = Options(nodes=7, seconds=12, settle_seconds=15, partitions=3, clients=6, faults="partitions")
+RIVAL_CANDIDATES = Options(nodes=3, seconds=20, settle_seconds=25, partitions=2, faults="rival candidates")
+# A deposed leader still reaches the other voters. Many clients wait for it, so others must be left to read.
+HANGING_DISKS = Options(
+    nodes=3, seconds=30, settle_seconds=25, partitions=1, clients=40, pause_ms=500, faults="hanging disks"
+)
+# Only a single voter could commit an entry before its own sync: it needs no response.
+SINGLE_VOTER = Options(
+    nodes=3, factor=1, seconds=20, settle_seconds=25, partitions=1, clients=12, pause_ms=100, faults="crashes"
+)
 LOST_RESPONSES = msgspec.structs.replace(FEW_PARTITIONS, faults="partitions")
 
 
@@ -70,7 +79,6 @@ DURABLE = ("durable before answered", "synced before applied", *SAFETY)
 
 for name, expected in {
     "SkipsTheTermCheck": SAFETY,
-    "VotesTwice": SAFETY,
     "VotesForAnyLog": SAFETY,
     "CountsLearners": (*DURABLE,),
     "AcknowledgesBeforeItIsSynced": DURABLE,
@@ -80,14 +88,8 @@ for name, expected in {
 }.items():
     inject(name, expected, raft=raft.INJECTED_BUGS[name])
 
-# Needs a leader that is killed between a commit and its own sync.
-FAILING_DISKS = Options(nodes=3, seconds=40, settle_seconds=15, partitions=4, faults="disks", clients=20)
-inject(
-    "CountsWhatItHasNotSynced",
-    DURABLE,
-    FAILING_DISKS,
-    raft=raft.INJECTED_BUGS["CountsWhatItHasNotSynced"],
-)
+inject("VotesTwice", SAFETY, RIVAL_CANDIDATES, raft=raft.INJECTED_BUGS["VotesTwice"])
+inject("CountsWhatItHasNotSynced", DURABLE, SINGLE_VOTER, raft=raft.INJECTED_BUGS["CountsWhatItHasNotSynced"])
 
 READS = ("linearizable reads", "linearizable names")
 inject("ReadsWithoutQuorum", READS, FEW_PARTITIONS, raft=raft.INJECTED_BUGS["ReadsWithoutQuorum"])
@@ -233,7 +235,7 @@ class AnswersReadsOfADeposedLeader(Service):
 inject(
     "IgnoresThePartnersTerm",
     READS,
-    FEW_PARTITIONS,
+    HANGING_DISKS,
     read_index_of=lambda own, partner: own.commit or partner.commit,
 )
 

@@ -3,6 +3,7 @@ checkers."""
 
 import pytest
 
+from cluster.simulation.build import PRODUCTION
 from cluster.simulation.runner import run_one
 from tests.cluster.simulation import (  # they add their own
     injected_blob_bugs,  # noqa: F401
@@ -22,17 +23,19 @@ SEEDS_TO_FIND_A_BUG_MAX = 40
 FOUND_BY = {
     "AcceptsCommitsOfFormerMembers": 8,
     "AcceptsRestoredCopies": 4,
-    "AcknowledgesBeforeFsync": 6,
+    "AcknowledgesBeforeFsync": 22,
     "AnswersReadsOfADeposedLeader": 9,
-    "CountsWhatItHasNotSynced": 22,
+    "CollectsBlobsWithoutRows": 17,
     "DeletesBeforeTheNewOwnersHaveEverything": 4,
     "DeletesObjectsThatAreNewerThanItsRows": 5,
-    "DropsObjectsThatWereNotBroughtBack": 8,
-    "ForgetsWhoHasSeenAStory": 220,
-    "IgnoresRemovedLeaders": 10,
-    "LeavesBeforeItIsDrained": 9,
-    "ProposesInAnyTerm": 5,
+    "DropsObjectsThatWereNotBroughtBack": 10,
+    "ForgetsWhoHasSeenAStory": 19,
+    "LeavesBeforeItIsDrained": 20,
+    "MovesPartitionsWithinAnEpoch": 5,
+    "ReadsWithoutQuorum": 3,
+    "TrimsBeforeDelivery": 3,
 }
+SEEDS_WITHOUT_THE_BUG = 10  # about every fourth history of these kinds finds its bug
 SEEDS_TO_REPORT = 5  # if more were tried, the seed that found the bug is worth an entry above
 
 
@@ -53,3 +56,12 @@ def test_an_injected_bug_is_found(bug, tell):
             assert result.checker in injected.expected, result.detail
             return
     raise AssertionError(f"{bug} passed {SEEDS_TO_FIND_A_BUG_MAX} histories")
+
+
+@pytest.mark.proof
+@pytest.mark.parametrize("bug", ["CountsWhatItHasNotSynced", "IgnoresThePartnersTerm", "VotesTwice"])
+def test_histories_that_aim_at_one_bug_pass_without_it(bug):
+    injected = INJECTED_BUGS[bug]
+    for seed in range(SEEDS_WITHOUT_THE_BUG):
+        result = run_one(injected.application, injected.options, PRODUCTION, seed)
+        assert not result.detail, result.detail
