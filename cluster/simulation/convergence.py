@@ -85,7 +85,9 @@ class Convergence:
             yield f"the leader of partition {number} knows no members"
             return
         members, now = sorted(node.id for node in holders), leaders[0].configuration(number)
-        if sorted(now.members) != members or set(now.voters) != set(layout.of(number).voters):
+        voters = layout.of(number).voters
+        keeps_vote = len(world.nodes) == 2 and len(now.voters) == len(voters) == 1  # see `reconcile`
+        if sorted(now.members) != members or not (keeps_vote or set(now.voters) == set(voters)):
             names = [[world.name(id_) for id_ in part] for part in (now.voters, now.learners)]
             yield f"partition {number} has the members {names}"
 

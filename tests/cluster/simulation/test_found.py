@@ -161,3 +161,12 @@ def test_new_members_are_relays_as_soon_as_they_are_reachable():
     )
     result = run_one(BookingApplication, options, PRODUCTION, 8_160_031)
     assert not result.detail, result.detail
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", [11, 12])
+def test_either_of_two_nodes_may_keep_the_vote(seed):
+    """The vote leaves a node that is unfit to lead, and does not return to the voter of the layout."""
+    options = Options(nodes=2, partitions=1, clients=12, pause_ms=100, seconds=20, faults="disks")
+    result = run_one(SocialApplication, options, PRODUCTION, seed)
+    assert not result.detail, result.detail
