@@ -178,6 +178,21 @@ def test_an_old_feed_that_is_still_shown_gives_the_next_user_no_photos(visit, pe
         assert urlsplit(photo).path not in other.evaluate(KEPT)
 
 
+def test_a_page_that_was_loading_during_the_installation_gets_the_service_worker(visit, people, url):
+    with visit() as browser:
+        browser.open_session(people("ada"))
+        slow, held = browser.page(), []
+        slow.route("**/people", lambda route: held.append(route))
+        with slow.expect_request("**/people"):
+            slow.evaluate("(address) => { setTimeout(() => location.assign(address)) }", f"{url}/people")
+        fast = browser.page()
+        fast.goto(url)
+        until(fast, "navigator.serviceWorker.controller?.state === 'activated'")
+        held[0].continue_()
+        slow.wait_for_url("**/people")
+        until(slow, "navigator.serviceWorker.controller !== null")
+
+
 def test_a_restarted_service_worker_knows_whose_pages_are_open(visit, people, url):
     ada = people("ada")
     post = ada.post(caption="Kept on the device")

@@ -38,7 +38,8 @@ function tellOffline() {
 
 async function registerWorker() {
   if (!("serviceWorker" in navigator)) return;
-  await navigator.serviceWorker.register(workerAddress("/sw.js"));
+  const { active } = await navigator.serviceWorker.register(workerAddress("/sw.js"));
+  if (!navigator.serviceWorker.controller) active?.postMessage("claim");
 }
 
 keys.listen();

@@ -67,9 +67,11 @@ self.addEventListener("fetch", (event) => {
   else if (url.pathname.startsWith(ROOT) && IMAGE.test(url.pathname.slice(ROOT.length))) event.respondWith(photo(event));
 });
 
-// A page has deleted something or unfollowed somebody: the saved feed must not show it any more.
 self.addEventListener("message", (event) => {
-  event.waitUntil(renewFeed().catch((error) => console.warn("the last feed is as it was:", error.message)));
+  // The activation does not claim pages that are still loading, so they request it later.
+  if (event.data === "claim") event.waitUntil(self.clients.claim());
+  // A page has deleted something or unfollowed somebody: the saved feed must not show it any more.
+  else event.waitUntil(renewFeed().catch((error) => console.warn("the last feed is as it was:", error.message)));
 });
 
 // --- the owner of the saved data: there is one feed cache, whose name contains the owner's id
