@@ -9,6 +9,7 @@ from tests.browser.push_delivery import deliver, shown, use_push_service
 from tests.browser.test_quality import serious_findings
 from tests.cli.live import running
 from tests.push_service import PushService
+from tests.upgrade.other_servers import eventually
 
 
 @pytest.fixture
@@ -21,6 +22,8 @@ def service():
 @pytest.fixture
 def site(tmp_path, service):
     with running(tmp_path / "node", service.allowed) as url:
+        member = Newcomers(url)("first")
+        eventually(lambda: member.call("GET", "/v1/push")["public_key"])  # it is stored after the start
         yield url
 
 
