@@ -56,6 +56,8 @@ class RaftInput:
     def _suits_loop(self, proposals: list[Proposal]) -> bool:
         """The event loop takes short commands with early results, and then the deliveries of their messages.
         All others need the apply thread anyway, for the commit before their result."""
+        if len(proposals) < EARLY_COMMANDS_MIN and monotonic() >= self._in_loop_until:
+            return False
         is_short = all(proposal.early or proposal.is_delivery for proposal in proposals)
         if not is_short or sum([len(proposal.data) for proposal in proposals]) > IN_LOOP_BYTES_MAX:
             return False

@@ -290,9 +290,11 @@ class RaftThread:
     def _wait_for_shards(self) -> None:
         """Wait while a shard applies entries too slowly or has no disk space. The other nodes may commit
         entries without this one, and these would fill its memory."""
-        while any(shard.backlog_bytes > BACKLOG_BYTES_MAX for shard in self._shards):
-            if self._stopping.wait(BACKLOG_POLL_S):
-                return
+        while self._replicator.fed_shards:
+            shard = self._shards[self._replicator.fed_shards.pop()]
+            while shard.backlog_bytes > BACKLOG_BYTES_MAX:
+                if self._stopping.wait(BACKLOG_POLL_S):
+                    return
 
     def _next_requests(self, empty_ticks: int) -> tuple[list[Request], bool]:
         """Return the requests in the queue, up to the limits of a batch, and whether the thread goes on. If

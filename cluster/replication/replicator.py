@@ -127,6 +127,7 @@ class Replicator:
         self.batches = 0
         self.entries = 0
         self.counts = RaftCounts()
+        self.fed_shards: set[int] = set()  # got entries since the owner last checked their backlog
         self._groups = groups
         self._journal = journal
         self._shards = shards
@@ -348,13 +349,15 @@ class Replicator:
     def _submit_to_shards(self, runs: list[Committed]) -> None:
         if self._mask == 0:
             self._shards[0].submit(runs)
+            self.fed_shards.add(0)
             return
         parts: list[list[Committed]] = [[] for _ in self._shards]
         for run in runs:
             parts[run.partition & self._mask].append(run)
-        for shard, part in zip(self._shards, parts, strict=True):
+        for number, part in enumerate(parts):
             if part:
-                shard.submit(part)
+                self._shards[number].submit(part)
+                self.fed_shards.add(number)
 
     def _process_results(self, batch: Batch) -> None:
         """Process what may only happen after the records of the batch are synced."""
