@@ -17,7 +17,7 @@ from cluster.raft.messages import Configuration
 
 
 class TermView(msgspec.Struct, array_like=True, frozen=True):
-    """What one of the two voters knows."""
+    """The term and the commit index of one of the two voters."""
 
     term: int
     commit: int  # 0 unless it leads, has committed an entry of this term, and is a majority with the other
