@@ -6,9 +6,13 @@ acknowledged before its request.
 """
 
 from collections.abc import Awaitable, Callable, Iterable, Sequence
-from typing import Generic, TypeVar
+from typing import Final, Generic, TypeVar
 
 import trio
+
+# The reader that sends a request stays this long after its own deadline, because others wait for the response.
+# Then they get no answer, as after a failure.
+OVERTIME_S: Final = 0.5
 
 Answer = TypeVar("Answer")
 
@@ -41,6 +45,7 @@ class SharedRequests(Generic[Answer]):
             return request.answers
         request = self._next[way] = _Request()
         request.partitions.update(partitions)
+        request.call.deadline = trio.current_effective_deadline() + OVERTIME_S
         try:
             with request.call:
                 if (previous := self._running.get(way)) is not None:

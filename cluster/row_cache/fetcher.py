@@ -144,7 +144,7 @@ class Fetcher:
         await self.fetch([Wanted(partition, self.index(partition), receives=(source, sequence))])
 
     async def confirm(self, partitions: Collection[int], timeout_s: float) -> None:
-        """A cancellation can take twice `timeout_s`, because other readers share the request."""
+        """A cancellation can be late, because other readers share the request."""
         attempt, first = 0, min(partitions)
         leader = self._holdings.leader_status(first).leader
         # A partition without notices may lack a majority, and would delay the answer for all others.

@@ -4,7 +4,7 @@ import pytest
 import trio
 
 from cluster.peers.messages import CompareTerms
-from cluster.routing.shared_requests import SharedRequests
+from cluster.routing.shared_requests import OVERTIME_S, SharedRequests
 from tests.cluster.cluster_fixture import add, formed
 from tests.cluster.test_router import P, make_older, patience, three  # noqa: F401
 
@@ -75,7 +75,9 @@ async def test_a_leader_asks_its_group_after_a_silence_and_then_prefers_the_othe
         assert sorted(partners) == sorted(node.me for node in followers)
 
 
-async def test_a_request_under_way_serves_no_later_reader_and_outlasts_its_sender(autojump_clock):
+async def shared_by(*readers):
+    """Start one of the readers each second. Returns the requests, which take 10 s each, and for each reader
+    the number of the request that answered it, and the time."""
     requests, answers = [], {}
 
     async def send(_node, partitions, timeout_s):
@@ -85,12 +87,25 @@ async def test_a_request_under_way_serves_no_later_reader_and_outlasts_its_sende
 
     async def read(name, partition, patience_s):
         with trio.move_on_after(patience_s):
-            answers[name] = (await shared.ask(b"n", (partition,), 10))[partition]
+            answers[name] = (await shared.ask(b"n", (partition,), 10)).get(partition), trio.current_time()
 
     shared = SharedRequests(send)
     async with trio.open_nursery() as nursery:
-        for reader in (("first", 1, 99), ("impatient", 2, 2), ("later", 1, 99)):
+        for reader in readers:
             nursery.start_soon(read, *reader)
             await trio.sleep(1)
+    return requests, answers
+
+
+async def test_a_request_under_way_serves_no_later_reader_and_outlasts_its_sender(autojump_clock):
+    requests, answers = await shared_by(
+        ("first", 1, 99), ("sender", 2, 19 - OVERTIME_S / 2), ("later", 1, 99)
+    )
     assert requests == [[1], [1, 2]]
-    assert (answers["first"], answers["later"]) == (1, 2)
+    assert (answers["first"], answers["later"]) == ((1, 10), (2, 20))
+
+
+@pytest.mark.parametrize("patience_s", [2, 12], ids=["before it sends", "after it has sent"])
+async def test_a_sender_leaves_soon_after_its_deadline(autojump_clock, patience_s):
+    _, answers = await shared_by(("first", 1, 99), ("sender", 2, patience_s), ("later", 1, 99))
+    assert answers["sender"] == answers["later"] == (None, 1 + patience_s + OVERTIME_S)
