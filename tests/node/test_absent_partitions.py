@@ -6,6 +6,7 @@ import pytest
 import trio
 
 from cluster.beat import Beat
+from cluster.peers.messages import FetchRows, Notices
 from cluster.row_cache.holder import Holder
 from node.social.keys import SITE_PARTITION
 from storage.ids import partition_of
@@ -57,3 +58,33 @@ async def test_a_deletion_arrives_although_its_notice_is_lost(tmp_path, monkeypa
         monkeypatch.setattr(Beat, "is_on", lambda _: True)
         await ada.call("DELETE", path)
         await eventually(lambda: member.node.http.get(path), lambda answer: answer.status_code == 404)
+
+
+async def test_a_confirmation_leaves_a_silent_holder_when_another_one_leads(
+    tmp_path, monkeypatch, started_nodes
+):
+    for name in ("FETCH_TIMEOUT_S", "STALE_S"):
+        monkeypatch.setattr(f"cluster.row_cache.fetcher.{name}", 30.0)
+    async with node_without_ada(tmp_path, started_nodes) as (ada, member, database):
+        fetcher, home = database.row_cache.fetcher, partition_of(int(ada.id))
+        await member.until(lambda: fetcher.is_current(home))
+        monkeypatch.setattr(Holder, "_send", lambda *_: None)
+        index, call, silent, has_sent = fetcher.index(home), fetcher.links.call, set(), trio.Event()
+        await ada.node.sign_in(ada.name)
+
+        async def lose_confirmation(node, request, *, deadline_s):
+            if isinstance(request, FetchRows) and deadline_s == 3600:
+                silent.add(node)
+                has_sent.set()
+                await trio.sleep_forever()
+            return await call(node, request, deadline_s=deadline_s)
+
+        monkeypatch.setattr(fetcher.links, "call", lose_confirmation)
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(fetcher.confirm, (home,), 3600)
+            await has_sent.wait()
+            # After a real transfer, the rebalancer can return the leadership before any notice is sent.
+            successor = min(set(database.holdings.holders[home]) - silent)
+            term = database.holdings.leader_status(home).term + 1
+            fetcher.receive(successor, Notices([(home, term, index)], []))
+        assert fetcher.index(home) > index
