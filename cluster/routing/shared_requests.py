@@ -10,7 +10,7 @@ from typing import Final, Generic, TypeVar
 
 import trio
 
-# The reader that sends a request stays this long after its own deadline, because others wait for the response.
+# The sender of a request stays this long after its own deadline, because others wait for the response.
 # Then they get no answer, as after a failure.
 OVERTIME_S: Final = 0.5
 
