@@ -214,7 +214,6 @@ class MultiRaft:
         self._last_contact: dict[bytes, int] = {}
         self._uses_relays = False
         self._are_partners_current = False  # no core has had an input since they were determined
-        self._new_heartbeats: dict[bytes, NodeHeartbeat] = {}  # the newest of each peer, not yet processed
         self._ticks = 0
         self._punctual_ticks = 0  # those at which this node was not late
         self._is_heartbeat_due = False
@@ -419,25 +418,24 @@ class MultiRaft:
                 self._touched[number] = raft
 
     def heartbeat(self, sender: bytes, heartbeat: NodeHeartbeat) -> None:
-        """Store a heartbeat of a node. The next `ready` processes it, after all messages that arrived before
-        it, because one of them may have made a group quiet."""
+        """Wake quiet groups: those whose leader has restarted or does not count them as quiet, and those led
+        here in which the sender was unreachable and lacks entries.
+
+        Call this after the sender's earlier messages and before its later ones. Otherwise a group that often
+        falls quiet makes the digests differ, and the sender loses all its quiet groups."""
         self._note_contact(sender)
-        self._new_heartbeats[sender] = heartbeat
+        for number, raft in self._touched.items():
+            if raft.quiet or number in self._asleep:
+                self._update_quiet(number, raft)
+        wakes = self._quiet.compare(sender, heartbeat)
+        for number in wakes.freed:
+            self._touch(number).node_silent(sender)
+        for number in wakes.lacking:
+            self._touch(number).node_heartbeat(sender, 0)
 
     def _note_contact(self, sender: bytes) -> None:
         if sender in self._last_contact:
             self._last_contact[sender] = self._punctual_ticks
-
-    def _process_heartbeats(self) -> None:
-        """Wake quiet groups: those whose leader has restarted or does not count them as quiet, and those led
-        here in which the sender was unreachable and lacks entries."""
-        heartbeats, self._new_heartbeats = self._new_heartbeats, {}
-        for sender, heartbeat in heartbeats.items():
-            wakes = self._quiet.compare(sender, heartbeat)
-            for number in wakes.freed:
-                self._touch(number).node_silent(sender)
-            for number in wakes.lacking:
-                self._touch(number).node_heartbeat(sender, 0)
 
     def step(self, sender: bytes, messages: Iterable[Message]) -> None:
         """Process messages of a peer. Raises KeyError for an unknown partition, which is the peer's fault."""
@@ -527,14 +525,11 @@ class MultiRaft:
         if self._writing:
             raise AssertionError("the last batch is not synced yet")
         is_due = self._is_heartbeat_due or self._is_announcement_due
-        if not (self._touched or self._to_send or self._new_heartbeats or is_due or self._begun):
+        if not (self._touched or self._to_send or is_due or self._begun):
             return None
         batch, self._begun = self._begun or Batch(), None
         batch.messages, self._to_send = self._to_send, []
         self._collect_results(batch)
-        if self._new_heartbeats:
-            self._process_heartbeats()
-            self._collect_results(batch)
         if self._unannounced and (self._is_announcement_due or len(self._unannounced) <= ANNOUNCED_MAX):
             self._announce_commits(batch)
         if self._is_heartbeat_due:

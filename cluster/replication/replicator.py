@@ -27,6 +27,7 @@ from cluster.gossip import relay_messages
 from cluster.peers.messages import DecodedFrame, decode_messages
 from cluster.peers.messages import encode as encode_frame
 from cluster.raft.messages import Append, Install, Message
+from cluster.raft.quiescence import NodeHeartbeat
 from cluster.raft.ready import ChangeRefused, Lost, NeedEntries, NeedSnapshot, NotLeader, Overfull
 from cluster.replication.applier import Installation
 from cluster.replication.multiraft import (
@@ -182,12 +183,12 @@ class Replicator:
     def _step(self, frame: Frame) -> None:
         try:
             decoded = decode_messages(frame.data)
-            if decoded.heartbeat is not None:
-                self._groups.heartbeat(frame.sender, decoded.heartbeat)
             if decoded.messages and type(decoded.messages[0]) in relay_messages.TYPES:
                 self.relays.receive(frame.sender, cast(Sequence[relay_messages.Message], decoded.messages))
             else:
                 self._groups.step(frame.sender, cast(Sequence[Message], decoded.messages))
+            if decoded.heartbeat is not None:
+                self._groups.heartbeat(frame.sender, decoded.heartbeat)
         except (msgspec.DecodeError, KeyError) as error:  # the peer's fault
             self._report.bad_frames.append((frame.sender, error))
 
@@ -318,15 +319,14 @@ class Replicator:
             self._post(RaftReport(frames=frames))
 
     def _frames(self, batch: Batch) -> list[tuple[bytes, bytes]]:
-        """Encode the messages for each node as one frame, or as several if they are large."""
+        """Encode the messages for each node as one frame, or as several if they are large. The heartbeat is
+        in the last one, because it describes the groups after all these messages."""
         waiting: dict[bytes, list[Message]] = {node: [] for node in batch.heartbeats}
         sizes: dict[bytes, int] = {}
-        heartbeats = dict(batch.heartbeats)
         frames: list[tuple[bytes, bytes]] = []
 
-        def close_frame(node: bytes, messages: list[Message]) -> None:
-            frame = DecodedFrame(self._clock_ms(), heartbeats.pop(node, None), messages)
-            frames.append((node, encode_frame(frame)))
+        def close_frame(node: bytes, messages: list[Message], heartbeat: NodeHeartbeat | None = None) -> None:
+            frames.append((node, encode_frame(DecodedFrame(self._clock_ms(), heartbeat, messages))))
 
         for node, message in batch.messages:
             messages = waiting.get(node)
@@ -339,8 +339,8 @@ class Replicator:
                     close_frame(node, messages)
                     waiting[node], sizes[node] = [], 0
         for node, messages in waiting.items():
-            if messages or node in heartbeats:
-                close_frame(node, messages)
+            if messages or node in batch.heartbeats:
+                close_frame(node, messages, batch.heartbeats.get(node))
         return frames
 
     def _relay(self, node: bytes, message: relay_messages.Message) -> None:

@@ -8,13 +8,15 @@ import pytest
 from cluster.partition.apply import Partition
 from cluster.partition.commands import Execute
 from cluster.partition.commands import encode as encode_command
-from cluster.peers.messages import decode_messages
+from cluster.peers.messages import DecodedFrame, decode_messages
+from cluster.peers.messages import encode as encode_frame
 from cluster.raft.dropped import Position
-from cluster.raft.messages import Append, Configuration, Install
+from cluster.raft.messages import Append, Configuration, Heartbeat, Install
+from cluster.raft.quiescence import DIFFERENCES_MAX, NodeHeartbeat
 from cluster.raft.ready import NotLeader, Start
 from cluster.replication.applier import Applier, ApplySettings
-from cluster.replication.multiraft import ELECTION_TICKS, MultiRaft, Proposal
-from cluster.replication.replicator import Frame, Replicator
+from cluster.replication.multiraft import ELECTION_TICKS, NODE_HEARTBEAT_TICKS, MultiRaft, Proposal
+from cluster.replication.replicator import FRAME_BYTES, Frame, Replicator
 from cluster.simulation.shard import MemoryStore
 from storage.entries import Entry, JournalFull
 from storage.memory_journal import MemoryJournal
@@ -23,6 +25,7 @@ from tests.cluster.bank_machine import Bank, balance, encode
 
 A, B = bytes([1]) * 16, bytes([2]) * 16
 GROUP = 0
+NONE_QUIET = NodeHeartbeat(boot=1, groups=0, digest=0)
 SEGMENT_BYTES = 200  # space for about one command
 
 
@@ -118,7 +121,9 @@ def test_with_a_full_disk_commands_are_rejected_or_wait(single):
     assert balance(single.shard.rows, GROUP) == 2
 
 
-def test_messages_leave_before_the_records_are_written():
+@pytest.fixture
+def pair():
+    """The leader and the follower of a quiet group."""
     a, b = Node(A, A, B), Node(B, A, B)
     nodes = {A: a, B: b}
     for _ in range(3 * ELECTION_TICKS):
@@ -128,12 +133,46 @@ def test_messages_leave_before_the_records_are_written():
                 frames, node.reports[:] = node.take("frames"), []
                 for to, data in frames:
                     nodes[to].turn(Frame(sender, data))
-    assert a.groups.raft(GROUP).is_leader
+    assert a.groups.raft(GROUP).is_leader and b.groups.raft(GROUP).quiet
+    return a, b
+
+
+def test_messages_leave_before_the_records_are_written(pair):
+    a, _ = pair
     a.replicator.turn([add(1, [])], is_tick=False)
     a.reports.clear()
     assert any(isinstance(record, Entry) for record in a.replicator.next_records())
     ((to, data),) = a.take("frames")  # though nothing is written yet
     assert to == B and decode_messages(data).messages[0].entries
+
+
+def frame_of_leader(heartbeat, *, quiet):
+    return Frame(A, encode_frame(DecodedFrame(0, heartbeat, [Heartbeat(GROUP, 1, 1, 0, quiet)])))
+
+
+def test_a_group_that_falls_quiet_right_after_each_heartbeat_keeps_its_leader(pair):
+    """A busy follower gets several frames in one turn."""
+    _, b = pair
+    for _ in range(DIFFERENCES_MAX):
+        b.turn(frame_of_leader(NONE_QUIET, quiet=False), frame_of_leader(None, quiet=True))
+    assert b.groups.raft(GROUP).leader == A
+
+
+@pytest.mark.parametrize(("quiet", "leader"), [(False, A), (True, None)])
+def test_a_heartbeat_is_compared_after_the_messages_of_its_frame(pair, quiet, leader):
+    _, b = pair
+    for _ in range(DIFFERENCES_MAX):
+        b.turn(frame_of_leader(None, quiet=not quiet), frame_of_leader(NONE_QUIET, quiet=quiet))
+    assert b.groups.raft(GROUP).leader == leader
+
+
+def test_a_heartbeat_follows_all_messages_of_its_batch(pair):
+    a, _ = pair
+    for _ in range(NODE_HEARTBEAT_TICKS):
+        a.groups.tick()
+    a.turn(Proposal(GROUP, b"\x01" * FRAME_BYTES, pytest.fail, pytest.fail))
+    first, last = (decode_messages(data) for _, data in a.take("frames"))
+    assert first.messages and first.heartbeat is None and last.heartbeat == NONE_QUIET
 
 
 def test_a_follower_rejects_proposals_and_bad_frames():
