@@ -192,4 +192,11 @@ def test_what_differs_is_known():
 
 @pytest.mark.slow
 def test_the_capacity_is_what_the_script_calculates():
-    assert capacity.table() in (ROOT / "docs/operators/capacity.md").read_text()
+    page = (ROOT / "docs/operators/capacity.md").read_text()
+    assert [passage for passage in capacity.passages() if passage not in page] == []
+    assert f"about {capacity.break_even(capacity.LIKE_RATES)} nodes" in (ROOT / "README.md").read_text()
+
+
+@pytest.mark.parametrize(("three", "six", "nodes"), [(1.1, 2.0, 3), (0.5, 2.0, 5), (0.5, 1.0, None)])
+def test_the_break_even_is_the_first_size_that_beats_one_node(three, six, nodes):
+    assert capacity.break_even({3: three, 6: six}) == nodes
