@@ -117,8 +117,9 @@ class QuietGroups:
         peer = self._peer(to)
         return NodeHeartbeat(self._boot, len(peer.led), peer.led_digest)
 
-    def compare(self, sender: bytes, heartbeat: NodeHeartbeat) -> Wakes:
-        """Compare a heartbeat with what is quiet here. Returns the groups that must wake."""
+    def compare(self, sender: bytes, heartbeat: NodeHeartbeat, *, is_backlog: bool = False) -> Wakes:
+        """Compare a heartbeat with what is quiet here. Returns the groups that must wake. `is_backlog`: it
+        arrived together with the previous one, so it does not show that a difference lasts."""
         peer = self._peer(sender)
         restarted = peer.boot not in (0, heartbeat.boot)
         peer.boot = heartbeat.boot
@@ -127,7 +128,7 @@ class QuietGroups:
         if agrees:
             peer.differences = 0
         elif difference == peer.last_difference:
-            peer.differences += 1
+            peer.differences += not is_backlog
         else:
             peer.differences = 1
         peer.last_difference = difference

@@ -212,6 +212,7 @@ class MultiRaft:
         self._peers: frozenset[bytes] = frozenset()  # the other members of the cluster
         # Peers that lead groups of this node or follow those led here: `_punctual_ticks` of the last frame.
         self._last_contact: dict[bytes, int] = {}
+        self._compared: set[bytes] = set()  # senders of heartbeats since the last `ready`
         self._uses_relays = False
         self._are_partners_current = False  # no core has had an input since they were determined
         self._ticks = 0
@@ -427,7 +428,8 @@ class MultiRaft:
         for number, raft in self._touched.items():
             if raft.quiet or number in self._asleep:
                 self._update_quiet(number, raft)
-        wakes = self._quiet.compare(sender, heartbeat)
+        wakes = self._quiet.compare(sender, heartbeat, is_backlog=sender in self._compared)
+        self._compared.add(sender)
         for number in wakes.freed:
             self._touch(number).node_silent(sender)
         for number in wakes.lacking:
@@ -524,6 +526,7 @@ class MultiRaft:
         call this again."""
         if self._writing:
             raise AssertionError("the last batch is not synced yet")
+        self._compared.clear()
         is_due = self._is_heartbeat_due or self._is_announcement_due
         if not (self._touched or self._to_send or is_due or self._begun):
             return None

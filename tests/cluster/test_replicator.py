@@ -166,6 +166,12 @@ def test_a_heartbeat_is_compared_after_the_messages_of_its_frame(pair, quiet, le
     assert b.groups.raft(GROUP).leader == leader
 
 
+def test_a_backlog_of_heartbeats_counts_as_one_difference(pair):
+    _, b = pair
+    b.turn(*[frame_of_leader(NONE_QUIET, quiet=True)] * DIFFERENCES_MAX)
+    assert b.groups.raft(GROUP).leader == A
+
+
 def test_a_heartbeat_follows_all_messages_of_its_batch(pair):
     a, _ = pair
     for _ in range(NODE_HEARTBEAT_TICKS):
