@@ -67,13 +67,13 @@ def sizes_table() -> str:
 def passages() -> list[str]:
     """Return the calculated parts of the page."""
     verdicts = [
-        f"A cluster takes more {kind} than one machine from about {nodes} nodes on."
+        f"A cluster accepts more {kind} than one machine from about {nodes} nodes on."
         if (nodes := break_even(rates))
-        else f"Up to {max(rates)} nodes take fewer {kind} than one machine."
+        else f"Up to {max(rates)} nodes accept no more {kind} than one machine."
         for kind, rates in (("likes", LIKE_RATES), ("mixed writes", MIXED_RATES))
     ]
-    most, least = (NODES_MAX * people / 1e6 for people in people_per_node())
-    limit = f"{NODES_MAX} nodes serve {least:.1f} to {most:.1f} million people a day."
+    millions = NODES_MAX * min(people_per_node()) / 1e6
+    limit = f"{NODES_MAX} nodes serve at most {millions:.1f} million people a day."
     return [*verdicts, measurements_table(), sizes_table(), limit]
 
 
