@@ -135,6 +135,7 @@ class DiscoveryIndex:
         self._partitions = range(partitions)
         self._features = features
         self._changed: dict[int, float] = {}  # partitions, and since when they have new changes
+        self._following_since: float | None = None  # that time, for the partition in progress
         self._installed: set[int] = set()  # partitions whose rows a snapshot has replaced
         self._absent: frozenset[int] = frozenset()
         self._lost: set[int] = set()  # partitions that have left since the last step, even if they are back
@@ -196,6 +197,8 @@ class DiscoveryIndex:
 
     def statistics(self) -> DiscoveryStatistics:
         latest, oldest = self._statistics, min(self._changed.copy().values(), default=None)
+        if (since := self._following_since) is not None:
+            oldest = since if oldest is None else min(oldest, since)
         return DiscoveryStatistics(
             records=latest.records,
             behind_s=0.0 if oldest is None else time.monotonic() - oldest,
@@ -325,6 +328,7 @@ class DiscoveryIndex:
         began = time.monotonic()
         for partition, since in list(self._changed.items()):
             began = rest_after(began)
+            self._following_since = since
             del self._changed[partition]
             has_more = True
             try:
@@ -332,6 +336,7 @@ class DiscoveryIndex:
             finally:
                 if has_more:
                     self._changed[partition] = since
+                self._following_since = None
         self._build()
         while len(self._files) > 1 and self._files[-1].is_built:
             self._remove(self._files.pop(0))

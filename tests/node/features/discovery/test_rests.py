@@ -6,6 +6,8 @@ import trio
 from cluster.partition.change_stream import StreamRecord
 from node.features.discovery import index as module
 from node.social.changes import Followed, Liked, encode
+from tests.node.features.discovery.test_search import until
+from tests.node.node_fixture import running
 
 
 @pytest.mark.parametrize("likes", [1, 2])
@@ -24,3 +26,21 @@ async def test_only_another_change_ends_the_rest_after_several_likes(tmp_path, m
     index.changed([StreamRecord(0, 1, encode(Liked(1, 2, 3, 1)))])
     await trio.to_thread.run_sync(index._rest, 0, likes)
     assert len(rests_s) == likes - 1
+
+
+@pytest.mark.slow
+async def test_the_index_is_behind_while_it_processes_its_last_partition(tmp_path, monkeypatch):
+    follow, ages_s = module.DiscoveryIndex._follow, []
+
+    def observed(index, partition):
+        if not index._changed:
+            ages_s.append(index.statistics().behind_s)
+        return follow(index, partition)
+
+    async def has_followed():
+        return bool(ages_s)
+
+    monkeypatch.setattr(module.DiscoveryIndex, "_follow", observed)
+    async with running(tmp_path / "node"):
+        await until(has_followed)
+    assert all(ages_s)
