@@ -11,9 +11,9 @@ from collections.abc import Sequence
 from node.http.problems import MEDIA_TYPE, RETRY_AFTER_S, document
 from node.http.request import new_request_id
 from node.runtime.problems import Problem
+from node.server.http1_response import encode_head
 from node.server.response_rules import cors_headers
 
-REASONS = {503: b"Service Unavailable"}
 ORIGIN = re.compile(rb"\r\norigin:[ \t]*([^\r\n]*)", re.IGNORECASE)
 # Whatever may say where a request ends, however it is spelled.
 FRAMING = re.compile(rb"content-length|transfer-encoding|\nupgrade[ \t]*:|\nexpect[ \t]*:", re.IGNORECASE)
@@ -86,9 +86,4 @@ def http1_answer(
     status, headers, body = parts_of(problem)
     of_origin = cors_headers(origin.decode("latin-1") or None, cors_origins)
     headers += [(name.lower().encode(), value.encode("latin-1")) for name, value in of_origin.items()]
-    if closes:
-        headers.append((b"connection", b"close"))
-    lines = [name + b": " + value for name, value in headers]
-    return b"\r\n".join(
-        [b"HTTP/1.1 %d %s" % (status, REASONS[status]), *lines, b"", b"" if is_head else body]
-    )
+    return encode_head(status, headers, keeps_open=not closes) + (b"" if is_head else body)

@@ -229,10 +229,10 @@ class Exchange:
         except Exception as error:
             log.error("request_failed", exc_info=error)
             if self._writer is None:
-                await reject(self._wire, Malformed("internal", ""), self._head.method)
+                await reject(self._wire, Malformed("internal", "", self._head.method == b"HEAD"))
             return False
         if self._malformed is not None and self._writer is None:
-            await reject(self._wire, self._malformed, self._head.method)
+            await reject(self._wire, self._malformed)
         if not self._is_sent or self._writer is None:
             return False
         self._take()
@@ -299,7 +299,7 @@ class Exchange:
         return self._is_received or END in self._events
 
 
-async def reject(wire: Wire, event: Malformed, method: bytes = b"") -> None:
-    """Answer a request that cannot be read. `method` is empty if it is not known."""
+async def reject(wire: Wire, event: Malformed) -> None:
+    """Answer a request that cannot be read."""
     status, headers, body = parts_of(Problem(event.code, event.detail))
-    await wire.send(encode_head(status, headers, keeps_open=False) + (b"" if method == b"HEAD" else body))
+    await wire.send(encode_head(status, headers, keeps_open=False) + (b"" if event.is_head else body))

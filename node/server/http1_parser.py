@@ -51,6 +51,7 @@ class Malformed(msgspec.Struct, frozen=True):
 
     code: str  # of a problem
     detail: str
+    is_head: bool = False  # the method, as far as it is known
 
 
 Event = RequestHead | BodyPart | EndOfRequest | Malformed
@@ -96,6 +97,7 @@ class RequestParser:
                 method, space, tail = bytes(rest).partition(b" ")
                 is_whole = bool(space) and not was_begun and not self.events
                 if not is_whole or not METHOD.fullmatch(method):
+                    self.is_begun = False  # llhttp still has the method of the request before
                     self._fail("malformed_request", "the HTTP request has no valid method")
                     return
                 # llhttp knows a fixed list of methods. The application decides about the others.
@@ -129,7 +131,8 @@ class RequestParser:
     def _fail(self, code: str, detail: str) -> None:
         if not self._is_over:  # else llhttp complains about bytes after a request with `Connection: close`
             self._is_over = True
-            self.events.append(Malformed(code, detail))
+            is_head = self.is_begun and self._parser.get_method() == b"HEAD"
+            self.events.append(Malformed(code, detail, is_head))
 
     # --- called by httptools ---------------------------------------------------------------------------
     def on_message_begin(self) -> None:

@@ -35,6 +35,7 @@ HANDSHAKES_WHILE_BUSY_MAX = 1  # per turn, while requests wait: each takes as lo
 OUT_OF_RESOURCES = (errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.ENOBUFS)
 ACCEPT_RETRY_DELAY_S = 0.1  # after an error for lack of file descriptors or memory
 REJECTION_TIMEOUT_S = 1.0  # for sending 503 to a client beyond the limit
+METHOD_TIMEOUT_S = 0.25  # for the request of that client, because HEAD must get no body
 
 log = get_logger("http")
 
@@ -296,7 +297,7 @@ class Server:
         if is_new and (self._is_full() or not self._limiter.enter(peer)):
             self._refused += 1
             self._end_turn(turn)
-            await _reject(client)
+            await _reject(client, first)
             return
         self._accepted += is_new
         give = self._give_copy if self._others is not None else None
@@ -372,13 +373,17 @@ def _peer_of(sock: socket.socket) -> str:
         return ""
 
 
-async def _reject(client: ClientSocket) -> None:
+async def _reject(client: ClientSocket, first: bytes | None) -> None:
     """Close a connection beyond the limit, after a 503 response unless that needs a TLS handshake."""
     try:
         if client.tls is None:
             problem = Problem("unavailable", "too many connections", {"Retry-After": "5"})
             with trio.move_on_after(REJECTION_TIMEOUT_S), suppress(OSError):  # the client has left
-                client.write(http1_answer(problem, b"", (), closes=True))
+                with trio.move_on_after(METHOD_TIMEOUT_S):
+                    while not first and (first := client.read()) is None:
+                        await trio.lowlevel.wait_readable(client.descriptor)
+                is_head = first is not None and first.startswith(b"HEAD ")
+                client.write(http1_answer(problem, b"", (), closes=True, is_head=is_head))
                 client.send_eof()
                 await trio.lowlevel.wait_readable(client.descriptor)
                 client.read()

@@ -6,6 +6,7 @@ rejects it at once or passes it to the connection. New connections get a task on
 """
 
 import select
+import time
 from collections.abc import Callable
 from functools import lru_cache
 from itertools import islice
@@ -84,7 +85,7 @@ class WaitingRoom:
         method = request[:16].partition(b" ")[0]
         self._observe("none", method.decode("latin-1"), 503, 0.0)
         origin = origin_of(request) if self._cors_origins else b""
-        before, after = _answer(method == b"HEAD", origin, self._cors_origins, closes)
+        before, after = _answer(method == b"HEAD", origin, self._cors_origins, closes, int(time.time()))
         return before + new_request_id().encode() + after, closes
 
     async def run(self) -> None:
@@ -150,8 +151,11 @@ class WaitingRoom:
 
 
 @lru_cache(maxsize=64)
-def _answer(is_head: bool, origin: bytes, cors_origins: tuple[str, ...], closes: bool) -> tuple[bytes, bytes]:
-    """The response to a rejected request, without its request id: the parts before and after it."""
+def _answer(
+    is_head: bool, origin: bytes, cors_origins: tuple[str, ...], closes: bool, _second: int
+) -> tuple[bytes, bytes]:
+    """The response to a rejected request, without its request id: the parts before and after it.
+    `_second` keeps its date current."""
     answer = http1_answer(overloaded(), origin, cors_origins, closes=closes, is_head=is_head)
     before, name, rest = answer.partition(b"x-request-id: ")
     return before + name, rest[rest.index(b"\r\n") :]

@@ -33,6 +33,8 @@ GO_AWAY_DELAY_S: Final = 1.0
 # this many times as long as they took, unless requests then lie unread until their clients give up.
 PAUSE_PER_REJECTING: Final = 25
 UNREAD_S_MAX: Final = 1.0
+# Some clients lose an early answer if the stream is reset while they send. So that waits for such a pause.
+UNWANTED_BODY_S: Final = 0.5
 OVERLOADED: Final = overloaded()
 TOO_MANY: Final = Problem("unavailable", "too many requests at once", {"Retry-After": "5"})
 
@@ -57,6 +59,7 @@ class Http2Connection:
         self._outlets: dict[int, StreamOutlet] = {}
         self._head = 0, inf  # the stream whose headers are arriving, and their deadline
         self._go_away_at = inf
+        self._unwanted_at = inf  # the next check of the streams that were answered early
         self._timer = trio.CancelScope()
         self._watch, self._watched = serving.new_requests, select.EPOLLIN
         self._has_rejected = False  # a request of the current read
@@ -120,6 +123,10 @@ class Http2Connection:
     # --- deadlines -------------------------------------------------------------------------------------
     def _check_deadlines(self, now: float) -> float | None:
         """Return when to check again; None if the connection has ended."""
+        if now >= self._unwanted_at:
+            settings = self._serving.settings
+            self._frames.end_unwanted(UNWANTED_BODY_S * settings.body_stall_bytes / settings.body_stall_s)
+            self._unwanted_at = now + UNWANTED_BODY_S if self._frames.unwanted else inf
         self._sender.flush()
         is_idle = not (self._requests or self._outlets)
         if self._is_ending() and is_idle and self.is_drained:
@@ -133,7 +140,11 @@ class Http2Connection:
         elif now >= min(idle_until, self._head[1]):
             self.cut(NO_REQUEST)
         go_away_at = self._go_away_at if now < self._go_away_at else inf
-        return None if self._is_closed else min(idle_until, self._head[1], self._sender.due, go_away_at)
+        return (
+            None
+            if self._is_closed
+            else min(idle_until, self._head[1], self._sender.due, go_away_at, self._unwanted_at)
+        )
 
     def _is_ending(self) -> bool:
         return self._go_away_at < inf or self._frames.last_accepted < NUMBER_MAX
@@ -142,8 +153,14 @@ class Http2Connection:
         if deadline < self._timer.deadline:
             self._timer.deadline = deadline
 
+    def _watch_unwanted(self) -> None:
+        self._unwanted_at = min(self._unwanted_at, trio.current_time() + UNWANTED_BODY_S)
+        self._check_by(self._unwanted_at)
+
     def _note_idle(self) -> None:
         """Begin the idle time, if no request is left."""
+        if self._frames.unwanted:
+            self._watch_unwanted()
         if not (self._requests or self._outlets):
             self._idle_at = trio.current_time()
             self._check_by(-inf if self._is_ending() else self._idle_at + self._serving.settings.idle_s)
@@ -202,6 +219,8 @@ class Http2Connection:
                     self._begin(stream, head)
             elif (user := self._requests.get(stream.number) or self._outlets.get(stream.number)) is not None:
                 user.notice()
+        if frames.unwanted:
+            self._watch_unwanted()
         if (unfinished := frames.unfinished_head) != self._head[0]:
             self._head = unfinished, now + self._serving.settings.header_s if unfinished else inf
             self._check_by(self._head[1])
@@ -219,7 +238,7 @@ class Http2Connection:
         elif len(self._requests) >= RUNNING_MAX:
             frames.reset(stream, Code.REFUSED_STREAM)
         elif isinstance(head, Malformed):
-            send_problem(frames, stream, Problem(head.code, head.detail), None, ())
+            send_problem(frames, stream, Problem(head.code, head.detail), head, ())
         elif (is_late := serving.load.rejects(head.target, is_read(head.method))) or (
             serving.http2_requests >= serving.settings.connections_max
         ):

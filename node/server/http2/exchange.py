@@ -62,7 +62,6 @@ class Exchange(ArrivedBody):
     _is_submitted = False
     _has_begun = False  # the response
     _has_sent_piece = False
-    _has_asked = False  # for the body, with `100 Continue`
     _is_received = False  # the ASGI application was given the end of the body
     _arrived: trio.Event | None = None  # more of the body, or a reset
     _resumed: trio.Event | None = None
@@ -186,8 +185,8 @@ class Exchange(ArrivedBody):
 
     async def __anext__(self) -> bytes:
         stream, sender = self.stream, self.connection
-        if self._head.expects_continue and not self._has_asked:
-            self._has_asked = True
+        if stream.waits_for_continue:
+            stream.waits_for_continue = False
             if stream.is_receiving and not self._has_begun:
                 send_head(sender.frames, stream, 100, (), is_last=False)
                 sender.flush()

@@ -13,7 +13,7 @@ from typing import Final
 
 from node.server.http1_parser import Malformed, RequestHead
 from node.server.http2.header_blocks import NO_TABLE, BadBlock, Decoder, field_error
-from node.server.http2.request_heads import head_of, malformed
+from node.server.http2.request_heads import MALFORMED, are_valid_trailers, head_of, malformed
 
 PREFACE: Final = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 HEAD: Final = struct.Struct("!IBI")  # length and kind, flags, stream
@@ -81,7 +81,7 @@ class Stream:
 
     __slots__ = (
         *("body", "credit", "dropped", "head", "is_receiving", "is_reset", "is_sending", "length_left"),
-        *("number", "receive_window", "send_window"),
+        *("number", "receive_window", "send_window", "waits_for_continue"),
     )
 
     def __init__(
@@ -93,6 +93,7 @@ class Stream:
         self.length_left = length  # of the body, if it was announced
         self.is_receiving = self.is_sending = True
         self.is_reset = False
+        self.waits_for_continue = isinstance(head, RequestHead) and head.expects_continue
         self.send_window = send_window
         self.receive_window = STREAM_WINDOW_BYTES
         self.credit = 0  # bytes that were taken, and not yet added to the window
@@ -106,10 +107,12 @@ class Frames:
         *("_block", "_block_of", "_credit", "_decoder", "_earned", "_first_window", "_greeting", "_news"),
         *("_header_bytes_max", "_newest", "_other_frames", "_own_resets", "_receive_window", "_refilled_at"),
         *("_resets", "_rest", "_table_update", "last_accepted", "output", "send_window", "streams"),
+        *("unwanted",),
     )
 
     def __init__(self, header_bytes_max: int, now: float) -> None:
         self.streams: dict[int, Stream] = {}  # that are not closed
+        self.unwanted: dict[Stream, int] = {}  # are answered and still receive; `dropped` at the last check
         self.send_window = self._first_window = FIRST_WINDOW_BYTES
         self.last_accepted = NUMBER_MAX  # later streams are ignored, after GOAWAY
         self.output: list[bytes | memoryview] = []
@@ -118,7 +121,7 @@ class Frames:
         self._greeting = 2  # the preface and the first SETTINGS are still to come
         self._rest = b""  # the beginning of a frame
         self._block: bytearray | None = None  # headers that will be continued
-        self._block_of = 0, 0  # their stream, and the flags of their first frame
+        self._block_of = 0, 0, False  # the first arguments of `_headers`
         self._table_update = b""  # for the next block of a response
         self._newest = 0  # stream
         self._own_resets: tuple[int, ...] = ()  # the latest ones, for which frames may still be on their way
@@ -176,9 +179,10 @@ class Frames:
             raise ClientFault(Code.PROTOCOL_ERROR, f"a frame of the kind {kind} is out of order")
         if kind == HEADERS:
             block = _unpadded(payload, flags, 5 if flags & HAS_PRIORITY else 0)
+            is_circular = bool(flags & HAS_PRIORITY) and _dependency(_unpadded(payload, flags)) == number
             if flags & END_HEADERS:
-                return self._headers(number, flags, bytes(block))
-            self._block, self._block_of = bytearray(block), (number, flags)
+                return self._headers(number, flags, is_circular, bytes(block))
+            self._block, self._block_of = bytearray(block), (number, flags, is_circular)
             return None
         if kind == DATA:
             return self._data(flags, number, payload)
@@ -200,6 +204,8 @@ class Frames:
             self._settings(flags, payload)
         elif kind == PING and not flags & ACK:
             self._send(PING, ACK, 0, bytes(payload))
+        elif kind == PRIORITY and _dependency(payload) == number:
+            self._reject(number, Code.PROTOCOL_ERROR)
         elif kind == CONTINUATION:
             self._continuation(flags, number, payload)
         return None
@@ -221,7 +227,8 @@ class Frames:
             block, self._block = bytes(self._block), None
             self._headers(*self._block_of, block)
 
-    def _headers(self, number: int, flags: int, block: bytes) -> None:
+    def _headers(self, number: int, flags: int, is_circular: bool, block: bytes) -> None:
+        """`is_circular`: the stream depends on itself (RFC 7540 §5.3.1)."""
         try:
             fields = self._decoder.decode(block)
         except BadBlock as error:
@@ -229,10 +236,13 @@ class Frames:
         if len(fields) > 2 * FIELDS_PER_FRAME:
             self._count_other_frame(len(fields) // FIELDS_PER_FRAME)
         if number <= self._newest or not number & 1:
-            return self._trailers(number, flags)
+            is_valid = bool(flags & END_STREAM) and not is_circular and are_valid_trailers(fields)
+            return self._trailers(number, is_valid)
         self._newest = number
         if number > self.last_accepted:
             return self._count_reset()
+        if is_circular:
+            return self._reject(number, Code.PROTOCOL_ERROR)
         if len(self.streams) >= STREAMS_MAX:
             return self._reject(number, Code.REFUSED_STREAM)
         head, length = head_of(fields, not flags & END_STREAM, self._header_bytes_max)
@@ -240,18 +250,23 @@ class Frames:
             head = next((malformed(text) for field in fields if (text := field_error(*field))), head)
         stream = self.streams[number] = Stream(number, head, length, self._first_window)
         stream.is_receiving = not flags & END_STREAM
+        if isinstance(head, Malformed):
+            stream.head = Malformed(head.code, head.detail, (b":method", b"HEAD") in fields)
+            stream.waits_for_continue = (b"expect", b"100-continue") in fields
+            if head.code == MALFORMED:  # the shell resets the stream, after it has said why
+                self._count_reset()
         self._earned += EARNED_BY_REQUEST
         self._news[stream] = None
         return None
 
-    def _trailers(self, number: int, flags: int) -> None:
+    def _trailers(self, number: int, is_valid: bool) -> None:
         """End a body. Nothing uses trailers, so they are dropped (RFC 9110 §6.5.1)."""
         stream = self._stream(number)
         self._count_other_frame()
         if stream is None:
             if number not in self._own_resets and number <= self.last_accepted:
                 raise ClientFault(Code.PROTOCOL_ERROR, f"the stream {number} is closed")
-        elif not stream.is_receiving or not flags & END_STREAM:
+        elif not stream.is_receiving or not is_valid:
             self._reject(number, Code.PROTOCOL_ERROR if stream.is_receiving else Code.STREAM_CLOSED)
         else:
             self._end_body(stream)
@@ -270,6 +285,7 @@ class Frames:
                 self._reject(number, Code.STREAM_CLOSED)
             return
         stream.body += data
+        stream.waits_for_continue = False
         stream.receive_window -= len(payload)
         self._news[stream] = None
         if len(data) < len(payload):
@@ -403,6 +419,13 @@ class Frames:
             self._send_reset(stream.number, code)
             self._close(stream, is_reset=True)
 
+    def end_unwanted(self, bytes_min: float) -> None:
+        """Close the answered streams on which less than this has arrived since the last call (§8.1)."""
+        for stream, dropped in list(self.unwanted.items()):
+            self.unwanted[stream] = stream.dropped
+            if stream.dropped - dropped < bytes_min:
+                self.reset(stream, Code.NO_ERROR)
+
     def go_away(self, code: Code = Code.NO_ERROR, detail: str = "", *, before: int | None = None) -> None:
         """Accept no further streams, nor those from `before` on. Clients repeat them elsewhere (§6.8)."""
         last = self._newest if before is None else max(0, before - 2)
@@ -415,11 +438,15 @@ class Frames:
         stream.is_sending = False
         if not stream.is_receiving:
             self._close(stream)
-        elif stream.body:
+        elif stream.waits_for_continue:  # no body will come (§8.1)
+            self.reset(stream, Code.NO_ERROR)
+        else:
+            self.unwanted[stream] = -NUMBER_MAX  # so it passes the first check, however soon that is
             self.take(stream)
 
     def _close(self, stream: Stream, *, is_reset: bool = False) -> None:
         del self.streams[stream.number]
+        self.unwanted.pop(stream, None)
         stream.is_receiving = stream.is_sending = False
         stream.is_reset = is_reset
         if stream.body:
@@ -431,6 +458,10 @@ class Frames:
 
     def _send(self, kind: int, flags: int, number: int, payload: bytes) -> None:
         self.output += HEAD.pack(len(payload) << 8 | kind, flags, number), payload
+
+
+def _dependency(priority: memoryview) -> int:
+    return int.from_bytes(priority[:4]) & NUMBER_MAX
 
 
 def _unpadded(payload: memoryview, flags: int, skipped: int = 0) -> memoryview:

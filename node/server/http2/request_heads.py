@@ -8,21 +8,29 @@ from itertools import chain
 from typing import Final
 
 from node.server.http1_parser import HOST, METHOD, WEBSOCKET, Malformed, RequestHead
-from node.server.http2.header_blocks import Field
+from node.server.http2.header_blocks import Field, field_error
 
 VERSION: Final = "2"
 PSEUDO: Final = frozenset({b":method", b":scheme", b":authority", b":path", b":protocol"})
 NOT_ALLOWED: Final = PSEUDO | {
     *(b":status", b"connection", b"keep-alive", b"proxy-connection", b"transfer-encoding", b"upgrade")
 }
-TARGET: Final = re.compile(rb'/[!"$-~]*|\*')
+PATH: Final = re.compile(rb'/[!"$-~]*')
+SCHEME: Final = re.compile(rb"[A-Za-z][A-Za-z0-9+.-]*")
+MALFORMED: Final = "malformed_request"  # the problem that is also an error of its stream (§8.1.1)
 LENGTH: Final = re.compile(rb"[0-9]{1,18}")
 # A WebSocket over HTTP/2 has no key (RFC 8441 §5). With any key, its handshake is that of HTTP/1.1.
 ANY_KEY: Final = (b"sec-websocket-key", b"A" * 22 + b"==")
 
 
 def malformed(detail: str) -> Malformed:
-    return Malformed("malformed_request", detail)
+    return Malformed(MALFORMED, detail)
+
+
+def are_valid_trailers(fields: list[Field]) -> bool:
+    return not any(
+        name in NOT_ALLOWED or name == b"te" or field_error(name, value) for name, value in {*fields}
+    )
 
 
 def head_of(
@@ -41,18 +49,19 @@ def head_of(
     if (
         len(pseudo) < count
         or not NOT_ALLOWED.isdisjoint(by_name)
-        or by_name.get(b"te", b"trailers").lower() != b"trailers"
+        or (b"te" in by_name and {value.lower() for name, value in headers if name == b"te"} != {b"trailers"})
     ):
         return malformed("the request has a header that HTTP/2 does not allow, or not in this place"), None
     method, target = pseudo.get(b":method", b""), pseudo.get(b":path", b"")
-    if not (METHOD.fullmatch(method) and TARGET.fullmatch(target) and pseudo.get(b":scheme")):
+    is_target = PATH.fullmatch(target) or (method, target) == (b"OPTIONS", b"*")
+    if not (METHOD.fullmatch(method) and is_target and SCHEME.fullmatch(pseudo.get(b":scheme", b""))):
         return malformed("the request needs a method, a scheme, and a path in percent-encoding"), None
     host = pseudo.get(b":authority", by_name.get(b"host"))
     if b"host" not in by_name and host is not None:
         headers.append((b"host", host))
     elif [value for name, value in headers if name == b"host"] != [host]:
         host = None
-    if host is None or not HOST.fullmatch(host):
+    if not host or not HOST.fullmatch(host):
         return malformed("the request must name one host"), None
     length = None
     if b"content-length" in by_name:

@@ -18,10 +18,11 @@ from node.runtime.problems import Problem
 from node.server.client_socket import ClientSocket
 from node.server.early_answers import parts_of
 from node.server.guarded_stream import SEND_BYTES
-from node.server.http1_parser import RequestHead
+from node.server.http1_parser import Malformed, RequestHead
 from node.server.http1_response import date_line
 from node.server.http2 import header_blocks
 from node.server.http2.frames import Code, Frames, Stream
+from node.server.http2.request_heads import MALFORMED
 from node.server.outlets import NOBODY, Holder
 from node.server.response_rules import cors_headers
 
@@ -243,17 +244,27 @@ def _date_field(second: int) -> bytes:
 
 
 def send_problem(
-    frames: Frames, stream: Stream, problem: Problem, head: RequestHead | None, cors_origins: tuple[str, ...]
+    frames: Frames,
+    stream: Stream,
+    problem: Problem,
+    head: RequestHead | Malformed,
+    cors_origins: tuple[str, ...],
 ) -> None:
     """Respond without running a handler or waiting. A client whose windows are closed gets no body."""
-    origin = dict(head.headers).get(b"origin", b"") if head is not None and cors_origins else b""
-    is_head = head is not None and head.method == b"HEAD"
+    if isinstance(head, Malformed):
+        origin, is_head, is_error = b"", head.is_head, head.code == MALFORMED
+    else:
+        origin = dict(head.headers).get(b"origin", b"") if cors_origins else b""
+        is_head, is_error = head.method == b"HEAD", False
     before, after, body = _problem_parts(problem, origin, cors_origins)
     if is_head or len(body) > min(stream.send_window, frames.send_window):
         body = b""
-    frames.send_headers(stream, before + new_request_id().encode() + after, is_last=not body)
+    block = before + new_request_id().encode() + after + _date_field(int(time.time()))
+    frames.send_headers(stream, block, is_last=not (body or is_error))
     if body:
-        frames.send_data(stream, body, is_last=True)
+        frames.send_data(stream, body, is_last=not is_error)
+    if is_error:  # END_STREAM could have closed the stream, and then no reset may follow (§5.1)
+        frames.reset(stream, Code.PROTOCOL_ERROR)
 
 
 @lru_cache(maxsize=16)

@@ -9,9 +9,11 @@ from types import SimpleNamespace
 import hpack
 import trio
 
+from node.http import bodies
 from node.http.files import answer_file
 from node.http.request import Request, Response
 from node.http.routes import Routes
+from node.runtime.problems import Problem
 from node.server import websockets
 from node.server.event_streams import EventBody
 from node.server.http2 import frames
@@ -50,6 +52,14 @@ def make_routes(state):
         await state.release.wait()
         state.counted.append(sum([len(part) async for part in request.body]))
         return Response(200, b"%d" % state.counted[-1])
+
+    @routes.add("PUT", "/upload", "Reads a body as the product's routes do")
+    async def upload(request: Request):
+        return Response(200, b"%d" % len(await bodies.read_whole(request, len(FILE))))
+
+    @routes.add("PUT", "/problem/<code>", "Answers without reading the body")
+    async def problem(code: str):
+        raise Problem(code)
 
     @routes.add("GET", "/events", "Events", answers={websockets.SWITCHING: None})
     def events(request: Request):
@@ -115,6 +125,7 @@ class RawClient:
         self.stream = stream
         self.headers, self.bodies, self.resets, self.ended = {}, defaultdict(bytearray), {}, set()
         self.go_away = None  # the last stream, and the code
+        self.pings, self.pongs = [], 0  # of the server
         self.is_closed = False
         self._encoder, self._decoder = hpack.Encoder(), hpack.Decoder()
         self._number, self._received = -1, b""
@@ -159,6 +170,12 @@ class RawClient:
         await self.read_until(lambda: number in self.ended)
         return int(self.headers[number][":status"]), bytes(self.bodies[number])
 
+    async def round_trip(self):
+        """Wait until the server has seen all that was sent."""
+        before = self.pongs
+        await self.send(frame(frames.PING, payload=bytes(8)))
+        await self.read_until(lambda: self.pongs > before)
+
     async def read_until(self, condition):
         while not condition():
             assert not self.is_closed, f"the connection has ended: {self.go_away}, {self.resets}"
@@ -166,7 +183,10 @@ class RawClient:
 
     async def closed(self):
         """Read until the server has closed the connection in order. Returns the code of its GOAWAY."""
-        await self.read_until(lambda: self.is_closed)
+        while not self.is_closed:
+            if self.pings:
+                await self.send(frame(frames.PING, frames.ACK, 0, self.pings.pop()))
+            await self.read()
         return self.go_away[1]
 
     async def read(self):
@@ -183,6 +203,10 @@ class RawClient:
                 self.bodies[number] += payload
             elif kind == frames.RST_STREAM:
                 self.resets[number] = int.from_bytes(payload)
+            elif kind == frames.PING and flags & frames.ACK:
+                self.pongs += 1
+            elif kind == frames.PING:
+                self.pings.append(payload)
             elif kind == frames.GOAWAY:
                 self.go_away = int.from_bytes(payload[:4]), int.from_bytes(payload[4:8])
             if kind in (frames.HEADERS, frames.DATA) and flags & frames.END_STREAM:

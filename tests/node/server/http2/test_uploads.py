@@ -167,7 +167,7 @@ async def test_a_malformed_request_does_not_affect_others_on_the_connection(name
         client.h2.send_headers(number, list(pseudo.items()), end_stream=True)
         await client.flush()
         with trio.fail_after(5):
-            events = await client.events_until(h2.events.StreamEnded, number)
+            events = await client.events_until(h2.events.StreamReset, number)
             heads = [event for event in events if isinstance(event, h2.events.ResponseReceived)]
             assert dict(heads[0].headers)[":status"] == "400"
             await upload(client, first, 5)
