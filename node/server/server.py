@@ -20,7 +20,7 @@ import trio
 from node.runtime.listeners import SPARE_FILES, allow_files, open_listeners
 from node.runtime.logs import get_logger
 from node.runtime.problems import Problem
-from node.runtime.rate_limits import ConnectionLimiter, Proxies
+from node.runtime.rate_limits import ConnectionLimiter
 from node.runtime.settings import Http
 from node.server.asgi import Ends
 from node.server.certificate import Certificate, CertificateFiles
@@ -109,7 +109,7 @@ class Server:
         most_each = (
             settings.connections_per_address_max or settings.connections_max + settings.event_streams_max
         )
-        self._limiter = ConnectionLimiter(most_each, Proxies(settings.trusted_proxies))
+        self._limiter = ConnectionLimiter(most_each, self._serving.proxies)
         self._accepted = self._refused = self._failed = self._cut = 0
 
     @property

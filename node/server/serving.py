@@ -5,6 +5,7 @@ from contextlib import asynccontextmanager
 
 import trio
 
+from node.runtime.rate_limits import Proxies
 from node.runtime.settings import Http
 from node.server.asgi import App
 from node.server.direct_routes import DirectRoutes
@@ -24,6 +25,7 @@ class Serving:
     def __init__(self, app: App, settings: Http) -> None:
         self.app = app
         self.settings = settings
+        self.proxies = Proxies(settings.trusted_proxies)
         self.observe: Observe = getattr(app, "observe", lambda _route, _method, _status, _seconds: None)
         self.direct: DirectRoutes = getattr(app, "direct", None) or DirectRoutes(settings, self.observe)
         self.load = Load(trio.current_time)

@@ -26,7 +26,7 @@ from node.server.overload import overloaded
 from node.server.serving import Serving
 
 UPLOAD_RECEIVE_BYTES: Final = 512 * 1024  # large reads make uploads cheap
-RUNNING_MAX: Final = 2 * STREAMS_MAX  # requests, with those that were reset and whose handlers still run
+RUNNING_MAX: Final = 2 * STREAMS_MAX  # requests of one person, with reset ones whose handlers still run
 # Some clients give up their running requests at GOAWAY, so a node that stops lets short ones end before.
 GO_AWAY_DELAY_S: Final = 1.0
 # Even a rejection must be decrypted and parsed, and enough of them would take all time. So reading pauses for
@@ -53,7 +53,8 @@ class Http2Connection:
         self._socket = sock
         self._should_move = should_move
         self._idle_at = trio.current_time()
-        self._frames = Frames(serving.settings.header_bytes_max, self._idle_at)
+        is_proxy = serving.proxies.trusts(ends.client[0])
+        self._frames = Frames(serving.settings.header_bytes_max, self._idle_at, is_proxy=is_proxy)
         self._sender = Sender(self._frames, sock, serving.settings.send_stall_s, self)
         self._requests: dict[int, Exchange] = {}  # by stream; until their handlers have ended
         self._outlets: dict[int, StreamOutlet] = {}
@@ -235,8 +236,6 @@ class Http2Connection:
         if self._go_away_at < inf or (is_idle and self._should_move()):
             frames.go_away(before=stream.number)
             self._note_idle()
-        elif len(self._requests) >= RUNNING_MAX:
-            frames.reset(stream, Code.REFUSED_STREAM)
         elif isinstance(head, Malformed):
             send_problem(frames, stream, Problem(head.code, head.detail), head, ())
         elif (is_late := serving.load.rejects(head.target, is_read(head.method))) or (
@@ -248,9 +247,15 @@ class Http2Connection:
             )
             self._idle_at, self._has_rejected = trio.current_time(), is_late
         else:
+            exchange = Exchange(serving, self, self._sender, stream, head)
+            if len(self._requests) >= RUNNING_MAX and self._requests_of(exchange.client) >= RUNNING_MAX:
+                return frames.reset(stream, Code.REFUSED_STREAM)
             serving.http2_requests += 1
-            exchange = self._requests[stream.number] = Exchange(serving, self, self._sender, stream, head)
+            self._requests[stream.number] = exchange
             exchange.wait_for_turn()
+
+    def _requests_of(self, client: str) -> int:
+        return sum(exchange.client == client for exchange in self._requests.values())
 
     def end_request(self, stream: Stream) -> None:
         """Forget a request whose handler has ended, or never began."""
@@ -267,7 +272,7 @@ class Http2Connection:
     def end_stalled(self, stream: Stream) -> None:
         """Give up a response that its client does not take, such as a paused video."""
         self._frames.reset(stream, Code.CANCEL)
-        if not self._frames.streams:
+        if not (self._frames.streams or self._frames.is_proxy):
             self.cut(STALLED)
 
     def hold(self, stream: Stream) -> StreamOutlet:

@@ -7,6 +7,7 @@ of the body then, and its response is dropped.
 import errno
 from collections.abc import AsyncIterable
 from contextlib import aclosing, suppress
+from functools import cached_property
 from math import inf
 from typing import Any, Final, Protocol
 
@@ -79,6 +80,12 @@ class Exchange(ArrivedBody):
         self._owner = owner
         self._head = head
 
+    @cached_property
+    def client(self) -> str:
+        """The address of the person, also behind a proxy."""
+        forwarded = b",".join(value for name, value in self._head.headers if name == b"x-forwarded-for")
+        return self._serving.proxies.client(self._owner.ends.client[0], forwarded.decode("latin-1"))
+
     # --- the turn --------------------------------------------------------------------------------------
     def wait_for_turn(self) -> None:
         self._is_submitted = False
@@ -117,7 +124,7 @@ class Exchange(ArrivedBody):
         self._owner.end_request(self.stream)
 
     async def run(self) -> None:
-        if self.connection.waiting_bytes >= WAITING_BYTES_MAX:
+        if self.connection.waiting_bytes >= WAITING_BYTES_MAX and not self.connection.frames.is_proxy:
             self.end_turn()
             return self.connection.postponed.append(self.wait_for_turn)
         is_held = False

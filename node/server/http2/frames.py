@@ -5,6 +5,9 @@
 
 Flow control bounds the memory. A client may send STREAM_WINDOW_BYTES of a body before anybody reads them, and
 CONNECTION_WINDOW_BYTES of all bodies, so reading from the connection never waits for one slow request.
+
+A trusted proxy carries the requests of many people, so nothing that one of them can cause counts against its
+connection: resets, small pieces of a body, large headers or unread bodies.
 """
 
 import struct
@@ -40,6 +43,8 @@ STREAMS_MAX: Final = 100  # concurrent requests
 STREAM_WINDOW_BYTES: Final = 2 * 1024 * 1024  # per round trip of one upload: 160 Mbit/s at 100 ms
 CONNECTION_WINDOW_BYTES: Final = 4 * 1024 * 1024  # so that an upload that nobody reads leaves room for others
 CREDIT_BYTES: Final = 256 * 1024  # a window is enlarged by at least this, unless it is nearly used up
+PROXY_WINDOW_BYTES: Final = STREAMS_MAX * STREAM_WINDOW_BYTES + CREDIT_BYTES  # no stream waits for another
+PROXY_BLOCK_BYTES: Final = 1024 * 1024  # of headers: the most that common proxies accept from their clients
 DROPPED_BYTES_MAX: Final = 16 * 1024 * 1024  # of a body after its response: some clients read only afterwards
 # Resets are cheap only for clients (CVE-2023-44487), also those that they provoke (CVE-2025-8671).
 RESETS_MAX: Final = 2 * STREAMS_MAX
@@ -107,17 +112,18 @@ class Frames:
         *("_block", "_block_of", "_credit", "_decoder", "_earned", "_first_window", "_greeting", "_news"),
         *("_header_bytes_max", "_newest", "_other_frames", "_own_resets", "_receive_window", "_refilled_at"),
         *("_resets", "_rest", "_table_update", "last_accepted", "output", "send_window", "streams"),
-        *("unwanted",),
+        *("is_proxy", "unwanted"),
     )
 
-    def __init__(self, header_bytes_max: int, now: float) -> None:
+    def __init__(self, header_bytes_max: int, now: float, *, is_proxy: bool = False) -> None:
+        self.is_proxy = is_proxy
         self.streams: dict[int, Stream] = {}  # that are not closed
         self.unwanted: dict[Stream, int] = {}  # are answered and still receive; `dropped` at the last check
         self.send_window = self._first_window = FIRST_WINDOW_BYTES
         self.last_accepted = NUMBER_MAX  # later streams are ignored, after GOAWAY
         self.output: list[bytes | memoryview] = []
         self._header_bytes_max = header_bytes_max
-        self._decoder = Decoder()
+        self._decoder = Decoder(PROXY_BLOCK_BYTES) if is_proxy else Decoder()
         self._greeting = 2  # the preface and the first SETTINGS are still to come
         self._rest = b""  # the beginning of a frame
         self._block: bytearray | None = None  # headers that will be continued
@@ -126,7 +132,7 @@ class Frames:
         self._newest = 0  # stream
         self._own_resets: tuple[int, ...] = ()  # the latest ones, for which frames may still be on their way
         self._news: dict[Stream, None] = {}
-        self._receive_window, self._credit = CONNECTION_WINDOW_BYTES, 0
+        self._receive_window, self._credit = PROXY_WINDOW_BYTES if is_proxy else CONNECTION_WINDOW_BYTES, 0
         self._resets: float = RESETS_MAX
         self._other_frames: float = OTHER_FRAMES_MAX
         self._earned, self._refilled_at = 0, now
@@ -137,7 +143,7 @@ class Frames:
             ENABLE_CONNECT: 1,
         }
         self._send(SETTINGS, 0, 0, b"".join(SETTING.pack(*setting) for setting in settings.items()))
-        self._send(WINDOW_UPDATE, 0, 0, (CONNECTION_WINDOW_BYTES - FIRST_WINDOW_BYTES).to_bytes(4))
+        self._send(WINDOW_UPDATE, 0, 0, (self._receive_window - FIRST_WINDOW_BYTES).to_bytes(4))
 
     @property
     def unfinished_head(self) -> int:
@@ -192,7 +198,8 @@ class Frames:
             number if kind in (SETTINGS, PING, GOAWAY) else kind == PRIORITY and not number
         ):
             raise ClientFault(Code.PROTOCOL_ERROR, f"a frame of the kind {kind} on the stream {number}")
-        self._count_other_frame()
+        if not (self.is_proxy and kind == CONTINUATION and payload):
+            self._count_other_frame()
         if kind == WINDOW_UPDATE:
             self._window_update(number, int.from_bytes(payload) & NUMBER_MAX)
         elif kind == RST_STREAM:
@@ -221,7 +228,8 @@ class Frames:
         self._block += payload
         if number != self._block_of[0]:
             raise ClientFault(Code.PROTOCOL_ERROR, "headers are continued on another stream")
-        if len(self._block) > 2 * self._header_bytes_max + FRAME_BYTES:  # smaller ones get 431
+        spare_bytes = PROXY_BLOCK_BYTES if self.is_proxy else FRAME_BYTES
+        if len(self._block) > 2 * self._header_bytes_max + spare_bytes:  # smaller ones get 431
             raise ClientFault(Code.ENHANCE_YOUR_CALM, "the headers of a request are far too large")
         if flags & END_HEADERS:
             block, self._block = bytes(self._block), None
@@ -233,12 +241,13 @@ class Frames:
             fields = self._decoder.decode(block)
         except BadBlock as error:
             raise ClientFault(Code.COMPRESSION_ERROR, f"invalid headers: {error}") from None
-        if len(fields) > 2 * FIELDS_PER_FRAME:
+        if len(fields) > 2 * FIELDS_PER_FRAME and not self.is_proxy:
             self._count_other_frame(len(fields) // FIELDS_PER_FRAME)
         if number <= self._newest or not number & 1:
             is_valid = bool(flags & END_STREAM) and not is_circular and are_valid_trailers(fields)
             return self._trailers(number, is_valid)
         self._newest = number
+        self._earned += EARNED_BY_REQUEST
         if number > self.last_accepted:
             return self._count_reset()
         if is_circular:
@@ -255,7 +264,6 @@ class Frames:
             stream.waits_for_continue = (b"expect", b"100-continue") in fields
             if head.code == MALFORMED:  # the shell resets the stream, after it has said why
                 self._count_reset()
-        self._earned += EARNED_BY_REQUEST
         self._news[stream] = None
         return None
 
@@ -264,7 +272,7 @@ class Frames:
         stream = self._stream(number)
         self._count_other_frame()
         if stream is None:
-            if number not in self._own_resets and number <= self.last_accepted:
+            if number not in self._own_resets and number <= self.last_accepted and not self.is_proxy:
                 raise ClientFault(Code.PROTOCOL_ERROR, f"the stream {number} is closed")
         elif not stream.is_receiving or not is_valid:
             self._reject(number, Code.PROTOCOL_ERROR if stream.is_receiving else Code.STREAM_CLOSED)
@@ -273,7 +281,7 @@ class Frames:
 
     def _data(self, flags: int, number: int, payload: memoryview) -> None:
         stream, data = self._stream(number), _unpadded(payload, flags)
-        if len(data) < TINY_DATA_BYTES:
+        if len(data) < TINY_DATA_BYTES and not (self.is_proxy and data):
             self._count_other_frame()
         self._earned += len(data) // BYTES_PER_EARNED
         self._receive_window -= len(payload)
@@ -355,7 +363,7 @@ class Frames:
 
     def _count_reset(self) -> None:
         self._resets -= 1
-        if self._resets < 0:
+        if self._resets < 0 and not self.is_proxy:
             raise ClientFault(Code.ENHANCE_YOUR_CALM, "too many streams were reset")
 
     def _count_other_frame(self, count: int = 1) -> None:

@@ -51,9 +51,10 @@ class Decoder:
     still have that field.
     """
 
-    __slots__ = ("_bytes", "_bytes_max", "_table", "has_invalid_field")
+    __slots__ = ("_bytes", "_bytes_max", "_literals_max", "_table", "has_invalid_field")
 
-    def __init__(self) -> None:
+    def __init__(self, literals_max: int = LITERALS_MAX) -> None:
+        self._literals_max = literals_max
         self._table: list[Field] = []  # the newest entry first
         self._bytes = 0
         self._bytes_max = TABLE_BYTES_MAX
@@ -86,7 +87,7 @@ class Decoder:
         return fields
 
     def _literal(self, block: bytes, at: int, fields: list[Field]) -> int:
-        if len(fields) >= LITERALS_MAX:
+        if len(fields) >= self._literals_max:
             raise BadBlock("far too many fields")
         is_kept = block[at] & 0x40
         index, at = _integer(block, at, 0x3F if is_kept else 0x0F)

@@ -30,7 +30,7 @@ SMALL_BYTES: Final = 32 * 1024  # a response that need not wait, and a piece for
 PIECE_BYTES_MAX: Final = 256 * 1024  # pieces double up to this while the socket takes them at once
 UNSENT_BYTES_MAX: Final = 2 * PIECE_BYTES_MAX  # then small responses wait too, and no request is read
 # Of responses that are in memory and wait for the client; then further requests are postponed. Each counts at
-# most one piece, so that large ones do not hold up all others.
+# most one piece, so that large ones do not hold up all others. For a proxy, only STREAMS_MAX bounds them.
 WAITING_BYTES_MAX: Final = 32 * PIECE_BYTES_MAX
 MESSAGES_BYTES_MAX: Final = 32 * 1024  # that a WebSocket's client may send at once
 
