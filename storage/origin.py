@@ -44,17 +44,22 @@ class Origin(msgspec.Struct, frozen=True):
     marks: dict[int, tuple[str, ...]] = {}  # by bucket: the last ones that this node has written
     adoption: str = ""  # the last one after which it has taken the bucket over
     place: Place | None = None
+    may_be_snapshot: bool = False  # from a start without a clean stop, until a roll call in the bucket
+    answers: bool = False  # to roll calls; earlier versions do not, and drop this field
 
 
-def load(data: Path) -> Origin:
+def load(data: Path, *, is_interrupted: bool = False) -> Origin:
     """Read the file of a locked directory, and note it there if the directory has turned out to be a copy.
-    Call it before anything replaces the shards' files or `stopped`. Raises OSError."""
+    Call it before anything replaces the shards' files or `stopped`. `is_interrupted`: the node starts, and
+    was not stopped cleanly. Raises OSError."""
     try:
         stored = msgspec.json.decode((data / ORIGIN).read_bytes(), type=Origin)
     except (FileNotFoundError, msgspec.DecodeError):  # earlier versions have no such file
         stored = Origin(COPIED if _has_inodes(data) and clean_stop.describes_other_files(data) else "")
     here = _place_of(data)
-    if stored.place == here:
+    if is_interrupted and stored.place:
+        stored = replace(stored, may_be_snapshot=True)
+    elif stored.place == here:
         return stored
     noted = replace(stored, pending=(stored.place and _difference(stored.place, here)) or stored.pending)
     try:

@@ -26,6 +26,7 @@ MOVES = (
 )
 ROUNDS = 6
 
+QUICK_ROLL_CALL = "from node.features.offload import ownership; ownership.QUESTION_POLL_S = 0.02"
 KILL_AFTER_A_STEP = """
 import os, signal
 from node.buckets.client import Bucket
@@ -82,6 +83,7 @@ def downloads(node, paths):
 def test_a_photo_survives_a_kill_at_each_step_of_a_move(tmp_path):
     data, program, photo = tmp_path / "node", tmp_path / "kill.py", large_picture(PART_BYTES + 1000)
     program.write_text(KILL_AFTER_A_STEP)
+    (quick := tmp_path / "quick.py").write_text(QUICK_ROLL_CALL)
     with NodeProcess(data) as node, httpx.Client(base_url=node.url, trust_env=False) as http:
         token = http.post("/v1/users", json={"username": "ada", "password": PASSWORD}).json()["access_token"]
         made = post(node, token, photo, "photo").json()
@@ -105,7 +107,8 @@ def test_a_photo_survives_a_kill_at_each_step_of_a_move(tmp_path):
                         assert node.process.wait(TIMEOUT_S) == -signal.SIGKILL
                 except NodeEnded as early:
                     assert str(early).startswith(f"exit {-signal.SIGKILL}:")
-                with NodeProcess(data, *flags, "storage.cache_bytes=1") as node:
+                env = {"CRASH_PLANTED": str(quick)}
+                with NodeProcess(data, *flags, "storage.cache_bytes=1", env=env) as node:
                     assert downloads(node, files) == files
                     deadline = time.monotonic() + TIMEOUT_S
                     while (found := counts(store, data)) != {new: count}:

@@ -43,6 +43,8 @@ class Copies:
     def __init__(self, database: Database, data: Path) -> None:
         self.origin = origin.load(data)
         self.changed = trio.Event()  # replaced after each change
+        self.roll_call_ended = trio.Event()  # or has taken too long; a node with a bucket replaces it
+        self.roll_call_ended.set()
         self._database = database
         self._data = data
         self._awaits_bucket = False
@@ -116,6 +118,7 @@ class Copies:
             # First, because a copy deletes what it owns without asking the bucket.
             await self.set_lineages(owned, lineages.INHERITED)
             await self._set(COPY, f"{secrets.token_hex(4)} {evidence}")
+            await self.note(may_be_snapshot=False)  # no other node has the new name
             await self.settle()
 
     async def adopt(self) -> None:

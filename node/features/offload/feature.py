@@ -5,6 +5,7 @@ from functools import partial
 from cluster.members import lineages
 from node.blobs.restoring import request_restore
 from node.blobs.services import BlobServices
+from node.features.copies.state import Copies
 from node.features.installation import App
 from node.features.offload import api
 from node.features.offload.actions import Offloading
@@ -33,7 +34,7 @@ def install(app: App) -> None:
     store = ObjectStore(settings, app.secret, node.database) if has_bucket else None
     effects = NodeEffects(node, store)
     rules = OffloadRules(node.directory.node_id, store.policy if store else Policy(), effects)
-    releaser = Releaser(node.blobs, rules)
+    releaser = Releaser(node.blobs, rules, node.get(Copies))
     node.engine.on_rows(releaser.rows_changed, BlobKey.KIND, ObjectKey.KIND)
     node.engine.holdings.row_listeners.add(releaser.rows_changed, (BlobKey.KIND, ObjectKey.KIND))
     node.engine.on_installed(lambda _: releaser.check_all_soon())

@@ -320,9 +320,7 @@ class Mover:
             known = self._effects.lineages()
             for lineage in known.inherited | known.unmarked:
                 await self._effects.set(lineages.setting(lineage), lineages.ADOPTED)
-        if not await self._node.get(Ownership).confirm(renews=True, searches=True):
-            reason = self.store.last_error or "too few nodes are reachable"
-            raise Refused("unavailable", f"it is unknown whether the bucket belongs to this site: {reason}")
+        await self._node.get(Ownership).require_known()
         before = self._effects.deleted
         for _ in range(2):  # a large blob, and then its parts
             for partition in self._partitions:
@@ -355,7 +353,7 @@ class Mover:
     async def list_weekly(self) -> None:
         """Run until cancelled."""
         while True:
-            while not self._is_possible():
+            while not self._is_possible() or self._node.get(Copies).origin.may_be_snapshot:
                 await trio.sleep(TICK_S)
             try:
                 if self._is_listing_due() and (await self._compare()).kept:

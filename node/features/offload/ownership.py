@@ -1,11 +1,15 @@
 """Notices that another node with this one's identity uses the bucket, before anything is deleted there.
 
 Each node keeps a random *mark* in the object `owners/SITE/NODE`, and its last marks in its data directory. It
-replaces the mark at each start, after uploads, and every few minutes. Of a node and its clone, the one that
+replaces the mark at each start, after uploads, and every minute. Of a node and its clone, the one that
 does so second finds a mark that it has not written, and its site becomes a copy. A site that is adopted
 replaces the marks of all nodes that are not its members, so the original notices that too.
 
-Earlier versions write no marks. So before the first one, the bucket is searched for objects that the rows do
+A recent snapshot of a running node still has the current mark, and must not be the first to replace it. So a
+node that was not stopped cleanly deletes nothing and leaves the mark alone until a roll call (`roll_call.py`)
+has had no answer.
+
+Version 1.0 writes no marks. So before the first one, the bucket is searched for objects that the rows do
 not know, which only another site with the same lineage can have uploaded. That site may also upload
 later. So the lineage ends, its unknown objects are never deleted, and each sweep searches for them again.
 """
@@ -27,6 +31,7 @@ from node.blobs.services import BlobServices
 from node.buckets.errors import BucketError
 from node.buckets.retries import patiently
 from node.features.copies.state import Copies
+from node.features.offload.roll_call import RollCall, read_text
 from node.features.offload.rules import OffloadRules
 from node.runtime.logs import get_logger
 from node.runtime.node import Node
@@ -42,7 +47,13 @@ MARKS_KEPT: Final = 4  # a request that has failed may still be carried out late
 MARK_BYTES: Final = 32  # random hex digits, before the checksum
 TICK_S: Final = 5.0
 READY_POLL_S: Final = 0.1
-RENEWAL_S: Final = 300.0  # without uploads
+RENEWAL_S: Final = 60.0  # without uploads; an older snapshot is noticed before it sends anything
+ANSWER_POLL_S: Final = 4.0  # of a running node, for a question
+QUESTION_POLL_S: Final = 1.0  # of a starting node, for the answer
+# Three chances to answer. Counting polls, not seconds, lets a slow or failing bucket extend the wait.
+SILENT_POLLS: Final = 12
+EARLIER_SILENT_POLLS: Final = 320  # earlier versions do not answer, but replace the mark every five minutes
+ROLL_CALL_TIMEOUT_S: Final = 30.0  # for which a sweep waits
 TRUSTED_S: Final = 2.0  # after the mark was read, for further deletions
 FIRST_CHECK_S_MAX: Final = 60.0  # for which mail and the like wait after a start
 
@@ -58,16 +69,24 @@ class Ownership:
         self._checking = trio.Lock()
         self._searched: set[int] = set()
         self._trusted_until = -math.inf
+        self._roll_calls = {number: RollCall(store, number, self._roll_call_name) for number in store.buckets}
         self._copies.await_bucket(True)
+        self._copies.roll_call_ended = trio.Event()
+
+    def _roll_call_name(self) -> str:
+        site = "-".join(filter(None, (self._store.format.site, self._copies.standing().copy)))
+        return f"{OWNERS}roll-calls/{site}/{self._node.directory.identity.node_id}"
 
     async def run(self) -> None:
         """Run until cancelled."""
         async with trio.open_nursery() as nursery:
             nursery.start_soon(self._end_waiting)
+            await self._call_roll()
+            for roll_call in self._roll_calls.values():
+                nursery.start_soon(self._answer, roll_call)
             renew_at, state = -math.inf, None
             while True:
-                while self._copies.origin.pending or not self._node.database.ready:
-                    await trio.sleep(READY_POLL_S)
+                await self._until_ready()
                 now = self._store.uploads, self._copies.standing()
                 if (now != state or trio.current_time() >= renew_at) and await self.confirm(renews=True):
                     renew_at, state = trio.current_time() + RENEWAL_S, now
@@ -77,9 +96,78 @@ class Ownership:
     async def _end_waiting(self) -> None:
         await trio.sleep(FIRST_CHECK_S_MAX)
         self._copies.await_bucket(False)
+        self._copies.roll_call_ended.set()
+
+    async def _until_ready(self) -> None:
+        while self._copies.origin.pending or not self._node.database.ready:
+            await trio.sleep(READY_POLL_S)
+
+    # --- roll calls ------------------------------------------------------------------------------------
+    async def _call_roll(self) -> None:
+        """Return when this node is no snapshot of a running one, or its site has become a copy."""
+        copies = self._copies
+        await self._until_ready()
+        has_used_bucket = copies.origin.marks or (copies.standing().copy and self._lineages().owned)
+        while copies.origin.may_be_snapshot and has_used_bucket:
+            is_checked = await self._check()
+            copies.await_bucket(False)  # an original that restarts sends its mail at once
+            if is_checked and (not copies.origin.may_be_snapshot or await self._poll()):
+                break
+            await trio.sleep(QUESTION_POLL_S)
+        self._trusted_until = -math.inf
+        await copies.note(may_be_snapshot=False, answers=True)
+        copies.roll_call_ended.set()
+
+    async def _poll(self) -> bool:
+        """Return whether the roll call has a result."""
+        polls_needed = SILENT_POLLS if self._copies.origin.answers else EARLIER_SILENT_POLLS
+        try:
+            for number, roll_call in self._roll_calls.items():
+                if await roll_call.poll():
+                    await self._give_way(number)
+                    return True
+            if any(roll_call.silent_polls < polls_needed for roll_call in self._roll_calls.values()):
+                return False
+        except (BucketError, Refused, Postponed) as error:
+            log.debug("roll_call_postponed", reason=str(error))
+            return False
+        for roll_call in self._roll_calls.values():
+            with suppress(BucketError):  # the store reports it
+                await roll_call.end()
+        return True
+
+    async def _answer(self, roll_call: RollCall) -> None:
+        while True:
+            await trio.sleep(ANSWER_POLL_S)
+            with suppress(BucketError):  # the store reports it
+                # A node that its peers or an adoption have replaced must not turn its successor into a copy.
+                if await roll_call.is_open() and await self.confirm(renews=True):
+                    await roll_call.answer()
+
+    # --- marks -----------------------------------------------------------------------------------------
+    async def require_known(self) -> None:
+        """Like `confirm`, but thorough, and waits for a roll call. Raises Refused `unavailable`."""
+        copies = self._copies
+        with trio.move_on_after(ROLL_CALL_TIMEOUT_S):
+            while copies.origin.may_be_snapshot:
+                await copies.changed.wait()
+        if await self.confirm(renews=True, searches=True):
+            return
+        reason = str(self._store.last_error or "")
+        if copies.origin.may_be_snapshot:
+            reason = (
+                f"this node was not stopped cleanly, and may be a snapshot of a running one "
+                f"({reason or 'finding out takes up to six minutes'}). "
+                "If it is not, run `heliograph node adopt`"
+            )
+        reason = reason or "too few nodes are reachable"
+        raise Refused("unavailable", f"it is unknown whether the bucket belongs to this site: {reason}")
 
     async def confirm(self, *, renews: bool = False, searches: bool = False) -> bool:
         """Return whether the rows now say truly which objects are this site's; False if that is unknown."""
+        return not self._copies.origin.may_be_snapshot and await self._check(renews=renews, searches=searches)
+
+    async def _check(self, *, renews: bool = False, searches: bool = False) -> bool:
         async with self._checking:
             if self._copies.origin.pending:
                 return False
@@ -90,6 +178,8 @@ class Ownership:
                 await self._node.database.require_current(META_PARTITION)
                 adoption = self._copies.standing().adoption
                 is_adopted = adoption != self._copies.origin.adoption
+                if is_adopted and self._copies.origin.may_be_snapshot and not self._copies.standing().copy:
+                    await self._copies.note(may_be_snapshot=False)
                 results = [await self._check_bucket(it, renews, is_adopted) for it in self._store.buckets]
                 if is_adopted and all(results):
                     await self._copies.note(adoption=adoption)
@@ -138,12 +228,7 @@ class Ownership:
 
     def _read(self, bucket: "Bucket") -> str:
         """Return this node's mark; empty if it is missing or damaged, which is no sign of a clone."""
-        try:
-            mark = bucket.get(self._name, 2 * MARK_BYTES).decode("ascii", "ignore")
-        except BucketError as error:
-            if error.cause not in ("missing", "damaged"):
-                raise
-            return ""
+        mark = read_text(bucket, self._name)
         return mark if mark == _with_checksum(mark[:MARK_BYTES]) else ""
 
     async def _marks(self, number: int) -> list[str]:

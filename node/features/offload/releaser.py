@@ -13,6 +13,7 @@ import trio
 
 from cluster.partition.commands import Refused
 from cluster.replication.waiters import Postponed
+from node.features.copies.state import Copies
 from node.features.offload.rules import OffloadRules
 from node.runtime.logs import get_logger
 from node.runtime.supervision import Skipped
@@ -29,9 +30,10 @@ NOTED_MAX: Final = 100_000  # blobs, 10 MB; above it, all files are checked
 
 
 class Releaser:
-    def __init__(self, blobs: Blobs, rules: OffloadRules) -> None:
+    def __init__(self, blobs: Blobs, rules: OffloadRules, copies: Copies) -> None:
         self._blobs = blobs
         self._rules = rules
+        self._copies = copies
         self._noted: set[bytes] = set()
         self._changed, self._hurried = trio.Event(), trio.Event()
 
@@ -75,6 +77,7 @@ class Releaser:
             await trio.sleep(DELAY_S)
 
     async def _check(self, files: dict[bytes, int]) -> None:
+        await self._copies.roll_call_ended.wait()  # the original deletes what a snapshot uploads until then
         try:
             await self._rules.release(files)
         except (Postponed, Refused) as error:

@@ -109,6 +109,7 @@ class BackupRunner:
         """Run until cancelled."""
         if self._trial.exists():  # the node was killed
             await self._delete_trial()
+        await self._node.get(Copies).roll_call_ended.wait()  # a snapshot would prune the original's backups
         while True:
             changed = self._changed
             with trio.move_on_after(min(await self._step(), IDLE_S_MAX)):
