@@ -242,9 +242,11 @@ def _reason(unreachable: tuple[str, ...]) -> str:
 def list_backups(destination: str, as_json: bool, **bucket: Any) -> None:
     """List the backups in DESTINATION, oldest first."""
     from node.operations.backups.backup_format import backups_in, read_summary
+    from node.operations.backups.sites import in_order
 
     with located(destination, **bucket) as location:
-        backups = [(folder, read_summary(folder)) for folder in backups_in(location)]
+        summaries = {folder.name: read_summary(folder) for folder in backups_in(location)}
+        backups = [(location / name, summaries[name]) for name in in_order(list(summaries), summaries)]
     if as_json:
         print_json([{"path": str(path), **_described(manifest)} for path, manifest in backups])
         return
@@ -350,7 +352,7 @@ def verify(path: str, passphrase_file: Any, as_json: bool, **bucket: Any) -> Non
 
     passphrase = ask_passphrase(passphrase_file, confirm=False) if passphrase_file else None
     with located(path, **bucket) as location, progress() as bar:
-        verified = verify_backup(find_backup(location, passphrase), bar.update, passphrase)
+        verified = verify_backup(find_backup(location, passphrase, warn=note), bar.update, passphrase)
     if as_json:
         print_json(msgspec.structs.asdict(verified))
     else:
@@ -402,7 +404,7 @@ def restore(
     passphrase = ask_passphrase(passphrase_file, confirm=False)
     try:
         with located(path, **bucket) as location, progress() as bar:
-            chosen = find_backup(location, passphrase)
+            chosen = find_backup(location, passphrase, warn=note)
             restored = restore_backup(
                 chosen,
                 data,

@@ -7,7 +7,7 @@ from prometheus_client.core import GaugeMetricFamily, Metric
 from cluster.clock import now_ms
 from node.features.backup_schedule.commands import Schedule, read_schedule
 from node.operations.admin.actions import last_backup_ms
-from node.operations.backups.schedule import due_ms, is_overdue
+from node.operations.backups.schedule import due_ms, is_leased, is_overdue
 from node.operations.maintenance.diagnosis import BackupStatus
 from node.runtime.node import Node
 from node.social.people import rfc3339
@@ -28,7 +28,7 @@ def problem_of(schedule: Schedule, now: int) -> tuple[str, str]:
 def read_status(node: Node, rows: Reader) -> BackupStatus:
     schedule, now = read_schedule(rows), now_ms()
     cause, detail = problem_of(schedule, now)
-    is_running = schedule.lease_ms > now
+    is_running = is_leased(schedule, now)
     if not schedule.node:
         state = "waiting" if node.settings.backup.destination else "off"
     elif is_running:

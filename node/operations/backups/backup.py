@@ -49,7 +49,7 @@ from node.operations.backups.gathering import Gathering
 from node.operations.backups.locations import Location
 from node.operations.backups.missing_photos import MissingPhoto, photos_of
 from node.operations.backups.parallel import process_some
-from node.operations.backups.sites import site_name
+from node.operations.backups.sites import position_in, site_name
 from node.social.blob_references import BLOB_PARTITIONS, blob_partition
 from node.social.records import BLOBS, PART_LISTS
 from storage.blobs import Blobs
@@ -178,6 +178,10 @@ async def create(
                 pause.progressed()
                 yield BackupProgress("blobs", copier.count, total)
         await trio.to_thread.run_sync(copier.sync)
+        peers = [peer.hex() for peer in source.engine.peers]
+        position = await trio.to_thread.run_sync(
+            position_in, target.path, source.secret, sum(applied.values()), peers
+        )
         manifest = Manifest(
             format=FORMAT_VERSION,
             node_id=identity.node_id,
@@ -194,6 +198,7 @@ async def create(
             files=tuple(files),
             site=site_name(source.secret, source.copy),
             former_site=site_name(source.secret, source.adopted_copy) if source.adopted_copy else "",
+            position=position,
         )
         final = await trio.to_thread.run_sync(target.finish, folder, manifest, source.secret)
         with source.read() as rows:

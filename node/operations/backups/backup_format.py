@@ -5,7 +5,7 @@ Format 2 is encrypted. A destination has many backups, and stores each blob once
     DEST/heliograph-backups.json       marks the folder as a destination of backups
     DEST/keys.json, keys.copy.json     the key, encrypted with each passphrase (`backup_keys.py`)
     DEST/encrypted/ab/cd/<name>        blobs, shared by all backups; named by a keyed hash of their bytes
-    DEST/<time>-<node>/manifest.json   time, size and site of the backup, for `backup list`
+    DEST/<time>-<node>/manifest.json   time, size, site and position of the backup, for `backup list`
                        sealed          the manifest: all files with sizes and hashes, and the cluster's secret
                        shards/00.mdb   a compacted copy of each shard
                        blobs.txt       hash and size of each referenced blob, one per line
@@ -28,6 +28,7 @@ from typing import Final, Protocol, TypeVar, cast
 
 import msgspec
 from blake3 import blake3
+from msgspec.structs import replace
 
 from node.buckets.errors import BucketError
 from node.operations.backups.backup_keys import BackupKey, KeyLost, open_key
@@ -55,6 +56,7 @@ CHUNK_BYTES: Final = 1 << 20
 MANIFEST_BYTES_MAX: Final = 16 << 20  # a manifest has at most 100 KB
 
 L = TypeVar("L", bound=Location)
+Position = tuple[int, int]  # among the backups of a site, see `order.py`
 
 
 class BackupError(Exception):
@@ -99,6 +101,7 @@ class Manifest(msgspec.Struct, frozen=True):
     files: tuple[FileEntry, ...]
     site: str = ""  # `cluster`, and for a copy of the site the copy's name; empty in older backups
     former_site: str = ""  # what `site` was before an admin adopted the copy
+    position: Position | None = None  # None in older backups
 
 
 class Summary(msgspec.Struct, frozen=True):
@@ -113,6 +116,7 @@ class Summary(msgspec.Struct, frozen=True):
     shard_count: int
     site: str = ""
     former_site: str = ""
+    position: Position | None = None
 
 
 class SealedManifest(msgspec.Struct, frozen=True):
@@ -187,7 +191,9 @@ class EncryptedBackup:
             ) from error
         self.manifest = sealed.manifest
         self.secret = b64decode(sealed.secret)
-        if has_summary and read_summary(folder) != summary_of(self.manifest):
+        summary = summary_of(self.manifest)
+        # An earlier version that replaces a lost summary leaves the position out.
+        if has_summary and read_summary(folder) not in (summary, replace(summary, position=None)):
             raise BackupError(f"{folder / MANIFEST} has been changed: it differs from the encrypted manifest")
 
     def file(self, name: str) -> Iterator[bytes]:
@@ -247,7 +253,7 @@ def summary_of(manifest: Manifest) -> Summary:
 
 
 def backups_in(destination: Location) -> list[Location]:
-    """Return the folders of all complete backups in a destination, oldest first."""
+    """Return the folders of all complete backups in a destination, sorted by name."""
     folders = [destination / name for name in sorted(entry.name for entry in destination.iterdir())]
     return [it for it in folders if it.suffix not in (UNFINISHED_SUFFIX, DELETED_SUFFIX) and _is_backup(it)]
 

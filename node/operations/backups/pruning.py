@@ -25,7 +25,7 @@ class Pruned(msgspec.Struct, frozen=True):
 def prune(target: Destination, keep: int, *, made: str = "", dry_run: bool = False) -> Pruned:
     """Keep the newest `keep` complete backups of each site, and all that are newer than the oldest of them.
 
-    `made` names a backup that was just made. It stays whatever its time is, and only its site is pruned.
+    `made` names a backup that was just made. It stays whatever its position is, and only its site is pruned.
     Raises BackupError before anything is deleted, and other FAILURES.
     """
     if not dry_run:
@@ -38,8 +38,8 @@ def prune(target: Destination, keep: int, *, made: str = "", dry_run: bool = Fal
         if made and made not in backups:
             continue
         complete = 0
-        for name in sorted(backups, key=lambda it: (it == made, opened[it].began), reverse=True):
-            (kept if complete < keep else deleted).append(name)
+        for name in reversed(backups):
+            (kept if complete < keep or name == made else deleted).append(name)
             complete += not opened[name].missing_count
     skipped = sorted(manifests.keys() - {*kept, *deleted})
     needed = BlobNames()

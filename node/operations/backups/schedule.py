@@ -61,16 +61,22 @@ def due_ms(schedule: Schedule, now: int) -> int:
     return planned_ms(schedule, now)
 
 
+def is_leased(schedule: Schedule, now: int) -> bool:
+    """Return whether a node works on an attempt. A lease far ahead was written with a wrong clock."""
+    return now < schedule.lease_ms <= now + HOUR_MS
+
+
 def takeover_ms(schedule: Schedule, now: int, *, is_reachable: bool) -> int:
     """Return when another node should begin an attempt. `is_reachable`: the schedule's node."""
-    return max(due_ms(schedule, now), schedule.lease_ms) + (PRECEDENCE_MS if is_reachable else 0)
+    lease_ms = schedule.lease_ms if is_reachable or is_leased(schedule, now) else min(now, schedule.lease_ms)
+    return max(due_ms(schedule, now), lease_ms) + (PRECEDENCE_MS if is_reachable else 0)
 
 
 def is_overdue(schedule: Schedule, now: int) -> bool:
     """Return whether a backup is an hour late, or has been running for a whole interval."""
     if not schedule.node:
         return False
-    if schedule.lease_ms > now:
+    if is_leased(schedule, now):
         return now > schedule.attempt_ms + max(schedule.every_ms, HOUR_MS)
     return now > planned_ms(schedule, now) + max(MINUTE_MS, min(schedule.every_ms, HOUR_MS))
 

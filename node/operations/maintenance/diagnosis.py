@@ -205,7 +205,10 @@ def check_backup(
     """`last_ms`: when the last backup succeeded, 0 if none did; `created_ms`: when the node was made."""
     if not has_posts:
         return None
-    days = (now_ms - (last_ms or created_ms)) // DAY_MS
+    if last_ms > now_ms + DAY_MS:
+        observation = "the last backup is dated in the future, so its age is unknown"
+        return problem("backup", observation, "check the clock, and make a backup")
+    days = max(0, now_ms - (last_ms or created_ms)) // DAY_MS
     if days <= BACKUP_DAYS_MAX:
         return fine("backup", f"{days} days old") if last_ms else None
     observation = f"the last backup is {days} days old" if last_ms else f"no backup was made in {days} days"

@@ -228,9 +228,10 @@ async def test_exchanged_files_are_detected(tmp_path):
     (new / MANIFEST).write_bytes(json.dumps({**summary, "began": "2031-01-01T00:00:00.000Z"}).encode())
     with pytest.raises(BackupError, match="changed"):
         restore(new, tmp_path / "never", PASSPHRASE, now=NOW, on_progress=silent)
-    old.rename(destination / "99991231T000000Z-00000000")  # an old backup is renamed to look like the newest
+    renamed = old.rename(destination / "99991231T000000Z-00000000")  # to look like the newest
+    assert find_backup(destination) == new
     with pytest.raises(BackupError, match="renamed"):
-        restore(find_backup(destination), tmp_path / "never", PASSPHRASE, now=NOW, on_progress=silent)
+        restore(renamed, tmp_path / "never", PASSPHRASE, now=NOW, on_progress=silent)
     assert not (tmp_path / "never").exists()
 
 
