@@ -36,6 +36,7 @@ import msgspec
 from storage.file_system_type import NETWORK_TYPES, file_system_type
 from storage.ownership import give_back
 from storage.space import is_no_space, kept_for_starts, release_reserve
+from storage.system_entries import contents
 
 FORMAT_VERSION = 1
 START_BYTES = 192 << 20  # free disk space that a start may need: a segment of the journal, and commits
@@ -58,7 +59,6 @@ _OURS = {
     *FOLDERS,
 }
 UNFINISHED_RESTORE = "unfinished-restore"  # a folder
-IGNORED = {"lost+found"}  # in the root of a new file system
 
 
 class DirectoryInUse(Exception):
@@ -127,7 +127,7 @@ class DataDirectory:
         """
         path = path.absolute()  # worker processes have another working directory
         path.mkdir(mode=0o700, parents=True, exist_ok=True)
-        foreign = sorted({entry.name for entry in os.scandir(path)} - _OURS - IGNORED)
+        foreign = sorted({entry.name for entry in contents(path)} - _OURS)
         if foreign and not (path / _IDENTITY).exists():
             if UNFINISHED_RESTORE in foreign:
                 raise DirectoryForeign(f"the restore into {path} has not finished: repeat its command")
@@ -278,7 +278,7 @@ def _read_identity(path: Path) -> Identity | None:
     try:
         raw = (path / _IDENTITY).read_bytes()
     except FileNotFoundError:
-        filled = [folder for folder in FOLDERS if (path / folder).is_dir() and any((path / folder).iterdir())]
+        filled = [folder for folder in FOLDERS if (path / folder).is_dir() and contents(path / folder)]
         if filled:
             raise DirectoryDamaged(f"{path} has data in {filled[0]}/ but no {_IDENTITY}") from None
         return None

@@ -65,6 +65,7 @@ from storage.segments import (
 )
 from storage.segments import JournalDamaged as JournalDamaged  # imported by users of the journal
 from storage.space import NO_SPACE, disable_copy_on_write, is_no_space
+from storage.system_entries import contents
 
 SEGMENT_BYTES = 64 << 20  # about 200,000 commands; a start reads a few segments
 # Kept free at the end of a segment, so that `release` can write a checkpoint on a full disk: 8,192 hard
@@ -473,8 +474,8 @@ class Journal:
     def _recover(self) -> None:
         for unfinished in self._path.glob("*" + _NEW_SUFFIX):
             unfinished.unlink()
-        self._spares = sorted(self._path.glob("*" + _SPARE_SUFFIX))
-        self._segments = [read_segment(path) for path in sorted(self._path.glob("*" + SUFFIX))]
+        self._spares = contents(self._path, "*" + _SPARE_SUFFIX)
+        self._segments = [read_segment(path) for path in contents(self._path, "*" + SUFFIX)]
         for position in reversed(range(1, len(self._segments))):
             before, after = self._segments[position - 1 : position + 1]
             if after.header.sequence != before.header.sequence + 1:

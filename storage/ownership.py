@@ -5,6 +5,8 @@ import stat
 from contextlib import suppress
 from pathlib import Path
 
+from storage.system_entries import walk
+
 
 def give_back(folder: Path, owner: os.stat_result) -> None:
     """If this process is root and `owner` is not, give root's files in the folder to the owner.
@@ -13,7 +15,7 @@ def give_back(folder: Path, owner: os.stat_result) -> None:
     """
     if os.geteuid() != 0 or owner.st_uid == 0:
         return
-    for _, _, names, parent in os.fwalk(folder):
+    for parent, names in walk(folder):
         for name in (".", *names):
             with suppress(FileNotFoundError):
                 status = os.stat(name, dir_fd=parent, follow_symlinks=False)

@@ -22,6 +22,7 @@ from cluster.snapshots.state_stream import STATE_BYTES_MAX, Begin, Piece, StateC
 from storage.directory import sync_directory
 from storage.keys import partition_range
 from storage.shard import Shard, ShardDamaged
+from storage.system_entries import contents
 
 FOLDER: Final = "snapshots"  # under staging/
 READ_BYTES: Final = 1 << 20  # per read from a spool
@@ -141,7 +142,7 @@ def finish_installs(shards: Iterable[Shard], folder: Path) -> list[int]:
             finished.append(partition)
         _finish_drops(shard)
     if folder.is_dir():
-        for path in folder.iterdir():
+        for path in contents(folder):
             path.unlink()
     return finished
 

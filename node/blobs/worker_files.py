@@ -31,6 +31,7 @@ from node.social.records import VariantPair
 from storage.blobs import BlobDamaged, BlobMissing, Blobs
 from storage.part_list import PartList
 from storage.shared_files import SharedFile
+from storage.system_entries import contents
 
 ORIGINAL: Final = "original"  # the file in the folder of a job
 PARTS: Final = "parts"  # the folder with the parts of a job's original, in order of their names
@@ -125,7 +126,7 @@ def join_parts(folder: Path) -> None:
         return
     try:
         with open(folder / ORIGINAL, "wb") as whole:
-            for part in sorted(parts.iterdir()):
+            for part in contents(parts):
                 with open(part, "rb") as file:
                     shutil.copyfileobj(file, whole, COPY_BYTES)
     except OSError as error:

@@ -13,6 +13,7 @@ from typing import Final
 
 from node.runtime.logs import get_logger
 from storage.directory import write_durably
+from storage.system_entries import is_system_entry
 
 log = get_logger("node")
 
@@ -26,7 +27,7 @@ def protect(keys: Path) -> None:
     """Remove the permissions of other users from all files in `keys`. Raises OSError."""
     for path in (keys, *keys.rglob("*")):
         mode = stat.S_IMODE(path.stat().st_mode)
-        if mode & 0o077:
+        if mode & 0o077 and not any(map(is_system_entry, path.relative_to(keys).parts)):
             path.chmod(mode & 0o700)
             log.warning("key_file_was_open_to_others", path=str(path), mode=f"{mode:04o}")
 

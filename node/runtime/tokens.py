@@ -23,6 +23,7 @@ from cluster.members.meta_rows import PublicKey
 from node.runtime.logs import get_logger
 from node.runtime.own_tokens import WrongSignature, read_payload
 from storage.directory import write_durably
+from storage.system_entries import contents
 
 if TYPE_CHECKING:
     import jwt
@@ -242,7 +243,7 @@ class Keyring(TokenVerifier):
         self._token_s = int(token_s)
         self._records: dict[str, KeyRecord] = {}
         folder.mkdir(mode=0o700, parents=True, exist_ok=True)
-        for path in sorted(folder.glob("*" + KEY_SUFFIX)):
+        for path in contents(folder, "*" + KEY_SUFFIX):
             record = _read_key(path)
             if record is not None:
                 self._remember(record)

@@ -9,6 +9,7 @@ from pathlib import Path
 
 from cli.client.output import USAGE, fail
 from cli.operator.setup.systemd import NAME, User
+from storage.system_entries import contents, walk
 
 
 @dataclass(frozen=True)
@@ -99,7 +100,7 @@ class Folder:
             fail(f"{self.path} is not a folder", USAGE)
         if not user or self.path.stat().st_uid == user.uid:
             return ""
-        names = set(os.listdir(self.path)) - {"lost+found"}
+        names = {entry.name for entry in contents(self.path)}
         if names and self.marker not in names:
             fail(f"{self.path} has other files; choose an empty folder, such as {self.path / NAME}", USAGE)
         return f"give the folder {self.path} to the user {NAME}"
@@ -108,8 +109,8 @@ class Folder:
         _make_parents(self.path)
         self.path.mkdir(mode=0o700, exist_ok=True)
         if user:
-            for _, folders, files, parent in os.fwalk(self.path.resolve()):
-                for name in (*folders, *files):
+            for parent, names in walk(self.path.resolve()):
+                for name in names:
                     os.chown(name, *user, dir_fd=parent, follow_symlinks=False)
             os.chown(self.path, *user)  # Last, so that the next run completes an interrupted one.
 

@@ -65,6 +65,7 @@ from node.social.records import JOBS, Job, PhotoDescription, PhotoEdit, Video
 from storage.blobs import Blobs
 from storage.ids import partition_of
 from storage.rows import Reader
+from storage.system_entries import contents
 
 log = get_logger("media")
 
@@ -593,7 +594,7 @@ def _nobody_is(_: bytes) -> bool:
 
 
 def _empty(folder: Path) -> None:
-    for entry in folder.iterdir():
+    for entry in contents(folder):
         if entry.is_dir():
             shutil.rmtree(entry)
         else:

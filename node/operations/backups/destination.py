@@ -49,8 +49,9 @@ from storage.blobs import BlobMismatch
 from storage.directory import DataDirectory
 from storage.missing_disks import listed_but_unmounted
 from storage.space import is_no_space
+from storage.system_entries import is_system_entry
 
-NO_CONTENT: Final = ("lock", "lost+found", LOCKS, CHECKS)  # may be in a new destination
+NO_CONTENT: Final = ("lock", LOCKS, CHECKS)  # may be in a new destination
 # Errors of a disk that was removed or fails, and of a network file system that has lost its server.
 DISCONNECTED: Final = {
     *(errno.EIO, errno.ENODEV, errno.ENXIO, errno.ENOENT, errno.EROFS, errno.ESTALE, errno.ENOTCONN),
@@ -180,7 +181,8 @@ def open_destination(path: Location, directory: DataDirectory, passphrase: str) 
         path.mkdir(mode=0o700, parents=True, exist_ok=True)
     elif path.name:
         raise BackupError(f"{path} is the name of one backup: use {path.parent}")
-    other_files = sorted(entry.name for entry in path.iterdir() if entry.name not in NO_CONTENT)
+    names = (entry.name for entry in path.iterdir())
+    other_files = sorted(name for name in names if name not in NO_CONTENT and not is_system_entry(name))
     if other_files and MARKER not in other_files and not set(KEY_FILES) <= set(other_files):
         raise BackupError(f"{path} holds {other_files[0]} and no backups: choose an empty folder")
     return _lock(path, passphrase)

@@ -27,6 +27,7 @@ from node.operations.backups.locations import Location
 from node.operations.backups.parallel import STREAMS
 from node.operations.backups.store import StoredBlob
 from storage.directory import sync_directory, write_durably
+from storage.system_entries import contents
 
 
 class FolderStore:
@@ -92,7 +93,7 @@ class FolderStore:
         shutil.rmtree(self.root / folder.name, ignore_errors=True)  # a complete backup has another name
 
     def backups(self) -> list[str]:
-        return [it.name for it in self.root.iterdir() if not _is_left_over(it) and _has_backup(it)]
+        return [it.name for it in contents(self.root) if not _is_left_over(it) and _has_backup(it)]
 
     def delete_backups(self, backups: Iterable[str]) -> None:
         self._delete_left_overs()
@@ -107,8 +108,8 @@ class FolderStore:
                 if re.fullmatch(BACKUP_FILE, str(file.relative_to(folder)).removesuffix(UNFINISHED_SUFFIX)):
                     file.unlink()
             for emptied in (folder / "shards", folder):
-                if emptied.is_dir() and not any(emptied.iterdir()):
-                    emptied.rmdir()
+                if emptied.is_dir() and not contents(emptied):
+                    shutil.rmtree(emptied, ignore_errors=True)  # a NAS may protect what it has put there
 
     def blobs(self, name: str = "") -> Iterator[StoredBlob]:
         for file in self._blobs.glob(f"{name[:2]}/{name[2:4]}/{name}" if name else "*/*/*"):
@@ -162,5 +163,5 @@ def _is_left_over(folder: Path) -> bool:
 def _has_backup(folder: Path) -> bool:
     try:
         return any((folder / name).is_file() for name in (SEALED_MANIFEST, NAME_LIST))
-    except PermissionError:  # such as lost+found, or a backup of another user, which must stop the pruning
+    except PermissionError:  # such as a backup of another user, which must stop the pruning
         return bool(re.match(BACKUP_NAME, folder.name))

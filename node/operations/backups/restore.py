@@ -39,7 +39,6 @@ from node.social.blob_references import blob_partition
 from storage import origin
 from storage.blobs import BlobMismatch, Blobs, BlobsFull
 from storage.directory import (
-    IGNORED,
     UNFINISHED_RESTORE,
     DataDirectory,
     DirectoryInUse,
@@ -52,6 +51,7 @@ from storage.directory import (
 from storage.ownership import give_back
 from storage.shard import ShardDamaged, ShardFull
 from storage.space import is_no_space, measure, mib
+from storage.system_entries import contents
 
 IDENTITY: Final = "node.json"
 
@@ -85,7 +85,10 @@ def restore(
     work, existed = data / UNFINISHED_RESTORE, data.exists()
     is_continued = work.is_dir() and not work.is_symlink() and not has_identity(data)
     if existed and not is_continued and (not data.is_dir() or _entries(data) or work.is_symlink()):
-        raise BackupError(f"{data} is not empty: restore into a new directory, or move its contents away")
+        held = "".join(f" (it has {path.name})" for path in _entries(data)[:1]) if data.is_dir() else ""
+        raise BackupError(
+            f"{data} is not empty{held}: restore into a new directory, or move its contents away"
+        )
     data.mkdir(mode=0o700, parents=True, exist_ok=True)
     work.mkdir(mode=0o700, exist_ok=True)
     owner = (data if existed else data.absolute().parent).stat()
@@ -108,19 +111,19 @@ def restore(
         if is_full:
             raise lack_of_space(data) from error
         raise
-    shutil.rmtree(work)
+    shutil.rmtree(work, ignore_errors=True)  # a NAS may have put files of its own there
     return msgspec.structs.replace(restored, data=str(data))
 
 
 def _entries(folder: Path) -> list[Path]:
-    return [path for path in folder.iterdir() if path.name not in (*IGNORED, UNFINISHED_RESTORE)]
+    return [path for path in contents(folder) if path.name != UNFINISHED_RESTORE]
 
 
 def _prepare(backup: Backup, data: Path) -> Path:
     """Return the folder for this backup's files, with all that an earlier attempt has left of them."""
     work = data / UNFINISHED_RESTORE
     partial = work / f"{backup.manifest.cluster}-{backup.manifest.began}".replace("/", "")
-    for earlier in filter(Path.is_dir, list(work.iterdir())):
+    for earlier in filter(Path.is_dir, contents(work)):
         for path in _entries(data):  # it was interrupted while it moved them
             if is_own(path.name):
                 path.rename(earlier / path.name)
@@ -134,7 +137,7 @@ def _move_up(partial: Path, data: Path, owner: os.stat_result) -> None:
     with suppress(PermissionError):  # a volume may belong to somebody else
         data.chmod(0o700)
     give_back(data, owner)
-    for path in list(partial.iterdir()):
+    for path in contents(partial):
         if path.name != IDENTITY:
             path.rename(data / path.name)
     sync_directory(data)

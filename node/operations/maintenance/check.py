@@ -47,6 +47,7 @@ from storage.segments import (
 )
 from storage.shard import Shard, ShardDamaged, Snapshot
 from storage.shard_check import CheckFailed
+from storage.system_entries import contents
 
 DAMAGE_NAMED_MAX: Final = 1000  # findings listed in a report; further ones are only counted
 
@@ -253,7 +254,7 @@ def _journal(this: _Check, rows: Snapshot, applied: dict[int, int]) -> Iterator[
     """Check the journal by the rules of a start (storage/journal.py), without its repairs."""
     if layout_rows.applied(rows) is not None:  # only a layout takes partitions away from a node
         this.absent = {partition for partition, index in applied.items() if not index}
-    paths = sorted(this.directory.journal.glob("*.log"))
+    paths = contents(this.directory.journal, "*.log")
     headers: list[Header] = []
     for path in paths:
         with open(path, "rb") as file:

@@ -16,6 +16,7 @@ from node.membership import join_state
 from storage import journal_state
 from storage.directory import DataDirectory, DirectoryDamaged, has_identity, sync_directory
 from storage.shard import Shard, check_shards_exist
+from storage.system_entries import contents
 
 COMMAND: Final = "heliograph node drop-journal"
 
@@ -53,7 +54,7 @@ def drop_journal(data: Path) -> Dropped:
             number += 1
         aside.mkdir(mode=0o700)
         journal_state.remove(directory.path)
-        files = sorted(directory.journal.iterdir())
+        files = contents(directory.journal)
         for file in files:
             file.rename(aside / file.name)
         for folder in (aside, directory.quarantine, directory.journal):

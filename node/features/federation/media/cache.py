@@ -12,6 +12,8 @@ from typing import Final
 
 import trio
 
+from storage.system_entries import contents
+
 BLOCK_BYTES: Final = 4096  # what the smallest file takes; this also bounds the number of files
 
 
@@ -48,7 +50,7 @@ class FileCache:
 
     def _scan(self) -> list[tuple[str, int]]:
         self._folder.mkdir(mode=0o700, parents=True, exist_ok=True)
-        files = [(path.name, path.stat()) for path in self._folder.iterdir()]
+        files = [(path.name, path.stat()) for path in contents(self._folder)]
         return [(name, status.st_size) for name, status in sorted(files, key=lambda file: file[1].st_mtime)]
 
     def _move(self, files: Mapping[str, Path], sizes: list[tuple[str, int]]) -> None:
