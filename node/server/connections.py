@@ -15,7 +15,7 @@ import trio
 from node.server.asgi import Ends
 from node.server.client_socket import ClientSocket, has_left
 from node.server.early_answers import is_read, target_of
-from node.server.guarded_stream import GuardedStream
+from node.server.guarded_stream import NO_REQUEST, GuardedStream
 from node.server.http1 import Http1
 from node.server.http2.connection import Http2Connection
 from node.server.outlets import Outlet, SocketOutlet
@@ -23,6 +23,8 @@ from node.server.overload import STARTED, Start
 from node.server.serving import Serving
 
 REJECTED_PAUSE_S: Final = 0.1  # before the next request of a rejected client is read
+# HTTP/1.1 can announce the end only in a response, so at shutdown a request on its way gets this long.
+LAST_REQUEST_S: Final = 0.5
 BODY_RECEIVE_BYTES: Final = 1024 * 1024  # large reads make uploads cheap
 
 
@@ -92,12 +94,11 @@ class Connection:
                 self._socket.close()
 
     def stop(self) -> None:
-        """For shutdown: end an idle connection now, and a busy one after its responses."""
+        """For shutdown: end an idle connection soon, and a busy one after its responses."""
         if self._other is not None:
             self._other.stop()
         elif self._is_idle and not self._stream.first:
-            self._is_closing = True
-            self._stream.stop_reading()
+            self._stream.set_deadline(trio.current_time() + LAST_REQUEST_S)
 
     async def _serve(self) -> bool:
         """Return whether the connection is to be closed in order."""
@@ -136,10 +137,14 @@ class Connection:
             self._end_turn()
             if self._gives_away():
                 return b""
-        while not self._is_closing and (self._stream.first or not self._serving.is_stopping):
+        while not self._is_closing:
             self._is_idle = True
             data = await self._receive_beginning()
             self._is_idle = False
+            if not data and self._stream.reason == NO_REQUEST:
+                data = self._socket.read() or b""  # a busy event loop sees the deadline before the request
+                if data or self._serving.is_stopping:
+                    self._stream.reason = ""
             if not data or self._is_closing:
                 break
             if self._turn is None and self._load.starts_at_once():
@@ -158,6 +163,8 @@ class Connection:
 
     def _receive_beginning(self) -> Awaitable[bytes]:
         """Wait for the next request: during overload with all other connections, otherwise by itself."""
+        if self._serving.is_stopping:
+            return self._stream.receive(trio.current_time() + LAST_REQUEST_S)
         deadline = trio.current_time() + self._settings.idle_s
         if self._room.is_needed():
             return self._stream.receive_with(partial(self._room.receive, self._socket, self._queue), deadline)
@@ -192,7 +199,7 @@ class Connection:
         """
         target = target_of(data)
         if self._load.rejects(target, is_read(data)):
-            response, self._is_closing = self._room.reject(data)
+            response, self._is_closing = self._room.reject(data, closes=self._serving.is_stopping)
             await self._stream.send(response)
             if not self._is_closing:
                 await trio.sleep(REJECTED_PAUSE_S)

@@ -152,6 +152,7 @@ class Server:
         bound = listeners[0].socket.getsockname()
         address = Address("https" if self._tls else "http", bound[0], bound[1])
         async with self._serving.running(), trio.open_nursery() as processes:
+            processes.start_soon(self._serving.room.run)
             if self._others is not None:
                 processes.start_soon(self._others.run, self.take_back, self.answer_relayed)
             async with trio.open_nursery() as self._connections:
@@ -164,7 +165,6 @@ class Server:
 
     async def _serve(self, listeners: list[Any], shutdown: trio.Event, started: Callable[[], None]) -> None:
         async with trio.open_nursery() as accepting:
-            accepting.start_soon(self._serving.room.run)
             if self._certificate is not None:
                 accepting.start_soon(self._certificate.watch)
             for listener in listeners:
@@ -172,8 +172,9 @@ class Server:
             started()
             await shutdown.wait()
             await trio.sleep(self._settings.ready_delay_s)
+            self._serving.is_stopping = True
             accepting.cancel_scope.cancel()
-        self._serving.is_stopping = True
+        self._serving.room.release_new()
         for connection in list(self._open):
             connection.stop()
         self._connections.cancel_scope.deadline = trio.current_time() + self._settings.graceful_s
@@ -185,17 +186,26 @@ class Server:
         async with listener:
             with socket.socket(fileno=os.dup(listener.socket.fileno())) as waiting:
                 waiting.setblocking(False)
-                while True:
-                    await trio.lowlevel.wait_readable(waiting)
-                    for sock in await _accepted(waiting, self._tls is not None, self.load.is_busy):
-                        if self._give(sock, is_new=True):
-                            continue
-                        client, room = ClientSocket(sock, self._tls), self._serving.room
-                        if self._tls is None and room.is_needed() and not self._is_full(room.new):
-                            room.enter_new(client, partial(self._leave_room, client, connections))
-                        else:
-                            self._starting.add(client)
-                            connections.start_soon(self._guard, client)
+                try:
+                    while True:
+                        await trio.lowlevel.wait_readable(waiting)
+                        for sock in await _accepted(waiting, self._tls is not None, self.load.is_busy):
+                            self._admit(sock, connections)
+                finally:
+                    if self._serving.is_stopping:  # closing would reset those that the kernel has accepted
+                        with suppress(OSError):  # no connection is left, or no descriptor
+                            for _ in range(self._settings.connections_max):
+                                self._admit(waiting.accept()[0], connections)
+
+    def _admit(self, sock: socket.socket, connections: trio.Nursery) -> None:
+        if self._give(sock, is_new=True):
+            return
+        client, room = ClientSocket(sock, self._tls), self._serving.room
+        if self._tls is None and room.is_needed() and not self._is_full(room.new):
+            room.enter_new(client, partial(self._leave_room, client, connections))
+        else:
+            self._starting.add(client)
+            connections.start_soon(self._guard, client)
 
     # --- other processes -------------------------------------------------------------------------------
     def _give(self, sock: socket.socket, *, is_new: bool) -> bool:

@@ -79,9 +79,14 @@ class WaitingRoom:
         self._new[sock.descriptor] = trio.current_time()
         self._enter(sock, leave)
 
-    def reject(self, request: bytes) -> tuple[bytes, bool]:
+    def release_new(self) -> None:
+        """For shutdown: give all new connections their tasks."""
+        for descriptor in list(self._new):
+            self._release(descriptor, None)
+
+    def reject(self, request: bytes, *, closes: bool = False) -> tuple[bytes, bool]:
         """Count a rejected request. Returns the response, and whether to close the connection after it."""
-        closes = not is_whole(request) or wants_close(request)
+        closes = closes or not is_whole(request) or wants_close(request)
         method = request[:16].partition(b" ")[0]
         self._observe("none", method.decode("latin-1"), 503, 0.0)
         origin = origin_of(request) if self._cors_origins else b""

@@ -15,6 +15,7 @@ class Begin(msgspec.Struct, frozen=True, tag=True, array_like=True):
     partitions: int
     commits: tuple[int, ...]  # of each shard, up to which no change has been missed
     tls_pem: bytes | None = None  # the certificate chain and its key; None without TLS
+    generation: int = 0  # see SharedMemory
 
 
 class UseCertificate(msgspec.Struct, frozen=True, tag=True, array_like=True):

@@ -134,7 +134,7 @@ class Reader:
         self._feeds.with_tags(ask_main)
         app.add(self._feeds)
         self._settings = settings.http
-        self._reads = LocalReads(settings.http, self._observe, node.limits)
+        self._reads = LocalReads(settings.http, self._observe, node.limits, self._memory, begin.generation)
         check = RequestChecks(node, app.web.cookies).check
         answer_limit = partial(forwarded.answer_problem, node)
         for routes in app.routes:
@@ -248,13 +248,22 @@ class Reader:
 class LocalReads(DirectRoutes):
     """The reads of a reader process."""
 
-    def __init__(self, http: Http, observe: Observe, limits: Limits) -> None:
+    def __init__(
+        self, http: Http, observe: Observe, limits: Limits, memory: SharedMemory, generation: int
+    ) -> None:
         super().__init__(http, observe)
         self._limits = limits
+        self._memory = memory
+        self._generation = generation
 
     async def answer(self, endpoint: Endpoint, request: Request) -> Response:
         try:
-            return await endpoint.respond(request)
+            if self._memory.generation == self._generation:
+                response = await endpoint.respond(request)
+                if self._memory.generation == self._generation:  # else rows may have been deleted meanwhile
+                    return response
+                response.close()
+            raise ForMainProcess
         except ForMainProcess:
             if request.counted is not None:  # the main process counts the request again
                 self._limits.forgive(*request.counted)

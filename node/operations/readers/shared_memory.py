@@ -5,6 +5,7 @@
 | 8 | flags of the node: READY, SINGLE, CURRENT, IN_STEP |
 | 8 | when the main process last wrote the states of the partitions, in ms of the monotonic clock |
 | 8 | the time that reads may need because other nodes are distant, in ms |
+| 8 | the generation of readers that may use the shards |
 | 8 × SHARDS_MAX | batches of each shard whose results were returned, but are not readable yet |
 | 1 × PARTITIONS | whether changes of the partition reach this node without delay |
 | 1 × CONNECTIONS_MAX | whether a reader has taken a request and not answered it completely |
@@ -29,7 +30,7 @@ IN_STEP: Final = 8  # it is an edge node that is known to be at most seconds beh
 SHARDS_MAX: Final = 64
 CONNECTIONS_MAX: Final = 1 << 16  # that readers serve at the same time
 STATES_MS_MAX: Final = 1000  # then the main process hangs, and the states of the partitions are not used
-_WORDS: Final = 3 + SHARDS_MAX
+_WORDS: Final = 4 + SHARDS_MAX
 _PARTITIONS_AT: Final = 8 * _WORDS
 _CONNECTIONS_AT: Final = _PARTITIONS_AT + PARTITIONS_MAX + 8  # the meta group follows the others
 _LIMIT_AT: Final = _CONNECTIONS_AT + CONNECTIONS_MAX
@@ -41,7 +42,7 @@ class SharedMemory:
         self._map = mmap.mmap(descriptor, 0)
         whole = memoryview(self._map)
         self._words = whole[:_PARTITIONS_AT].cast("Q")
-        self.uncommitted = self._words[3:]
+        self.uncommitted = self._words[4:]
         self._currency = whole[_PARTITIONS_AT:_CONNECTIONS_AT]  # of each partition: 1 if it is current
         self.answering = whole[_CONNECTIONS_AT:_LIMIT_AT]
         self.limit = whole[_LIMIT_AT:]
@@ -61,10 +62,18 @@ class SharedMemory:
         self._words[1] = _now_ms()
         self._words[2] = round(transit_s * 1000)
 
+    def next_generation(self) -> None:
+        """Make all readers that run now leave every request to the main process."""
+        self._words[3] += 1
+
     def set_partition_current(self, partition: int, is_current: bool) -> None:
         self._currency[min(partition, PARTITIONS_MAX)] = is_current
 
     # --- read by readers -------------------------------------------------------------------------------
+    @property
+    def generation(self) -> int:
+        return self._words[3]
+
     @property
     def is_ready(self) -> bool:
         return bool(self._words[0] & READY)

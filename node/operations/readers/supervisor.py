@@ -318,10 +318,17 @@ class Readers:
                 reader.channel.close()
 
     def _holdings_changed(self, _moved: frozenset[int]) -> None:
-        """End the readers at once, because they cannot fetch rows, and would take deleted ones for absent."""
-        for reader in self._readers if self._engine.holdings.absent else ():
-            reader.is_leaving = True
-            reader.process.kill()
+        """End the readers, because they cannot fetch rows, and would take deleted ones for absent."""
+        if self._engine.holdings.absent:
+            self._retire_all()
+
+    def _retire_all(self) -> None:
+        """Forbid reads at once, and let the readers end their connections in order."""
+        self._memory.next_generation()
+        for reader in self._readers:
+            if not reader.is_leaving:
+                reader.is_leaving = True
+                reader.channel.send(Leave())
 
     def _scale(self, own: float, now: float) -> None:
         for reader in self._readers:
@@ -348,7 +355,8 @@ class Readers:
             return
         self._started += 1
         path, partitions = str(self._directory.path), self._directory.identity.partition_count
-        reader.channel.send(Begin(path, self._settings, partitions, tuple(self._commits), self._tls_pem))
+        commits, generation = tuple(self._commits), self._memory.generation
+        reader.channel.send(Begin(path, self._settings, partitions, commits, self._tls_pem, generation))
         self._readers.append(reader)
         self._write_states()
         log.info("reader_started", process=reader.process.pid)

@@ -144,7 +144,7 @@ class TlsConnections:
 
     async def leave(self, is_stopping: bool) -> None:
         """Ask clients to connect again when they send their next requests, and end event streams. If the node
-        `is_stopping`, idle connections end at once."""
+        `is_stopping`, idle connections end too."""
         await self._is_running.wait()
         self._is_leaving = True
         self.direct.events.end_all()

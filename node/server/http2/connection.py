@@ -29,6 +29,8 @@ UPLOAD_RECEIVE_BYTES: Final = 512 * 1024  # large reads make uploads cheap
 RUNNING_MAX: Final = 2 * STREAMS_MAX  # requests of one person, with reset ones whose handlers still run
 # Some clients give up their running requests at GOAWAY, so a node that stops lets short ones end before.
 GO_AWAY_DELAY_S: Final = 1.0
+PING_DELAY_S: Final = 0.1  # after GOAWAY: those clients lose a response if they read a later frame with it
+PING_TIMEOUT_S: Final = 2.0  # some clients read nothing while they are idle
 # Even a rejection must be decrypted and parsed, and enough of them would take all time. So reading pauses for
 # this many times as long as they took, unless requests then lie unread until their clients give up.
 PAUSE_PER_REJECTING: Final = 25
@@ -40,8 +42,10 @@ TOO_MANY: Final = Problem("unavailable", "too many requests at once", {"Retry-Af
 
 
 class Http2Connection:
-    """States: open → going away (no new requests) → closed. `reason` says why the server ended it, if the
-    client did not want that."""
+    """States: open → leaving → announced (GOAWAY, then PING) → going away (a second GOAWAY) → closed. New
+    requests are served until the second GOAWAY, because proxies do not repeat a write.
+
+    `reason` says why the server ended the connection, if the client did not want that."""
 
     def __init__(
         self, serving: Serving, sock: ClientSocket, ends: Ends, should_move: Callable[[], bool]
@@ -59,13 +63,13 @@ class Http2Connection:
         self._requests: dict[int, Exchange] = {}  # by stream; until their handlers have ended
         self._outlets: dict[int, StreamOutlet] = {}
         self._head = 0, inf  # the stream whose headers are arriving, and their deadline
-        self._go_away_at = inf
+        self._announce_at = self._ping_at = self._go_away_at = inf
         self._unwanted_at = inf  # the next check of the streams that were answered early
         self._timer = trio.CancelScope()
         self._watch, self._watched = serving.new_requests, select.EPOLLIN
         self._has_rejected = False  # a request of the current read
         self._receive_bytes = RECEIVE_BYTES
-        self._is_closed = self._has_answered = False
+        self._is_closed = False
         self._failure: Exception | None = None
 
     @property
@@ -85,7 +89,7 @@ class Http2Connection:
                 with trio.CancelScope(deadline=deadline) as self._timer:
                     await trio.sleep_forever()
         finally:
-            self.abort()
+            self.cut("")
             for stream in list(self._frames.streams.values()):
                 self._frames.reset(stream, Code.CANCEL)
             for exchange in list(self._requests.values()):
@@ -100,8 +104,10 @@ class Http2Connection:
             raise self._failure
 
     def stop(self) -> None:
-        """For shutdown: accept no further requests, and end after the running ones."""
-        self._go_away_at = min(self._go_away_at, trio.current_time() + GO_AWAY_DELAY_S)
+        """End the connection in order, after the requests that run or are on their way."""
+        delay_s = min(GO_AWAY_DELAY_S, self._serving.settings.graceful_s / 2)
+        self._frames.is_leaving = True
+        self._announce_at = min(self._announce_at, trio.current_time() + delay_s)
         self._timer.cancel()
 
     def abort(self, error: Exception | None = None) -> None:
@@ -115,9 +121,8 @@ class Http2Connection:
     def cut(self, reason: str, code: Code = Code.NO_ERROR) -> None:
         """End the connection, and tell the client why."""
         if not self._is_closed:
-            self.reason = reason
-            if reason or self._frames.last_accepted == NUMBER_MAX:
-                self._frames.go_away(code, reason)
+            self.reason = reason or self.reason
+            self._frames.go_away(code, reason)
             self._sender.flush()
             self.abort()
 
@@ -129,26 +134,36 @@ class Http2Connection:
             self._frames.end_unwanted(UNWANTED_BODY_S * settings.body_stall_bytes / settings.body_stall_s)
             self._unwanted_at = now + UNWANTED_BODY_S if self._frames.unwanted else inf
         self._sender.flush()
-        is_idle = not (self._requests or self._outlets)
-        if self._is_ending() and is_idle and self.is_drained:
-            self.cut("")
-        elif now >= self._go_away_at and self._frames.last_accepted == NUMBER_MAX:
-            self._frames.go_away()
+        is_idle = not (self._requests or self._outlets) and self.is_drained
+        due = self._idle_at + self._serving.settings.idle_s if is_idle else inf
+        if now >= due and not self._frames.is_leaving:
+            self.reason, self._frames.is_leaving = NO_REQUEST, True
+        if self._frames.is_leaving:
+            due = self._leave(now, is_idle)
             self._sender.flush()
-        idle_until = self._idle_at + self._serving.settings.idle_s if is_idle and self.is_drained else inf
         if now >= self._sender.due:
             self.cut(STALLED)
-        elif now >= min(idle_until, self._head[1]):
+        elif now >= self._head[1]:
             self.cut(NO_REQUEST)
-        go_away_at = self._go_away_at if now < self._go_away_at else inf
-        return (
-            None
-            if self._is_closed
-            else min(idle_until, self._head[1], self._sender.due, go_away_at, self._unwanted_at)
-        )
+        return None if self._is_closed else min(due, self._head[1], self._sender.due, self._unwanted_at)
 
-    def _is_ending(self) -> bool:
-        return self._go_away_at < inf or self._frames.last_accepted < NUMBER_MAX
+    def _leave(self, now: float, is_idle: bool) -> float:
+        """Take the steps that are due, and return the time of the next one."""
+        frames = self._frames
+        if self._go_away_at == inf:
+            if not (is_idle or frames.has_announced or now >= self._announce_at):
+                return self._announce_at
+            frames.announce_end()
+            self._ping_at, self._go_away_at = now + PING_DELAY_S, now + PING_DELAY_S + PING_TIMEOUT_S
+        if now >= self._ping_at:
+            frames.confirm_end()
+            self._ping_at = inf
+        if now < self._go_away_at and frames.last_accepted == NUMBER_MAX:
+            return min(self._ping_at, self._go_away_at)
+        frames.go_away()
+        if is_idle:
+            self.cut("")
+        return inf
 
     def _check_by(self, deadline: float) -> None:
         if deadline < self._timer.deadline:
@@ -164,7 +179,7 @@ class Http2Connection:
             self._watch_unwanted()
         if not (self._requests or self._outlets):
             self._idle_at = trio.current_time()
-            self._check_by(-inf if self._is_ending() else self._idle_at + self._serving.settings.idle_s)
+            self._check_by(-inf if self._frames.is_leaving else self._idle_at + self._serving.settings.idle_s)
 
     # --- the socket ------------------------------------------------------------------------------------
     def on_ready(self, events: int) -> None:
@@ -222,6 +237,8 @@ class Http2Connection:
                 user.notice()
         if frames.unwanted:
             self._watch_unwanted()
+        if frames.has_announced:
+            self._timer.cancel()  # the answer to the ping may have arrived
         if (unfinished := frames.unfinished_head) != self._head[0]:
             self._head = unfinished, now + self._serving.settings.header_s if unfinished else inf
             self._check_by(self._head[1])
@@ -232,11 +249,11 @@ class Http2Connection:
     # --- requests --------------------------------------------------------------------------------------
     def _begin(self, stream: Stream, head: RequestHead | Malformed) -> None:
         serving, frames = self._serving, self._frames
-        is_idle = self._has_answered and not (self._requests or self._outlets)
-        if self._go_away_at < inf or (is_idle and self._should_move()):
-            frames.go_away(before=stream.number)
-            self._note_idle()
-        elif isinstance(head, Malformed):
+        if not frames.is_leaving and self._should_move():
+            frames.is_leaving = True
+            if frames.is_proxy:  # its connection may never be without a stream
+                self.stop()
+        if isinstance(head, Malformed):
             send_problem(frames, stream, Problem(head.code, head.detail), head, ())
         elif (is_late := serving.load.rejects(head.target, is_read(head.method))) or (
             serving.http2_requests >= serving.settings.connections_max
@@ -261,7 +278,6 @@ class Http2Connection:
         """Forget a request whose handler has ended, or never began."""
         del self._requests[stream.number]
         self._serving.http2_requests -= 1
-        self._has_answered = True
         if (stream.is_reset or stream.body) and stream.number in self._outlets:  # while the handler waited
             self._outlets[stream.number].notice()
         if not self._is_closed:
@@ -273,7 +289,8 @@ class Http2Connection:
         """Give up a response that its client does not take, such as a paused video."""
         self._frames.reset(stream, Code.CANCEL)
         if not (self._frames.streams or self._frames.is_proxy):
-            self.cut(STALLED)
+            self.reason = STALLED
+            self.stop()
 
     def hold(self, stream: Stream) -> StreamOutlet:
         """Keep a stream open after its request has ended."""

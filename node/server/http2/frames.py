@@ -38,6 +38,7 @@ LENGTHS: Final = {PRIORITY: 5, RST_STREAM: 4, PING: 8, WINDOW_UPDATE: 4}  # of t
 NUMBER_MAX: Final = 2**31 - 1  # of a stream, and of a window
 FRAME_BYTES: Final = 16_384  # the largest frame that every peer accepts, and that this server accepts
 FIRST_WINDOW_BYTES: Final = 65_535
+LEAVING: Final = b"leaving."  # the PING that follows the first GOAWAY
 
 STREAMS_MAX: Final = 100  # concurrent requests
 STREAM_WINDOW_BYTES: Final = 2 * 1024 * 1024  # per round trip of one upload: 160 Mbit/s at 100 ms
@@ -112,7 +113,7 @@ class Frames:
         *("_block", "_block_of", "_credit", "_decoder", "_earned", "_first_window", "_greeting", "_news"),
         *("_header_bytes_max", "_newest", "_other_frames", "_own_resets", "_receive_window", "_refilled_at"),
         *("_resets", "_rest", "_table_update", "last_accepted", "output", "send_window", "streams"),
-        *("is_proxy", "unwanted"),
+        *("has_announced", "is_leaving", "is_proxy", "unwanted"),
     )
 
     def __init__(self, header_bytes_max: int, now: float, *, is_proxy: bool = False) -> None:
@@ -120,6 +121,8 @@ class Frames:
         self.streams: dict[int, Stream] = {}  # that are not closed
         self.unwanted: dict[Stream, int] = {}  # are answered and still receive; `dropped` at the last check
         self.send_window = self._first_window = FIRST_WINDOW_BYTES
+        self.is_leaving = False  # then the end of the last open stream announces that of the connection
+        self.has_announced = False
         self.last_accepted = NUMBER_MAX  # later streams are ignored, after GOAWAY
         self.output: list[bytes | memoryview] = []
         self._header_bytes_max = header_bytes_max
@@ -211,6 +214,8 @@ class Frames:
             self._settings(flags, payload)
         elif kind == PING and not flags & ACK:
             self._send(PING, ACK, 0, bytes(payload))
+        elif kind == PING and self.has_announced and payload == LEAVING:
+            self.go_away()
         elif kind == PRIORITY and _dependency(payload) == number:
             self._reject(number, Code.PROTOCOL_ERROR)
         elif kind == CONTINUATION:
@@ -434,13 +439,21 @@ class Frames:
             if stream.dropped - dropped < bytes_min:
                 self.reset(stream, Code.NO_ERROR)
 
-    def go_away(self, code: Code = Code.NO_ERROR, detail: str = "", *, before: int | None = None) -> None:
-        """Accept no further streams, nor those from `before` on. Clients repeat them elsewhere (§6.8)."""
-        last = self._newest if before is None else max(0, before - 2)
-        self.last_accepted = min(self.last_accepted, last)
-        for stream in [stream for number, stream in self.streams.items() if number > last]:
-            self._close(stream, is_reset=True)
-        self._send(GOAWAY, 0, 0, struct.pack("!II", self.last_accepted, code) + detail.encode())
+    def announce_end(self) -> None:
+        """Ask the client to open no further streams, but accept those that are on their way (§6.8)."""
+        if not self.has_announced:
+            self.has_announced = True
+            self._send(GOAWAY, 0, 0, struct.pack("!II", NUMBER_MAX, Code.NO_ERROR))
+
+    def confirm_end(self) -> None:
+        """Call `go_away` after a round trip, when all of those streams have arrived."""
+        self._send(PING, 0, 0, LEAVING)
+
+    def go_away(self, code: Code = Code.NO_ERROR, detail: str = "") -> None:
+        """Accept no further streams, and name the last one. Only an error is sent again."""
+        if code or self.last_accepted == NUMBER_MAX:
+            self.has_announced, self.last_accepted = True, min(self.last_accepted, self._newest)
+            self._send(GOAWAY, 0, 0, struct.pack("!II", self.last_accepted, code) + detail.encode())
 
     def _end_response(self, stream: Stream) -> None:
         stream.is_sending = False
@@ -459,6 +472,8 @@ class Frames:
         stream.is_reset = is_reset
         if stream.body:
             self.take(stream)
+        if self.is_leaving and not self.streams:
+            self.announce_end()
 
     def _send_reset(self, number: int, code: Code) -> None:
         self._own_resets = (*self._own_resets[-RESETS_MAX:], number)

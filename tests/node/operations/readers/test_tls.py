@@ -55,16 +55,32 @@ class Site:
 
 
 @asynccontextmanager
-async def site_with_reader(tmp_path, readers, http2):
+async def site_with_reader(tmp_path, readers, http2, *more_flags):
     cert, key = tmp_path / "cert.pem", tmp_path / "key.pem"
     make_certificate(cert, key)
     flags = f"http.tls_cert={cert}", f"http.tls_key={key}", "http.graceful_s=20"
-    async with with_reader(tmp_path, readers, *flags) as node:
+    async with with_reader(tmp_path, readers, *flags, *more_flags) as node:
         site = Site(node, readers[-1], cert.read_text(), http2)
         node.http = await site.client_of_reader()
         yield site
         for client in site.clients:
             await client.aclose()
+
+
+@asynccontextmanager
+async def raw_client_of_reader(site, tmp_path, **options):
+    running = SimpleNamespace(address=site.node.addresses.http, cert=tmp_path / "cert.pem", clients=[])
+    with trio.fail_after(30):
+        while site.readers.connections < 2:
+            client = await RawClient.connect(running, **options)
+            await client.get("/healthz")
+        yield client
+    for stream in running.clients:
+        await stream.transport_stream.aclose()
+
+
+def json_of(user):
+    return [("authorization", f"Bearer {user.access_token}"), ("content-type", "application/json")]
 
 
 async def until(condition):
@@ -155,6 +171,40 @@ async def test_clients_leave_a_reader_that_ends_without_an_error(tmp_path, reade
             while reader in site.readers._readers:
                 await ada.call("PATCH", "/v1/users/me", json={"bio": "still here"})
         assert site.readers.statistics().died == 0
+
+
+@pytest.mark.parametrize("is_stopping", [False, True])
+async def test_a_reader_that_ends_relays_the_writes_of_a_proxy(tmp_path, readers, is_stopping):
+    async with (
+        site_with_reader(tmp_path, readers, True, "http.trusted_proxies=127.0.0.1") as site,
+        raw_client_of_reader(site, tmp_path) as proxy,
+    ):
+        write = "/v1/users/me", "PATCH", json_of(await site.node.sign_up("ada"))
+        body, long_write = b'{"bio": "served"}', await proxy.request(*write)
+        site.node.stop.set() if is_stopping else site.readers._retire_all()
+        while not proxy.pings:
+            assert (await proxy.get("/healthz"))[0] == 200
+        crossing = await proxy.request(*write)
+        await proxy.send(frame(frames.PING, frames.ACK, 0, proxy.pings.pop()))
+        for number in (long_write, crossing):
+            await proxy.send(frame(frames.DATA, frames.END_STREAM, number, body))
+            assert (await proxy.response(number))[0] == 200
+        await proxy.closed()
+        assert proxy.go_away == (crossing, frames.Code.NO_ERROR)
+
+
+@both_protocols
+async def test_a_reader_of_a_node_that_gives_up_rows_relays_its_reads(tmp_path, readers, http2):
+    async with site_with_reader(tmp_path, readers, http2) as site:
+        ada = await site.node.sign_up("ada")
+        await ada.call("GET", "/v1/users/me")
+        relayed, answer = [], site.readers._answer_relayed
+        site.readers._answer_relayed = lambda *request: relayed.append(answer(*request))
+        await ada.call("GET", "/v1/users/me")
+        assert not relayed
+        site.readers._retire_all()
+        await ada.call("GET", "/v1/users/me")
+        assert relayed
 
 
 @both_protocols

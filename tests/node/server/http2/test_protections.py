@@ -258,9 +258,10 @@ async def test_a_server_that_stops_says_which_requests_it_finishes(tmp_path, mon
         await until(lambda: running.state.waiting == 2)
         running.shutdown.set()
         await idle.closed()
-        await eager.request("/bytes/1")
         for client in (busy, eager):
-            await client.read_until(lambda: client.go_away)  # noqa: B023
+            await client.read_until(lambda: client.pings)  # noqa: B023
+        await eager.send(frame(frames.PING, frames.ACK, 0, eager.pings.pop()))
+        await eager.request("/bytes/1")
         running.state.release.set()
         for client in clients:
             await client.closed()
