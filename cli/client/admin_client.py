@@ -9,7 +9,7 @@ from typing import Any, Final, TypeVar
 import click
 import msgspec
 
-from cli.client.installed_service import installation_root, service_data
+from cli.client.installed_service import configured_data, installation_root, service_data
 from cli.client.output import DENIED, FAILED, NOT_FOUND, UNREACHABLE, USAGE, Failure
 from node.runtime.text_input import decode
 
@@ -36,7 +36,7 @@ def _default_data() -> str:
         return os.environ["HELIOGRAPH_DATA"]
     if click.get_current_context().command.name == "run" or os.path.exists(DATA):
         return DATA
-    return str(service_data(installation_root()) or DATA)
+    return str(service_data(installation_root()) or configured_data(installation_root()) or DATA)
 
 
 def data_option(command: F) -> F:

@@ -14,7 +14,13 @@ import click
 import msgspec
 
 from cli.client.admin_client import AdminClient, Target, admin, data_option, target_options
-from cli.client.installed_service import USUAL_DATA, installation_root, service_data, service_option
+from cli.client.installed_service import (
+    USUAL_DATA,
+    configured_data,
+    installation_root,
+    service_data,
+    service_option,
+)
 from cli.client.node_names import ID_SHOWN
 from cli.client.output import (
     called,
@@ -538,6 +544,6 @@ def _described(manifest: Any) -> dict[str, Any]:
 def _start_command(data: Path) -> str:
     """Return the command that starts a restored site. On a new server, the service is not installed yet."""
     root = installation_root()
-    if (service := service_data(root)) is None and data == root / USUAL_DATA:
+    if (service := service_data(root)) is None and data == (configured_data(root) or root / USUAL_DATA):
         return "sudo heliograph setup"
     return "sudo heliograph setup --yes" if data == service else f"{called()} node run --data {data}"

@@ -1,6 +1,7 @@
 """`heliograph node run|status|adopt|reindex|renew-certificate|check|compact|reset-boots|drop-journal`."""
 
 import gc
+import os
 import signal
 import sys
 from collections.abc import Iterator
@@ -9,6 +10,7 @@ from pathlib import Path
 from typing import Any, BinaryIO
 
 import click
+from click.core import ParameterSource
 
 from cli.client.admin_client import Target, admin, data_option, target_options
 from cli.client.output import (
@@ -126,6 +128,8 @@ def run(
         addresses.append(f"acme.domain={domain}")
     if agree_terms:
         addresses.append("acme.agree_terms=true")
+    source = click.get_current_context().get_parameter_source("data")
+    is_named = source is not ParameterSource.DEFAULT or "HELIOGRAPH_DATA" in os.environ
     signal.signal(signal.SIGHUP, signal.SIG_IGN)  # until the node runs
     with _without_module("rich"):
         gc.disable()  # importing creates no garbage, and searching for it takes a fifth of the time
@@ -133,7 +137,7 @@ def run(
 
         gc.freeze()  # modules stay forever, so later searches skip them too
         gc.enable()
-        code = run_until_signal(data, [*flags, *addresses], config, token)
+        code = run_until_signal(data if is_named else None, [*flags, *addresses], config, token)
     raise SystemExit(code)
 
 

@@ -54,10 +54,13 @@ OPERATIONAL_ERRORS: Final = (
 )
 
 
-def run_until_signal(data: Path, flags: Sequence[str], config: Path | None, token: str | None = None) -> int:
+def run_until_signal(
+    data: Path | None, flags: Sequence[str], config: Path | None, token: str | None = None
+) -> int:
     """Run the node; return the exit code."""
     try:
         settings = load(flags=flags, config=config)
+        data = data or Path(settings.storage.data or DATA).expanduser()
         is_member = token is not None or (data / "cluster.json").exists()
         settings = with_accepted_terms(settings, data, is_member=is_member)
     except SettingsError as error:

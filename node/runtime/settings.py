@@ -223,6 +223,9 @@ class Kafka(Struct, frozen=True, forbid_unknown_fields=True):
 class Storage(Struct, frozen=True, forbid_unknown_fields=True):
     """The data directory."""
 
+    data: Annotated[
+        str, _note("the data directory, unless --data or HELIOGRAPH_DATA names one; setup keeps it here")
+    ] = ""
     shards: Annotated[
         int, _note("LMDB environments, a power of two; fixed when the data directory is created", ge=1, le=64)
     ] = 2

@@ -1,5 +1,6 @@
 """`heliograph setup`: collects answers, shows the changes, makes them, and checks the running site."""
 
+import os
 import re
 import shlex
 import sys
@@ -13,7 +14,7 @@ import msgspec
 
 from cli.client.admin_client import DATA, Target, admin
 from cli.client.confirmation import confirm
-from cli.client.installed_service import ROOT_VARIABLE, UNIT, USUAL_DATA, service_data
+from cli.client.installed_service import CONFIG, ROOT_VARIABLE, UNIT, USUAL_DATA, service_data
 from cli.client.output import (
     FAILED,
     UNREACHABLE,
@@ -41,6 +42,7 @@ from node.runtime.text_input import NotText, decode
 from storage.missing_disks import listed_but_unmounted, probably_unmounted
 
 SITE: Final = "/v1/admin/site"
+DATA_SETTING: Final = "storage.data"
 POLL_S: Final = 0.5
 LOG: Final = f"`journalctl -u {NAME} -n 20` shows its log"
 FAILURE_GRACE_S: Final = 10.0  # in which the node or the CA may overcome a failure by itself
@@ -53,14 +55,14 @@ class Places:
 
     config: Path
     secrets: Path
-    data: Path
+    usual_data: Path
+    service_data: Path | None = None
 
     @classmethod
     def of(cls, root: Path) -> "Places":
         if root == Path("/") and not systemd.is_root():
             return cls(absolute("heliograph.toml"), absolute("heliograph-secrets"), absolute(DATA))
-        data = service_data(root) or root / USUAL_DATA
-        return cls(root / "etc/heliograph.toml", root / "etc/heliograph", data)
+        return cls(root / CONFIG, root / "etc/heliograph", root / USUAL_DATA, service_data(root))
 
 
 class Result(msgspec.Struct):
@@ -165,9 +167,10 @@ def setup(
         file.set_flags(flags)
         interview = Interview(file, places.secrets, is_interactive=not yes and sys.stdin.isatty())
         interview.domain(domain)
-        old_name = _site_name(places.data)
+        old_folder = places.service_data or absolute(str(file.earlier(DATA_SETTING) or places.usual_data))
+        old_name = _site_name(old_folder)
         name = interview.answer("Name of the site", name, old_name)
-        folder = absolute(interview.answer("Folder for the data", data, str(places.data)) or places.data)
+        folder = _data_folder(interview, data, places)
         interview.mail(mail_server, mail_user, mail_sender, mail_password_file)
         interview.backups(backups, backup_passphrase_file, backup_key_file, backup_region)
         file.set_default("accounts.admin_first", True)
@@ -192,8 +195,13 @@ def setup(
         result = Result(str(file.path), str(folder), command, changes, service=not obstacle)
         for line in "\n".join(changes or ["Nothing to change."]).split("\n"):
             note(line)
-        if folder != places.data and (places.data / "node.json").exists():
-            note(f"The site's data stays in {places.data}. To keep the site, move it to {folder} first.")
+        if folder != old_folder and (old_folder / "node.json").exists():
+            note(f"The site's data stays in {old_folder}. To keep the site, move it to {folder} first.")
+        if not (folder / "node.json").exists():
+            note(f"{folder} has no data, so a new, empty site starts there.")
+            is_chosen = data or DATA_SETTING in file.named
+            if not is_chosen and _had_site(file, folder, places, has_service=not obstacle):
+                _confirm_empty_site(interview, folder, is_dry=dry_run)
         if dry_run:
             note("This was a dry run: nothing was changed.")
         else:
@@ -215,6 +223,36 @@ def setup(
             print_json(result)
     if _is_unreachable(result.findings):
         raise SystemExit(FAILED)
+
+
+def _data_folder(interview: Interview, given: str | None, places: Places) -> Path:
+    """Ask for the data directory. The settings keep an unusual one, because a move leaves the unit behind."""
+    current = str(interview.file[DATA_SETTING] or places.service_data or places.usual_data)
+    folder = absolute(interview.answer("Folder for the data", given, current) or current)
+    interview.file[DATA_SETTING] = "" if folder == places.usual_data else str(folder)
+    return folder
+
+
+def _had_site(file: SettingsFile, folder: Path, places: Places, *, has_service: bool) -> bool:
+    """Return whether the settings are probably those of an existing site, although `folder` has none."""
+    has_backups = (backups := file.earlier("backup.destination")) and os.path.exists(f"{backups}/keys.json")
+    if has_service and has_backups:
+        return True
+    # An earlier run on this machine may have made the folder, without a start of the node since.
+    is_prepared = folder.exists() and (folder == places.service_data or not has_service)
+    return file.had("accounts.admin_first") and not is_prepared  # every run writes that setting
+
+
+def _confirm_empty_site(interview: Interview, folder: Path, *, is_dry: bool) -> None:
+    problem = (
+        f"{interview.file.path} has the settings of an existing site, but its data is not in {folder}. "
+        "Copy or restore it there, or name its folder with --data"
+    )
+    if not (interview.is_interactive or is_dry):
+        fail(f"{problem}. For a new, empty site, add --data {shlex.quote(str(folder))}", USAGE)
+    note(f"warning: {problem}")
+    if not is_dry:
+        click.confirm("Start a new, empty site?", abort=True, err=True)
 
 
 def _require_files(interview: Interview) -> None:

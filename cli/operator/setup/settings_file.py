@@ -34,6 +34,11 @@ class SettingsFile:
         section, _, name = key.partition(".")
         return self._earlier.get(section, {}).get(name, DEFAULTS[key])
 
+    def had(self, key: str) -> bool:
+        """Return whether the file had the setting before this run."""
+        section, _, name = key.partition(".")
+        return name in self._earlier.get(section, {})
+
     def set_default(self, key: str, value: Any) -> None:
         """Set a value, unless the operator has chosen one."""
         section, _, name = key.partition(".")

@@ -5,6 +5,7 @@ import os
 import re
 import shutil
 import subprocess
+import sys
 import tempfile
 import tomllib
 from pathlib import Path
@@ -12,7 +13,7 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from cli.client.installed_service import UNIT
+from cli.client.installed_service import CONFIG, UNIT, USUAL_DATA
 from cli.client.output import Failure
 from cli.main import COMMANDS, main
 from cli.operator.setup import systemd
@@ -20,6 +21,8 @@ from cli.operator.setup.recipients import RECIPIENTS
 from node.operations.maintenance.deployment import SERVICE, deployment_of
 from node.runtime.settings import Settings
 from node.runtime.settings_sources import FILE_SETTINGS, describe, load
+from storage import origin
+from storage.directory import DataDirectory
 from tests.cli.operator import systemctl
 from tests.node.mail_server import mail_server
 
@@ -178,6 +181,38 @@ def test_the_service_reads_its_secrets_and_starts_without_its_backup_disk(server
 
     (disk / "backups").rmdir()
     assert "Nothing to change" in typed(variables, "setup", "--dry-run").stderr
+
+
+@pytest.mark.slow
+def test_the_settings_bring_the_data_folder_to_a_new_machine(tmp_path, no_systemd):
+    data, new = tmp_path / "my photos", tmp_path / "new"
+    typed(no_systemd, "setup", "--yes", "--data", data)
+    shutil.copytree(tmp_path / "etc", new / "etc")
+    moved = no_systemd | {"HELIOGRAPH_ROOT": str(new)}
+    data.rmdir()
+    assert f"its data is not in {data}" in typed(moved, "setup", "--yes", code=2).stderr and not data.exists()
+    with DataDirectory.open(data, now=0):
+        words = [sys.executable, "-m", "tests.crash.heliograph", "node", "run", "--config", new / CONFIG]
+        assert str(data) in subprocess.run(words, capture_output=True, text=True, timeout=60).stderr  # in use
+    typed(moved, "node", "adopt")
+    assert origin.load(data).pending == origin.ADOPTED
+    assert json.loads(typed(moved, "setup", "--yes", "--json").stdout)["data"] == str(data)
+
+
+@needs_root
+@pytest.mark.slow
+def test_the_service_starts_no_empty_site_with_the_settings_of_an_existing_one(server):
+    root, variables = server
+    (root / "bin/systemctl").write_text("#!/bin/sh\n[ $1 = is-system-running -o $1 = stop ]\n")
+    for folder in ("etc", USUAL_DATA):
+        (root / folder).mkdir(parents=True)
+    (root / CONFIG).write_text("[accounts]\nadmin_first = true\n")  # an earlier version names no folder
+    assert "name its folder with --data" in typed(variables, "setup", "--yes", code=2).stderr
+    assert not (root / UNIT).exists()
+    for words in (("--data", root / USUAL_DATA, "--backups", root / "backups"), ()):
+        assert "systemctl daemon-reload" in typed(variables, "setup", "--yes", *words, code=1).stderr
+    (root / "backups/keys.json").touch()  # the site has run, and a restore into its emptied folder has failed
+    assert "restore it there" in typed(variables, "setup", "--yes", "--no-trials", code=2).stderr
 
 
 def test_a_file_that_the_service_cannot_read_is_named(tmp_path):
