@@ -48,6 +48,7 @@ def me(node: ReadNode, rows: Reader, viewer: int) -> Response:
     "PATCH", "/v1/users/me", "Change the profile", body=Profile, answers={200: ChangedUser},
     problems=(
         *("invalid_field", "conflict", "invalid_media", "in_review", "text_not_allowed"), "new_account_limit",
+        "edit_locked",
     ),
 )  # fmt: skip
 async def change_profile(node: Node, caller: Caller, viewer: int, body: Profile) -> Response:

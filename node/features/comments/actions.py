@@ -1,6 +1,7 @@
 """Liking and editing comments, and the switches of a post. The actions raise Refused and Problem."""
 
 from node.features.accounts import mention_reads
+from node.features.checks.edit_locks import require_unlocked
 from node.features.checks.publishing import before_publishing
 from node.features.comments.commands import (
     EditComment,
@@ -10,7 +11,6 @@ from node.features.comments.commands import (
     no_comment,
     require_comment,
 )
-from node.features.media.edit_locks import require_unlocked
 from node.features.posts.actions import mentioned
 from node.features.posts.comment_commands import COMMENT_MAX
 from node.runtime.caller import Caller

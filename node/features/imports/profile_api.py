@@ -36,7 +36,7 @@ class ImportedFields(msgspec.Struct, frozen=True):
 @routes.add(
     "POST", "/v1/imports/profile", "Take over name, text and picture of a profile, if the account has none",
     body=ImportedProfile, answers={200: ImportedFields}, limit="uploads",
-    problems=("text_not_allowed", "new_account_limit"), idempotent_by_key=True, publishes=True,
+    problems=("text_not_allowed", "new_account_limit", "edit_locked"), idempotent_by_key=True, publishes=True,
 )  # fmt: skip
 async def import_profile(node: Node, request: Request, body: ImportedProfile) -> Response:
     caller = caller_of(node, request)  # without a retry key: a repeated request finds the fields taken

@@ -10,9 +10,9 @@ import trio
 from cluster.partition.commands import Refused
 from cluster.replication.waiters import Postponed
 from node.blobs.receiver import Received, UploadReceiver
+from node.features.checks.edit_locks import require_unlocked
 from node.features.checks.publishing import screen_text
 from node.features.media.edit_commands import DiscardMedium, MakeTemporary, SetAlt, check_edit, own_medium
-from node.features.media.edit_locks import require_unlocked
 from node.features.media.editor import PhotoEditor
 from node.features.media.focal_point_commands import SetFocus
 from node.features.media.job_runner import JobRunner

@@ -3,8 +3,8 @@ sign-ups, and the tasks that end holds and delete what is due."""
 
 from functools import partial
 
+from node.features.checks.edit_locks import EditLocks
 from node.features.installation import App, ReadApp
-from node.features.media.edit_locks import EditLocks
 from node.features.moderation import (
     api,
     groups_api,

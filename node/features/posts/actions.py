@@ -11,6 +11,7 @@ import msgspec
 
 from node.blobs.receiver import Received, UploadReceiver
 from node.features.accounts import mention_reads
+from node.features.checks.edit_locks import require_unlocked
 from node.features.checks.publishing import before_publishing, screen_text, use_allowance
 from node.features.media.actions import Promise, declared_upload, upload_lifetime_ms, wait_for_media
 from node.features.media.upload_commands import Promised
@@ -33,6 +34,7 @@ from node.social.mentions import MENTIONS_MAX
 from node.social.newcomers import COMMENTS, POSTS
 from node.social.text_links import Mention, find_links
 from node.social.validation import is_blank
+from node.social.visibility import require_own_post
 from storage.ids import partition_of
 
 MENTION_SIGNS: Final = "@＠"
@@ -121,7 +123,23 @@ async def edit_post(
         tuple(alts.items()), None if media is None else tuple(media),
         _with_mentions(caller.node, choices, caption, unlinked), review,
     )  # fmt: skip
+    if await _changes_what_moderators_judge(caller, command):
+        await require_unlocked(caller, (post,))
     await caller.do(partition_of(post), command)
+
+
+async def _changes_what_moderators_judge(caller: Caller, edit: EditPost) -> bool:
+    """Return whether the edit adds a photo, or a text that a moderator must read."""
+    node, partition = caller.node, partition_of(edit.post)
+    if (edit.media is None and edit.review is None) or partition >= node.partitions:
+        return False
+    await node.database.require_current(partition)
+    with node.database.read() as rows:
+        post = require_own_post(rows, edit.post, caller.user)
+    alts = {entry.media: entry.alt for entry in post.media}
+    old_texts = {post.caption, post.location, *alts.values()}
+    new_texts = {edit.caption, edit.location, *dict(edit.alts).values()} - old_texts
+    return any(medium not in alts for medium in edit.media or ()) or screen_text(node, *new_texts) is not None
 
 
 async def delete_post(caller: Caller, post: int) -> None:

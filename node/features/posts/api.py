@@ -133,7 +133,7 @@ async def create_post(caller: Caller, body: NewPost) -> Response:
 @routes.add(
     "PATCH", "/v1/posts/<id:post_id>", "Change a post: its texts, photos and options, or publish a draft",
     body=PostChange, answers={200: PostView},
-    problems=("not_found", "forbidden", "invalid_field", "conflict", *CHECKED), publishes=True,
+    problems=("not_found", "forbidden", "invalid_field", "conflict", "edit_locked", *CHECKED), publishes=True,
 )  # fmt: skip
 async def edit_post(caller: Caller, body: PostChange, post_id: int) -> Response:
     alts = {checked_id("alts", key): alt for key, alt in (body.alts or {}).items()}

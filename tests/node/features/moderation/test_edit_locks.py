@@ -25,3 +25,31 @@ async def test_reported_comments_and_photos_cannot_be_edited_until_the_decision(
     await node.settled()
     for method, path, body in edits:
         await ada.call(method, path, json=body)
+
+
+async def test_an_approval_covers_no_photo_or_checked_text_that_came_later(node):
+    ada = await node.sign_up("ada")
+    words = {"words": [{"entry": "casino"}]}
+    (await node.admin.post("/v1/admin/forbidden-words", json=words)).raise_for_status()
+    post, other = await ada.post_photo(), await ada.post_photo()
+    path = f"/v1/posts/{post['id']}"
+    await ada.call("PATCH", path, json={"caption": "The old casino"})
+    await ada.call("PATCH", "/v1/users/me", json={"bio": "The old casino"})
+    await node.settled()
+    edits = (
+        (path, {"media_ids": [other["media"][0]["id"]]}),
+        (path, {"caption": "Play at my casino"}),
+        ("/v1/users/me", {"bio": "Play at my casino"}),
+    )
+    for target, body in edits:
+        problem(await ada.ask("PATCH", target, json=body), 409, "edit_locked")
+    await ada.call("PATCH", path, json={"caption": "The old casino", "audience": "followers"})
+    await ada.call("PATCH", "/v1/users/me", json={"bio": "The old casino", "private": True})
+    await node.settled()
+
+    [case] = (await node.admin.get("/v1/admin/cases")).json()["cases"]
+    decided = await node.admin.post(f"/v1/admin/cases/{case['id']}/decide", json={"actions": ["dismiss"]})
+    decided.raise_for_status()
+    await node.settled()
+    for target, body in edits:
+        await ada.call("PATCH", target, json=body)

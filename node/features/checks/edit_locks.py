@@ -1,4 +1,4 @@
-"""Photos and comments cannot be edited while they wait for a moderator, who must see what was reported."""
+"""Locks what waits for a moderator, who must see what was reported and approve nothing unseen."""
 
 from collections.abc import Callable, Sequence
 from typing import NamedTuple
@@ -16,7 +16,8 @@ class EditLocks(NamedTuple):
 
 
 async def require_unlocked(caller: Caller, subjects: Sequence[int]) -> None:
-    """Raises Problem `edit_locked` if one of these posts or comments is open in the caller's case."""
+    """Raises Problem `edit_locked` if a post, comment or profile with such an id is open in the caller's
+    case."""
     database = caller.node.database
     await database.require_current(SITE_PARTITION)
     with database.read() as rows:
