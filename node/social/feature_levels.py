@@ -24,11 +24,12 @@ class Level:
     TOPICS: Final = 8  # topics, webhooks and booking
     STRICT: Final = 9  # key generations, and rules that apply functions of level 8 did not enforce
     CONSENT: Final = 10  # who may see contributions to albums, bound mentions, and complete imports
+    PHOTO_APPROVALS: Final = 11  # people approve their tags for single photos
 
 
 # (first tag, level): the tags of a new level begin above all tags in use, so the level of a type follows
 # from its tag.
-_BEGIN: Final = ((300, 6), (700, 7), (900, 8), (1000, 9), (2100, 10))
+_BEGIN: Final = ((300, 6), (700, 7), (900, 8), (1000, 9), (2100, 10), (2200, 11))
 # Below the first of them, tags were assigned by topic, and all others are of level 1.
 _EARLIER: Final[dict[Kind, dict[int, tuple[int, ...]]]] = {
     "command": {

@@ -41,6 +41,12 @@ class PeopleInPost(msgspec.Struct, frozen=True):
     people: list[PersonTagView]
 
 
+class SeenPhotos(Body, frozen=True):
+    """`media_ids`: the photos that you saw, separated by commas. Without it, all that have your tag now."""
+
+    media_ids: Annotated[str, msgspec.Meta(max_length=1000)] = ""
+
+
 class TagSettings(Body, frozen=True):
     approve_first: bool
 
@@ -56,7 +62,7 @@ def tagged_people(node: ReadNode, rows: Reader, viewer: int, post_id: int) -> Re
 
 @routes.add(
     "PUT", "/v1/posts/<id:post_id>/people", "Replace the tags in your post or draft", body=NewPeople,
-    answers={204: None}, problems=("not_found", "forbidden", "invalid_field"), publishes=True,
+    answers={204: None}, problems=("not_found", "forbidden", "invalid_field", "conflict"), publishes=True,
 )  # fmt: skip
 async def tag_people(caller: Caller, body: NewPeople, post_id: int) -> Response:
     tags = [
@@ -69,10 +75,11 @@ async def tag_people(caller: Caller, body: NewPeople, post_id: int) -> Response:
 
 @routes.add(
     "PUT", "/v1/posts/<id:post_id>/people/me", "Approve your tag in a post", answers={204: None},
-    problems=("not_found",), publishes=True,
+    query=SeenPhotos, problems=("not_found", "invalid_field"), publishes=True,
 )  # fmt: skip
-async def approve_tag(caller: Caller, post_id: int) -> Response:
-    await actions.decide_tag(caller, post_id, is_shown=True)
+async def approve_tag(caller: Caller, query: SeenPhotos, post_id: int) -> Response:
+    seen = [checked_id("media_ids", text) for text in query.media_ids.split(",") if text]
+    await actions.decide_tag(caller, post_id, is_shown=True, seen=seen)
     return empty()
 
 

@@ -1,6 +1,6 @@
 """Authors tag people in the post's partition, and the tagged people decide in their own."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from itertools import islice
 from typing import Any, Final
 
@@ -10,24 +10,31 @@ from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
 from node.features.people_tags.rows import (
     APPROVES_TAGS,
+    MOVED_TAGS,
     REMOVED,
     SHOWN,
+    TAG_PHOTOS,
     TAGGED,
     WAITING,
     ApprovesTagsKey,
+    MovedTagKey,
     TaggedKey,
+    TagPhotos,
+    TagPhotosKey,
 )
 from node.social import stored_notifications
+from node.social.feature_levels import Level
 from node.social.keys import CountsKey, PostKey
 from node.social.mentions import PEOPLE_TAGS, PeopleTags, PeopleTagsKey, PersonTag, TellTagged
 from node.social.records import COUNTS, POSTS
 from node.social.state_machine import encode
 from node.social.visibility import find_post, muted, require_active_user, require_own_post
 from storage.ids import partition_of
-from storage.rows import PRESENT
+from storage.rows import PRESENT, Reader
 
 TAGS_MAX: Final = 30  # in all photos of a post
 TOLD_MAX: Final = 100  # people who learn of one post, however often its tags change
+APPROVED_MAX: Final = 100  # photos of one post; an older one that returns needs another approval
 
 
 class TagPeople(msgspec.Struct, array_like=True, frozen=True, tag=1300):
@@ -46,6 +53,14 @@ class DecideTag(msgspec.Struct, array_like=True, frozen=True, tag=1301):
     is_shown: bool
 
 
+class ApproveTags(msgspec.Struct, array_like=True, frozen=True, tag=2200):
+    """Approves the user's tags in these photos of a post. Refused `not_found`."""
+
+    user: int
+    post: int
+    media: tuple[int, ...]
+
+
 class SetTagApproval(msgspec.Struct, array_like=True, frozen=True, tag=1302):
     user: int
     is_required: bool
@@ -57,6 +72,16 @@ class Tagged(msgspec.Struct, array_like=True, frozen=True, tag=1300):
     user: int
     post: int
     author: int
+
+
+class TagsMoved(msgspec.Struct, array_like=True, frozen=True, tag=2200):
+    """Sent to a person who knows of the post, when the photos with their tag change."""
+
+    user: int
+    post: int
+    author: int
+    before: tuple[int, ...]  # media
+    after: tuple[int, ...]
 
 
 class TaggedPostGone(msgspec.Struct, array_like=True, frozen=True, tag=1301):
@@ -84,7 +109,17 @@ def tag_people(apply: Apply, command: TagPeople) -> None:
     if len({*told, *(tag.user for tag in tags)}) > TOLD_MAX:
         raise Refused("invalid_field", f"people: at most {TOLD_MAX} can ever be tagged in one post")
     _put(apply, command.post, PeopleTags(tags, told))
+    if before and apply.level >= Level.PHOTO_APPROVALS:
+        for user in told:
+            old, new = media_with(before.tags, user), media_with(tags, user)
+            if old != new:
+                MOVED_TAGS.put(apply, MovedTagKey(command.post, user), PRESENT)
+                apply.send(partition_of(user), encode(TagsMoved(user, command.post, post.author, old, new)))
     tell_tagged(apply, TellTagged(command.post))
+
+
+def media_with(tags: Iterable[PersonTag], user: int) -> tuple[int, ...]:
+    return tuple(sorted(tag.media for tag in tags if tag.user == user))
 
 
 def tell_tagged(apply: Apply, work: TellTagged) -> None:
@@ -94,6 +129,7 @@ def tell_tagged(apply: Apply, work: TellTagged) -> None:
     if post is None or post.deleting:
         PEOPLE_TAGS.delete(apply, PeopleTagsKey(work.post))
         for user in row.told:
+            _forget_move(apply, work.post, user)
             apply.send(partition_of(user), encode(TaggedPostGone(user, work.post)))
     elif post.published:
         waiting = dict.fromkeys(tag.user for tag in row.tags if tag.user not in row.told)
@@ -104,9 +140,15 @@ def tell_tagged(apply: Apply, work: TellTagged) -> None:
 
 
 def tagged_user_gone(apply: Apply, _: int, message: TaggedUserGone) -> None:
+    _forget_move(apply, message.post, message.user)
     if row := PEOPLE_TAGS.get(apply, PeopleTagsKey(message.post)):
         tags = tuple(tag for tag in row.tags if tag.user != message.user)
         _put(apply, message.post, PeopleTags(tags, tuple(user for user in row.told if user != message.user)))
+
+
+def _forget_move(apply: Apply, post: int, user: int) -> None:
+    if MOVED_TAGS.has(apply, MovedTagKey(post, user)):
+        MOVED_TAGS.delete(apply, MovedTagKey(post, user))
 
 
 def _put(apply: Apply, post: int, row: PeopleTags) -> None:
@@ -124,24 +166,70 @@ def tagged(apply: Apply, _: int, message: Tagged) -> None:
     if not COUNTS.has(apply, CountsKey(user)):
         apply.send(partition_of(post), encode(TaggedUserGone(post, user)))
         return
-    waits = user != author and (
-        APPROVES_TAGS.has(apply, ApprovesTagsKey(user)) or muted(apply, user, [author])
-    )
+    waits = needs_approval(apply, user, author)
     TAGGED.put(apply, TaggedKey(user, post), WAITING if waits else SHOWN)
     stored_notifications.notify(apply, user, "tag_request" if waits else "tag", by=author, post=post)
 
 
+def needs_approval(rows: Reader, user: int, author: int) -> bool:
+    return user != author and bool(
+        APPROVES_TAGS.has(rows, ApprovesTagsKey(user)) or muted(rows, user, [author])
+    )
+
+
+def tags_moved(apply: Apply, _: int, message: TagsMoved) -> None:
+    user, post, author = message.user, message.post, message.author
+    state = TAGGED.get(apply, TaggedKey(user, post))
+    if state is None:  # the account was deleted
+        return
+    photos = TAG_PHOTOS.get(apply, TagPhotosKey(user, post))
+    approved = photos.approved if photos else message.before if state == SHOWN else ()
+    new = tuple(medium for medium in message.after if medium not in (*approved, *message.before))
+    if new and state == SHOWN:
+        if needs_approval(apply, user, author):
+            TAGGED.put(apply, TaggedKey(user, post), WAITING)
+            stored_notifications.notify(apply, user, "tag_request", by=author, post=post)
+        else:
+            approved = new + approved
+    _put_photos(apply, user, post, approved, message.after)
+
+
+def _put_photos(
+    apply: Apply, user: int, post: int, approved: tuple[int, ...], tagged: tuple[int, ...]
+) -> None:
+    TAG_PHOTOS.put(
+        apply, TagPhotosKey(user, post), TagPhotos(tuple(dict.fromkeys(approved))[:APPROVED_MAX], tagged)
+    )
+
+
 def tagged_post_gone(apply: Apply, _: int, message: TaggedPostGone) -> None:
+    if TAG_PHOTOS.has(apply, TagPhotosKey(message.user, message.post)):
+        TAG_PHOTOS.delete(apply, TagPhotosKey(message.user, message.post))
     TAGGED.delete(apply, TaggedKey(message.user, message.post))
     stored_notifications.withdraw(apply, message.user, message.post)
 
 
 def decide_tag(apply: Apply, command: DecideTag) -> None:
-    require_active_user(apply, command.user)
-    key = TaggedKey(command.user, command.post)
-    if not TAGGED.has(apply, key):
-        raise Refused("not_found", f"you are not tagged in post {command.post}")
-    TAGGED.put(apply, key, SHOWN if command.is_shown else REMOVED)
+    user, post = command.user, command.post
+    _decide(apply, user, post, SHOWN if command.is_shown else REMOVED)
+    if photos := TAG_PHOTOS.get(apply, TagPhotosKey(user, post)):
+        _put_photos(
+            apply, user, post, photos.tagged + photos.approved if command.is_shown else (), photos.tagged
+        )
+
+
+def approve_tags(apply: Apply, command: ApproveTags) -> None:
+    user, post = command.user, command.post
+    _decide(apply, user, post, SHOWN)
+    photos = TAG_PHOTOS.get(apply, TagPhotosKey(user, post)) or TagPhotos((), command.media)
+    _put_photos(apply, user, post, command.media + photos.approved, photos.tagged)
+
+
+def _decide(apply: Apply, user: int, post: int, state: str) -> None:
+    require_active_user(apply, user)
+    if not TAGGED.has(apply, TaggedKey(user, post)):
+        raise Refused("not_found", f"you are not tagged in post {post}")
+    TAGGED.put(apply, TaggedKey(user, post), state)
 
 
 def set_tag_approval(apply: Apply, command: SetTagApproval) -> None:
@@ -154,6 +242,10 @@ def set_tag_approval(apply: Apply, command: SetTagApproval) -> None:
 
 def delete_tags_piece(apply: Apply, user: int, limit: int) -> bool:
     """Remove a deleted account from up to `limit` posts. Returns whether nothing is left."""
+    if photos := list(islice(TAG_PHOTOS.scan(apply, user), limit)):
+        for photos_key, _ in photos if apply.has_room(limit) else ():
+            TAG_PHOTOS.delete(apply, photos_key)
+        return False
     if not apply.has_room(3 * limit + 1) and next(TAGGED.scan(apply, user), None):
         return False
     piece = list(islice(TAGGED.scan(apply, user), limit))
@@ -166,9 +258,15 @@ def delete_tags_piece(apply: Apply, user: int, limit: int) -> bool:
 
 
 _Functions = dict[type, Callable[..., Any]]
-COMMANDS: Final[_Functions] = {TagPeople: tag_people, DecideTag: decide_tag, SetTagApproval: set_tag_approval}
+COMMANDS: Final[_Functions] = {
+    TagPeople: tag_people,
+    DecideTag: decide_tag,
+    ApproveTags: approve_tags,
+    SetTagApproval: set_tag_approval,
+}
 MESSAGES: Final[_Functions] = {
     Tagged: tagged,
+    TagsMoved: tags_moved,
     TaggedPostGone: tagged_post_gone,
     TaggedUserGone: tagged_user_gone,
 }

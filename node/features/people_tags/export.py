@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from node.features.people_tags.reads import approves_tags, people_in
-from node.features.people_tags.rows import APPROVES_TAGS, TAGGED
+from node.features.people_tags.rows import APPROVES_TAGS, MOVED_TAGS, TAG_PHOTOS, TAGGED, TagPhotosKey
 from node.social import grids
 from node.social.mentions import PEOPLE_TAGS
 from node.social.sections import link, section
@@ -12,10 +12,12 @@ from node.social.visibility import find_post
 from storage.rows import Reader
 
 
-@section("tagged", TAGGED, own=True)
+@section("tagged", TAGGED, TAG_PHOTOS, own=True)
 def tagged(rows: Reader, user: int) -> Iterator[Any]:
     for key, state in TAGGED.scan(rows, user):
-        yield {"post": link(key.post), "state": state}
+        photos = TAG_PHOTOS.get(rows, TagPhotosKey(user, key.post))
+        approved = {"approved_media_ids": list(map(str, photos.approved))} if photos else {}
+        yield {"post": link(key.post), "state": state, **approved}
 
 
 @section("tag_settings", APPROVES_TAGS, own=True)
@@ -24,7 +26,7 @@ def tag_settings(rows: Reader, user: int) -> Iterator[Any]:
         yield {"approve_first": True}
 
 
-@section("people_in_posts", PEOPLE_TAGS, own=True)
+@section("people_in_posts", PEOPLE_TAGS, MOVED_TAGS, own=True)
 def people_in_posts(rows: Reader, user: int) -> Iterator[Any]:
     for _, post_id in grids.places(rows, user, grids.TOP, own=True):
         post = find_post(rows, post_id, user)

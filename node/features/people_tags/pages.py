@@ -5,7 +5,7 @@ from typing import Final
 from cluster.partition.commands import Refused
 from node.features.feeds.post_lists import posts_of
 from node.features.people_tags import actions
-from node.features.people_tags.reads import approves_tags, people_in, posts_with
+from node.features.people_tags.reads import approves_tags, people_in, posts_with, tagged_media
 from node.features.people_tags.rows import SHOWN, WAITING
 from node.http.pagination import PAGE_LIMIT
 from node.http.problems import checked_id
@@ -89,7 +89,8 @@ async def change_tags(caller: Caller, web: Web, request: Request, post_id: int) 
 @routes.add("POST", "/p/<id:post_id>/people/me", "Approve or remove one's tag")
 async def decide(caller: Caller, web: Web, request: Request, post_id: int) -> Response:
     fields = await web.session_form(request, f"/p/{post_id}", "tag_settings")
-    await actions.decide_tag(caller, post_id, is_shown="approve" in fields)
+    seen = [checked_id("media_ids", text) for text in fields.get("media_ids", "").split(",") if text]
+    await actions.decide_tag(caller, post_id, is_shown="approve" in fields, seen=seen)
     return web.redirect(SETTINGS if "listed" in fields else f"/p/{post_id}")
 
 
@@ -100,6 +101,7 @@ def tag_settings_page(node: ReadNode, web: Web, request: Request, rows: Reader, 
     return web.page(
         request, "tag_settings.html", rows=rows, waiting=posts_of(node, web, rows, viewer, ids),
         approves=approves_tags(rows, viewer), cursor=cursors.next(last),
+        media={str(post): tagged_media(rows, post, viewer) for post in ids},
     )  # fmt: skip
 
 

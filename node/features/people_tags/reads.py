@@ -6,12 +6,17 @@ import msgspec
 
 from node.features.people_tags.rows import (
     APPROVES_TAGS,
+    MOVED_TAGS,
+    REMOVED,
     SHOWN,
+    TAG_PHOTOS,
     TAGGED,
     WAITING,
     ApprovesTagsKey,
+    MovedTagKey,
     State,
     TaggedKey,
+    TagPhotosKey,
 )
 from node.features.posts.reads import ENTRIES_READ_MAX, visible_users
 from node.social.mentions import PEOPLE_TAGS, PeopleTagsKey, PersonTag
@@ -40,7 +45,7 @@ def people_in(
     states = TAGGED.get_many(rows, [TaggedKey(user, post_id) for user in users])
     views = []
     for tag in tags:
-        state = cast(State, states.get(TaggedKey(tag.user, post_id), WAITING))
+        state = _state_of(rows, post_id, tag, states.get(TaggedKey(tag.user, post_id)))
         if tag.user in users and (state == SHOWN or viewer in (post.author, tag.user)):
             views.append(PersonTagView(users[tag.user], str(tag.media), tag.x, tag.y, state))
     return views
@@ -58,14 +63,33 @@ def posts_with(
         if len(posts) == limit or count == ENTRIES_READ_MAX:
             return posts, after
         after = key.post
-        post = find_post(rows, key.post, viewer) if stored == state else None
-        if post and post.published and any(tag.user == user for tag in _tags_of(rows, key.post, post)):
+        may_match = stored == state or TAG_PHOTOS.has(rows, TagPhotosKey(user, key.post))
+        post = find_post(rows, key.post, viewer) if may_match else None
+        tags = _tags_of(rows, key.post, post) if post and post.published else ()
+        if any(tag.user == user and _state_of(rows, key.post, tag, stored) == state for tag in tags):
             posts.append(key.post)
     return posts, None
 
 
 def approves_tags(rows: Reader, user: int) -> bool:
     return APPROVES_TAGS.has(rows, ApprovesTagsKey(user))
+
+
+def tagged_media(rows: Reader, post_id: int, user: int) -> tuple[int, ...]:
+    """Return the photos of a post in which the user can see their own tag."""
+    post = find_post(rows, post_id, user)
+    return tuple(tag.media for tag in _tags_of(rows, post_id, post) if tag.user == user) if post else ()
+
+
+def _state_of(rows: Reader, post_id: int, tag: PersonTag, stored: str | None) -> State:
+    """Return the state of one tag. `stored` is that of the whole post, if the person knows of it."""
+    if stored is None:
+        return WAITING
+    if stored == REMOVED:
+        return REMOVED
+    if photos := TAG_PHOTOS.get(rows, TagPhotosKey(tag.user, post_id)):
+        return SHOWN if tag.media in photos.approved else WAITING
+    return WAITING if MOVED_TAGS.has(rows, MovedTagKey(post_id, tag.user)) else cast(State, stored)
 
 
 def _tags_of(rows: Reader, post_id: int, post: Post) -> list[PersonTag]:

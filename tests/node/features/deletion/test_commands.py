@@ -176,7 +176,9 @@ def tag_and_repost(network, author, other, post):
     """Pin a post in which the other is tagged, likes a comment, and which the other reposts."""
     network.run(post, PinPost(author, post, True))
     network.run(other, SetTagApproval(other, True))
-    network.run(post, TagPeople(author, post, (PersonTag(other, network.row(post).media[0].media, 5, 5),)))
+    tags = (PersonTag(other, network.row(post).media[0].media, 5, 5),)
+    for version in (tags, (), tags):  # a tag that has moved has further rows
+        network.run(post, TagPeople(author, post, version))
     made = network.run(post, comments.AddComment(author, post, "thanks"), comments.Added).comment
     network.run(post, LikeComment(other, made, True))
     network.run(other, Repost(other, post))
@@ -376,7 +378,9 @@ def test_a_deleted_post_leaves_no_row_that_names_it():
     reposted = network.post(ada)
     network.run(ben, Repost(ben, reposted))
     network.settle()
-    network.run(post, TagPeople(ada, post, (PersonTag(ben, network.row(post).media[0].media, 5, 5),)))
+    tags = (PersonTag(ben, network.row(post).media[0].media, 5, 5),)
+    for version in (tags, (), tags):  # a tag that has moved has further rows
+        network.run(post, TagPeople(ada, post, version))
     network.run(post, LikeComment(ada, made, True))
     network.run(post, SetPostSwitches(ada, post, True, None))
     decide(network, ben, "hide", ("comment", made))

@@ -4,9 +4,10 @@ import pytest
 
 from node.features.blocks.commands import BlockUser
 from node.features.deletion.commands import DeleteAccount
-from node.features.people_tags.commands import DecideTag, SetTagApproval, TagPeople
+from node.features.people_tags.commands import ApproveTags, DecideTag, SetTagApproval, TagPeople
 from node.features.people_tags.reads import people_in, posts_with
-from node.features.people_tags.rows import TAGGED
+from node.features.people_tags.rows import MOVED_TAGS, TAG_PHOTOS, TAGGED
+from node.features.posts.commands import EditPost
 from node.social.mentions import PEOPLE_TAGS, PersonTag
 from node.social.stored_notifications import STORED_NOTIFICATIONS
 from tests.node.social.media_fixture import all_rows
@@ -18,6 +19,14 @@ def tag(network, author, post, *users):
     medium = network.row(post).media[0].media
     network.run(author, TagPeople(author, post, tuple(PersonTag(user, medium, 10, 20) for user in users)))
     network.settle()
+
+
+def replace_photo(network, author, post, user):
+    """Tag the user in a new photo, without delivering the messages."""
+    medium = network.row(network.post(author)).media[0].media
+    network.run(author, EditPost(author, post, None, (), None, (), (medium,)))
+    network.run(author, TagPeople(author, post, (PersonTag(user, medium, 10, 20),)))
+    return medium
 
 
 def seen(network, post, viewer):
@@ -60,6 +69,34 @@ def test_the_person_has_the_last_word(network, ann, bob):
     refused("not_found", network.run, ann, DecideTag(ann, post, True))
 
 
+def test_an_approval_from_before_an_upgrade_covers_no_other_photo_for_a_moment(network, ann, bob):
+    newest, network.level = network.level, 10
+    post = network.post(ann)
+    network.run(bob, SetTagApproval(bob, True))
+    tag(network, ann, post, bob)
+    network.run(bob, DecideTag(bob, post, True))
+    network.level = newest
+    assert seen(network, post, 0) == ["shown"]
+    for _ in range(2):
+        medium = replace_photo(network, ann, post, bob)
+        assert seen(network, post, 0) == []
+        network.settle()
+        assert (seen(network, post, bob), told(network, bob)) == (["waiting"], ["tag_request"] * 2)
+    refused("not_found", network.run, ann, ApproveTags(ann, post, (medium,)))
+    network.run(bob, ApproveTags(bob, post, (medium,)))
+    assert seen(network, post, 0) == ["shown"]
+
+
+def test_a_tag_that_needs_no_approval_moves_unless_it_was_removed(network, ann, bob):
+    post = network.post(ann)
+    tag(network, ann, post, bob)
+    for state in ("shown", "removed"):
+        replace_photo(network, ann, post, bob)
+        network.settle()
+        assert (seen(network, post, bob), told(network, bob)) == ([state], ["tag"])
+        network.run(bob, DecideTag(bob, post, False))
+
+
 @pytest.mark.parametrize("pair", ["author-person", "person-viewer", "author-viewer"])
 def test_blocks_hide_tags(network, ann, bob, pair):
     cem, post = network.sign_up("cem"), network.post(ann)
@@ -85,6 +122,8 @@ def test_nobody_learns_of_a_post_that_they_may_not_see(network, bob):
 def test_deletions_leave_no_tag(network, ann, bob, deleted):
     post = network.post(ann)
     tag(network, ann, post, bob)
+    replace_photo(network, ann, post, bob)
+    network.settle()
     if deleted == "post":
         network.delete(ann, post)
     else:
@@ -92,6 +131,7 @@ def test_deletions_leave_no_tag(network, ann, bob, deleted):
         network.run(user, DeleteAccount(user))
     network.settle()
     assert not [*all_rows(network.rows, TAGGED), *all_rows(network.rows, PEOPLE_TAGS), *told(network, bob)]
+    assert not [*all_rows(network.rows, TAG_PHOTOS), *all_rows(network.rows, MOVED_TAGS)]
 
 
 async def test_tagging_and_approving_work_without_scripts(node):
