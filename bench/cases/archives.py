@@ -204,6 +204,8 @@ def write_archive(folder: Path, photos: int) -> None:
     posts = [{"media": media[first : first + POSTS_EACH]} for first in range(0, photos, POSTS_EACH)]
     (folder / DOCUMENT).parent.mkdir()
     (folder / DOCUMENT).write_bytes(msgspec.json.encode(posts))
+    profile = {"profile_user": [{"string_map_data": {"Private Account": {"value": "False"}}}]}
+    (folder / "personal_information.json").write_bytes(msgspec.json.encode(profile))
 
 
 def _copy(source: Path, target: Path, *, is_synced: bool = False) -> float:

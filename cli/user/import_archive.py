@@ -76,7 +76,12 @@ NOTES: Final = {
     "shortened": "its text was too long and is cut",
     "split": "the album became several posts",
     "draft": "a draft, which only you see",
+    "unknown_audience": "the archive does not say who could see it",
 }
+IN_DOUBT: Final = (
+    "it is unknown who could see some posts or albums, so only you will. Are all parts of the archive named "
+    "and intact? Publish the drafts later, or stop now and add --visibility everybody"
+)
 SETTINGS: Final = {
     "private": "your account is private now, because not everybody could see the old one",
     "federation": "your account stays away from other servers, like the old one",
@@ -92,8 +97,9 @@ KNOWN: Final = (
 @click.command("import")
 @click.argument("files", nargs=-1, required=True, type=click.Path(exists=True, path_type=Path))
 @click.option(
-    "--visibility", type=click.Choice(["everybody", "me"]), default="everybody", show_default=True,
-    help="Who sees the posts; `me` imports them as drafts.",
+    "--visibility", type=click.Choice(["everybody", "me"]),
+    help="`me` imports all posts as drafts; `everybody` also publishes those whose old audience is unknown. "
+    "Default: the old audience, or a draft if it is unknown.",
 )  # fmt: skip
 @click.option(
     "--fetch-from", metavar="HOST",
@@ -102,7 +108,7 @@ KNOWN: Final = (
 @api_command
 @json_option
 def import_files(
-    api: ApiClient, files: tuple[Path, ...], visibility: str, fetch_from: str | None, as_json: bool
+    api: ApiClient, files: tuple[Path, ...], visibility: str | None, fetch_from: str | None, as_json: bool
 ) -> None:
     """Import posts from archives of Heliograph, Instagram, Mastodon or Pixelfed.
 
@@ -121,6 +127,8 @@ def import_files(
                     f"this is an archive of {plan.other_service}, which cannot be imported. {OTHER}"
                 )
             raise Failure(f"there are no posts in these files. {_hint(files)}")
+        if plan.unknown_audience and not as_json:
+            note(IN_DOUBT)
         settings = _take_settings(api, plan)
         run = Import(api, plan, bar)
         for archive in archives:
@@ -549,6 +557,7 @@ def _print(
                 "people": sorted(here),
                 "profile": profile,
                 "settings": settings,
+                "unknown_audience": plan.unknown_audience,
                 "collections": collections,
                 "items": items,
             }

@@ -25,6 +25,7 @@ PATH_MAX: Final = 1000
 BAD_ITEMS: Final = (400, 413, 422)  # the response to items that cannot be decoded
 NUL: Final = re.compile(rb"(?<!\\)((?:\\\\)*)\\u0000")  # nodes refuse this character everywhere
 WINDOWS: Final = "cp1252"  # the encoding of texts that are not in UTF-8 and have no mark
+UNKNOWN_AUDIENCE: Final = "unknown_audience"  # a note
 TOP: Final = ""  # the document is the list
 WHOLE: Final = "."  # the document is the only item
 
@@ -41,6 +42,7 @@ class Document(msgspec.Struct, frozen=True):
     singles: tuple[str, ...] = ()
     within: str = ""  # items with this field stand for the items of that list
     separator: str = ""  # what each item of a text begins with; otherwise its lines are the items
+    privacy_of: str = ""  # it should say whether the account in this network was private
 
 
 class Documents(msgspec.Struct, frozen=True):
@@ -150,6 +152,15 @@ class Change(msgspec.Struct, frozen=True):
     choices: dict[str, Any]
 
 
+class IfKnown(msgspec.Struct, frozen=True):
+    """What replaces the drafts of an answer if other documents say who saw the posts."""
+
+    privacy_of: str
+    unless_damaged: str  # a pattern for paths
+    posts: tuple[FoundPost, ...]
+    collections: tuple[dict[str, Any], ...]
+
+
 class Answer(msgspec.Struct, frozen=True):
     """The plan for some items."""
 
@@ -160,6 +171,9 @@ class Answer(msgspec.Struct, frozen=True):
     settings: tuple[dict[str, Any], ...] = ()
     changes: tuple[Change, ...] = ()
     collections: tuple[dict[str, Any], ...] = ()
+    states_privacy: bool | None = None  # None from nodes of older releases
+    if_known: IfKnown | None = None
+    is_unchecked: bool = False  # set by this client: it has drafts because such a node has answered
 
 
 class Plan:
@@ -176,9 +190,16 @@ class Plan:
         self.collections: list[dict[str, Any]] = []  # albums, highlights and pins: sent after the posts
         self.fetches = False
         self.other_service = ""  # whose archive this seems to be, if it cannot be imported
+        self.unknown_audience = False  # something is hidden because nothing says who saw it
+        self.knows_privacy: dict[str, bool] = {}  # of the account, by its network
         self._by_file: dict[str, FoundPost] = {}
 
     def add(self, answer: Answer) -> None:
+        """Call this when all documents are read."""
+        if (wider := answer.if_known) and self._knows(wider):
+            answer = msgspec.structs.replace(answer, posts=wider.posts, collections=wider.collections)
+        elif answer.is_unchecked or (wider and wider.collections):
+            self.unknown_audience = True
         for post in answer.posts:
             self._add_post(post)
         self.skipped += answer.skipped
@@ -192,10 +213,16 @@ class Plan:
             mine.bio = mine.bio or theirs.bio
             mine.picture = mine.picture or theirs.picture
 
+    def _knows(self, wider: IfKnown) -> bool:
+        pattern = wider.unless_damaged
+        is_damaged = pattern and any(_pattern(pattern).search(name) for name, _ in self.damaged)
+        return self.knows_privacy.get(wider.privacy_of, False) and not is_damaged
+
     def _add_post(self, post: FoundPost) -> None:
         """An archive may describe a post in several documents, not all of them with its texts. If one of them
         hides it, it stays hidden."""
         post.draft = post.draft and not post.draft_without_audience
+        self.unknown_audience |= UNKNOWN_AUDIENCE in post.notes and post.post_id is None
         known = self.posts.get(post.key)
         if post.has_own_files:
             known = known or next(filter(None, (self._by_file.get(file.path) for file in post.files)), None)
@@ -209,16 +236,18 @@ class Plan:
         known.location = known.location or post.location
         if post.draft and not known.draft:
             known.draft = True
-            known.notes.append("draft")
+            known.notes += ["draft", *{UNKNOWN_AUDIENCE}.intersection(post.notes)]
 
 
-def read_plan(api: ApiClient, archives: list[Archive], visibility: str) -> Plan:
-    """Find the posts of all archives. Raises Failure."""
+def read_plan(api: ApiClient, archives: list[Archive], visibility: str | None) -> Plan:
+    """Find the posts of all archives. `visibility` is None unless the person chose it. Raises Failure."""
     known = api.call("GET", "/v1/imports/documents", Documents)
     documents = known.documents
     plan = Plan()
     plan.fetches = known.fetches
-    options: dict[str, Any] = {"visibility": visibility, **({"restores": True} if known.restores else {})}
+    options: dict[str, Any] = {"visibility": visibility} if visibility else {}
+    options |= {"restores": True} if known.restores else {}
+    answers: list[Answer] = []
     for archive in archives:
         for member in archive.members():
             fitting = [document for document in documents if _pattern(document.pattern).search(member.name)]
@@ -231,14 +260,22 @@ def read_plan(api: ApiClient, archives: list[Archive], visibility: str) -> Plan:
             try:
                 content = _read(member)
                 candidates = [(document, _items(content, document)) for document in fitting]
+                del content
             except (*DAMAGED, msgspec.DecodeError, UnicodeDecodeError, NotText) as error:
                 plan.damaged.append((member.name, f"unreadable: {error}"))
-                continue
-            del content
-            for document, items in candidates:
-                for batch in _batches(items):
-                    for answer in _planned(api, member.name, document, batch, options):
-                        plan.add(answer)
+                candidates = []
+            of_member = [
+                answer
+                for document, items in candidates
+                for batch in _batches(items)
+                for answer in _planned(api, member.name, document, batch, options)
+            ]
+            is_stated = any(answer.states_privacy for answer in of_member)
+            for network in filter(None, (document.privacy_of for document in fitting)):
+                plan.knows_privacy[network] = plan.knows_privacy.get(network, True) and is_stated
+            answers += of_member
+    for answer in answers:
+        plan.add(answer)
     for post in plan.posts.values():
         post.choices |= plan.changes.get(post.source_id or "", {})
     return plan
@@ -335,7 +372,17 @@ def _planned(
         headers={"Content-Type": "application/json"},
     )  # fmt: skip
     if answer.is_success:
-        yield msgspec.json.decode(answer.content, type=Answer)
+        planned = msgspec.json.decode(answer.content, type=Answer)
+        if (
+            planned.states_privacy is None
+            and "visibility" not in options
+            and (planned.posts or planned.collections)
+        ):
+            # A node of an older release takes an unknown audience for everybody.
+            for drafts in _planned(api, path, document, items, options | {"visibility": "me"}):
+                yield msgspec.structs.replace(drafts, is_unchecked=True)
+        else:
+            yield planned
     elif answer.status_code not in BAD_ITEMS:
         raise failure(answer.status_code, answer.content)
     elif len(items) == 1:

@@ -48,7 +48,7 @@ def instagram(folder):
         "title": "", "media_map_data": {"Profilbild": {"uri": "media/other/face.jpg"}},
         "string_map_data": {
             "Benutzername": {"value": "ben"}, "Name": {"value": escaped("Bén")},
-            "Steckbrief": {"value": "Hills"},
+            "Steckbrief": {"value": "Hills"}, "Privates Konto": {"value": "Falsch"},
         },
     }  # fmt: skip
     documents = {
@@ -116,6 +116,7 @@ def mastodon(folder):
         "name": "Ann",
         "summary": "<p>Sea</p>",
         "icon": icon,
+        "manuallyApprovesFollowers": False,
     }
     files = {
         paths[0]: landscape(10), paths[1]: landscape(11), "avatar.jpg": landscape(12),

@@ -13,6 +13,8 @@ from cli.drawings import landscape
 from tests.browser import archive_samples
 from tests.browser.api_users import Newcomers
 from tests.cli.live import running
+from tests.cli.user.test_imports import packed
+from tests.node.features.imports.test_unknown_audiences import PHOTO, UNKNOWN, index
 
 pytestmark = pytest.mark.no_service_worker
 
@@ -41,6 +43,7 @@ def test_posts_move_from_instagram_and_into_an_archive(visit, people, tmp_path):
     first, second = write_archive(tmp_path)
     with visit() as browser:
         page = browser.sign_in(ada, "/settings/archives")
+        page.get_by_text("everybody if the archive").click()
         page.set_input_files("#files", first)
         page.get_by_role("button", name="Import", exact=True).click()
         expect(page.get_by_text("1 post imported · 1 left out · 1 without their files")).to_be_visible()
@@ -141,7 +144,8 @@ def test_a_private_account_comes_back_with_its_crop_switches_pin_and_album(visit
     media = [{"file": "a.jpg", "edit": {"crop": [0, 0, 2500, 10_000]}}]
     post = {"key": "ab" * 16, "id": "7", "published_at": None, "created_at": "2020-01-01T00:00:00Z"}
     documents = {
-        "posts/0001.json": {"posts": [post | {"media": media, "private": True}]},
+        "posts/0001.json": {"posts": [post | {"media": media, "private": True, "audience": "everyone"}]},
+        **index(private=True),
         "data/post_switches.json": [{"post": "/p/7", "comments_off": True}],
         "data/pinned.json": [{"post": "/p/7"}],
         "data/albums.json": [{"title": "Walk", "audience": "me", "photos": [{"post": "/p/7"}]}],
@@ -158,3 +162,12 @@ def test_a_private_account_comes_back_with_its_crop_switches_pin_and_album(visit
     assert ada.call("GET", f"/v1/media/{pin['media'][0]['id']}")["edit"]["crop"]["width"] == 0.25
     [album] = ada.call("GET", f"/v1/users/{ada.id}/albums")["albums"]
     assert (album["audience"], album["photo_count"]) == ("me", 1)
+
+
+@pytest.mark.parametrize("case", ["missing", "one of two", "archived posts cut"])
+def test_the_preselected_audience_makes_drafts_if_the_old_one_is_unknown(visit, people, tmp_path, case):
+    ada, archive = people("ada"), packed(tmp_path / "a.zip", UNKNOWN[case] | {PHOTO: landscape(1)})
+    with visit() as browser:
+        report = imported(browser, ada, archive)
+    assert "say who could see it" in report and "from your drafts" in report
+    assert (posts_of(ada), len(ada.call("GET", "/v1/drafts")["posts"])) == ([], 1)

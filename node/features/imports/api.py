@@ -57,13 +57,14 @@ class ImportDocuments(msgspec.Struct, frozen=True):
 
 class ImportedItems(Body, frozen=True):
     """Items of one list of a document. `visibility`: "me" makes drafts of all posts; "everybody" only of
-    those that others could not see. `restores`: the client sends settings, choices and edits back; otherwise
-    posts that need them become drafts."""
+    those that others could not see. Send it only if the person chose it: without it, posts whose audience is
+    unknown become drafts, too. `restores`: the client sends settings, choices and edits back; otherwise posts
+    that need them become drafts."""
 
     path: Annotated[str, Meta(max_length=1000)]
     list: Annotated[str, Meta(max_length=100)]
     items: Items
-    visibility: Visibility = "everybody"
+    visibility: Visibility | None = None
     restores: bool = False
 
 

@@ -1,16 +1,20 @@
 """Tells a client which posts the items of a document are, and which of them were imported before."""
 
+from collections.abc import Iterable
 from typing import Any, Final, Literal
 
 import msgspec
 
+from node.features.archives.documents import SOURCE
 from node.features.imports import commands as imports
-from node.features.imports.formats.documents import DOCUMENTS, READERS
+from node.features.imports.formats.documents import DOCUMENTS, READERS, STATES_PRIVACY
+from node.features.imports.formats.instagram import ALL_POSTS, HIDING
 from node.features.imports.formats.planned import (
     DRAFT,
     GUESTS_WAIT,
     NO_SETTINGS,
     NOT_CROPPED,
+    UNKNOWN_AUDIENCE,
     FollowedPerson,
     PlannedChange,
     PlannedCollection,
@@ -43,6 +47,16 @@ class PersonHere(msgspec.Struct, frozen=True):
     user: ShortUser | None
 
 
+class PlanIfKnown(msgspec.Struct, frozen=True):
+    """What replaces the drafts and collections of a plan if the archive has documents with this `privacy_of`,
+    and each of them `states_privacy`."""
+
+    privacy_of: str
+    unless_damaged: str  # if not empty, a pattern for the paths of documents that must not be unreadable
+    posts: tuple[PlannedPost, ...]
+    collections: tuple[PlannedCollection, ...]
+
+
 class ImportPlan(msgspec.Struct, frozen=True):
     posts: tuple[PlannedPost, ...]
     skipped: tuple[SkippedItem, ...]
@@ -51,6 +65,8 @@ class ImportPlan(msgspec.Struct, frozen=True):
     settings: tuple[PlannedSettings, ...] = ()  # for `POST /v1/imports/settings`, before any post
     changes: tuple[PlannedChange, ...] = ()  # to be added to the `choices` of posts
     collections: tuple[PlannedCollection, ...] = ()  # for `POST /v1/imports/collections`, after all posts
+    states_privacy: bool = False  # the items say whether the account was private
+    if_known: PlanIfKnown | None = None
 
 
 replace = msgspec.structs.replace
@@ -62,7 +78,7 @@ def plan_import(
     path: str,
     list_name: str,
     items: list[Any],
-    chosen: Visibility,
+    chosen: Visibility | None,
     restores: bool = False,
 ) -> ImportPlan:
     """Return what the items contain. A client that `restores` sends all of it back. Raises Problem not_found,
@@ -93,12 +109,39 @@ def plan_import(
     collections = [entry for entry in entries if isinstance(entry, PlannedCollection)]
     if chosen == "me":  # nothing is shown, so the account may stay public
         settings = [replace(entry, private=False) for entry in settings]
-        collections = [replace(entry, audience="me") for entry in collections if entry.kind == "album"]
-    return ImportPlan(
+        collections = _hidden(collections)
+    plan = ImportPlan(
         posts, skipped, here, replace(profile, settings=NO_SETTINGS) if profile else None,
         tuple(entry for entry in dict.fromkeys(settings) if entry != NO_SETTINGS),
         tuple(entry for entry in entries if isinstance(entry, PlannedChange)), tuple(collections),
+        bool(document.privacy_of) and any(map(STATES_PRIVACY[READERS[document]], items)),
     )  # fmt: skip
+    return plan if chosen else _without_privacy(plan, path)
+
+
+def _without_privacy(plan: ImportPlan, path: str) -> ImportPlan:
+    """Return the plan for an account that may have been private. Only the client sees all documents, so it
+    gets the given plan as `if_known`."""
+    networks = (post.needs_privacy_of for post in plan.posts)
+    network = SOURCE if plan.collections else next(filter(None, networks), "")
+    if not network:
+        return plan
+    hiding = HIDING if path.rpartition("/")[2] == ALL_POSTS else ""
+    return replace(
+        plan,
+        posts=tuple(_in_doubt(post) if post.needs_privacy_of else post for post in plan.posts),
+        collections=tuple(_hidden(plan.collections)),
+        if_known=PlanIfKnown(network, hiding, plan.posts, plan.collections),
+    )
+
+
+def _in_doubt(post: PlannedPost) -> PlannedPost:
+    notes = tuple(dict.fromkeys((*post.notes, DRAFT, UNKNOWN_AUDIENCE)))
+    return replace(post, draft=True, draft_without_audience=False, publish_at=None, notes=notes)
+
+
+def _hidden(collections: Iterable[PlannedCollection]) -> list[PlannedCollection]:
+    return [replace(entry, audience="me") for entry in collections if entry.kind == "album"]
 
 
 def _guarded(node: Node, post: PlannedPost, *, restores: bool, is_closed: bool) -> PlannedPost:
@@ -134,7 +177,7 @@ def _check_parts(items: list[Any]) -> None:
 
 
 def _known(
-    rows: Reader, viewer: int, posts: list[PlannedPost], chosen: Visibility, *, is_closed: bool
+    rows: Reader, viewer: int, posts: list[PlannedPost], chosen: Visibility | None, *, is_closed: bool
 ) -> tuple[PlannedPost, ...]:
     """Return the posts with the visibility that they will have, and with the ids of those that exist."""
     keys = [key for post in posts for key in (post.key, post.other_key) if key]
@@ -149,6 +192,10 @@ def _known(
             post = replace(post, source_id=None)  # so that no highlight shows all of it
         if chosen == "me":
             post = replace(post, publish_at=None)
+        if UNKNOWN_AUDIENCE in post.notes and chosen is None:
+            post = replace(post, draft=True, publish_at=None, source_id=None)
+        elif UNKNOWN_AUDIENCE in post.notes and not post.draft:
+            post = replace(post, notes=tuple(note for note in post.notes if note != UNKNOWN_AUDIENCE))
         if post.for_followers:
             post = replace(post, audience="followers")
         has_audience = post.audience not in (None, "everyone")

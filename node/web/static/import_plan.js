@@ -9,6 +9,7 @@ const ITEMS_MAX = 200; // in one request
 const BATCH_LETTERS = 250000;
 const PATH_MAX = 1000;
 const WHOLE = "."; // the document is the only item
+const UNKNOWN_AUDIENCE = "unknown_audience"; // a note
 const BAD_ITEMS = [400, 413, 422];
 const ITEM_LETTERS = 400000; // with fields that are only wanted
 
@@ -16,18 +17,31 @@ const ITEM_LETTERS = 400000; // with fields that are only wanted
 export async function readPlan(files, visibility, signal) {
   const { documents, fetches, restores, other_services: others = {} } = await call("GET", "/v1/imports/documents", { signal });
   const plan = { posts: new Map(), byFile: new Map(), skipped: [], people: [], profile: {}, settings: new Set(), changes: new Map(), collections: [], fetches };
-  const options = restores ? { visibility, restores } : { visibility }; // nodes of older releases refuse the field
+  const options = { ...(visibility && { visibility }), ...(restores && { restores }) }; // nodes of older releases refuse `restores`
+  const answers = [];
+  const damaged = [];
+  const knowsPrivacy = {}; // of the account, by its network
   for (const file of files) {
     for await (const member of members(file)) {
       signal.throwIfAborted();
       const fitting = documents.filter((one) => new RegExp(one.pattern).test(member.name));
       plan.otherService ??= Object.keys(others).find((name) => new RegExp(others[name]).test(member.name));
       if (!fitting.length) continue;
+      const first = answers.length;
       for (const [document, items] of await listsOf(member, fitting)) {
-        if (!items) plan.skipped.push({ name: member.name, reason: "unreadable" });
-        for (const batch of batches(items ?? [])) await add(plan, member.name, document, batch, options, signal);
+        if (!items) damaged.push(member.name);
+        for (const batch of batches(items ?? [])) answers.push(...(await planned(member.name, document, batch, options, signal)));
       }
+      const isStated = answers.slice(first).some((answer) => answer.states_privacy);
+      for (const { privacy_of: network } of fitting) if (network) knowsPrivacy[network] = (knowsPrivacy[network] ?? true) && isStated;
     }
+  }
+  plan.skipped.push(...damaged.map((name) => ({ name, reason: "unreadable" })));
+  for (const { if_known: wider, ...answer } of answers) {
+    const isDamaged = wider?.unless_damaged && damaged.some((name) => new RegExp(wider.unless_damaged).test(name));
+    if (wider && knowsPrivacy[wider.privacy_of] && !isDamaged) Object.assign(answer, wider);
+    else if (answer.isUnchecked || wider?.collections.length) plan.unknownAudience = true;
+    add(plan, answer);
   }
   for (const post of plan.posts.values()) if (plan.changes.has(post.source_id)) Object.assign(post.choices, plan.changes.get(post.source_id));
   return plan;
@@ -92,23 +106,32 @@ function* batches(items) {
   if (batch.length) yield batch;
 }
 
-/** Add what the server finds in these items. If it refuses them, each is sent alone. */
-async function add(plan, path, document, items, options, signal) {
+/** The server's plans for these items. If it refuses them, each is sent alone. */
+async function planned(path, document, items, options, signal) {
   const body = { path: path.slice(-PATH_MAX), list: document.list, items, ...options };
   try {
-    const found = await call("POST", "/v1/imports/plan", { body, signal });
-    for (const post of found.posts) addPost(plan, post);
-    plan.skipped.push(...found.skipped);
-    plan.people.push(...found.people);
-    plan.collections.push(...(found.collections ?? []));
-    for (const settings of found.settings ?? []) plan.settings.add(JSON.stringify(settings));
-    for (const { source_id, choices } of found.changes ?? []) plan.changes.set(source_id, choices);
-    for (const [name, value] of Object.entries(found.profile ?? {})) plan.profile[name] ||= value;
+    const answer = await call("POST", "/v1/imports/plan", { body, signal });
+    if ("states_privacy" in answer || options.visibility || !(answer.posts.length || answer.collections?.length)) return [answer];
+    // A node of an older release takes an unknown audience for everybody.
+    return [{ ...(await call("POST", "/v1/imports/plan", { body: { ...body, visibility: "me" }, signal })), isUnchecked: true }];
   } catch (error) {
     if (!(error instanceof Refused) || !BAD_ITEMS.includes(error.status)) throw error;
-    if (items.length === 1) plan.skipped.push({ name: path, reason: "unreadable" });
-    else for (const item of items) await add(plan, path, document, [item], options, signal);
+    if (items.length === 1) return [{ skipped: [{ name: path, reason: "unreadable" }] }];
+    const answers = [];
+    for (const item of items) answers.push(...(await planned(path, document, [item], options, signal)));
+    return answers;
   }
+}
+
+function add(plan, { posts = [], skipped, people = [], collections = [], settings = [], changes = [], profile }) {
+  for (const post of posts) addPost(plan, post);
+  plan.unknownAudience ||= posts.some(({ notes, post_id }) => notes.includes(UNKNOWN_AUDIENCE) && !post_id);
+  plan.skipped.push(...skipped);
+  plan.people.push(...people);
+  plan.collections.push(...collections);
+  for (const chosen of settings) plan.settings.add(JSON.stringify(chosen));
+  for (const { source_id, choices } of changes) plan.changes.set(source_id, choices);
+  for (const [name, value] of Object.entries(profile ?? {})) plan.profile[name] ||= value;
 }
 
 /** An archive may describe a post in several documents, not all of them with its texts. If one hides it, it stays hidden. */
@@ -125,5 +148,5 @@ function addPost({ posts, byFile }, post) {
   }
   if (!known.caption && post.caption) Object.assign(known, { caption: post.caption, name: post.name });
   known.location ||= post.location;
-  if (post.draft && !known.draft) Object.assign(known, { draft: true, notes: [...known.notes, "draft"] });
+  if (post.draft && !known.draft) Object.assign(known, { draft: true, notes: [...known.notes, "draft", ...post.notes.filter((note) => note === UNKNOWN_AUDIENCE)] });
 }

@@ -26,6 +26,7 @@ from node.features.imports.formats.planned import (
     PostChoices,
     SkippedItem,
     convert,
+    has_flag,
     iso_ms,
     name_of,
     post,
@@ -124,7 +125,10 @@ def _post(note: _Note, published: str) -> Iterator[Planned]:
     caption = with_servers(caption, note.id, names)
     audience = [*_names(note.to), *_names(note.cc)]
     is_public = any(recipient in PUBLIC for recipient in audience)
-    if not is_public and not any(recipient.endswith("/followers") for recipient in audience):
+    for_followers = not is_public and any(recipient.endswith("/followers") for recipient in audience)
+    # A post without recipients may have been a direct message, so no choice publishes it.
+    has_audience = note.to == [] or is_public or any("/" in recipient for recipient in audience)
+    if has_audience and not (is_public or for_followers):
         yield SkippedItem(name_of(caption, files), DIRECT)
         return
     place = note.location.get("name") if isinstance(note.location, dict) else None
@@ -133,8 +137,9 @@ def _post(note: _Note, published: str) -> Iterator[Planned]:
     choices = PostChoices(warning, comments_off=note.commentsEnabled is False)
     yield from post(
         SOURCE, note.id, at_ms, files, caption, place if isinstance(place, str) else "",
-        for_followers=not is_public, sensitive=bool(note.sensitive or note.summary), choices=choices,
-        local_only=note.localOnly is True,
+        for_followers=for_followers, sensitive=bool(note.sensitive or note.summary), choices=choices,
+        local_only=note.localOnly is True, draft=not has_audience, has_audience=has_audience,
+        needs_privacy_of=SOURCE if for_followers else "",
     )  # fmt: skip
 
 
@@ -185,6 +190,10 @@ def actor(_document: str, items: list[Any]) -> Iterator[Planned]:
                 private=person.manuallyApprovesFollowers is True, search_engines=person.indexable is not False
             )
             yield PlannedProfile(person.name or "", bio, picture, chosen)
+
+
+def states_privacy(item: Any) -> bool:
+    return has_flag(item, "manuallyApprovesFollowers") and convert(item, _Actor) is not None
 
 
 def follows(_document: str, items: list[Any]) -> Iterator[Planned]:

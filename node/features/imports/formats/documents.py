@@ -11,6 +11,7 @@ from typing import Any, Final
 
 import msgspec
 
+from node.features.archives.documents import SOURCE
 from node.features.imports.formats import activity_streams, heliograph, instagram, instagram_html, pixelfed
 from node.features.imports.formats.planned import Planned
 
@@ -41,6 +42,7 @@ class Document(msgspec.Struct, frozen=True):
     within: str = ""
     # The beginnings of the items of a text file, if these are not its lines.
     separator: str = ""
+    privacy_of: str = ""  # the document should say whether the account in this network was private
 
     def fits(self, path: str) -> bool:
         """Return whether this may be the document at this path."""
@@ -59,7 +61,7 @@ _OLD_INSTAGRAM: Final = r"(^|/)media\.json$"
 _SETTINGS: Final = r"(^|/)data/(settings|account|reading|(account|tag|message)_settings)\.json$"
 
 READERS: Final[dict[Document, Read]] = {
-    Document(r"(^|/)heliograph\.json$", OBJECT): heliograph.index,
+    Document(r"(^|/)heliograph\.json$", OBJECT, privacy_of=SOURCE): heliograph.index,
     Document(
         r"(^|/)posts/[0-9]{4,}\.json$", "posts", unused=("comments",), wanted=("comments",)
     ): heliograph.posts,
@@ -79,32 +81,43 @@ READERS: Final[dict[Document, Read]] = {
     Document(_INSTAGRAM, "ig_archived_post_media"): instagram.posts,
     Document(_INSTAGRAM, "ig_igtv_media"): instagram.posts,
     Document(_INSTAGRAM, "ig_other_media"): instagram.posts,
-    Document(r"(^|/)personal_information\.json$", "profile_user"): instagram.profile,
     Document(
-        r"(^|/)personal_information\.html$", LIST, is_text=True, separator="<tr"
+        r"(^|/)personal_information\.json$", "profile_user", privacy_of=instagram.SOURCE
+    ): instagram.profile,
+    Document(
+        r"(^|/)personal_information\.html$", LIST, is_text=True, separator="<tr", privacy_of=instagram.SOURCE
     ): instagram_html.privacy,
     Document(r"(^|/)profile_photos\.json$", "ig_profile_picture"): instagram.profile_photos,
     Document(_OLD_INSTAGRAM, "photos"): instagram.old_media,
     Document(_OLD_INSTAGRAM, "videos"): instagram.old_media,
     Document(_OLD_INSTAGRAM, "stories"): instagram.old_stories,
     Document(_OLD_INSTAGRAM, "profile"): instagram.old_picture,
-    Document(r"(^|/)profile\.json$", OBJECT): instagram.old_profile,
+    Document(r"(^|/)profile\.json$", OBJECT, privacy_of=instagram.SOURCE): instagram.old_profile,
     Document(r"(^|/)connections\.json$", OBJECT): instagram.old_following,
     Document(r"(^|/)following(_[0-9]+)?\.json$", "relationships_following"): instagram.following,
     Document(r"(^|/)outbox[^/]*\.json$", "orderedItems"): activity_streams.outbox,
     Document(r"(^|/)outbox[^/]*\.json$", "items"): activity_streams.outbox,
     Document(r"(^|/)outbox[^/]*\.json$", "data"): activity_streams.outbox,
-    Document(r"(^|/)actor\.json$", OBJECT): activity_streams.actor,
+    Document(r"(^|/)actor\.json$", OBJECT, privacy_of=activity_streams.SOURCE): activity_streams.actor,
     Document(r"(^|/)follow(ing|s)[^/]*\.csv$", LIST, is_text=True): activity_streams.follows,
     Document(r"(^|/)block(ed_accounts|s)[^/]*\.csv$", LIST, is_text=True): activity_streams.blocks,
     Document(r"(^|/)mute(d_accounts|s)[^/]*\.csv$", LIST, is_text=True): activity_streams.mutes,
     Document(
         r"(^|/)(pixelfed|api)-statuses[^/]*\.json$", LIST, singles=("data",), within="data"
     ): pixelfed.statuses,
-    Document(r"(^|/)account\.json$", OBJECT): pixelfed.account,
+    Document(r"(^|/)account\.json$", OBJECT, privacy_of=activity_streams.SOURCE): pixelfed.account,
     Document(r"(^|/)pixelfed-following[^/]*\.json$", LIST): pixelfed.following,
 }
 DOCUMENTS: Final = tuple(READERS)
+# For the documents with `privacy_of`: whether an item says beyond doubt if the account was private.
+STATES_PRIVACY: Final[dict[Read, Callable[[Any], bool]]] = {
+    heliograph.index: heliograph.states_privacy,
+    instagram.profile: instagram.states_privacy,
+    instagram.old_profile: instagram.old_states_privacy,
+    instagram_html.privacy: instagram_html.states_privacy,
+    activity_streams.actor: activity_streams.states_privacy,
+    pixelfed.account: pixelfed.states_privacy,
+}
 
 # Services whose archives cannot be imported, with a pattern for a path in them: clients name the service.
 OTHER_SERVICES: Final = {

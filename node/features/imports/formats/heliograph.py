@@ -3,7 +3,7 @@
 import re
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator
-from typing import Any, Final
+from typing import Any, Final, get_args
 
 import msgspec
 
@@ -15,6 +15,7 @@ from node.features.imports.formats.planned import (
     NOT_CROPPED,
     OLDER_COMMENTS,
     QUOTED,
+    UNKNOWN_AUDIENCE,
     UNREADABLE,
     CollectedPost,
     FollowedPerson,
@@ -32,6 +33,7 @@ from node.features.imports.formats.planned import (
     SkippedItem,
     Unguarded,
     convert,
+    has_flag,
     name_of,
     settings,
 )
@@ -45,6 +47,7 @@ _SETTINGS: Final = (
     "audience", "license", "show_facts", "original_download", "downloads", "keep_credits", "search_engines",
     "federates", "read_receipts",
 )  # fmt: skip
+_FOR_AUTHOR: Final = {"audience": "me", "hidden": True}
 
 
 class _Followed(msgspec.Struct):
@@ -83,7 +86,11 @@ class _Highlight(msgspec.Struct):
 
 def posts(_document: str, items: list[Any]) -> Iterator[Planned]:
     for item in items:
-        archived = convert(item, ArchivedPost)
+        audience = item.get("audience") if isinstance(item, dict) else None
+        has_audience = audience in get_args(AudienceName)
+        # An audience of a later version is narrower than "everyone", so no choice publishes the post.
+        is_later = audience is not None and not has_audience
+        archived = convert(item | _FOR_AUTHOR if is_later else item, ArchivedPost)
         if archived is None or not _KEY.fullmatch(archived.key):
             yield SkippedItem("", UNREADABLE)
             continue
@@ -93,7 +100,7 @@ def posts(_document: str, items: list[Any]) -> Iterator[Planned]:
             yield SkippedItem(name, NO_MEDIA)
             continue
         comments = own_comments(archived.comments)
-        is_draft = archived.draft or archived.hidden
+        is_draft = archived.draft or archived.story or archived.hidden
         unguarded = Unguarded(is_draft, None if archived.hidden else archived.publish_at)
         is_guarded = _is_cropped(archived) or any(photo.accepted is False for photo in archived.guest_photos)
         yield PlannedPost(
@@ -120,7 +127,7 @@ def posts(_document: str, items: list[Any]) -> Iterator[Planned]:
                 for photo in archived.guest_photos
                 if photo.file
             ),
-            notes=tuple(_notes(archived, len(comments))),
+            notes=(*_notes(archived, len(comments)), *(() if has_audience else (UNKNOWN_AUDIENCE,))),
             source_id=None if archived.hidden else archived.id,  # so that no album or highlight shows it
             choices=PostChoices(
                 archived.warning,
@@ -131,6 +138,7 @@ def posts(_document: str, items: list[Any]) -> Iterator[Planned]:
             ),
             members_only=archived.members_only,
             unguarded=unguarded,
+            needs_privacy_of="" if has_flag(item, "private") else SOURCE,
         )
 
 
@@ -174,6 +182,10 @@ def index(_document: str, items: list[Any]) -> Iterator[Planned]:
             yield PlannedProfile(
                 profile.display_name, profile.bio, picture, PlannedSettings(private=profile.private)
             )
+
+
+def states_privacy(item: Any) -> bool:
+    return convert(item, Index) is not None and has_flag(item["profile"], "private")
 
 
 def following(_document: str, items: list[Any]) -> Iterator[Planned]:

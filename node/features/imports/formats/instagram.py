@@ -35,6 +35,7 @@ from node.features.imports.formats.planned import (
     PlannedSettings,
     SkippedItem,
     convert,
+    has_flag,
     iso_ms,
     post,
     unix_ms,
@@ -44,6 +45,10 @@ SITE: Final = "https://instagram.com"  # where the people are whom texts mention
 SOURCE: Final = "instagram"
 # The beginnings of documents' names.
 NOT_ON_PROFILE: Final = ("stories", "archived_posts", "other_content")
+HIDDEN_FOLDER: Final = re.compile("(^|/)media/(stories|archived_posts|recently_deleted)/")
+# The first document also has posts that were not on the profile, which only the others reveal.
+ALL_POSTS: Final = "posts.json"
+HIDING: Final = rf"(^|/)({'|'.join(NOT_ON_PROFILE)})(_[0-9]+)?\.json$"
 DEPTH_MAX: Final = 6  # of label values; photos of albums are two levels deep
 CAPTIONS: Final = frozenset(
     {
@@ -58,11 +63,29 @@ NAMES: Final = frozenset({"name", "nom", "nombre", "nome", "naam"})
 BIOS: Final = frozenset(
     {"bio", "steckbrief", "biografie", "biographie", "biografía", "biografia", "presentación"}
 )
-# Parts of the label "Private Account", and values that deny it. Any other value counts as private.
+# Parts of the label "Private Account", and its values. Any other value makes the account private, but
+# leaves the audience unknown.
 PRIVATE: Final = re.compile(
     "pr[iy][vw]|yksityi|gizli|soukrom|закрыт|приват|ιδιωτικ|非公開|不公開|私密|비공개|خاص|פרטי|pribadi"
 )
-NO: Final = frozenset({"", "false", "falsch", "faux", "falso", "onwaar", "no", "nein", "non", "não", "nee"})
+ACCOUNT: Final = re.compile(
+    "account|[ck]ont[oa]?\\b|compte|cuenta|p[er]+o?fil|tili|hesap|účet|fiók|akun|ак+аунт|запис|λογαριασμ"
+    "|アカウント|[帳帐账]|계정|حساب|חשבון"
+)
+NO: Final = frozenset(
+    {
+        *("false", "falsch", "faux", "falso", "onwaar", "niet waar", "falsk", "falskt", "fałsz", "yanlış"),
+        *("no", "nein", "non", "não", "nee", "nej", "nei", "nie", "ne", "ei", "hayır", "tidak"),
+        *("ложь", "нет", "ні", "όχι", "いいえ", "否", "아니요", "거짓", "لا", "לא"),
+    }
+)
+YES: Final = frozenset(
+    {
+        *("true", "wahr", "richtig", "vrai", "verdadero", "verdadeiro", "vero", "waar", "sant", "prawda"),
+        *("yes", "ja", "oui", "sí", "sì", "sim", "tak", "ano", "kyllä", "doğru", "evet", "ya"),
+        *("истина", "правда", "да", "так", "ναι", "はい", "是", "예", "참", "نعم", "כן"),
+    }
+)
 METADATA_DEPTH_MAX: Final = 4
 SUBTITLES: Final = (".srt", ".vtt")
 UNKNOWN_LANGUAGE: Final = "und"  # of subtitles (ISO 639-2)
@@ -162,8 +185,9 @@ def posts(document: str, items: list[Any]) -> Iterator[Planned]:
         )
         yield from post(
             SOURCE, f"{path.rpartition('/')[2]} {at:.0f}", unix_ms(at), files,
-            with_servers(repaired(title), SITE), repaired(location), draft=hidden, has_own_files=True,
-            other_identity=identity_in_html(path),
+            with_servers(repaired(title), SITE), repaired(location), has_own_files=True,
+            draft=hidden or bool(HIDDEN_FOLDER.search(path)), other_identity=identity_in_html(path),
+            needs_privacy_of=SOURCE,
         )  # fmt: skip
 
 
@@ -261,7 +285,10 @@ def old_media(document: str, items: list[Any], *, hidden: bool = False) -> Itera
         files = [PlannedFile(medium.path) for medium in album]
         identity = f"{files[0].path.rpartition('/')[2]} {at}"
         text, place = repaired(caption), repaired(location)
-        yield from post(SOURCE, identity, iso_ms(at), files, with_servers(text, SITE), place, draft=hidden)
+        yield from post(
+            SOURCE, identity, iso_ms(at), files, with_servers(text, SITE), place, draft=hidden,
+            needs_privacy_of=SOURCE,
+        )  # fmt: skip
 
 
 def old_stories(document: str, items: list[Any]) -> Iterator[Planned]:
@@ -279,12 +306,16 @@ def old_profile(_document: str, items: list[Any]) -> Iterator[Planned]:
     """Yield the profile. Other programs may write a document of this name, too."""
     for item in items:
         account = convert(item, _OldProfile)
-        if account is not None and "biography" in item:
+        if account is not None and ("biography" in item or "private_account" in item):
             bio, chosen = (
                 with_servers(repaired(account.biography), SITE),
                 PlannedSettings(account.private_account),
             )
             yield PlannedProfile(repaired(account.name), bio, None, chosen)
+
+
+def old_states_privacy(item: Any) -> bool:
+    return has_flag(item, "private_account") and convert(item, _OldProfile) is not None
 
 
 def old_following(_document: str, items: list[Any]) -> Iterator[Planned]:
@@ -323,7 +354,18 @@ def profile(_document: str, items: list[Any]) -> Iterator[Planned]:
 
 def says_private(label: str, value: str) -> bool:
     """Return whether this line of a profile means that the account is private."""
-    return bool(PRIVATE.search(label.casefold())) and value.strip().casefold() not in NO
+    return bool(PRIVATE.search(label.casefold())) and value.strip().casefold() not in {"", *NO}
+
+
+def is_privacy(label: str, value: str) -> bool:
+    """Return whether this line of a profile says beyond doubt whether the account is private."""
+    label = label.casefold()
+    return bool(PRIVATE.search(label) and ACCOUNT.search(label)) and value.strip().casefold() in YES | NO
+
+
+def states_privacy(item: Any) -> bool:
+    lines = (convert(item, _Profile) or _Profile()).string_map_data.items()
+    return any(is_privacy(repaired(label), repaired(entry.value)) for label, entry in lines)
 
 
 def profile_photos(_document: str, items: list[Any]) -> Iterator[Planned]:

@@ -16,6 +16,7 @@ from node.features.imports.formats.instagram import (
     SITE,
     SOURCE,
     identity_in_html,
+    is_privacy,
     month_in,
     says_private,
 )
@@ -56,11 +57,17 @@ MONTHS: Final = {
 
 def privacy(_document: str, items: list[Any]) -> Iterator[Planned]:
     """Yield that the account is private, if one of these rows of the profile's table says so."""
-    rows = (
-        [text for text in CELL.findall(row[:ROW_MAX].partition("</tr")[0] + "<") if text.strip()]
-        for row in texts(items)
-    )
-    return settings(private=any(says_private(*cells[:2]) for cells in rows if len(cells) > 1))
+    return settings(private=any(says_private(*_line(row)) for row in texts(items)))
+
+
+def states_privacy(item: Any) -> bool:
+    return isinstance(item, str) and is_privacy(*_line(item))
+
+
+def _line(row: str) -> tuple[str, str]:
+    """Return the label and the value in a row of the profile's table."""
+    cells = [text for text in CELL.findall(row[:ROW_MAX].partition("</tr")[0] + "<") if text.strip()]
+    return (plain_text(cells[0]), plain_text(cells[1])) if len(cells) > 1 else ("", "")
 
 
 def posts(document: str, items: list[Any]) -> Iterator[Planned]:
@@ -76,7 +83,7 @@ def posts(document: str, items: list[Any]) -> Iterator[Planned]:
             continue
         yield from post(
             SOURCE, identity_in_html(paths[0]), 1000 * _seconds(date[1], paths[0]), files,
-            with_servers(_caption(box), SITE), draft=hidden, has_own_files=True,
+            with_servers(_caption(box), SITE), draft=hidden, has_own_files=True, needs_privacy_of=SOURCE,
         )  # fmt: skip
 
 

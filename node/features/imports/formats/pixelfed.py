@@ -25,14 +25,17 @@ from node.features.imports.formats.planned import (
     PostChoices,
     SkippedItem,
     convert,
+    has_flag,
     iso_ms,
     name_of,
     post,
+    settings,
     texts,
 )
 from node.features.posts.choices import LICENSES
 
 SHOWN: Final = (None, "public", "unlisted", "private")  # any other visibility makes a draft
+KNOWN: Final = ("public", "unlisted", "private", "draft", "archived")
 DEFAULT_AVATAR: Final = re.compile(r"/default\.\w+(\?|$)")
 
 
@@ -89,6 +92,9 @@ def statuses(_document: str, items: list[Any]) -> Iterator[Planned]:
         if person is not None:
             has_profile = True
             yield _profile(person)
+        has_privacy = has_flag(status.account, "locked")
+        if has_privacy and person is None and not status.reblog:  # the first post may lack the field
+            yield from settings(private=status.account["locked"])
         media = status.media_attachments or []
         files = [
             file_at(medium.url or medium.remote_url or "", medium.description or "", _point(medium.meta))
@@ -111,6 +117,8 @@ def statuses(_document: str, items: list[Any]) -> Iterator[Planned]:
             sensitive=bool(status.sensitive or warning), local_only=bool(status.local_only),
             license=next(filter(None, map(_license, media)), None),
             choices=PostChoices(warning, comments_off=bool(status.comments_disabled)),
+            has_audience=status.visibility in KNOWN,
+            needs_privacy_of=SOURCE if status.visibility == "private" and not has_privacy else "",
         )  # fmt: skip
 
 
@@ -146,6 +154,10 @@ def account(document: str, items: list[Any]) -> Iterator[Planned]:
     """Return the profile. Other programs may write a document of this name, too."""
     known = [item for item in items if isinstance(item, dict) and "preferredUsername" in item]
     return activity_streams.actor(document, known)
+
+
+def states_privacy(item: Any) -> bool:
+    return activity_streams.states_privacy(item) and "preferredUsername" in item
 
 
 def following(_document: str, items: list[Any]) -> Iterator[Planned]:

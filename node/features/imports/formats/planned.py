@@ -38,6 +38,7 @@ OLDER_COMMENTS: Final = "older_comments"  # are left out
 SHORTENED: Final = "shortened"  # the text
 SPLIT: Final = "split"  # the album has more files than one post may have
 DRAFT: Final = "draft"  # others saw it, or some of them; here only its author does
+UNKNOWN_AUDIENCE: Final = "unknown_audience"  # the archive does not say who saw it, so it is a draft
 
 NAMES_MAX: Final = 200  # of one list in settings: as many as a request to plan has items
 NULLS_DEPTH_MAX: Final = 6  # no field that is read is deeper
@@ -124,6 +125,8 @@ class PlannedPost(msgspec.Struct, frozen=True):
     choices: PostChoices = NO_CHOICES
     members_only: bool = False  # visitors could not see it
     unguarded: Unguarded | None = None  # only between a format and the plan
+    # Who saw it depends on whether the account in this network was private, which another document says.
+    needs_privacy_of: str = ""
 
 
 class PlannedChange(msgspec.Struct, frozen=True):
@@ -218,6 +221,11 @@ def _without_nulls(item: Any, depth: int) -> Any:
     return item
 
 
+def has_flag(item: Any, name: str) -> bool:
+    """Return whether the item has a field of this name that is true or false."""
+    return isinstance(item, dict) and isinstance(item.get(name), bool)
+
+
 def texts(items: list[Any]) -> list[str]:
     """Return the items that are texts."""
     return [item for item in items if isinstance(item, str)]
@@ -239,6 +247,8 @@ def post(
     other_identity: str = "",
     choices: PostChoices = NO_CHOICES,
     local_only: bool = False,
+    needs_privacy_of: str = "",
+    has_audience: bool = True,
 ) -> Iterator[Planned]:
     """Yield one post, or several for an album with more than OLD_ALBUM_MAX files: as equal as possible, the
     first one on top. `source` and `identity` are for `import_mark`; `other_identity` is that of the same post
@@ -254,6 +264,7 @@ def post(
     count = -(-len(files) // OLD_ALBUM_MAX)
     notes = [SHORTENED] if len(caption) > CAPTION_MAX or len(location) > LOCATION_MAX else []
     notes += [SPLIT] if count > 1 else []
+    notes += [] if has_audience else [UNKNOWN_AUDIENCE]
     for number in range(count):
         start, end = (len(files) * boundary // count for boundary in (number, number + 1))
         part = f" ({number + 1}/{count})" if number else ""
@@ -275,6 +286,7 @@ def post(
             has_own_files=has_own_files,
             choices=msgspec.structs.replace(choices, warning="" if number else choices.warning[:CAPTION_MAX]),
             local_only=local_only,
+            needs_privacy_of=needs_privacy_of,
         )
 
 

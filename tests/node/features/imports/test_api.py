@@ -102,7 +102,11 @@ async def test_bad_input_is_refused_for_each_post(node):
 async def test_several_photos_in_one_body(node):
     ada = await node.sign_up("ada")
     photos = [picture((1, 2, 3)), picture((4, 5, 6)), picture((1, 2, 3))]
-    posts = (await planned(ada, [item(str(number), 1_600_000_000 + number) for number in range(3)]))["posts"]
+    posts = (
+        await planned(
+            ada, [item(str(number), 1_600_000_000 + number) for number in range(3)], visibility="everybody"
+        )
+    )["posts"]
 
     async def send(content, sizes):
         headers = {"Heliograph-Sizes": sizes}
@@ -174,7 +178,7 @@ async def test_only_followers_see_what_only_followers_saw(node):
         "attachment": [attachment],
     }
     activity = {"type": "Create", "object": note}
-    [post] = (await planned(ada, [activity], "outbox.json", "orderedItems"))["posts"]
+    [post] = (await planned(ada, [activity], "outbox.json", "orderedItems", visibility="everybody"))["posts"]
     assert post["draft"] and post["draft_without_audience"]  # older clients make a draft of it
     [hidden] = (await planned(ada, [activity], "outbox.json", "orderedItems", visibility="me"))["posts"]
     assert hidden["draft"] and not hidden["draft_without_audience"] and "draft" in hidden["notes"]

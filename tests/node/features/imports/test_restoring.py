@@ -72,7 +72,7 @@ FIELDS = {
 CROP = PhotoEdit(turns=1, crop=(0, 0, 5000, 10_000))
 POST = {
     "key": "ab" * 16, "id": "7", "published_at": None, "created_at": "2020-01-01T00:00:00Z",
-    "media": [{"file": "a.jpg"}],
+    "media": [{"file": "a.jpg"}], "audience": "everyone", "private": False,
 }  # fmt: skip
 OTHER_VALUES = {
     "caption": "a", "location": "a", "media": [{"file": "b.jpg"}], "created_at": "2021-01-01T00:00:00Z",
@@ -231,7 +231,7 @@ async def test_albums_with_one_title_stay_apart_and_in_order(node):
     photos = [{"post": f"/p/{post['id']}"}]
     albums = [("everyone", photos), ("me", photos), ("me", photos), ("followers", []), ("close_friends", [])]
     items = [{"title": "Walk", "audience": audience, "photos": photos} for audience, photos in albums]
-    plan = await planned(ada, items, "data/albums.json", "", restores=True)
+    plan = await planned(ada, items, "data/albums.json", "", restores=True, visibility="everybody")
     for state in ("imported", "exists"):
         for album in plan["collections"]:
             assert (await ada.call("POST", "/v1/imports/collections", json=album))["state"] == state
