@@ -25,8 +25,12 @@ def next_position(earlier: Iterable[Manifest | Summary], commands: int, peers: C
 
 def oldest_first(backups: Mapping[str, Manifest | Summary], now: float) -> list[str]:
     """Return the names of one site's backups. `now` is in seconds since 1970."""
+
+    def compare(a: str, b: str) -> int:
+        return _is_older(backups[b], backups[a], now) - _is_older(backups[a], backups[b], now)
+
     by_time = sorted(backups, key=lambda name: (backups[name].began, name))
-    return sorted(by_time, key=cmp_to_key(lambda a, b: -_is_older(backups[a], backups[b], now)))
+    return sorted(by_time, key=cmp_to_key(compare))
 
 
 def is_dated_ahead(backup: Manifest | Summary, now: float) -> bool:
