@@ -10,7 +10,7 @@ import hashlib
 import os
 from contextlib import suppress
 from pathlib import Path
-from typing import Final
+from typing import Final, Literal
 
 import msgspec
 from msgspec.structs import replace
@@ -24,6 +24,8 @@ COPIED: Final = "its data directory was copied"
 CLONED: Final = "its data directory is on another machine than before"
 RESTORED: Final = "it was restored from a backup"
 ADOPTED: Final = "adopted"
+
+Ignored = Literal["nothing", "machine", "files", "both"]  # signs of a copy that appear at each start
 
 MACHINE_ID: Final = Path("/etc/machine-id")
 INTERFACES: Final = Path("/sys/class/net")
@@ -46,6 +48,7 @@ class Origin(msgspec.Struct, frozen=True):
     place: Place | None = None
     may_be_snapshot: bool = False  # from a start without a clean stop, until a roll call in the bucket
     answers: bool = False  # to roll calls; earlier versions do not, and drop this field
+    ignored: Ignored = "nothing"
 
 
 def load(data: Path, *, is_interrupted: bool = False) -> Origin:
@@ -61,7 +64,8 @@ def load(data: Path, *, is_interrupted: bool = False) -> Origin:
         stored = replace(stored, may_be_snapshot=True)
     elif stored.place == here:
         return stored
-    noted = replace(stored, pending=(stored.place and _difference(stored.place, here)) or stored.pending)
+    sign = _difference(stored.place, here, stored.ignored) if stored.place else ""
+    noted = replace(stored, pending=sign or stored.pending)
     try:
         save(data, noted)
     except OSError as error:
@@ -75,13 +79,14 @@ def save(data: Path, origin: Origin) -> None:
     write_durably(data / ORIGIN, msgspec.json.encode(replace(origin, place=_place_of(data))) + b"\n")
 
 
-def _difference(before: Place, now: Place) -> str:
+def _difference(before: Place, now: Place, ignored: Ignored) -> str:
     is_other_disk = before.file_system != now.file_system or not now.inodes
-    if before.inodes != now.inodes or (before.path != now.path and is_other_disk):
+    has_other_files = before.inodes != now.inodes or (before.path != now.path and is_other_disk)
+    if has_other_files and ignored not in ("files", "both"):
         return COPIED
     has_other_id = before.machine and now.machine and before.machine != now.machine
     has_other_cards = before.cards and now.cards and set(before.cards).isdisjoint(now.cards)
-    return CLONED if has_other_id or has_other_cards else ""
+    return CLONED if (has_other_id or has_other_cards) and ignored not in ("machine", "both") else ""
 
 
 def _has_inodes(data: Path) -> bool:

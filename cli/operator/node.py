@@ -177,9 +177,16 @@ def status(target: Target, as_json: bool) -> None:
 
 
 @node.command("adopt")
+@click.option(
+    "--ignore",
+    "ignored",
+    type=click.Choice(["machine", "files", "both", "nothing"]),
+    help="Signs of a copy that this node ignores from now on, because they appear at each start: another "
+    "machine id or other network cards, or other inodes of its files.",
+)
 @target_options
 @json_option
-def adopt(target: Target, as_json: bool) -> None:
+def adopt(target: Target, ignored: str | None, as_json: bool) -> None:
     """Let a copied, moved or restored site take the place of the original.
 
     Until then it sends no mail, push messages, webhooks or activities, and prunes only the backups that it
@@ -188,11 +195,12 @@ def adopt(target: Target, as_json: bool) -> None:
     keeps_objects = False
     try:
         with admin(target) as client:
-            keeps_objects = client.post("/v1/admin/adopt", dict)["keeps_objects"]
+            query = f"?ignore={ignored}" if ignored else ""
+            keeps_objects = client.post(f"/v1/admin/adopt{query}", dict)["keeps_objects"]
     except Failure as failure:
         if failure.exit_code != UNREACHABLE or target.admin or not (target.data / "node.json").exists():
             raise
-        _adopt_at_next_start(target.data)
+        _adopt_at_next_start(target.data, ignored)
     if as_json:
         print_json({"adopted": True})
     else:
@@ -201,14 +209,15 @@ def adopt(target: Target, as_json: bool) -> None:
         note("it deletes no earlier objects from its bucket until `heliograph storage sweep --adopt`")
 
 
-def _adopt_at_next_start(data: Path) -> None:
+def _adopt_at_next_start(data: Path, ignored: str | None) -> None:
     from msgspec.structs import replace
 
     from storage import origin
     from storage.directory import DataDirectory
 
     with stopped_node(), DataDirectory.open(data, now=0, boot=False):
-        origin.save(data, replace(origin.load(data), pending=origin.ADOPTED))
+        noted = origin.load(data)
+        origin.save(data, replace(noted, pending=origin.ADOPTED, ignored=ignored or noted.ignored))
 
 
 @node.command("reindex")

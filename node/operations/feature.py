@@ -117,6 +117,7 @@ def install(app: App, listening: PeerListener | None, start_check: StartCheck) -
     app.tasks += rebalancer.run, copy_restorer.run, reachability.run, shard_watch.run, comparison.run
     app.tasks.append(partial(departure.run, member.leave, router.confirm_everywhere))
     app.run(copy_verdict.decide, node)
+    app.run(copy_verdict.alert_admins, node)
     backups = BackupRunner(node)
     engine.on_rows(backups.rows_changed, ScheduleKey.KIND)
     app.run(backups.run)

@@ -51,6 +51,7 @@ StoredKind = Literal[
     "story_reply",
     "seats_offered",
     "event_cancelled",
+    "site_is_copy",  # only from Level.PHOTO_APPROVALS on
     LaterKind,
 ]  # fmt: skip
 # Nobody is named as having acted: `by` is stored as 0, after blocks and mutes were checked.
@@ -59,7 +60,7 @@ IMPERSONAL: Final = (
     *("album_deleted", "album_taken_down", "role_user", "role_moderator", "role_admin", "unsuspended"),
     *("decision_undone", "application_approved", "quota_changed", "album_uninvited", "album_photo_removed"),
     *("group_added", "group_removed", "backup_failed", "certificate_failed", "bucket_failed", "cdn_failed"),
-    "original_ready",
+    *("original_ready", "site_is_copy"),
 )
 # A new one replaces that of the same kind, person and subject.
 REPLACING: Final = frozenset(

@@ -6,8 +6,13 @@ from node.features.copies import actions
 from node.http.admin_routes import AdminRoutes
 from node.http.request import Response, render
 from node.runtime.caller import Caller
+from storage.origin import Ignored
 
 routes = AdminRoutes("admin")
+
+
+class AdoptQuery(msgspec.Struct, frozen=True):
+    ignore: Ignored | None = None  # the signs of a copy that this node ignores from now on
 
 
 class AdoptedSite(msgspec.Struct, frozen=True):
@@ -16,7 +21,7 @@ class AdoptedSite(msgspec.Struct, frozen=True):
 
 @routes.add(
     "POST", "/v1/admin/adopt", "Let this copy of a site take the place of the original",
-    answers={200: AdoptedSite}, idempotent_by_key=True,
+    query=AdoptQuery, answers={200: AdoptedSite}, idempotent_by_key=True,
 )  # fmt: skip
-async def adopt_site(caller: Caller) -> Response:
-    return render(AdoptedSite(await actions.adopt(caller)))
+async def adopt_site(caller: Caller, query: AdoptQuery) -> Response:
+    return render(AdoptedSite(await actions.adopt(caller, query.ignore)))

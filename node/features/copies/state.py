@@ -64,6 +64,15 @@ class Copies:
         return "" if pending == origin.ADOPTED else pending or self.standing().evidence
 
     @property
+    def advice(self) -> str:
+        """What the operator of a copy should do."""
+        sign = {origin.CLONED: "machine", origin.COPIED: "files"}.get(self.evidence)
+        if not sign:
+            return ADVICE
+        ignored = sign if self.origin.ignored in ("nothing", sign) else "both"
+        return f"{ADVICE}; add `--ignore {ignored}` if this recurs at each start"
+
+    @property
     def is_decided(self) -> bool:
         """Whether the rows say all that this node can know."""
         return not (self.origin.pending or self._awaits_bucket)
@@ -138,7 +147,7 @@ class Copies:
         if self.origin.pending:
             await self.note(pending="")
         if evidence := self.evidence:
-            log.warning("site_is_a_copy", reason=f"{evidence}. {PAUSED}", advice=ADVICE)
+            log.warning("site_is_a_copy", reason=f"{evidence}. {PAUSED}", advice=self.advice)
 
     async def note(self, **changes: object) -> bool:
         """Change the file in the data directory. Returns whether that is durable."""

@@ -8,7 +8,7 @@ Admins in a partition that is unreachable get theirs when it is back.
 
 from functools import partial
 from itertools import groupby, islice
-from typing import Final, Literal
+from typing import Final, Literal, get_args
 
 import trio
 from blake3 import blake3
@@ -17,7 +17,7 @@ from cluster.partition.commands import Refused
 from cluster.replication.engine import Stopped
 from node.features.mail import address_commands
 from node.features.mail.mailer import Mailer
-from node.features.notifications.alert_commands import AlertAdmin
+from node.features.notifications.alert_commands import NO_LETTER, AlertAdmin
 from node.runtime.database import Database
 from node.runtime.logs import get_logger
 from node.runtime.supervision import Backlog, Skipped
@@ -28,6 +28,7 @@ from storage.ids import partition_of
 log = get_logger("admin")
 
 Topic = Literal["backup", "certificate", "bucket", "cdn"]  # each has a notification `TOPIC_failed` and a mail
+Notice = Literal["site_is_copy"]  # a notification alone: its mail would only be sent when it is outdated
 DETAIL_MAX: Final = 2000  # characters in the mail; the notification shows the first 200
 NAMES_AT_ONCE: Final = 200  # read without a pause for requests: 2 ms
 RECHECK_S: Final = 3600.0  # finding the admins reads all accounts, so a repeated cause waits this long
@@ -42,7 +43,7 @@ class AdminAlerts:
         self._told_at: dict[int, float] = {}  # by cause, within RECHECK_S
         self.backlog = Backlog(database, "admin alert", WAITING_S_MAX)
 
-    async def tell(self, topic: Topic, detail: str, *, cause: str = "") -> bool:
+    async def tell(self, topic: Topic | Notice, detail: str, *, cause: str = "") -> bool:
         """Alert all admins. `detail` says what happened and what to do, without secrets. `cause` is equal for
         repeats of one failure; add the time of the first one if a relapse should be reported at once.
 
@@ -56,7 +57,7 @@ class AdminAlerts:
         detail = "".join(letter if letter.isprintable() else " " for letter in detail[:DETAIL_MAX])
         return await self.backlog.attempt(digest, partial(self._alert_all, topic, digest, detail))
 
-    async def _alert_all(self, topic: Topic, cause: int, detail: str, skipped: Skipped) -> None:
+    async def _alert_all(self, topic: Topic | Notice, cause: int, detail: str, skipped: Skipped) -> None:
         admins = await self._admins(skipped)
         for user in admins:
             if not self._database.is_reachable(partition_of(user)):
@@ -71,13 +72,14 @@ class AdminAlerts:
         if admins and not skipped:
             self._told_at[cause] = trio.current_time()
 
-    async def _alert(self, user: int, topic: Topic, cause: int, detail: str) -> None:
-        kind = f"{topic}_failed"
-        with self._database.read() as rows:
-            language = address_commands.read(rows, user).language
-        command = AlertAdmin(
-            user, kind, cause, detail, self._mailer.letter(language, kind, user, detail=detail)
-        )
+    async def _alert(self, user: int, topic: Topic | Notice, cause: int, detail: str) -> None:
+        kind, letter = str(topic), NO_LETTER
+        if topic in get_args(Topic):
+            with self._database.read() as rows:
+                language = address_commands.read(rows, user).language
+            kind = f"{topic}_failed"
+            letter = self._mailer.letter(language, kind, user, detail=detail)
+        command = AlertAdmin(user, kind, cause, detail, letter)
         if (await self._database.do(partition_of(user), command, bool, grows=False)).result:
             log.info("admin_alerted", topic=topic, user=user)
             await self._database.visible(partition_of(user))

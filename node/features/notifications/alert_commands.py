@@ -19,6 +19,7 @@ from storage.ids import time_of
 
 # A cause that lasts is reported again after this time: several times before a certificate expires.
 REMINDER_MS: Final = 3 * 24 * 3600 * 1000
+NO_LETTER: Final = Letter("", "")
 
 
 class AlertAdmin(msgspec.Struct, array_like=True, frozen=True, tag=1660):
@@ -28,7 +29,7 @@ class AlertAdmin(msgspec.Struct, array_like=True, frozen=True, tag=1660):
     kind: str  # of the notification
     cause: int  # a digest
     detail: str
-    letter: Letter
+    letter: Letter  # from Level.PHOTO_APPROVALS on, possibly NO_LETTER
 
 
 def alert_admin(apply: Apply, command: AlertAdmin) -> bool:
@@ -42,7 +43,7 @@ def alert_admin(apply: Apply, command: AlertAdmin) -> bool:
         for key, stored in STORED_NOTIFICATIONS.scan(apply, user)
     ):
         return False
-    if address := address_commands.read(apply, user).confirmed:
+    if command.letter != NO_LETTER and (address := address_commands.read(apply, user).confirmed):
         queue_commands.add(apply, user, address.text, command.letter, REMINDER_MS)
     detail = command.detail if len(command.detail) <= TEXT_MAX else command.detail[: TEXT_MAX - 1] + "…"
     notified(apply, apply.partition, Notify(user, command.kind, 0, 0, command.cause, detail))

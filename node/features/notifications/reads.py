@@ -60,6 +60,7 @@ PAGES: Final = {
     **dict.fromkeys(("album_invited", "album_photos", "album_photo_removed"), "/albums/{}"),
     **dict.fromkeys(("first_message", "message_request", "group_added"), "/messages/{}"),
     "role_moderator": "/admin/queue",
+    "site_is_copy": "/admin",
     **dict.fromkeys(
         ("role_admin", "backup_failed", "certificate_failed", "bucket_failed", "cdn_failed"), "/admin"
     ),

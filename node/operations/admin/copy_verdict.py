@@ -1,5 +1,7 @@
-"""Decides what a copied data directory means: a copy of the site, or a member that has moved."""
+"""Decides what a copied data directory means: a copy of the site, or a member that has moved. Notifies
+the admins of a copy."""
 
+import math
 from typing import Final
 
 import trio
@@ -9,14 +11,17 @@ from cluster.partition.commands import Refused
 from cluster.partition.keys import META_PARTITION
 from cluster.replication.waiters import Postponed
 from node.features.copies.state import Copies
+from node.features.notifications.admin_alerts import AdminAlerts
 from node.operations.admin.cluster_admin import ClusterAdmin
 from node.runtime.logs import get_logger
 from node.runtime.node import Node
+from node.social.feature_levels import Level
 from storage import origin
 
 log = get_logger("node")
 
 RETRY_S: Final = 0.5
+REPEAT_S: Final = 60.0  # of the alert; `AdminAlerts` decides who needs it again
 
 
 async def decide(node: Node) -> None:
@@ -31,6 +36,21 @@ async def decide(node: Node) -> None:
         except (Refused, Postponed) as error:
             log.debug("copy_verdict_postponed", reason=str(error))
         await trio.sleep(RETRY_S)
+
+
+async def alert_admins(node: Node) -> None:
+    """Run until cancelled."""
+    copies, database = node.get(Copies), node.database
+    while True:
+        changed, standing, pause_s = copies.changed, copies.standing(), math.inf
+        if standing.copy and not copies.origin.pending:
+            pause_s = RETRY_S
+            if database.ready and database.level >= Level.PHOTO_APPROVALS:  # earlier versions cannot show it
+                detail, pause_s = f"{standing.evidence}; {copies.advice}", REPEAT_S
+                await node.get(AdminAlerts).tell("site_is_copy", detail, cause=standing.copy)
+        with trio.move_on_after(pause_s):
+            await changed.wait()
+            await database.visible(META_PARTITION)
 
 
 async def _step(node: Node, copies: Copies) -> None:

@@ -10,7 +10,7 @@ from typing import Final
 from urllib.parse import urlsplit
 
 from cluster.clock import now_ms
-from node.features.copies.state import ADVICE, PAUSED, Copies
+from node.features.copies.state import PAUSED, Copies
 from node.features.discovery.index import DiscoveryIndex
 from node.features.mail.sender import Sender
 from node.features.sign_up.invitations import SiteInvitations, setup_url
@@ -66,7 +66,8 @@ def find_problems(node: Node, rows: Reader) -> tuple[Finding, ...]:
         *check_standbys(node),
     ]
     if evidence := node.get(Copies).evidence:
-        results.insert(0, diagnosis.problem("copy", f"this site is a copy: {evidence}. {PAUSED}", ADVICE))
+        observation = f"this site is a copy: {evidence}. {PAUSED}"
+        results.insert(0, diagnosis.problem("copy", observation, node.get(Copies).advice))
     results += [
         diagnosis.unreadable_file(setting, str(path), deployment)
         for setting, path in named_files(node.settings).items()

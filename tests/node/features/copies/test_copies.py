@@ -1,6 +1,7 @@
 """A copy of a site does nothing in the original's name until it is adopted."""
 
 import json
+import secrets
 import shutil
 from contextlib import AsyncExitStack, asynccontextmanager
 from functools import partial
@@ -16,9 +17,11 @@ from storage import origin
 from storage.directory import ORIGIN
 from tests.buckets import error
 from tests.node.cluster_fixture import ready, running_cluster
+from tests.node.features.albums.test_pages import news
 from tests.node.features.federation.peers import peer_server, reserved_port, set_mode, site_flags
 from tests.node.features.federation.test_delivery import followed
-from tests.node.features.mail.test_api import ADDRESS
+from tests.node.features.mail.test_api import ADDRESS, confirm
+from tests.node.features.notifications.test_admin_alerts import sign_up_admin
 from tests.node.features.notifications.test_sending import subscribed, wait_for
 from tests.node.features.offload.test_offload import AT_ONCE, files, names, path_of, sweep, until
 from tests.node.features.offload.test_offload import store as store
@@ -29,6 +32,7 @@ from tests.node.node_fixture import picture, running
 from tests.node.operations.backups.test_backup import NOW, PASSPHRASE, back_up, silent
 from tests.node.operations.backups.test_buckets import run
 from tests.node.test_cluster import see, stopped, well
+from tests.node.web.visitors import Visitor
 from tests.push_service import PushService
 from tests.webhook_receiver import WebhookReceiver
 
@@ -42,8 +46,8 @@ async def evidence(node):
     return "".join(finding["found"] for finding in findings if finding["check"] == "copy")
 
 
-async def adopt(data):
-    return await trio.to_thread.run_sync(run, "node", "adopt", "--data", data)
+async def adopt(data, *options):
+    return await trio.to_thread.run_sync(run, "node", "adopt", "--data", data, *options)
 
 
 def cloned(data, target):
@@ -68,6 +72,58 @@ async def test_a_copied_directory_sends_no_mail_until_it_is_adopted(tmp_path):
             await adopt(node.data)
             await server.next(ADDRESS)
             assert await evidence(node) == ""
+
+
+@pytest.mark.slow
+async def test_the_admins_of_a_copy_get_a_notification_and_no_outdated_mail(tmp_path):
+    async def waiting_mails(node):
+        return (await node.admin.get("/v1/admin/mail")).json()["waiting"]
+
+    with mail_server() as server:
+        async with running(tmp_path / "site", *server.settings) as node:
+            await confirm(node, await sign_up_admin(node, "ada"), server)
+            await node.sign_up("bob")
+            with trio.fail_after(30):
+                while await waiting_mails(node):
+                    await trio.sleep(0.05)
+        async with running(shutil.copytree(node.data, tmp_path / "moved"), *server.settings) as node:
+            ada, bob = await node.sign_in("ada"), await node.sign_in("bob")
+            with trio.fail_after(30):
+                while "site_is_copy" not in await news(ada):
+                    await trio.sleep(0.05)
+            assert await news(bob) == []
+            async with Visitor(node) as visitor:
+                await visitor.sign_in("ada")
+                page = (await visitor.get("/notifications")).text
+                assert "sends no mail" in page and "heliograph node adopt" in page
+            assert not await waiting_mails(node)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("is_running", [False, True])
+async def test_a_machine_id_that_changes_at_each_start_can_be_ignored(tmp_path, monkeypatch, is_running):
+    monkeypatch.setattr(origin, "MACHINE_ID", tmp_path / "machine-id")
+
+    def container(data=tmp_path / "site"):
+        origin.MACHINE_ID.write_text(secrets.token_hex(16))
+        return running(data)
+
+    async with container():
+        pass
+    async with container() as node:
+        assert origin.CLONED in await evidence(node)
+        assert "--ignore machine" in (await node.admin.get("/v1/admin/diagnosis")).text
+        if is_running:
+            await adopt(node.data, "--ignore", "machine")
+    await adopt(node.data, *(() if is_running else ("--ignore", "machine")))
+    for _ in range(2):
+        async with container() as node:
+            assert await evidence(node) == ""
+    async with container(shutil.copytree(node.data, tmp_path / "copy")) as node:
+        assert origin.COPIED in await evidence(node)
+        await adopt(node.data, "--ignore", "both")
+    async with container(shutil.copytree(node.data, tmp_path / "other inodes")) as node:
+        assert await evidence(node) == ""
 
 
 @pytest.mark.slow
