@@ -24,7 +24,7 @@ from node.runtime.logs import get_logger
 from node.runtime.problems import Problem
 from node.runtime.settings import Http
 from node.server import response_rules
-from node.server.asgi import END_TURN
+from node.server.asgi import END_TURN, IS_PACED, PROBLEM, without_body_timeout
 from node.server.direct_routes import DirectRoutes, Match
 from node.server.early_answers import parts_of
 from node.server.endpoints import Observe, answer_problem, check_nothing, endpoints_of
@@ -101,7 +101,8 @@ class RequestHandler(TrioASGIHTTPConnection):
             if message["type"] == "http.disconnect":
                 break
             body.append(message.get("body", b""))
-            if not message.get("more_body", False):
+            body.problem = message.get(PROBLEM)
+            if body.problem is not None or not message.get("more_body", False):
                 body.set_complete()
             await body.room()
         nursery.cancel_scope.cancel()
@@ -148,7 +149,7 @@ class RequestHandler(TrioASGIHTTPConnection):
             body=request.body,
             peer=client[0] if client else "",
             scheme=request.scheme,
-            http=self.app.http,
+            http=without_body_timeout(self.app.http) if scope.get(IS_PACED) else self.app.http,
             end_turn=scope.get(END_TURN, lambda: None),
         )
 

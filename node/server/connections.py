@@ -18,6 +18,7 @@ from node.server.early_answers import is_read, target_of
 from node.server.guarded_stream import NO_REQUEST, GuardedStream
 from node.server.http1 import Http1
 from node.server.http2.connection import Http2Connection
+from node.server.http2.progress import PERIODS_MAX
 from node.server.outlets import Outlet, SocketOutlet
 from node.server.overload import STARTED, Start
 from node.server.serving import Serving
@@ -68,7 +69,8 @@ class Connection:
         self._room = serving.room
         self._load = serving.load
         self._turn = turn  # of the current request of HTTP/1.1
-        self._stream = GuardedStream(sock, serving.settings.send_stall_s, first)
+        stall_s = serving.settings.send_stall_s * (PERIODS_MAX if ends is not None and ends.is_paced else 1)
+        self._stream = GuardedStream(sock, stall_s, first)
         self.send, self.send_file = self._stream.send, self._stream.send_file
         self._is_idle = True  # between two requests of HTTP/1.1
         self._is_closing = False

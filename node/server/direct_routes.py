@@ -19,7 +19,7 @@ from node.http.routes import PARAMETER
 from node.runtime.problems import Problem
 from node.runtime.settings import Http
 from node.server import response_rules
-from node.server.asgi import Ends
+from node.server.asgi import Ends, without_body_timeout
 from node.server.endpoints import Endpoint, Observe
 from node.server.http1_parser import WEBSOCKET, RequestHead
 from node.server.request_target import OVERRIDE
@@ -110,6 +110,7 @@ class DirectRoutes:
 
     def __init__(self, http: Http, observe: Observe) -> None:
         self._http = http
+        self._paced_http = without_body_timeout(http)
         self._observe = observe
         self._paths: dict[bytes, Paths] = {}  # by method
 
@@ -165,7 +166,7 @@ class DirectRoutes:
             body=body,
             peer=ends.client[0],
             scheme=ends.scheme,
-            http=self._http,
+            http=self._paced_http if ends.is_paced else self._http,
             end_turn=end_turn,
         )
         if head.upgrade:

@@ -8,6 +8,7 @@ import trio
 from quart_trio.wrappers.request import TrioBody
 from werkzeug.exceptions import RequestEntityTooLarge
 
+from node.runtime.problems import Problem
 from node.server.arriving_body import DRAIN_BYTES_MAX, DRAIN_S
 
 UNREAD_BYTES_MAX: Final = 1024 * 1024  # of a body; beyond that, the client must wait until the route reads
@@ -26,6 +27,7 @@ class LimitedBody(TrioBody):
     def __init__(self, expected_content_length: int | None, max_content_length: int | None) -> None:
         super().__init__(expected_content_length, None)
         self.unread_max = UNREAD_BYTES_MAX
+        self.problem: Problem | None = None  # is raised in place of the end
         self._chunks: deque[bytes] = deque()
         self._unread = 0  # bytes in `_chunks`
         self._arrived = trio.Event()  # more data, or the end
@@ -67,7 +69,7 @@ class LimitedBody(TrioBody):
         self._wanted.set()
         while not self._chunks:
             if self.complete:
-                raise StopAsyncIteration
+                raise self.problem or StopAsyncIteration
             self._arrived = trio.Event()
             await self._arrived.wait()
         data = self._chunks.popleft()
@@ -88,6 +90,8 @@ class LimitedBody(TrioBody):
         yield from self._ended.wait().__await__()
         if self._is_too_large:
             raise RequestEntityTooLarge
+        if self.problem is not None:
+            raise self.problem
         return b"".join(self._chunks)
 
     @property

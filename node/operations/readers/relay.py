@@ -54,6 +54,7 @@ class Relay:
         self._parser = httptools.HttpResponseParser(self)
         self._parts: list[bytes] = []
         self._is_complete = False
+        self._too_slow: Problem | None = None
 
     def _request_head(self) -> bytes:
         head = self._head
@@ -68,7 +69,7 @@ class Relay:
         return b"\r\n".join((b"%b %b HTTP/1.1" % (head.method, head.target), *lines, b"\r\n"))
 
     async def response(self, body: AsyncIterable[bytes] | None, events: "RelayedEvents") -> Response:
-        """Send the rest of the request, and return the response. Raises NoResponse."""
+        """Send the rest of the request, and return the response. Raises NoResponse, Problem too_slow."""
         if body is None and not self._unsent:
             received = await self._receive_head()
         else:
@@ -77,6 +78,8 @@ class Relay:
                 received = await self._receive_head()
                 nursery.cancel_scope.cancel()
         head, end, rest = received.partition(b"\r\n\r\n")
+        if self._too_slow is not None and (not end or head.startswith(b"HTTP/1.1 400 ")):
+            raise self._too_slow  # the main process saw only that the body was cut off
         if not end:
             raise NoResponse
         first, *lines = head.decode("latin-1").split("\r\n")
@@ -102,7 +105,9 @@ class Relay:
             async for part in body:
                 await self._send(b"%x\r\n%b\r\n" % (len(part), part) if self._is_chunked and part else part)
             await self._send(LAST_CHUNK if self._is_chunked else b"")
-        except (Problem, OSError):  # the client has left, or the main process wants no more
+        except (Problem, OSError) as error:  # the client has left, or the main process wants no more
+            if isinstance(error, Problem) and error.code == "too_slow":
+                self._too_slow = error
             self._socket.send_eof()
 
     async def _send(self, data: bytes) -> None:

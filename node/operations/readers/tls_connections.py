@@ -32,6 +32,7 @@ from node.server.endpoints import Endpoint, Observe
 from node.server.http1_parser import RequestHead
 from node.server.outlets import HeldBody
 from node.server.overload import overloaded
+from node.server.response_rules import cors_headers
 from node.server.serving import Serving
 
 
@@ -72,13 +73,17 @@ class ReadsOrRelay(DirectRoutes):
         relay = self._open(head, ends)
         if relay is None:
             self.count_rejection()
-            return _answer(overloaded(), head)
+            return _answer(overloaded(), head, self._http)
         response = None
         try:
             response = await relay.response(body, self.events)
         except NoResponse:
             problem = Problem("unavailable", "the request was not answered")
-            return _answer(problem if head.method.decode() in SAFE else after_write(problem), head)
+            return _answer(
+                problem if head.method.decode() in SAFE else after_write(problem), head, self._http
+            )
+        except Problem as too_slow:
+            return _answer(too_slow, head, self._http)
         finally:
             if response is None or not isinstance(response.body, (Relay, HeldBody)):
                 relay.close()
@@ -100,9 +105,11 @@ class ReadsOrRelay(DirectRoutes):
             super().end(matched, status)
 
 
-def _answer(problem: Problem, head: RequestHead) -> Response:
+def _answer(problem: Problem, head: RequestHead, settings: Http) -> Response:
     status, lines, body = parts_of(problem)
     headers = [(name.decode(), value.decode()) for name, value in lines]
+    origin = dict(head.headers).get(b"origin", b"").decode("latin-1")
+    headers += cors_headers(origin or None, settings.cors_origins).items()
     return Response(status, b"" if head.method == b"HEAD" else body, headers)
 
 

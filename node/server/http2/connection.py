@@ -51,7 +51,7 @@ class Http2Connection:
         self, serving: Serving, sock: ClientSocket, ends: Ends, should_move: Callable[[], bool]
     ) -> None:
         """`should_move` says whether the client should connect again, to reach another process."""
-        self.ends = ends
+        self.ends = Ends(ends.scheme, ends.client, ends.server, is_paced=True)
         self.reason = ""
         self._serving = serving
         self._socket = sock

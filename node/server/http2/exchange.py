@@ -6,7 +6,7 @@ of the body then, and its response is dropped.
 
 import errno
 from collections.abc import AsyncIterable
-from contextlib import aclosing, suppress
+from contextlib import aclosing
 from functools import cached_property
 from math import inf
 from typing import Any, Final, Protocol
@@ -18,14 +18,15 @@ from node.http.request import ArrivedBody, Response
 from node.http.sendfile import FilePart
 from node.runtime.logs import get_logger
 from node.runtime.problems import Problem
-from node.server.asgi import Ends, scope_of
+from node.server.asgi import PROBLEM, Ends, scope_of
 from node.server.direct_routes import CLIENT_LEFT, Found
 from node.server.early_answers import is_read
 from node.server.event_streams import ENDS_TURN
 from node.server.guarded_stream import SEND_BYTES
 from node.server.http1_parser import RequestHead
 from node.server.http1_response import BODILESS
-from node.server.http2.frames import Code, Stream
+from node.server.http2.frames import FRAME_BYTES, Code, Stream
+from node.server.http2.progress import UploadProgress, periods_max
 from node.server.http2.sending import PIECE_BYTES_MAX, WAITING_BYTES_MAX, Sender, send_head, send_problem
 from node.server.outlets import HeldBody, Outlet
 from node.server.overload import STARTED, Start
@@ -55,7 +56,7 @@ class Connection(Protocol):
 
 class Exchange(ArrivedBody):
     """A job for `Workers`. It is also the request's body: iterating raises Problem malformed_request if that
-    ends early."""
+    ends early, and too_slow."""
 
     # These defaults spare most requests the time to set them.
     wanted_bytes = 0
@@ -68,7 +69,9 @@ class Exchange(ArrivedBody):
     _resumed: trio.Event | None = None
     _due = inf  # for the client to take SEND_BYTES more
     _sent_bytes = 0
-    _marks = 0, 0  # the bytes of this response and of the connection when `_due` was set
+    _marks = 0, 0, 0  # when `_due` was set: the bytes of this response, of all responses and of all uploads
+    _periods = 0  # in a row, in which the client took too little
+    _progress: UploadProgress | None = None  # from the first wait for the body
     _start: Any = None  # the ASGI application's status and headers
 
     def __init__(
@@ -202,10 +205,22 @@ class Exchange(ArrivedBody):
                 raise Problem("malformed_request", "the request ended before its body")
             if not (stream.is_receiving and stream.is_sending):
                 raise StopAsyncIteration
-            await self._news()
+            await self._wait_for_body()
         data = sender.frames.take(stream)
+        if self._progress is not None:
+            self._progress.received(len(data))
         sender.flush()
         return data
+
+    async def _wait_for_body(self) -> None:
+        sender = self.connection
+        progress = self._progress = self._progress or UploadProgress(sender.frames, self._serving.settings)
+        if progress.left_s <= 0:
+            progress.extend(is_sending=bool(sender.unsent))
+        due = trio.current_time() + progress.left_s
+        with trio.move_on_at(due):
+            await self._news()
+        progress.left_s = due - trio.current_time()
 
     async def _news(self) -> None:
         self._arrived = trio.Event()
@@ -287,16 +302,21 @@ class Exchange(ArrivedBody):
 
     async def _wait_for_room(self, wanted_bytes: int) -> None:
         stream, sender = self.stream, self.connection
-        own_bytes, all_bytes = self._marks
+        own_bytes, all_bytes, uploaded_bytes = self._marks
         # A response that waits for other ones has time as long as they advance.
-        is_queued = stream.send_window > 0 and sender.written_bytes - all_bytes >= SEND_BYTES
+        have_advanced = sender.written_bytes - all_bytes >= SEND_BYTES
+        is_queued = stream.send_window > 0 and have_advanced
         if self._due == inf or is_queued or self._sent_bytes - own_bytes >= SEND_BYTES:
-            self._due, self._marks = (
-                trio.current_time() + sender.stall_s,
-                (self._sent_bytes, sender.written_bytes),
-            )
+            self._begin_period(1)
         elif trio.current_time() >= self._due:
-            return self._owner.end_stalled(stream)
+            # Its window may be small, or the frame that opens it may be queued behind uploads.
+            is_sharing = have_advanced and self._sent_bytes > own_bytes
+            is_behind = (
+                not sender.frames.is_proxy and sender.frames.uploaded_bytes - uploaded_bytes >= FRAME_BYTES
+            )
+            if not (is_sharing or is_behind) or self._periods >= periods_max(sender.frames):
+                return self._owner.end_stalled(stream)
+            self._begin_period(self._periods + 1)
         self.wanted_bytes, self._resumed = wanted_bytes, trio.Event()
         sender.waiters[self] = None
         try:
@@ -307,6 +327,11 @@ class Exchange(ArrivedBody):
             sender.waiters.pop(self, None)
         return None
 
+    def _begin_period(self, number: int) -> None:
+        sender = self.connection
+        self._periods, self._due = number, trio.current_time() + sender.stall_s
+        self._marks = self._sent_bytes, sender.written_bytes, sender.frames.uploaded_bytes
+
     def resume(self) -> bool:
         assert self._resumed is not None
         self._resumed.set()
@@ -316,11 +341,15 @@ class Exchange(ArrivedBody):
     async def _asgi_receive(self) -> dict[str, Any]:
         stream = self.stream
         if not self._is_received:
-            with suppress(Problem):
+            try:
                 data = await anext(self, b"")
                 self._is_received = not (stream.is_sending and (stream.is_receiving or stream.body))
                 if not stream.is_reset and stream.is_sending:
                     return {"type": "http.request", "body": data, "more_body": not self._is_received}
+            except Problem as problem:
+                self._is_received = True
+                if not stream.is_reset:
+                    return {"type": "http.request", "more_body": True, PROBLEM: problem}
         while not stream.is_reset:
             await self._news()
         return {"type": "http.disconnect"}

@@ -113,7 +113,7 @@ class Frames:
         *("_block", "_block_of", "_credit", "_decoder", "_earned", "_first_window", "_greeting", "_news"),
         *("_header_bytes_max", "_newest", "_other_frames", "_own_resets", "_receive_window", "_refilled_at"),
         *("_resets", "_rest", "_table_update", "last_accepted", "output", "send_window", "streams"),
-        *("has_announced", "is_leaving", "is_proxy", "unwanted"),
+        *("_uploaded", "has_announced", "is_leaving", "is_proxy", "unwanted"),
     )
 
     def __init__(self, header_bytes_max: int, now: float, *, is_proxy: bool = False) -> None:
@@ -132,6 +132,7 @@ class Frames:
         self._block: bytearray | None = None  # headers that will be continued
         self._block_of = 0, 0, False  # the first arguments of `_headers`
         self._table_update = b""  # for the next block of a response
+        self._uploaded = 0
         self._newest = 0  # stream
         self._own_resets: tuple[int, ...] = ()  # the latest ones, for which frames may still be on their way
         self._news: dict[Stream, None] = {}
@@ -154,6 +155,16 @@ class Frames:
         if self._block is not None:
             return self._block_of[0]
         return int.from_bytes(self._rest[5:9]) if len(self._rest) >= 9 and self._rest[3] == HEADERS else 0
+
+    @property
+    def uploaded_bytes(self) -> int:
+        """The bytes of all bodies so far, with those of a frame that is still arriving."""
+        return self._uploaded + (len(self._rest) - 9 if len(self._rest) > 9 and self._rest[3] == DATA else 0)
+
+    @property
+    def is_window_full(self) -> bool:
+        """Whether unread bodies keep the client from sending others."""
+        return self._receive_window < FRAME_BYTES
 
     # --- from the client -------------------------------------------------------------------------------
     def receive(self, data: bytes, now: float) -> list[Stream]:
@@ -214,7 +225,7 @@ class Frames:
             self._settings(flags, payload)
         elif kind == PING and not flags & ACK:
             self._send(PING, ACK, 0, bytes(payload))
-        elif kind == PING and self.has_announced and payload == LEAVING:
+        elif kind == PING and self.has_announced and bytes(payload) == LEAVING:
             self.go_away()
         elif kind == PRIORITY and _dependency(payload) == number:
             self._reject(number, Code.PROTOCOL_ERROR)
@@ -289,6 +300,7 @@ class Frames:
         if len(data) < TINY_DATA_BYTES and not (self.is_proxy and data):
             self._count_other_frame()
         self._earned += len(data) // BYTES_PER_EARNED
+        self._uploaded += len(payload)
         self._receive_window -= len(payload)
         if self._receive_window < 0:
             raise ClientFault(Code.FLOW_CONTROL_ERROR, "more data than the connection's window allows")

@@ -272,3 +272,23 @@ async def test_a_node_that_stops_finishes_an_upload_in_a_reader(tmp_path, reader
         assert (await ada.call("PATCH", "/v1/users/me", content=body(), headers=headers))[
             "bio"
         ] == "the last words"
+
+
+async def test_relayed_transfers_wait_while_another_one_fills_the_link(tmp_path, readers):
+    flags = "http.body_stall_s=1", "http.send_stall_s=1"
+    async with (
+        site_with_reader(tmp_path, readers, True, *flags) as site,
+        raw_client_of_reader(site, tmp_path, window=1000) as client,
+    ):
+        write = "/v1/users/me", "PATCH", json_of(await site.node.sign_up("ada"))
+        await site.node.http.get("/openapi.json")
+        download = await client.request("/openapi.json")  # larger than the buffer between the processes
+        first, second = [await client.request(*write) for _ in range(2)]
+        dead = [await client.request(path, *write[1:]) for path in (write[0], "/v1/users/%6De")]
+        for _ in range(50):
+            await client.send(frame(frames.DATA, 0, first, b" " * 10_000))
+            await trio.sleep(0.05)
+        await client.send(frame(frames.SETTINGS, payload=frames.SETTING.pack(frames.INITIAL_WINDOW, 2**30)))
+        await client.send(frame(frames.DATA, frames.END_STREAM, second, b'{"bio": "waited"}'))
+        statuses = [(await client.response(number))[0] for number in (second, download, *dead)]
+        assert statuses == [200, 200, 408, 408] and len(client.bodies[download]) > 400_000
