@@ -163,7 +163,7 @@ async def test_after_an_unread_body_the_connection_is_usable_or_closed():
         stream = await running.connect()
         with trio.fail_after(10):
             async with trio.open_nursery() as nursery:
-                nursery.start_soon(send_until_broken, stream, 3_000_000)
+                nursery.start_soon(send_until_broken, stream, 8_000_000)
                 got = await read_all(stream)
                 nursery.cancel_scope.cancel()
         assert b" 401 " in got and b"connection: close" in got.lower() and got.endswith(b"early")
