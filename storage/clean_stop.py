@@ -32,6 +32,11 @@ def is_marked(data: Path) -> bool:
     return bool(_marked_boot(data))
 
 
+def has_stopped(data: Path) -> bool:
+    """Return whether the last run ended cleanly, even if its files have changed since."""
+    return (data / STOPPED).exists()
+
+
 def describes_other_files(data: Path) -> bool:
     """Return whether there is a mark, and the shards' files are copies of those that it describes. Files of
     other sizes come from a compaction."""

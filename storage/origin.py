@@ -8,6 +8,7 @@ in the bucket (`node/features/offload/ownership.py`).
 
 import hashlib
 import os
+import time
 from contextlib import suppress
 from pathlib import Path
 from typing import Final, Literal
@@ -29,6 +30,9 @@ Ignored = Literal["nothing", "machine", "files", "both"]  # signs of a copy that
 
 MACHINE_ID: Final = Path("/etc/machine-id")
 INTERFACES: Final = Path("/sys/class/net")
+# An earlier version saves the file with each mark. So if it is this old, a running original has another mark.
+# Buckets reject a clock that is wrong by as much.
+RECENT_S_MAX: Final = 2 * 24 * 3600
 # These file systems may number their files anew at each mount.
 WITHOUT_INODES: Final = ("vfat", "exfat", "9p", "drvfs", "vboxsf", "prl_fs", "fuse")
 
@@ -60,7 +64,7 @@ def load(data: Path, *, is_interrupted: bool = False) -> Origin:
     except (FileNotFoundError, msgspec.DecodeError):  # earlier versions have no such file
         stored = Origin(COPIED if _has_inodes(data) and clean_stop.describes_other_files(data) else "")
     here = _place_of(data)
-    if is_interrupted and stored.place:
+    if is_interrupted and stored.place and (stored.answers or _is_recent(data / ORIGIN)):
         stored = replace(stored, may_be_snapshot=True)
     elif stored.place == here:
         return stored
@@ -87,6 +91,10 @@ def _difference(before: Place, now: Place, ignored: Ignored) -> str:
     has_other_id = before.machine and now.machine and before.machine != now.machine
     has_other_cards = before.cards and now.cards and set(before.cards).isdisjoint(now.cards)
     return CLONED if (has_other_id or has_other_cards) and ignored not in ("machine", "both") else ""
+
+
+def _is_recent(file: Path) -> bool:
+    return time.time() - file.stat().st_mtime < RECENT_S_MAX
 
 
 def _has_inodes(data: Path) -> bool:

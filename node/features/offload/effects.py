@@ -58,6 +58,7 @@ class NodeEffects:
         self._pause_s = self._paused_until = 0.0
         self.failing_since: float | None = None  # when uploads began to fail
         self.moved = self.moved_bytes = self.deleted = self.released_bytes = 0
+        self.withheld = 0  # deletions, while it was unknown whose the bucket is
 
     @property
     def _store(self) -> "ObjectStore":
@@ -179,6 +180,7 @@ class NodeEffects:
 
     async def delete(self, objects: Sequence[Entry]) -> Sequence[Entry]:
         if not await self._node.get(Ownership).confirm():
+            self.withheld += len(objects)
             return ()
         owned = self.lineages().owned  # none, if the site has just turned out to be a copy
         deleted = await self._each([it for it in objects if it[1].lineage in owned], self._store.delete)

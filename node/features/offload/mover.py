@@ -320,17 +320,23 @@ class Mover:
             known = self._effects.lineages()
             for lineage in known.inherited | known.unmarked:
                 await self._effects.set(lineages.setting(lineage), lineages.ADOPTED)
-        await self._node.get(Ownership).require_known()
-        before = self._effects.deleted
+        ownership, before, withheld = self._node.get(Ownership), self._effects.deleted, self._effects.withheld
+        # Only a sweep that has something to delete waits for minutes.
+        swept = await self._collect_and_compare() if ownership.waits_long else None
+        if swept is None or self._effects.withheld > withheld:
+            await ownership.require_known()
+            swept = await self._collect_and_compare()
+        swept.deleted = self._effects.deleted - before
+        return swept
+
+    async def _collect_and_compare(self) -> Swept:
         for _ in range(2):  # a large blob, and then its parts
             for partition in self._partitions:
                 await self._services.garbage_collector.round(partition, is_hurried=True)
             await trio.sleep(10 * DELAY_S)
         for partition in self._partitions:
             await self._rules.tidy(partition)
-        swept = await self._compare()
-        swept.deleted = self._effects.deleted - before
-        return swept
+        return await self._compare()
 
     async def _compare(self) -> Swept:
         async with self._sweeping:

@@ -54,6 +54,7 @@ QUESTION_POLL_S: Final = 1.0  # of a starting node, for the answer
 SILENT_POLLS: Final = 12
 EARLIER_SILENT_POLLS: Final = 320  # earlier versions do not answer, but replace the mark every five minutes
 ROLL_CALL_TIMEOUT_S: Final = 30.0  # for which a sweep waits
+EARLIER_ROLL_CALL_TIMEOUT_S: Final = 420.0
 TRUSTED_S: Final = 2.0  # after the mark was read, for further deletions
 FIRST_CHECK_S_MAX: Final = 60.0  # for which mail and the like wait after a start
 
@@ -103,11 +104,19 @@ class Ownership:
             await trio.sleep(READY_POLL_S)
 
     # --- roll calls ------------------------------------------------------------------------------------
+    @property
+    def waits_long(self) -> bool:
+        """Whether this node may be a snapshot of a version that answers no roll call."""
+        return self._copies.origin.may_be_snapshot and not self._copies.origin.answers
+
     async def _call_roll(self) -> None:
         """Return when this node is no snapshot of a running one, or its site has become a copy."""
         copies = self._copies
         await self._until_ready()
         has_used_bucket = copies.origin.marks or (copies.standing().copy and self._lineages().owned)
+        if self.waits_long and has_used_bucket:
+            reason = "an earlier version was not stopped cleanly, so deletions in the bucket wait six minutes"
+            log.info("roll_call", reason=reason)
         while copies.origin.may_be_snapshot and has_used_bucket:
             is_checked = await self._check()
             copies.await_bucket(False)  # an original that restarts sends its mail at once
@@ -120,7 +129,7 @@ class Ownership:
 
     async def _poll(self) -> bool:
         """Return whether the roll call has a result."""
-        polls_needed = SILENT_POLLS if self._copies.origin.answers else EARLIER_SILENT_POLLS
+        polls_needed = EARLIER_SILENT_POLLS if self.waits_long else SILENT_POLLS
         try:
             for number, roll_call in self._roll_calls.items():
                 if await roll_call.poll():
@@ -148,7 +157,7 @@ class Ownership:
     async def require_known(self) -> None:
         """Like `confirm`, but thorough, and waits for a roll call. Raises Refused `unavailable`."""
         copies = self._copies
-        with trio.move_on_after(ROLL_CALL_TIMEOUT_S):
+        with trio.move_on_after(EARLIER_ROLL_CALL_TIMEOUT_S if self.waits_long else ROLL_CALL_TIMEOUT_S):
             while copies.origin.may_be_snapshot:
                 await copies.changed.wait()
         if await self.confirm(renews=True, searches=True):
@@ -157,7 +166,7 @@ class Ownership:
         if copies.origin.may_be_snapshot:
             reason = (
                 f"this node was not stopped cleanly, and may be a snapshot of a running one "
-                f"({reason or 'finding out takes up to six minutes'}). "
+                f"({reason or 'the roll call has not ended'}). "
                 "If it is not, run `heliograph node adopt`"
             )
         reason = reason or "too few nodes are reachable"

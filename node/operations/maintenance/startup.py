@@ -33,7 +33,7 @@ async def prepare(directory: DataDirectory, settings: Settings, stop: trio.Event
     """Check and repair the data until `stop` is set. Raises StoppedEarly, and the exceptions of
     `check_and_repair`."""
     warn_of_network_file_system(directory)
-    origin.load(directory.path, is_interrupted=not clean_stop.is_marked(directory.path))
+    origin.load(directory.path, is_interrupted=not clean_stop.has_stopped(directory.path))
     is_suspect = has_crashed(directory.path)
     if clean_stop.take(directory) and not is_suspect and not shard_rebuild.is_pending(directory):
         return StartCheck()

@@ -57,7 +57,8 @@ async def delete(node, post):
 
 async def refusal_of_sweep(node, monkeypatch):
     with monkeypatch.context() as patch:
-        patch.setattr(ownership, "ROLL_CALL_TIMEOUT_S", 0.5)
+        for name in ("ROLL_CALL_TIMEOUT_S", "EARLIER_ROLL_CALL_TIMEOUT_S"):
+            patch.setattr(ownership, name, 0.5)
         answer = await node.admin.post("/v1/admin/storage/sweep", json={})
     assert answer.status_code == 503
     return answer.text
@@ -106,12 +107,14 @@ async def test_the_doubt_outlasts_a_clean_restart_and_no_upload_is_lost(tmp_path
 async def test_a_snapshot_of_an_earlier_version_waits_for_its_next_mark(tmp_path, start, monkeypatch):
     monkeypatch.setattr(ownership, "SILENT_POLLS", 1)
     monkeypatch.setattr(ownership, "ANSWER_POLL_S", NEVER)
-    await posted(start, tmp_path / "site")
+    post = await posted(start, tmp_path / "site")
     site = with_snapshot(start, tmp_path / "site", answers=False)
     async with site as (live, snapshot), start(snapshot) as clone:
+        assert (await sweep(clone))["listed"]
+        await delete(clone, post)
         assert "may be a snapshot" in await refusal_of_sweep(clone, monkeypatch)
-        for node in (live, clone):
-            await sweep(node)
+        for node in (live, clone, live):
+            assert (await sweep(node))["missing"] == 0
         assert await evidence(clone) and not await evidence(live)
 
 
