@@ -91,7 +91,7 @@ def backup_source(node: Node) -> BackupSource:
         node.directory,
         secret,
         node.get(Gathering),
-        node.database.read,
+        node.database,
         standing.copy or (node.directory.identity.node_id[:8] if copies.evidence else ""),
         standing.adopted_copy,
     )

@@ -32,6 +32,7 @@ from cluster.blob_replication.fetching import Fetching
 from cluster.blob_replication.throttle import Throttle
 from cluster.partition.keys import HEADS, HEADS_PARTITION, INSTALLS
 from cluster.replication.engine import Engine
+from cluster.replication.waiters import Postponed
 from node.blobs.collection_pause import CollectionPause
 from node.operations.backups.backup_format import (
     BLOB_LIST,
@@ -50,13 +51,14 @@ from node.operations.backups.locations import Location
 from node.operations.backups.missing_photos import MissingPhoto, photos_of
 from node.operations.backups.parallel import process_some
 from node.operations.backups.sites import position_in, site_name
+from node.runtime.database import Database
 from node.social.blob_references import BLOB_PARTITIONS, blob_partition
 from node.social.records import BLOBS, PART_LISTS
 from storage.blobs import Blobs
 from storage.directory import DataDirectory
 from storage.keys import after
 from storage.part_list import PART_BYTES
-from storage.shard import FrozenShard, Snapshot
+from storage.shard import FrozenShard
 
 __all__ = [
     "BackupError",
@@ -120,7 +122,7 @@ class BackupSource:
     directory: DataDirectory
     secret: bytes  # the cluster's
     gathering: Gathering
-    read: Callable[[], Snapshot]
+    database: Database
     copy: str  # the site's name as a copy; empty for the original
     adopted_copy: str  # its name until it was adopted
 
@@ -143,6 +145,7 @@ async def create(
         cleanup.push_async_callback(_clean_up, target.store.discard, folder)
         cleanup.callback(pause.end)
         await pause.begin()
+        peers = await _peers_ahead(source)
         async with _frozen(source) as frozen:
             check_intact(frozen)
             files = []
@@ -178,7 +181,6 @@ async def create(
                 pause.progressed()
                 yield BackupProgress("blobs", copier.count, total)
         await trio.to_thread.run_sync(copier.sync)
-        peers = [peer.hex() for peer in source.engine.peers]
         position = await trio.to_thread.run_sync(
             position_in, target.path, source.secret, sum(applied.values()), peers
         )
@@ -201,7 +203,7 @@ async def create(
             position=position,
         )
         final = await trio.to_thread.run_sync(target.finish, folder, manifest, source.secret)
-        with source.read() as rows:
+        with source.database.read() as rows:
             missing = photos_of(rows, copier.missing)
         yield BackupMade(
             str(final),
@@ -216,6 +218,17 @@ async def create(
             tuple(node.hex() for node in _unreachable_owners(source.fetching, copier.missing)),
             awaits_restores=copier.awaits_restores and copier.missing_count > 0,
         )
+
+
+async def _peers_ahead(source: BackupSource) -> list[str]:
+    """Catch up with the cluster. If that fails, return the ids of the peers, which may have more data."""
+    engine = source.engine
+    try:
+        if not engine.holdings.absent:  # otherwise the rows come from the leaders
+            await source.database.require_current(*engine.partitions)
+    except Postponed:
+        return [peer.hex() for peer in engine.peers]
+    return []
 
 
 async def _open(destination: Location, directory: DataDirectory, passphrase: str) -> Destination:

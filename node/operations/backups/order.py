@@ -33,6 +33,15 @@ def oldest_first(backups: Mapping[str, Manifest | Summary], now: float) -> list[
     return sorted(by_time, key=cmp_to_key(compare))
 
 
+def further_ahead(backups: Mapping[str, Manifest | Summary], newest: str) -> str:
+    """Return the backup of the same node with the most commands, if that is not the newest. Then the node was
+    rolled back, or the newest is that of an unnoticed clone."""
+    own = (name for name, backup in backups.items() if backup.node_id == backups[newest].node_id)
+    same = [name for name in own if backups[name].former_site == backups[newest].former_site]
+    fullest = max(same, key=lambda name: _commands(backups[name]))
+    return fullest if _commands(backups[fullest]) > _commands(backups[newest]) > 0 else ""
+
+
 def is_dated_ahead(backup: Manifest | Summary, now: float) -> bool:
     try:
         return datetime.fromisoformat(backup.began).timestamp() > now + CLOCK_DIFFERENCE_S_MAX

@@ -9,6 +9,7 @@ import msgspec
 from node.operations.backups.backup_format import BackupError
 from node.operations.backups.blob_names import BlobNames
 from node.operations.backups.destination import Destination
+from node.operations.backups.order import further_ahead
 from node.operations.backups.parallel import in_threads
 from node.operations.backups.sites import by_site
 from node.operations.backups.store import StoredBlob
@@ -37,9 +38,9 @@ def prune(target: Destination, keep: int, *, made: str = "", dry_run: bool = Fal
     for backups in by_site(opened).values():
         if made and made not in backups:
             continue
-        complete = 0
+        complete, fuller = 0, further_ahead({name: opened[name] for name in backups}, backups[-1])
         for name in reversed(backups):
-            (kept if complete < keep or name == made else deleted).append(name)
+            (kept if complete < keep or name in (made, fuller) else deleted).append(name)
             complete += not opened[name].missing_count
     skipped = sorted(manifests.keys() - {*kept, *deleted})
     needed = BlobNames()

@@ -23,7 +23,7 @@ from node.operations.backups.backup_format import (
 )
 from node.operations.backups.backup_keys import BackupKey, KeyLost, open_key
 from node.operations.backups.locations import Location
-from node.operations.backups.order import is_dated_ahead, next_position, oldest_first
+from node.operations.backups.order import further_ahead, is_dated_ahead, next_position, oldest_first
 from node.operations.backups.seal import WrongPassphrase
 from node.runtime.tokens import derive
 from storage.space import mib
@@ -96,6 +96,8 @@ def find_backup(
         warn(f"warning: {newest} has the newest data, not {backups[-1].name}; a clock was probably wrong")
     elif newest in described and is_dated_ahead(described[newest], time.time()):
         warn(f"warning: {newest} is dated in the future: its clock was wrong, or that of this machine is")
+    if newest in described and (fuller := further_ahead(described, newest)):
+        warn(f"warning: {fuller} has more data: the node was rolled back, or a clone made {newest}")
     return path / newest
 
 

@@ -16,6 +16,7 @@ from node.operations.backups.order import next_position, oldest_first
 from node.operations.backups.restore import restore
 from node.operations.backups.sites import find_backup
 from node.operations.maintenance.diagnosis import check_backup
+from tests.node.cluster_fixture import running_cluster
 from tests.node.features.copies.test_copies import cloned, evidence
 from tests.node.node_fixture import running
 from tests.node.operations.backups.test_backup import NOW, PASSPHRASE, silent
@@ -98,7 +99,7 @@ async def test_a_site_that_went_back_has_the_newest_backup(tmp_path, way):
     async with running(tmp_path / "site") as node:
         for number in range(20):
             await node.sign_up(f"spam{number}")
-        await backup_of(node, destination)
+        fullest = await backup_of(node, destination)
     if way == "restored":
         shutil.rmtree(data)
         restore(first, data, PASSPHRASE, now=NOW, on_progress=silent, adopts=True)
@@ -106,4 +107,18 @@ async def test_a_site_that_went_back_has_the_newest_backup(tmp_path, way):
         await evidence(node)
         newest = await backup_of(node, destination)
     assert json.loads((newest / MANIFEST).read_text())["position"][0] == 1
-    assert find_backup(destination) == newest
+    warnings, may_be_clone = [], way == "rolled back"
+    assert find_backup(destination, warn=warnings.append) == newest
+    assert any(f"{fullest.name} has more data" in warning for warning in warnings) == may_be_clone
+    run("backup", "prune", destination, *STDIN, "--keep", "1")
+    assert (first.exists(), fullest.exists(), newest.exists()) == (False, may_be_clone, True)
+
+
+@pytest.mark.slow
+async def test_a_current_member_with_fewer_commands_than_a_peer_s_backup_begins_an_era(tmp_path):
+    async with running_cluster(tmp_path, "ab") as (a, b):
+        file = await backup_of(a.node, tmp_path / "backups") / MANIFEST
+        before_rollback = json.loads(file.read_text()) | {"position": [0, 10**6]}
+        file.write_text(json.dumps(before_rollback))
+        newest = await backup_of(b.node, tmp_path / "backups")
+    assert find_backup(tmp_path / "backups") == newest
