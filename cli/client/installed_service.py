@@ -23,7 +23,7 @@ def configured_data(root: Path) -> Path | None:
 
     try:
         folder = tomllib.loads((root / CONFIG).read_text(encoding="utf-8-sig"))["storage"]["data"]
-        return Path(folder) if folder else None
+        return Path(os.path.expanduser(folder)) if folder else None
     except (OSError, ValueError, KeyError, TypeError):
         return None
 
