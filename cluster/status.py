@@ -111,6 +111,7 @@ class NodeReport(msgspec.Struct, frozen=True):
     rows_left: int = 0  # partitions whose rows it has yet to receive or to delete
     row_bytes: int = 0
     is_copied: bool = False  # its data directory is, and it has yet to decide whether the whole site is
+    holds_mark: bool = False  # it has replaced its mark in the bucket since its start
 
 
 class Seen(msgspec.Struct, frozen=True):

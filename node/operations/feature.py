@@ -116,6 +116,7 @@ def install(app: App, listening: PeerListener | None, start_check: StartCheck) -
     app.starts[:0] = snapshot_sender.run, cluster_admin.run, member.run  # features need their peers
     app.tasks += rebalancer.run, copy_restorer.run, reachability.run, shard_watch.run, comparison.run
     app.tasks.append(partial(departure.run, member.leave, router.confirm_everywhere))
+    node.get(Copies).majority_holds_marks = partial(copy_verdict.majority_holds_marks, node)
     app.run(copy_verdict.decide, node)
     app.run(copy_verdict.alert_admins, node)
     backups = BackupRunner(node)

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from cluster.members import lineages, meta
 from cluster.members.meta_rows import SETTINGS, SettingKey
 from cluster.partition.keys import META_PARTITION
+from node.features.copies.reads import COPY
 from node.runtime.database import Database
 from node.runtime.logs import get_logger
 from node.runtime.supervision import supervised
@@ -18,12 +19,13 @@ from storage import origin
 
 log = get_logger("node")
 
-COPY: Final = "copy"  # a setting of the meta group: the copy's random name, and the evidence
-ADOPTION: Final = "copy.adopted"  # another one: a random name of the last adoption, and the copy's
+ADOPTION: Final = "copy.adopted"  # a setting like COPY: a random name of the last adoption, and the copy's
 PAUSED: Final = (
     "It sends no mail, push messages, webhooks, activities or purges, and deletes nothing of the original"
 )
 ADVICE: Final = "if the original will never run again, run `heliograph node adopt`"
+DOUBT: Final = "this node was not stopped cleanly, and may be a snapshot of a running one"
+DOUBT_ADVICE: Final = "if no other copy of the site runs, `heliograph node adopt` ends the wait"
 
 Arguments = TypeVarTuple("Arguments")
 
@@ -45,6 +47,9 @@ class Copies:
         self.changed = trio.Event()  # replaced after each change
         self.roll_call_ended = trio.Event()  # or has taken too long; a node with a bucket replaces it
         self.roll_call_ended.set()
+        self.is_roll_call_overdue = False
+        self.holds_mark = False  # this node has replaced its mark in the bucket since its start
+        self.majority_holds_marks: Callable[[], Awaitable[bool]]  # set by the services that know the peers
         self._database = database
         self._data = data
         self._awaits_bucket = False

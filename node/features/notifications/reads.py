@@ -12,6 +12,7 @@ from itertools import islice
 from typing import Any, Final, Literal, NamedTuple, TypeVar, cast, get_args
 
 from node.features.archives.commands import ARCHIVE_NEWS
+from node.features.copies.reads import is_copy
 from node.features.moderation.decision_commands import NOTICES
 from node.features.moderation.notices import Notice
 from node.features.moderation.removal_commands import REMOVALS, Removal
@@ -180,6 +181,8 @@ def without_repeated(entries: Iterable[T], notification: Callable[[T], Notificat
 def is_shown(rows: Reader, user: int, notification: Notification) -> Notification | None:
     """Return the notification with its present text; None if the reader may not see its post or comment any
     more. The caller has checked the user who acted."""
+    if notification.kind == "site_is_copy" and not is_copy(rows):
+        return None
     if notification.kind in ABOUT_COMMENTS and notification.subject:
         comment = COMMENTS.get(rows, CommentKey(notification.post, notification.subject))
         if comment is None:

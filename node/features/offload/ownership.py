@@ -30,7 +30,7 @@ from cluster.replication.waiters import Postponed
 from node.blobs.services import BlobServices
 from node.buckets.errors import BucketError
 from node.buckets.retries import patiently
-from node.features.copies.state import Copies
+from node.features.copies.state import DOUBT, DOUBT_ADVICE, Copies
 from node.features.offload.roll_call import RollCall, read_text
 from node.features.offload.rules import OffloadRules
 from node.runtime.logs import get_logger
@@ -71,6 +71,7 @@ class Ownership:
         self._searched: set[int] = set()
         self._trusted_until = -math.inf
         self._roll_calls = {number: RollCall(store, number, self._roll_call_name) for number in store.buckets}
+        self._adoption_at_start = self._copies.standing().adoption
         self._copies.await_bucket(True)
         self._copies.roll_call_ended = trio.Event()
 
@@ -98,6 +99,9 @@ class Ownership:
         await trio.sleep(FIRST_CHECK_S_MAX)
         self._copies.await_bucket(False)
         self._copies.roll_call_ended.set()
+        if self.waits_long:
+            await trio.sleep(EARLIER_ROLL_CALL_TIMEOUT_S)
+        self._copies.is_roll_call_overdue = self._copies.origin.may_be_snapshot
 
     async def _until_ready(self) -> None:
         while self._copies.origin.pending or not self._node.database.ready:
@@ -126,6 +130,7 @@ class Ownership:
         self._trusted_until = -math.inf
         await copies.note(may_be_snapshot=False, answers=True)
         copies.roll_call_ended.set()
+        copies.is_roll_call_overdue = False
 
     async def _poll(self) -> bool:
         """Return whether the roll call has a result."""
@@ -164,11 +169,7 @@ class Ownership:
             return
         reason = str(self._store.last_error or "")
         if copies.origin.may_be_snapshot:
-            reason = (
-                f"this node was not stopped cleanly, and may be a snapshot of a running one "
-                f"({reason or 'the roll call has not ended'}). "
-                "If it is not, run `heliograph node adopt`"
-            )
+            reason = "; ".join(filter(None, (DOUBT, reason, DOUBT_ADVICE)))
         reason = reason or "too few nodes are reachable"
         raise Refused("unavailable", f"it is unknown whether the bucket belongs to this site: {reason}")
 
@@ -183,11 +184,12 @@ class Ownership:
             if not (renews or searches) and trio.current_time() < self._trusted_until:
                 return True
             try:
-                # Peers refuse the copy of a single member, which must leave the member's mark alone.
+                # A copy of a single member that the peers refuse must leave the member's mark alone.
                 await self._node.database.require_current(META_PARTITION)
                 adoption = self._copies.standing().adoption
                 is_adopted = adoption != self._copies.origin.adoption
-                if is_adopted and self._copies.origin.may_be_snapshot and not self._copies.standing().copy:
+                # An earlier adoption may be that of the original, just before the snapshot was made.
+                if adoption != self._adoption_at_start and self._copies.origin.may_be_snapshot:
                     await self._copies.note(may_be_snapshot=False)
                 results = [await self._check_bucket(it, renews, is_adopted) for it in self._store.buckets]
                 if is_adopted and all(results):
@@ -208,6 +210,8 @@ class Ownership:
         mark = await patiently(partial(self._store.call, number, partial(self._read, bucket)))
         # One bucket may have two URLs, so the marks of all count.
         is_own = any(mark in marks for marks in copies.origin.marks.values())
+        if mark and not (is_adopted or is_own or copies.holds_mark) and await copies.majority_holds_marks():
+            is_own = True  # only this member was set back, and its peers have accepted it
         if not (is_adopted or is_own or (not mark and await self._is_unused(number))):
             await self._give_way(number)
             return False
@@ -233,6 +237,7 @@ class Ownership:
         others = set(await self._marks(number) if is_adopted else ()) - members
         for name in {self._name, *others}:
             await self._store.call(number, partial(bucket.put, name, new.encode()))
+        self._copies.holds_mark = True
         return True
 
     def _read(self, bucket: "Bucket") -> str:

@@ -10,6 +10,7 @@ from cluster.members import meta_rows
 from cluster.partition.commands import Refused
 from cluster.partition.keys import META_PARTITION
 from cluster.replication.waiters import Postponed
+from cluster.status import NodeReport
 from node.features.copies.state import Copies
 from node.features.notifications.admin_alerts import AdminAlerts
 from node.operations.admin.cluster_admin import ClusterAdmin
@@ -53,15 +54,27 @@ async def alert_admins(node: Node) -> None:
             await database.visible(META_PARTITION)
 
 
-async def _step(node: Node, copies: Copies) -> None:
-    if copies.origin.pending == origin.ADOPTED:
-        return await copies.adopt()
+async def majority_holds_marks(node: Node) -> bool:
+    """Return whether the cluster is the original, whatever this node's own mark in the bucket says."""
+    voters, members = await _voters(node)
+    return 2 * sum(voter.holds_mark for voter in voters) > members
+
+
+async def _voters(node: Node) -> tuple[list[NodeReport], int]:
+    """Return the reports of the reachable members without edge nodes, and the number of all of them."""
     with node.database.read() as rows:
         members = meta_rows.members(rows).keys() - meta_rows.edges(rows) or {node.directory.node_id}
     reports = (await node.get(ClusterAdmin).overview()).reports
     voters = [it for name, it in reports.items() if bytes.fromhex(name) in members and not it.rebuilding]
+    return voters, len(members)
+
+
+async def _step(node: Node, copies: Copies) -> None:
+    if copies.origin.pending == origin.ADOPTED:
+        return await copies.adopt()
+    voters, members = await _voters(node)
     await node.database.require_current(META_PARTITION)  # a voter that knows the verdict has stored it
     if not all(voter.is_copied for voter in voters):
         await copies.settle()
-    elif 2 * len(voters) > len(members) and copies.origin.pending:
+    elif 2 * len(voters) > members and copies.origin.pending:
         await copies.become_copy(copies.origin.pending)

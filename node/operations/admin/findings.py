@@ -10,7 +10,7 @@ from typing import Final
 from urllib.parse import urlsplit
 
 from cluster.clock import now_ms
-from node.features.copies.state import PAUSED, Copies
+from node.features.copies.state import DOUBT, DOUBT_ADVICE, PAUSED, Copies
 from node.features.discovery.index import DiscoveryIndex
 from node.features.mail.sender import Sender
 from node.features.sign_up.invitations import SiteInvitations, setup_url
@@ -68,6 +68,9 @@ def find_problems(node: Node, rows: Reader) -> tuple[Finding, ...]:
     if evidence := node.get(Copies).evidence:
         observation = f"this site is a copy: {evidence}. {PAUSED}"
         results.insert(0, diagnosis.problem("copy", observation, node.get(Copies).advice))
+    if node.get(Copies).is_roll_call_overdue:
+        observation = f"deletions in the bucket wait for a roll call: {DOUBT}"
+        results.append(diagnosis.problem("snapshot", observation, DOUBT_ADVICE))
     results += [
         diagnosis.unreadable_file(setting, str(path), deployment)
         for setting, path in named_files(node.settings).items()

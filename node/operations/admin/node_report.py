@@ -73,6 +73,7 @@ def complete_report(
         differences=comparison.describe(),
         bucket=bucket(),
         is_copied=bool(copies.origin.pending),
+        holds_mark=copies.holds_mark,
         is_drained=departure.is_drained(),
         rows_left=keeper.left_to_move(),
         absent=tuple(sorted(engine.holdings.absent)),

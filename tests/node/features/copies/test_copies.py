@@ -97,6 +97,8 @@ async def test_the_admins_of_a_copy_get_a_notification_and_no_outdated_mail(tmp_
                 page = (await visitor.get("/notifications")).text
                 assert "sends no mail" in page and "heliograph node adopt" in page
             assert not await waiting_mails(node)
+            await adopt(node.data)
+            assert "site_is_copy" not in await news(ada)  # so it is not pushed either
 
 
 @pytest.mark.slow

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 from node.features.offload import ownership
 from storage import origin
 from tests.buckets import error
+from tests.node.cluster_fixture import ready, running_cluster
 from tests.node.features.copies.test_copies import adopt, evidence
 from tests.node.features.mail.test_api import ADDRESS
 from tests.node.features.offload.test_offload import AT_ONCE, files, names, path_of, sweep, until
@@ -16,6 +17,7 @@ from tests.node.features.offload.test_offload import store as store
 from tests.node.features.sign_in.test_second_factors_api import PATH
 from tests.node.mail_server import mail_server
 from tests.node.node_fixture import picture, running
+from tests.node.test_cluster import stopped, well
 
 pytestmark = pytest.mark.slow
 NEVER = 10**6
@@ -136,3 +138,39 @@ async def test_after_a_crash_mail_is_sent_at_once_and_deleting_resumes(
                 await adopt(node.data)
             await sweep(node)
             assert not names(store) and await evidence(node) == ""
+
+
+async def test_a_snapshot_from_just_after_an_adoption_is_a_copy_too(tmp_path, start):
+    await posted(start, tmp_path / "site")
+    async with start(tmp_path / "site") as node:
+        await adopt(node.data)
+    site = with_snapshot(start, tmp_path / "site", adoption="")
+    async with site as (live, snapshot), start(snapshot) as clone:
+        for node in (clone, live):
+            await sweep(node)
+        assert await evidence(clone) and not await evidence(live)
+
+
+async def test_the_doctor_names_a_roll_call_that_cannot_end(tmp_path, store, start, monkeypatch):
+    await posted(start, tmp_path / "site")
+    (tmp_path / "site/stopped").unlink()
+    monkeypatch.setattr(ownership, "FIRST_CHECK_S_MAX", 0)
+    store.fault = lambda request: error(507, "Full") if request.method == "PUT" else None
+    async with start(tmp_path / "site") as node:
+        assert "wait for a roll call" in (await node.admin.get("/v1/admin/diagnosis")).text
+        await adopt(node.data)
+        await sweep(node)
+
+
+async def test_one_member_with_an_old_mark_makes_no_copy_of_its_cluster(tmp_path, store):
+    async with running_cluster(tmp_path, "abc", *store.flags) as (a, b, c):
+        await well(a, 3)
+        for member in (a, b, c):
+            await sweep(member.node)
+        await stopped(c)
+        origin.save(c.data, replace(origin.load(c.data), marks={1: ("outdated",)}))
+        async with running(c.data, *store.flags) as node:
+            await ready(node)
+            for _ in range(2):
+                await sweep(node)
+            assert await evidence(node) == "" == await evidence(a.node)
