@@ -29,6 +29,7 @@ from node.social import records
 from node.social.feature_levels import Level
 from node.social.findings import Review
 from node.social.hashtags import hashtags
+from node.social.hiding import REVIEW
 from node.social.keys import PostKey
 from node.social.mentions import MENTIONS_MAX
 from node.social.newcomers import COMMENTS, POSTS
@@ -129,13 +130,15 @@ async def edit_post(
 
 
 async def _changes_what_moderators_judge(caller: Caller, edit: EditPost) -> bool:
-    """Return whether the edit adds a photo, or a text that a moderator must read."""
+    """Return whether the edit adds a photo, or a text that a moderator must read, to a held post."""
     node, partition = caller.node, partition_of(edit.post)
     if (edit.media is None and edit.review is None) or partition >= node.partitions:
         return False
     await node.database.require_current(partition)
     with node.database.read() as rows:
         post = require_own_post(rows, edit.post, caller.user)
+    if post.more is None or post.more.hidden != REVIEW:
+        return False
     alts = {entry.media: entry.alt for entry in post.media}
     old_texts = {post.caption, post.location, *alts.values()}
     new_texts = {edit.caption, edit.location, *dict(edit.alts).values()} - old_texts

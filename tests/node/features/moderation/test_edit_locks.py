@@ -53,3 +53,17 @@ async def test_an_approval_covers_no_photo_or_checked_text_that_came_later(node)
     await node.settled()
     for target, body in edits:
         await ada.call("PATCH", target, json=body)
+
+
+async def test_a_report_alone_locks_no_new_photo_or_text(node):
+    ada, ben = await node.sign_up("ada"), await node.sign_up("ben")
+    words = {"words": [{"entry": "casino"}]}
+    (await node.admin.post("/v1/admin/forbidden-words", json=words)).raise_for_status()
+    post, other = await ada.post_photo(), await ada.post_photo()
+    for kind, subject in (("post", post["id"]), ("user", post["user"]["id"])):
+        await ben.call("POST", "/v1/reports", json={"kind": kind, "id": subject, "category": "spam"})
+    await node.settled()
+    path, media = f"/v1/posts/{post['id']}", [post["media"][0]["id"], other["media"][0]["id"]]
+    assert len((await ada.call("PATCH", path, json={"media_ids": media}))["media"]) == 2
+    await ada.call("PATCH", path, json={"caption": "The old casino"})
+    await ada.call("PATCH", "/v1/users/me", json={"bio": "The old casino"})
