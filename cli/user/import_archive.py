@@ -80,7 +80,12 @@ NOTES: Final = {
 }
 IN_DOUBT: Final = (
     "it is unknown who could see some posts or albums, so only you will. Are all parts of the archive named "
-    "and intact? Publish the drafts later, or stop now and add --visibility everybody"
+    "and intact? Publish a draft with `heliograph edit POST --publish`. Or delete the drafts, and import "
+    "again with an intact archive or with --visibility everybody"
+)
+OLDER_NODE: Final = (
+    "this node runs an older release, which cannot check who could see the posts. Look at your profile and "
+    "your drafts after the import"
 )
 SETTINGS: Final = {
     "private": "your account is private now, because not everybody could see the old one",
@@ -129,6 +134,8 @@ def import_files(
             raise Failure(f"there are no posts in these files. {_hint(files)}")
         if plan.unknown_audience and not as_json:
             note(IN_DOUBT)
+        if plan.older_node and not as_json:
+            note(OLDER_NODE)
         settings = _take_settings(api, plan)
         run = Import(api, plan, bar)
         for archive in archives:
@@ -558,6 +565,7 @@ def _print(
                 "profile": profile,
                 "settings": settings,
                 "unknown_audience": plan.unknown_audience,
+                "older_node": plan.older_node,
                 "collections": collections,
                 "items": items,
             }

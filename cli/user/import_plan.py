@@ -1,13 +1,13 @@
 """What `heliograph import` finds in the documents of archives.
 
-The node reads the items of a document and returns posts (`node/features/imports/api.py`). Here is only what
-every format needs: finding documents, and sending their items in batches.
+The node reads the items of a document and returns posts (`node/features/imports/api.py`). This module finds
+the documents, sends their items in batches, and makes drafts if one that limits the audience is damaged.
 """
 
 import re
 from collections.abc import Iterator
 from functools import cache
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 import msgspec
 
@@ -28,6 +28,36 @@ WINDOWS: Final = "cp1252"  # the encoding of texts that are not in UTF-8 and hav
 UNKNOWN_AUDIENCE: Final = "unknown_audience"  # a note
 TOP: Final = ""  # the document is the list
 WHOLE: Final = "."  # the document is the only item
+
+
+class AudienceFiles(NamedTuple):
+    """Patterns for the documents on which the audience of posts depends."""
+
+    posts: str
+    limits: str  # none of these may be unreadable
+    privacy: str  # replaces `privacy_of`, which nodes of older releases lack
+    only_followers: bool = False  # other posts do not need `privacy`
+
+
+ACTOR: Final = r"(^|/)(actor|account)\.json$"
+INSTAGRAM_PROFILE: Final = r"^(?!(.*/)?threads/[^/]*$)(.*/)?personal_information\.(json|html)$"
+# Clients have this table because it must also work with older nodes; keep `import_plan.js` the same. The
+# first match applies.
+AUDIENCE_FILES: Final = (
+    AudienceFiles(
+        r"(^|/)(posts/[0-9]+|data/(albums|highlights|pinned))\.json$",
+        r"(^|/)data/(blocks|account_settings)\.json$",
+        r"(^|/)heliograph\.json$",
+    ),
+    AudienceFiles(r"(^|/)(outbox|(pixelfed|api)-statuses)[^/]*\.json$", ACTOR, ACTOR, only_followers=True),
+    AudienceFiles(r"(^|/)media\.json$", "", r"(^|/)profile\.json$"),
+    AudienceFiles(
+        r"(^|/)posts\.json$",
+        r"(^|/)(stories|archived_posts|other_content)(_[0-9]+)?\.json$",
+        INSTAGRAM_PROFILE,
+    ),
+    AudienceFiles("", "", INSTAGRAM_PROFILE),
+)
 
 
 class Document(msgspec.Struct, frozen=True):
@@ -173,7 +203,6 @@ class Answer(msgspec.Struct, frozen=True):
     collections: tuple[dict[str, Any], ...] = ()
     states_privacy: bool | None = None  # None from nodes of older releases
     if_known: IfKnown | None = None
-    is_unchecked: bool = False  # set by this client: it has drafts because such a node has answered
 
 
 class Plan:
@@ -192,14 +221,33 @@ class Plan:
         self.other_service = ""  # whose archive this seems to be, if it cannot be imported
         self.unknown_audience = False  # something is hidden because nothing says who saw it
         self.knows_privacy: dict[str, bool] = {}  # of the account, by its network
+        self.older_node = False  # it cannot check whether the archive says who saw the posts
+        self.has_items: list[tuple[str, bool]] = []  # for the path of each document
         self._by_file: dict[str, FoundPost] = {}
 
-    def add(self, answer: Answer) -> None:
-        """Call this when all documents are read."""
+    def checked(self, path: str, answer: Answer, *, restores: bool) -> Answer:
+        """Return the answer for a person who chose no audience. Call this when all documents are read."""
         if (wider := answer.if_known) and self._knows(wider):
             answer = msgspec.structs.replace(answer, posts=wider.posts, collections=wider.collections)
-        elif answer.is_unchecked or (wider and wider.collections):
+        elif wider and wider.collections:
             self.unknown_audience = True
+        if not (answer.posts or answer.collections):
+            return answer
+        files = next(files for files in AUDIENCE_FILES if _pattern(files.posts).search(path))
+        is_damaged, is_missing = self._is_damaged(files.limits), False
+        if answer.states_privacy is None:
+            self.older_node = True
+            if not restores:  # such a node does not read whether the account was private
+                return _as_drafts(answer, ["draft"])
+            readable = {has for name, has in self.has_items if _pattern(files.privacy).search(name)}
+            is_missing = readable != {True}
+        if not (is_damaged or is_missing):
+            return answer
+        self.unknown_audience |= bool(answer.collections)
+        only_followers = files.only_followers and not is_damaged
+        return _as_drafts(answer, ["draft", UNKNOWN_AUDIENCE], only_followers=only_followers)
+
+    def add(self, answer: Answer) -> None:
         for post in answer.posts:
             self._add_post(post)
         self.skipped += answer.skipped
@@ -214,9 +262,10 @@ class Plan:
             mine.picture = mine.picture or theirs.picture
 
     def _knows(self, wider: IfKnown) -> bool:
-        pattern = wider.unless_damaged
-        is_damaged = pattern and any(_pattern(pattern).search(name) for name, _ in self.damaged)
-        return self.knows_privacy.get(wider.privacy_of, False) and not is_damaged
+        return self.knows_privacy.get(wider.privacy_of, False) and not self._is_damaged(wider.unless_damaged)
+
+    def _is_damaged(self, pattern: str) -> bool:
+        return bool(pattern) and any(_pattern(pattern).search(name) for name, _ in self.damaged)
 
     def _add_post(self, post: FoundPost) -> None:
         """An archive may describe a post in several documents, not all of them with its texts. If one of them
@@ -239,6 +288,21 @@ class Plan:
             known.notes += ["draft", *{UNKNOWN_AUDIENCE}.intersection(post.notes)]
 
 
+def _as_drafts(answer: Answer, notes: list[str], *, only_followers: bool = False) -> Answer:
+    """Turn the posts into drafts, and return the answer with private albums and no other collections."""
+    for post in answer.posts:
+        if not only_followers or post.audience == "followers":
+            post.draft, post.draft_without_audience, post.publish_at = True, False, None
+            post.notes = list(dict.fromkeys(post.notes + notes))
+    albums = (album | {"audience": "me"} for album in answer.collections if album["kind"] == "album")
+    return msgspec.structs.replace(answer, collections=tuple(albums))
+
+
+def _has_items(document: Document, items: list[bytes]) -> bool:
+    """Return whether a profile has items. One in HTML counts only if its table is complete."""
+    return bool(items) and (not document.is_text or b"</table" in items[-1])
+
+
 def read_plan(api: ApiClient, archives: list[Archive], visibility: str | None) -> Plan:
     """Find the posts of all archives. `visibility` is None unless the person chose it. Raises Failure."""
     known = api.call("GET", "/v1/imports/documents", Documents)
@@ -247,7 +311,7 @@ def read_plan(api: ApiClient, archives: list[Archive], visibility: str | None) -
     plan.fetches = known.fetches
     options: dict[str, Any] = {"visibility": visibility} if visibility else {}
     options |= {"restores": True} if known.restores else {}
-    answers: list[Answer] = []
+    answers: list[tuple[str, Answer]] = []
     for archive in archives:
         for member in archive.members():
             fitting = [document for document in documents if _pattern(document.pattern).search(member.name)]
@@ -273,9 +337,10 @@ def read_plan(api: ApiClient, archives: list[Archive], visibility: str | None) -
             is_stated = any(answer.states_privacy for answer in of_member)
             for network in filter(None, (document.privacy_of for document in fitting)):
                 plan.knows_privacy[network] = plan.knows_privacy.get(network, True) and is_stated
-            answers += of_member
-    for answer in answers:
-        plan.add(answer)
+            plan.has_items.append((member.name, any(_has_items(*candidate) for candidate in candidates)))
+            answers += [(member.name, answer) for answer in of_member]
+    for path, answer in answers:
+        plan.add(answer if visibility else plan.checked(path, answer, restores=known.restores))
     for post in plan.posts.values():
         post.choices |= plan.changes.get(post.source_id or "", {})
     return plan
@@ -372,17 +437,7 @@ def _planned(
         headers={"Content-Type": "application/json"},
     )  # fmt: skip
     if answer.is_success:
-        planned = msgspec.json.decode(answer.content, type=Answer)
-        if (
-            planned.states_privacy is None
-            and "visibility" not in options
-            and (planned.posts or planned.collections)
-        ):
-            # A node of an older release takes an unknown audience for everybody.
-            for drafts in _planned(api, path, document, items, options | {"visibility": "me"}):
-                yield msgspec.structs.replace(drafts, is_unchecked=True)
-        else:
-            yield planned
+        yield msgspec.json.decode(answer.content, type=Answer)
     elif answer.status_code not in BAD_ITEMS:
         raise failure(answer.status_code, answer.content)
     elif len(items) == 1:

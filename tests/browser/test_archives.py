@@ -14,7 +14,7 @@ from tests.browser import archive_samples
 from tests.browser.api_users import Newcomers
 from tests.cli.live import running
 from tests.cli.user.test_imports import packed
-from tests.node.features.imports.test_unknown_audiences import PHOTO, UNKNOWN, index
+from tests.node.features.imports.test_unknown_audiences import KNOWN, PHOTO, UNKNOWN, index
 
 pytestmark = pytest.mark.no_service_worker
 
@@ -164,10 +164,27 @@ def test_a_private_account_comes_back_with_its_crop_switches_pin_and_album(visit
     assert (album["audience"], album["photo_count"]) == ("me", 1)
 
 
-@pytest.mark.parametrize("case", ["missing", "one of two", "archived posts cut"])
+@pytest.mark.parametrize("case", ["missing", "one of two", "archived posts cut", "actor cut", "blocks cut"])
 def test_the_preselected_audience_makes_drafts_if_the_old_one_is_unknown(visit, people, tmp_path, case):
     ada, archive = people("ada"), packed(tmp_path / "a.zip", UNKNOWN[case] | {PHOTO: landscape(1)})
     with visit() as browser:
         report = imported(browser, ada, archive)
     assert "say who could see it" in report and "from your drafts" in report
     assert (posts_of(ada), len(ada.call("GET", "/v1/drafts")["posts"])) == ([], 1)
+
+
+@pytest.mark.parametrize("is_older", [False, True])
+@pytest.mark.parametrize("case", ["threads", "only threads", "html", "html cut", "outbox"])
+def test_only_the_real_privacy_file_decides_with_any_node(visit, people, tmp_path, case, is_older):
+    def released(route):
+        plan = route.fetch(post_data=route.request.post_data_json | {"visibility": "everybody"}).json()
+        del plan["states_privacy"]
+        route.fulfill(json=plan)
+
+    ada, archive = people("ada"), packed(tmp_path / "a.zip", (UNKNOWN | KNOWN)[case] | {PHOTO: landscape(1)})
+    with visit() as browser:
+        if is_older:
+            browser.context.route("**/v1/imports/plan", released)
+        report = imported(browser, ada, archive)
+    assert "1 post imported" in report and ("older release" in report) == is_older
+    assert bool(ada.call("GET", "/v1/drafts")["posts"]) == ("damaged" in report) == (case in UNKNOWN)

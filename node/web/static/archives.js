@@ -306,6 +306,7 @@ class ArchiveImport extends HTMLElement {
       if (!plan.posts.size && !plan.skipped.length && !plan.people.length && !plan.settings.size) {
         throw new Told(plan.otherService ? t("archives_other_service", { name: plan.otherService }) : t("archives_nothing"));
       }
+      if (plan.olderNode) this.report.append(h("p", {}, t("archives_older_node")));
       if (plan.unknownAudience) this.report.append(h("p", {}, t("archives_unknown_audience")));
       for (const name of await takeSettings(plan, stopping.signal)) this.report.append(h("p", {}, t(`archives_settings_${name}`)));
       run = new Import(plan, stopping.signal, (done, total) => {

@@ -12,6 +12,16 @@ const WHOLE = "."; // the document is the only item
 const UNKNOWN_AUDIENCE = "unknown_audience"; // a note
 const BAD_ITEMS = [400, 413, 422];
 const ITEM_LETTERS = 400000; // with fields that are only wanted
+const ACTOR = /(^|\/)(actor|account)\.json$/;
+const INSTAGRAM_PROFILE = /^(?!(.*\/)?threads\/[^/]*$)(.*\/)?personal_information\.(json|html)$/;
+// The documents on which the audience of posts depends. cli/user/import_plan.py has the same table, and explains it.
+const AUDIENCE_FILES = [
+  { posts: /(^|\/)(posts\/[0-9]+|data\/(albums|highlights|pinned))\.json$/, limits: /(^|\/)data\/(blocks|account_settings)\.json$/, privacy: /(^|\/)heliograph\.json$/ },
+  { posts: /(^|\/)(outbox|(pixelfed|api)-statuses)[^/]*\.json$/, limits: ACTOR, privacy: ACTOR, onlyFollowers: true },
+  { posts: /(^|\/)media\.json$/, privacy: /(^|\/)profile\.json$/ },
+  { posts: /(^|\/)posts\.json$/, limits: /(^|\/)(stories|archived_posts|other_content)(_[0-9]+)?\.json$/, privacy: INSTAGRAM_PROFILE },
+  { posts: /^/, privacy: INSTAGRAM_PROFILE },
+];
 
 /** All posts of these archives by their keys, with what was left out, people, the profile, settings and collections. */
 export async function readPlan(files, visibility, signal) {
@@ -20,6 +30,7 @@ export async function readPlan(files, visibility, signal) {
   const options = { ...(visibility && { visibility }), ...(restores && { restores }) }; // nodes of older releases refuse `restores`
   const answers = [];
   const damaged = [];
+  const hasItems = []; // for the path of each document; a profile in HTML counts only if its table is complete
   const knowsPrivacy = {}; // of the account, by its network
   for (const file of files) {
     for await (const member of members(file)) {
@@ -30,6 +41,7 @@ export async function readPlan(files, visibility, signal) {
       const first = answers.length;
       for (const [document, items] of await listsOf(member, fitting)) {
         if (!items) damaged.push(member.name);
+        hasItems.push([member.name, items?.length && (!document.is_text || items.at(-1).includes("</table"))]);
         for (const batch of batches(items ?? [])) answers.push(...(await planned(member.name, document, batch, options, signal)));
       }
       const isStated = answers.slice(first).some((answer) => answer.states_privacy);
@@ -40,11 +52,33 @@ export async function readPlan(files, visibility, signal) {
   for (const { if_known: wider, ...answer } of answers) {
     const isDamaged = wider?.unless_damaged && damaged.some((name) => new RegExp(wider.unless_damaged).test(name));
     if (wider && knowsPrivacy[wider.privacy_of] && !isDamaged) Object.assign(answer, wider);
-    else if (answer.isUnchecked || wider?.collections.length) plan.unknownAudience = true;
+    else if (wider?.collections.length) plan.unknownAudience = true;
+    if (!visibility && (answer.posts?.length || answer.collections?.length)) checkAudience(plan, answer, { damaged, hasItems, restores });
     add(plan, answer);
   }
   for (const post of plan.posts.values()) if (plan.changes.has(post.source_id)) Object.assign(post.choices, plan.changes.get(post.source_id));
   return plan;
+}
+
+/** Makes drafts if a document that limits the audience is damaged, or is missing and the node cannot notice that. */
+function checkAudience(plan, answer, { damaged, hasItems, restores }) {
+  const { limits, privacy, onlyFollowers } = AUDIENCE_FILES.find(({ posts }) => posts.test(answer.path));
+  const isDamaged = damaged.some((name) => limits?.test(name));
+  const isOlder = !("states_privacy" in answer);
+  const profiles = hasItems.filter(([name]) => privacy.test(name));
+  plan.olderNode ||= isOlder;
+  if (isOlder && !restores) makeDrafts(answer, ["draft"]); // such a node does not read whether the account was private
+  else if (isDamaged || (isOlder && !(profiles.length && profiles.every(([, has]) => has)))) {
+    plan.unknownAudience ||= answer.collections?.length > 0;
+    makeDrafts(answer, ["draft", UNKNOWN_AUDIENCE], onlyFollowers && !isDamaged);
+  }
+}
+
+function makeDrafts(answer, notes, onlyFollowers) {
+  for (const post of answer.posts.filter(({ audience }) => !onlyFollowers || audience === "followers")) {
+    Object.assign(post, { draft: true, draft_without_audience: false, publish_at: null, notes: [...new Set([...post.notes, ...notes])] });
+  }
+  answer.collections = answer.collections?.filter(({ kind }) => kind === "album").map((album) => ({ ...album, audience: "me" }));
 }
 
 /** Pairs of a document and its items; null instead of items if they cannot be read. */
@@ -110,10 +144,7 @@ function* batches(items) {
 async function planned(path, document, items, options, signal) {
   const body = { path: path.slice(-PATH_MAX), list: document.list, items, ...options };
   try {
-    const answer = await call("POST", "/v1/imports/plan", { body, signal });
-    if ("states_privacy" in answer || options.visibility || !(answer.posts.length || answer.collections?.length)) return [answer];
-    // A node of an older release takes an unknown audience for everybody.
-    return [{ ...(await call("POST", "/v1/imports/plan", { body: { ...body, visibility: "me" }, signal })), isUnchecked: true }];
+    return [{ ...(await call("POST", "/v1/imports/plan", { body, signal })), path }];
   } catch (error) {
     if (!(error instanceof Refused) || !BAD_ITEMS.includes(error.status)) throw error;
     if (items.length === 1) return [{ skipped: [{ name: path, reason: "unreadable" }] }];

@@ -57,6 +57,8 @@ _INSTAGRAM: Final = (
 _INSTAGRAM_HTML: Final = (  # not posts.html, which describes the same posts again
     r"(^|(^|/)(content|media)/)(posts_[0-9]+|(reels|stories|archived_posts|igtv_videos)(_[0-9]+)?)\.html$"
 )
+# The file of this name in `threads` describes another account.
+_INSTAGRAM_PROFILE: Final = r"^(?!(.*/)?threads/[^/]*$)(.*/)?personal_information"
 _OLD_INSTAGRAM: Final = r"(^|/)media\.json$"
 _SETTINGS: Final = r"(^|/)data/(settings|account|reading|(account|tag|message)_settings)\.json$"
 
@@ -81,11 +83,9 @@ READERS: Final[dict[Document, Read]] = {
     Document(_INSTAGRAM, "ig_archived_post_media"): instagram.posts,
     Document(_INSTAGRAM, "ig_igtv_media"): instagram.posts,
     Document(_INSTAGRAM, "ig_other_media"): instagram.posts,
+    Document(rf"{_INSTAGRAM_PROFILE}\.json$", "profile_user", privacy_of=instagram.SOURCE): instagram.profile,
     Document(
-        r"(^|/)personal_information\.json$", "profile_user", privacy_of=instagram.SOURCE
-    ): instagram.profile,
-    Document(
-        r"(^|/)personal_information\.html$", LIST, is_text=True, separator="<tr", privacy_of=instagram.SOURCE
+        rf"{_INSTAGRAM_PROFILE}\.html$", LIST, is_text=True, separator="<tr", privacy_of=instagram.SOURCE
     ): instagram_html.privacy,
     Document(r"(^|/)profile_photos\.json$", "ig_profile_picture"): instagram.profile_photos,
     Document(_OLD_INSTAGRAM, "photos"): instagram.old_media,

@@ -4,10 +4,9 @@ import json
 from itertools import count
 
 import httpx
-import msgspec
 import pytest
 
-from node.features.imports import api
+from cli.user import import_plan
 from tests.cli.live import Person, running
 from tests.cli.user.test_imports import packed
 from tests.node.features.imports.test_api import item, planned
@@ -52,7 +51,19 @@ def statuses(**fields):
     return {"pixelfed-statuses.json": [status | fields]}
 
 
+THREADS = {
+    f"your_instagram_activity/threads/{JSON}": {
+        "text_post_app_text_post_app_profile": profile("False")[JSON]["profile_user"]
+    }
+}
+OWN = own(audience="everyone", private=False) | index(private=False)
 UNKNOWN = {
+    "only threads": INSTAGRAM | THREADS,
+    "html only threads": PAGES | {f"threads/{HTML}": row("Falsch")[HTML]},
+    "actor cut": outbox(to=PUBLIC) | {"actor.json": b'{"manuallyApprovesFollowers":true'},
+    "account cut": statuses(visibility="public") | {"account.json": b'{"pre'},
+    "blocks cut": OWN | {"data/blocks.json": b'[{"username":"x'},
+    "settings cut": OWN | {"data/account_settings.json": b'[{"federates":false'},
     "missing": INSTAGRAM,
     "cut": INSTAGRAM | {JSON: json.dumps(profile("True")[JSON]).encode()[:-9]},
     "empty": INSTAGRAM | {JSON: b""},
@@ -79,6 +90,8 @@ UNKNOWN = {
     "followers without account": statuses(visibility="private"),
 }
 KNOWN = {
+    "threads": INSTAGRAM | profile("False") | THREADS,
+    "html threads": PAGES | row("Falsch") | {f"threads/{HTML}": row("Wahr")[HTML]},
     "public": INSTAGRAM | profile("False"),
     "private": INSTAGRAM | profile("True"),
     "russian": INSTAGRAM | profile(mojibake("Нет"), "Закрытый аккаунт"),
@@ -127,29 +140,66 @@ def test_a_known_audience_is_kept(person, tmp_path, case):
     assert (notes, drafts, report["settings"]) == ([], [], ["private"] * (case == "private"))
 
 
-@pytest.mark.parametrize("case", ["missing", "cut", "no visibility", "own without audience"])
+@pytest.mark.parametrize("case", ["missing", "cut", "no visibility", "own without audience", "blocks cut"])
 def test_an_explicit_choice_publishes(person, tmp_path, case):
     assert imported(person, tmp_path, UNKNOWN[case], "--visibility", "everybody")[1:] == ([], [])
 
 
-def test_albums_and_highlights_of_an_unknown_account_show_nothing(person, site, tmp_path):
+@pytest.mark.parametrize("others", [{}, UNKNOWN["blocks cut"]])
+def test_albums_and_highlights_of_an_unknown_account_show_nothing(person, site, tmp_path, others):
     documents = own(audience="followers", draft=True, story=True) | {
         "data/albums.json": [{"title": "Walk", "audience": "everyone", "photos": [{"post": "/p/7"}]}],
         "data/highlights.json": [{"title": "Best", "stories": ["7"]}],
     }
-    report, _, [draft] = imported(person, tmp_path, documents)
+    report, _, [draft] = imported(person, tmp_path, others | documents)
     assert report["unknown_audience"] and [made["name"] for made in report["collections"]] == ["album Walk"]
     assert httpx.get(f"{site}/v1/users/{draft['user']['id']}/albums").json()["albums"] == []
 
 
-def test_a_node_of_an_older_release_makes_drafts(person, tmp_path, monkeypatch):
-    def released(node, viewer, path, name, items, chosen, restores, plan_import=api.plan_import):
-        plan = plan_import(node, viewer, path, name, items, chosen or "everybody", restores)
-        return {key: value for key, value in msgspec.to_builtins(plan).items() if key != "states_privacy"}
+def test_the_advice_for_drafts_works(person, tmp_path):
+    archive = packed(tmp_path / "a.zip", INSTAGRAM | {PHOTO: picture()})
+    advice = person.type("import", archive).stderr
+    assert "edit POST --publish" in advice and "delete the drafts" in advice
+    [draft] = person.json("drafts")["posts"]
+    person.type("delete", draft["id"], "--yes")
+    assert imported(person, tmp_path, INSTAGRAM, "--visibility", "everybody")[1:] == ([], [])
 
-    monkeypatch.setattr(api, "plan_import", released)
-    report, _, drafts = imported(person, tmp_path, INSTAGRAM)
-    assert drafts and report["unknown_audience"]
+
+@pytest.fixture
+def older_node(monkeypatch):
+    """Changes the plans at the client, because the node is another process."""
+
+    def released(*request, content, headers, send=import_plan.resuming):
+        body = json.dumps({"visibility": "everybody"} | json.loads(content)).encode()
+        plan = send(*request, content=body, headers=headers).json()
+        del plan["states_privacy"]
+        return httpx.Response(200, json=plan)
+
+    monkeypatch.setattr(import_plan, "resuming", released)
+
+
+@pytest.mark.parametrize("case", ["public", "threads", "html", "2018", "own 1.0", "outbox", "followers"])
+def test_an_older_node_publishes_an_intact_archive(person, tmp_path, older_node, case):
+    report, notes, drafts = imported(person, tmp_path, KNOWN[case])
+    assert (notes, drafts, report["unknown_audience"], report["older_node"]) == ([], [], False, True)
+
+
+@pytest.mark.parametrize(
+    "case",
+    ["missing", "cut", "html cut", "only threads", "actor cut", "followers without actor", "own scheduled"],
+)
+def test_an_older_node_gets_drafts_without_a_readable_privacy_file(person, tmp_path, older_node, case):
+    report, _, [draft] = imported(person, tmp_path, UNKNOWN[case])
+    assert report["unknown_audience"] and not draft.get("publish_at")
+
+
+def test_a_node_that_reads_no_privacy_is_named_as_the_cause(person, tmp_path, older_node, monkeypatch):
+    class WithoutRestores(import_plan.Documents, frozen=True, rename={"restores": "absent"}):
+        restores: bool = False
+
+    monkeypatch.setattr(import_plan, "Documents", WithoutRestores)
+    report = person.type("import", packed(tmp_path / "a.zip", KNOWN["private"] | {PHOTO: picture()})).stderr
+    assert "older release" in report and "archive" not in report and person.json("drafts")["posts"]
 
 
 async def test_the_plan_has_drafts_for_clients_that_look_no_further(node):
