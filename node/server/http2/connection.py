@@ -45,6 +45,9 @@ class Http2Connection:
     """States: open → leaving → announced (GOAWAY, then PING) → going away (a second GOAWAY) → closed. New
     requests are served until the second GOAWAY, because proxies do not repeat a write.
 
+    Some clients, such as httpx, read only after they have sent a request, and give it up if they then find
+    the announcement. So an idle client is probed first, and may get it with its next response.
+
     `reason` says why the server ended the connection, if the client did not want that."""
 
     def __init__(
@@ -63,7 +66,7 @@ class Http2Connection:
         self._requests: dict[int, Exchange] = {}  # by stream; until their handlers have ended
         self._outlets: dict[int, StreamOutlet] = {}
         self._head = 0, inf  # the stream whose headers are arriving, and their deadline
-        self._announce_at = self._ping_at = self._go_away_at = inf
+        self._probed_at = self._announce_at = self._ping_at = self._go_away_at = inf
         self._unwanted_at = inf  # the next check of the streams that were answered early
         self._timer = trio.CancelScope()
         self._watch, self._watched = serving.new_requests, select.EPOLLIN
@@ -151,8 +154,8 @@ class Http2Connection:
         """Take the steps that are due, and return the time of the next one."""
         frames = self._frames
         if self._go_away_at == inf:
-            if not (is_idle or frames.has_announced or now >= self._announce_at):
-                return self._announce_at
+            if not ((is_idle and frames.is_reading) or frames.has_announced or now >= self._announce_at):
+                return self._probe(now) if is_idle else self._announce_at
             frames.announce_end()
             self._ping_at, self._go_away_at = now + PING_DELAY_S, now + PING_DELAY_S + PING_TIMEOUT_S
         if now >= self._ping_at:
@@ -164,6 +167,15 @@ class Http2Connection:
         if is_idle:
             self.cut("")
         return inf
+
+    def _probe(self, now: float) -> float:
+        """Wait for a sign of an idle client, and return until when."""
+        if self._probed_at == inf:
+            self._probed_at = now
+            self._frames.probe()
+        if now >= (due := self._probed_at + PING_TIMEOUT_S):
+            self.cut("")
+        return min(due, self._announce_at)
 
     def _check_by(self, deadline: float) -> None:
         if deadline < self._timer.deadline:
@@ -237,8 +249,8 @@ class Http2Connection:
                 user.notice()
         if frames.unwanted:
             self._watch_unwanted()
-        if frames.has_announced:
-            self._timer.cancel()  # the answer to the ping may have arrived
+        if frames.is_leaving:
+            self._timer.cancel()  # the answer to a ping may have arrived
         if (unfinished := frames.unfinished_head) != self._head[0]:
             self._head = unfinished, now + self._serving.settings.header_s if unfinished else inf
             self._check_by(self._head[1])
@@ -290,6 +302,7 @@ class Http2Connection:
         self._frames.reset(stream, Code.CANCEL)
         if not (self._frames.streams or self._frames.is_proxy):
             self.reason = STALLED
+            self._frames.announce_end()
             self.stop()
 
     def hold(self, stream: Stream) -> StreamOutlet:

@@ -16,7 +16,7 @@ from typing import Final
 
 from node.server.http1_parser import Malformed, RequestHead
 from node.server.http2.header_blocks import NO_TABLE, BadBlock, Decoder, field_error
-from node.server.http2.request_heads import MALFORMED, are_valid_trailers, head_of, malformed
+from node.server.http2.request_heads import are_valid_trailers, head_of, is_stream_error, malformed
 
 PREFACE: Final = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 HEAD: Final = struct.Struct("!IBI")  # length and kind, flags, stream
@@ -38,6 +38,8 @@ LENGTHS: Final = {PRIORITY: 5, RST_STREAM: 4, PING: 8, WINDOW_UPDATE: 4}  # of t
 NUMBER_MAX: Final = 2**31 - 1  # of a stream, and of a window
 FRAME_BYTES: Final = 16_384  # the largest frame that every peer accepts, and that this server accepts
 FIRST_WINDOW_BYTES: Final = 65_535
+ANSWERED: Final = b"sent"  # and a stream: the PING that follows an answer in place of 100 Continue
+PROBE: Final = b"reading?"  # the PING that precedes the first GOAWAY of an idle connection
 LEAVING: Final = b"leaving."  # the PING that follows the first GOAWAY
 
 STREAMS_MAX: Final = 100  # concurrent requests
@@ -45,6 +47,8 @@ STREAM_WINDOW_BYTES: Final = 2 * 1024 * 1024  # per round trip of one upload: 16
 CONNECTION_WINDOW_BYTES: Final = 4 * 1024 * 1024  # so that an upload that nobody reads leaves room for others
 CREDIT_BYTES: Final = 256 * 1024  # a window is enlarged by at least this, unless it is nearly used up
 PROXY_WINDOW_BYTES: Final = STREAMS_MAX * STREAM_WINDOW_BYTES + CREDIT_BYTES  # no stream waits for another
+PROXY_STREAM_BYTES: Final = 256 * 1024  # so only the streams' windows bound the memory, and they begin small
+WIDE_STREAMS_MAX: Final = 4  # of a proxy, which get STREAM_WINDOW_BYTES once their bodies are being read
 PROXY_BLOCK_BYTES: Final = 1024 * 1024  # of headers: the most that common proxies accept from their clients
 DROPPED_BYTES_MAX: Final = 16 * 1024 * 1024  # of a body after its response: some clients read only afterwards
 # Resets are cheap only for clients (CVE-2023-44487), also those that they provoke (CVE-2025-8671).
@@ -113,7 +117,7 @@ class Frames:
         *("_block", "_block_of", "_credit", "_decoder", "_earned", "_first_window", "_greeting", "_news"),
         *("_header_bytes_max", "_newest", "_other_frames", "_own_resets", "_receive_window", "_refilled_at"),
         *("_resets", "_rest", "_table_update", "last_accepted", "output", "send_window", "streams"),
-        *("_uploaded", "has_announced", "is_leaving", "is_proxy", "unwanted"),
+        *("_uploaded", "_wide", "has_announced", "is_leaving", "is_proxy", "is_reading", "unwanted"),
     )
 
     def __init__(self, header_bytes_max: int, now: float, *, is_proxy: bool = False) -> None:
@@ -123,6 +127,7 @@ class Frames:
         self.send_window = self._first_window = FIRST_WINDOW_BYTES
         self.is_leaving = False  # then the end of the last open stream announces that of the connection
         self.has_announced = False
+        self.is_reading = is_proxy  # the client is known to read while it is idle
         self.last_accepted = NUMBER_MAX  # later streams are ignored, after GOAWAY
         self.output: list[bytes | memoryview] = []
         self._header_bytes_max = header_bytes_max
@@ -133,6 +138,7 @@ class Frames:
         self._block_of = 0, 0, False  # the first arguments of `_headers`
         self._table_update = b""  # for the next block of a response
         self._uploaded = 0
+        self._wide: tuple[Stream, ...] = ()  # see WIDE_STREAMS_MAX
         self._newest = 0  # stream
         self._own_resets: tuple[int, ...] = ()  # the latest ones, for which frames may still be on their way
         self._news: dict[Stream, None] = {}
@@ -142,7 +148,7 @@ class Frames:
         self._earned, self._refilled_at = 0, now
         settings = {
             STREAMS: STREAMS_MAX,
-            INITIAL_WINDOW: STREAM_WINDOW_BYTES,
+            INITIAL_WINDOW: PROXY_STREAM_BYTES if is_proxy else STREAM_WINDOW_BYTES,
             HEADER_LIST_SIZE: header_bytes_max,
             ENABLE_CONNECT: 1,
         }
@@ -225,13 +231,23 @@ class Frames:
             self._settings(flags, payload)
         elif kind == PING and not flags & ACK:
             self._send(PING, ACK, 0, bytes(payload))
-        elif kind == PING and self.has_announced and bytes(payload) == LEAVING:
-            self.go_away()
+        elif kind == PING:
+            self._ping_answered(bytes(payload))
         elif kind == PRIORITY and _dependency(payload) == number:
             self._reject(number, Code.PROTOCOL_ERROR)
         elif kind == CONTINUATION:
             self._continuation(flags, number, payload)
         return None
+
+    def _ping_answered(self, payload: bytes) -> None:
+        if payload == PROBE:
+            self.is_reading = True
+        elif payload == LEAVING and self.has_announced:
+            self.go_away()
+        elif payload.startswith(ANSWERED):
+            stream = self.streams.get(int.from_bytes(payload[4:]))
+            if stream in self.unwanted and stream.waits_for_continue:  # no body will come (§8.1)
+                self.reset(stream, Code.NO_ERROR)
 
     def _stream(self, number: int) -> Stream | None:
         """Return a stream; None if it is closed."""
@@ -275,10 +291,12 @@ class Frames:
             head = next((malformed(text) for field in fields if (text := field_error(*field))), head)
         stream = self.streams[number] = Stream(number, head, length, self._first_window)
         stream.is_receiving = not flags & END_STREAM
+        if self.is_proxy:
+            stream.receive_window = PROXY_STREAM_BYTES
         if isinstance(head, Malformed):
             stream.head = Malformed(head.code, head.detail, (b":method", b"HEAD") in fields)
             stream.waits_for_continue = (b"expect", b"100-continue") in fields
-            if head.code == MALFORMED:  # the shell resets the stream, after it has said why
+            if is_stream_error(head):  # the shell resets the stream, after it has said why
                 self._count_reset()
         self._news[stream] = None
         return None
@@ -406,7 +424,10 @@ class Frames:
             self._receive_window, self._credit = self._receive_window + self._credit, 0
         if stream is not None and stream.is_receiving:
             stream.credit += count
-            if stream.credit >= CREDIT_BYTES:
+            if stream.credit >= (PROXY_STREAM_BYTES // 2 if self.is_proxy else CREDIT_BYTES):
+                if self.is_proxy and stream not in self._wide and len(self._wide) < WIDE_STREAMS_MAX:
+                    self._wide += (stream,)
+                    stream.credit += STREAM_WINDOW_BYTES - PROXY_STREAM_BYTES
                 self._send(WINDOW_UPDATE, 0, stream.number, stream.credit.to_bytes(4))
                 stream.receive_window, stream.credit = stream.receive_window + stream.credit, 0
 
@@ -451,6 +472,10 @@ class Frames:
             if stream.dropped - dropped < bytes_min:
                 self.reset(stream, Code.NO_ERROR)
 
+    def probe(self) -> None:
+        """Find out whether the client `is_reading`."""
+        self._send(PING, 0, 0, PROBE)
+
     def announce_end(self) -> None:
         """Ask the client to open no further streams, but accept those that are on their way (§6.8)."""
         if not self.has_announced:
@@ -471,15 +496,17 @@ class Frames:
         stream.is_sending = False
         if not stream.is_receiving:
             self._close(stream)
-        elif stream.waits_for_continue:  # no body will come (§8.1)
-            self.reset(stream, Code.NO_ERROR)
         else:
+            if stream.waits_for_continue:  # curl loses an answer that arrives together with the reset
+                self._send(PING, 0, 0, ANSWERED + stream.number.to_bytes(4))
             self.unwanted[stream] = -NUMBER_MAX  # so it passes the first check, however soon that is
             self.take(stream)
 
     def _close(self, stream: Stream, *, is_reset: bool = False) -> None:
         del self.streams[stream.number]
         self.unwanted.pop(stream, None)
+        if stream in self._wide:
+            self._wide = tuple(other for other in self._wide if other is not stream)
         stream.is_receiving = stream.is_sending = False
         stream.is_reset = is_reset
         if stream.body:

@@ -17,7 +17,8 @@ NOT_ALLOWED: Final = PSEUDO | {
 }
 PATH: Final = re.compile(rb'/[!"$-~]*')
 SCHEME: Final = re.compile(rb"[A-Za-z][A-Za-z0-9+.-]*")
-MALFORMED: Final = "malformed_request"  # the problem that is also an error of its stream (§8.1.1)
+MALFORMED: Final = "malformed_request"
+NO_TUNNEL: Final = "CONNECT can only open a WebSocket"
 LENGTH: Final = re.compile(rb"[0-9]{1,18}")
 # A WebSocket over HTTP/2 has no key (RFC 8441 §5). With any key, its handshake is that of HTTP/1.1.
 ANY_KEY: Final = (b"sec-websocket-key", b"A" * 22 + b"==")
@@ -25,6 +26,11 @@ ANY_KEY: Final = (b"sec-websocket-key", b"A" * 22 + b"==")
 
 def malformed(detail: str) -> Malformed:
     return Malformed(MALFORMED, detail)
+
+
+def is_stream_error(head: Malformed) -> bool:
+    """Return whether the request breaks the rules of HTTP/2 (§8.1.1), and is not merely refused."""
+    return head.code == MALFORMED and head.detail != NO_TUNNEL
 
 
 def are_valid_trailers(fields: list[Field]) -> bool:
@@ -53,6 +59,9 @@ def head_of(
     ):
         return malformed("the request has a header that HTTP/2 does not allow, or not in this place"), None
     method, target = pseudo.get(b":method", b""), pseudo.get(b":path", b"")
+    is_tunnel = method == b"CONNECT" and pseudo.keys() == {b":method", b":authority"}
+    if is_tunnel and pseudo[b":authority"]:  # valid without a scheme and a path (§8.5)
+        return malformed(NO_TUNNEL), None
     is_target = PATH.fullmatch(target) or (method, target) == (b"OPTIONS", b"*")
     if not (METHOD.fullmatch(method) and is_target and SCHEME.fullmatch(pseudo.get(b":scheme", b""))):
         return malformed("the request needs a method, a scheme, and a path in percent-encoding"), None
@@ -69,8 +78,10 @@ def head_of(
         if not LENGTH.fullmatch(text) or ((length := int(text)) and not has_body):
             return malformed("the body does not have the length that Content-Length says"), None
     if method == b"CONNECT" or b":protocol" in pseudo:
-        if (method, pseudo.get(b":protocol", b"").lower(), length) != (b"CONNECT", WEBSOCKET, None):
-            return malformed("CONNECT can only open a WebSocket"), None
+        if method != b"CONNECT" or not pseudo.get(b":protocol") or length is not None:
+            return malformed("a WebSocket needs CONNECT, a protocol and no Content-Length"), None
+        if pseudo[b":protocol"].lower() != WEBSOCKET:
+            return malformed(NO_TUNNEL), None
         return RequestHead(b"GET", target, VERSION, [*headers, ANY_KEY], True, False, False, WEBSOCKET), None
     expects_continue = has_body and by_name.get(b"expect", b"").lower() == b"100-continue"
     return RequestHead(method, target, VERSION, headers, True, has_body, expects_continue, b""), length

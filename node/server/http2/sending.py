@@ -22,7 +22,7 @@ from node.server.http1_parser import Malformed, RequestHead
 from node.server.http1_response import date_line
 from node.server.http2 import header_blocks
 from node.server.http2.frames import Code, Frames, Stream
-from node.server.http2.request_heads import MALFORMED
+from node.server.http2.request_heads import is_stream_error
 from node.server.outlets import NOBODY, Holder
 from node.server.response_rules import cors_headers
 
@@ -252,7 +252,7 @@ def send_problem(
 ) -> None:
     """Respond without running a handler or waiting. A client whose windows are closed gets no body."""
     if isinstance(head, Malformed):
-        origin, is_head, is_error = b"", head.is_head, head.code == MALFORMED
+        origin, is_head, is_error = b"", head.is_head, is_stream_error(head)
     else:
         origin = dict(head.headers).get(b"origin", b"") if cors_origins else b""
         is_head, is_error = head.method == b"HEAD", False

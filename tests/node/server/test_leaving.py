@@ -24,6 +24,8 @@ async def test_a_write_that_crosses_the_announcement_is_served(tmp_path, reason,
         await client.read_until(lambda: client.headers)
         if reason == "stop":
             running.shutdown.set()
+        if reason != "stalled":
+            await client.answer_ping()
         await client.read_until(lambda: client.pings)
         await client.send(frame(PING, ACK, 0, b"not ours"))
         await client.round_trip()
@@ -35,6 +37,22 @@ async def test_a_write_that_crosses_the_announcement_is_served(tmp_path, reason,
         await client.send(frame(DATA, END_STREAM, write, b"photo"))
         assert await client.response(write) == (200, b"5")
         assert await client.closed() == Code.NO_ERROR and late not in client.headers
+
+
+@pytest.mark.parametrize("reason", ["stop", "idle"])
+async def test_a_client_that_reads_nothing_while_idle_gets_its_response_first(tmp_path, reason, idle_clock):
+    async with tls_server(tmp_path, **REASONS[reason]) as running:
+        client = await RawClient.connect(running)
+        await client.get("/bytes/1")
+        if reason == "stop":
+            running.shutdown.set()
+        await client.read_until(lambda: client.pings)
+        number = await client.request("/slow")
+        await client.answer_ping()
+        await client.round_trip()
+        assert client.go_away is None
+        running.state.release.set()
+        assert await client.response(number) == (200, b"slowly") and client.go_away == ANNOUNCED
 
 
 async def test_a_busy_connection_accepts_requests_until_the_announcement(tmp_path):

@@ -176,6 +176,10 @@ class RawClient:
         await self.send(frame(frames.PING, payload=bytes(8)))
         await self.read_until(lambda: self.pongs > before)
 
+    async def answer_ping(self):
+        await self.read_until(lambda: self.pings)
+        await self.send(frame(frames.PING, frames.ACK, 0, self.pings.pop()))
+
     async def read_until(self, condition):
         while not condition():
             assert not self.is_closed, f"the connection has ended: {self.go_away}, {self.resets}"

@@ -2,6 +2,7 @@
 
 import pytest
 
+from node.server.http2 import frames
 from node.server.http2.connection import RUNNING_MAX
 from node.server.http2.frames import DATA, END_STREAM, FRAME_BYTES, STREAM_WINDOW_BYTES, Code
 from tests.node.server.http2.raw_client import RawClient, frame, tls_server, until
@@ -29,7 +30,7 @@ EXCESSES = {
     "many different fields": requests(1, "/bytes/1", "GET", [("a", str(n)) for n in range(1500)]),
     "large headers": requests(1, "/bytes/1", "GET", [("x", "x" * 300_000)]),
     "tiny data": uploads(1, 1, 2000),
-    "unread bodies": uploads(3, FRAME_BYTES, STREAM_WINDOW_BYTES // FRAME_BYTES),
+    "unread bodies": uploads(20, FRAME_BYTES, frames.PROXY_STREAM_BYTES // FRAME_BYTES),
     "stalled readers": requests(40, "/bytes/300000"),
 }
 
@@ -42,6 +43,19 @@ async def test_one_person_does_not_disturb_the_requests_of_others(tmp_path, name
         await proxy.send(EXCESSES[name](proxy) + frame(DATA, END_STREAM, upload, b"photo"))
         assert await proxy.response(upload) == (200, b"5")
         assert await proxy.get("/bytes/1") == (200, b"x") and proxy.go_away is None
+
+
+def test_the_windows_of_a_proxy_bound_its_memory_and_let_some_uploads_be_fast():
+    server, proxy = frames.Frames(32_768, 0, is_proxy=True), RawClient(None)
+    server.receive(frames.PREFACE + frame(frames.SETTINGS), 0)
+    for _ in range(2):  # streams that have ended leave their room to others
+        streams = server.receive(uploads(frames.STREAMS_MAX, FRAME_BYTES, 8)(proxy), 0)
+        for stream in streams:
+            server.take(stream)
+        assert streams[0].receive_window == STREAM_WINDOW_BYTES
+        assert sum(stream.receive_window for stream in streams) == 32 << 20
+        for stream in streams:
+            server.reset(stream, Code.CANCEL)
 
 
 async def test_the_handlers_of_cancelled_requests_are_bounded_for_each_person(tmp_path):

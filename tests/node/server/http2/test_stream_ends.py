@@ -93,6 +93,15 @@ async def test_a_malformed_request_gets_a_stream_error(tmp_path, kind):
                 assert client.headers[1][":status"] == "400" and 1 not in client.ended
 
 
+@pytest.mark.parametrize("more", [[], [SCHEME, PATH, (":protocol", "other")]])
+async def test_a_valid_connect_is_refused_without_a_stream_error(tmp_path, more):
+    async with tls_server(tmp_path) as running:
+        client = await RawClient.connect(running)
+        await client.send(head([(":method", "CONNECT"), (":authority", "x:443"), *more], END_STREAM))
+        await client.round_trip()
+        assert (await client.response(1))[0] == 400 and not client.resets
+
+
 @pytest.mark.parametrize("expect", [EXPECT, []], ids=["waits for 100", "falls silent"])
 async def test_an_early_answer_closes_its_stream(tmp_path, monkeypatch, expect):
     monkeypatch.setattr(connection, "UNWANTED_BODY_S", 1000 if expect else 0.01)
@@ -102,6 +111,11 @@ async def test_an_early_answer_closes_its_stream(tmp_path, monkeypatch, expect):
 
         async def status_of(path, *headers):
             number = await client.request(path, "PUT", [*headers, *expect])
+            if expect:
+                await client.response(number)
+                await client.round_trip()
+                assert number not in client.resets  # until the client has read the answer
+                await client.answer_ping()
             await client.read_until(lambda: number in client.resets)
             assert client.resets[number] == Code.NO_ERROR and number in client.ended
             assert "date" in client.headers[number]
@@ -124,7 +138,9 @@ async def test_a_client_that_reads_only_after_its_upload_may_finish_it(tmp_path,
     monkeypatch.setattr(connection, "UNWANTED_BODY_S", 0.05)
     async with tls_server(tmp_path) as running:
         client = await RawClient.connect(running)
-        await client.get("/problem/forbidden", "PUT")
+        await client.get("/problem/forbidden", "PUT", EXPECT)  # which httpx sends without waiting
+        await client.send(frame(DATA, 0, 1, bytes(2000)))
+        await client.answer_ping()
         for flags in [0] * 20 + [END_STREAM]:
             await trio.sleep(0.01)
             await client.send(frame(DATA, flags, 1, bytes(2000)))
