@@ -148,13 +148,18 @@ def measure(path: Path) -> DiskSpace:
     )
 
 
-def is_out_of_space(folder: Path) -> bool:
-    """Return whether PROBE_BYTES cannot be written in `folder`, whatever free space the disk reports."""
+def is_out_of_space(folder: Path, allocated_bytes: int = 0) -> bool:
+    """Return whether PROBE_BYTES cannot be written in `folder`, or `allocated_bytes` more not be allocated,
+    whatever free space the disk reports."""
     probe = folder / "probe.new"
     try:
         fd = os.open(probe, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600)
         try:
-            return os.write(fd, os.urandom(PROBE_BYTES)) < PROBE_BYTES
+            if os.write(fd, os.urandom(PROBE_BYTES)) < PROBE_BYTES:
+                return True
+            if allocated_bytes:
+                os.posix_fallocate(fd, PROBE_BYTES, allocated_bytes)
+            return False
         finally:
             os.close(fd)
     except OSError as error:
@@ -192,7 +197,8 @@ def release_reserve(path: Path, wanted_bytes: int) -> None:
     and the disk is full, remove one of the files that are kept for starts."""
     if not any(file.exists() for file in (path, *kept_for_starts(path))):
         return
-    free = 0 if is_out_of_space(path.parent) else measure(path.parent).free_bytes  # which ignores quotas
+    is_full = is_out_of_space(path.parent, START_BYTES_MIN - PROBE_BYTES)
+    free = 0 if is_full else measure(path.parent).free_bytes  # which ignores quotas
     if free >= wanted_bytes:
         return
     if path.exists():

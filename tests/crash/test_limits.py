@@ -13,6 +13,7 @@ import httpx
 import pytest
 import trio
 
+from storage.space import is_out_of_space, release_reserve
 from tests.chaos.processes import free_port
 from tests.crash.disks import MIB, btrfs, fill
 from tests.crash.load_clients import LoadClients
@@ -69,6 +70,7 @@ async def fill_and_delete(node, limit, before=None):
         assert await post_until_full(ada) > 5
         while (said := node.said("storage_full")) is None:  # the node checks once per second
             await trio.sleep(0.1)
+            await post_until_full(ada)  # a restart after SIGBUS releases the reserve
         assert limit in said["reason"], said
         await deleting_makes_room(ada)
 
@@ -102,10 +104,12 @@ async def test_a_quota_of_the_operating_system_has_the_effect_of_a_full_disk(tmp
                     with trio.fail_after(DELETE_TIMEOUT_S):
                         while True:
                             try:
-                                return await ask(*request, **parts)
+                                answer = await ask(*request, **parts)
+                                if "is repairing its data" not in answer.text:  # as it does while it restarts
+                                    return answer
                             except httpx.TransportError:
                                 assert node.process.poll() is None, node.words()[-2000:]
-                                await trio.sleep(0.1)
+                            await trio.sleep(0.1)
 
                 person.ask = ask_until_answered
                 await person.get("/v1/feed")
@@ -116,6 +120,16 @@ async def test_a_quota_of_the_operating_system_has_the_effect_of_a_full_disk(tmp
                 (disk / "own" / "ballast").unlink()
 
             await fill_and_delete(node, "EDQUOT", another_program_fills_it)
+
+
+def test_a_start_releases_the_reserve_if_a_quota_leaves_too_little_for_the_journal(tmp_path):
+    with btrfs(tmp_path, 768 * MIB) as disk:
+        for command in (["quota", "enable", disk], ["qgroup", "limit", str(3 * MIB), disk]):
+            subprocess.run(["btrfs", *command], check=True, capture_output=True)
+        (disk / "reserve").touch()
+        assert not is_out_of_space(disk)
+        release_reserve(disk / "reserve", 192 * MIB)
+        assert not (disk / "reserve").exists()
 
 
 async def test_a_full_map_has_the_effect_of_a_full_disk(tmp_path):

@@ -103,7 +103,7 @@ def test_each_start_releases_one_file_if_a_quota_is_used_up(tmp_path, monkeypatc
     for file in files:
         file.touch()
     release_reserve(reserve, 1)
-    monkeypatch.setattr("storage.space.is_out_of_space", lambda _: True)
+    monkeypatch.setattr("storage.space.is_out_of_space", lambda *_: True)
     while files:
         assert sorted(tmp_path.iterdir()) == files
         release_reserve(reserve, 1)
