@@ -248,7 +248,7 @@ class Person:
 
         async def want(word):
             try:
-                node = self.rng.choice(self.clients.cluster.up)
+                node = self.rng.choice(self.clients.cluster.up or [None])
                 form = {"username": name, "password": f"{PASSWORD} {word}"}
                 answer = await self.ask("POST", "/v1/users", node=node, json=form)
                 self.history.names[name] += answer.status_code == 201
