@@ -135,6 +135,7 @@ def test_an_unknown_audience_makes_a_draft(person, tmp_path, case):
 
 
 @pytest.mark.parametrize("case", KNOWN)
+@pytest.mark.slow
 def test_a_known_audience_is_kept(person, tmp_path, case):
     report, notes, drafts = imported(person, tmp_path, KNOWN[case])
     assert (notes, drafts, report["settings"]) == ([], [], ["private"] * (case == "private"))
@@ -179,6 +180,7 @@ def older_node(monkeypatch):
 
 
 @pytest.mark.parametrize("case", ["public", "threads", "html", "2018", "own 1.0", "outbox", "followers"])
+@pytest.mark.slow
 def test_an_older_node_publishes_an_intact_archive(person, tmp_path, older_node, case):
     report, notes, drafts = imported(person, tmp_path, KNOWN[case])
     assert (notes, drafts, report["unknown_audience"], report["older_node"]) == ([], [], False, True)
@@ -188,6 +190,7 @@ def test_an_older_node_publishes_an_intact_archive(person, tmp_path, older_node,
     "case",
     ["missing", "cut", "html cut", "only threads", "actor cut", "followers without actor", "own scheduled"],
 )
+@pytest.mark.slow
 def test_an_older_node_gets_drafts_without_a_readable_privacy_file(person, tmp_path, older_node, case):
     report, _, [draft] = imported(person, tmp_path, UNKNOWN[case])
     assert report["unknown_audience"] and not draft.get("publish_at")
