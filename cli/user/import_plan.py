@@ -183,7 +183,7 @@ class Change(msgspec.Struct, frozen=True):
 
 
 class IfKnown(msgspec.Struct, frozen=True):
-    """What replaces the drafts of an answer if other documents say who saw the posts."""
+    """The posts and collections that replace the drafts if other documents state their audience."""
 
     privacy_of: str
     unless_damaged: str  # a pattern for paths

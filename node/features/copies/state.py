@@ -70,7 +70,7 @@ class Copies:
 
     @property
     def advice(self) -> str:
-        """What the operator of a copy should do."""
+        """The advice for the operator of a copy."""
         sign = {origin.CLONED: "machine", origin.COPIED: "files"}.get(self.evidence)
         if not sign:
             return ADVICE

@@ -48,8 +48,8 @@ class PersonHere(msgspec.Struct, frozen=True):
 
 
 class PlanIfKnown(msgspec.Struct, frozen=True):
-    """What replaces the drafts and collections of a plan if the archive has documents with this `privacy_of`,
-    and each of them `states_privacy`."""
+    """The replacement for a plan's drafts and collections if the archive has documents with this
+    `privacy_of`, and each of them `states_privacy`."""
 
     privacy_of: str
     unless_damaged: str  # if not empty, a pattern for the paths of documents that must not be unreadable

@@ -127,7 +127,7 @@ class Ownership:
             if is_checked and (not copies.origin.may_be_snapshot or await self._poll()):
                 break
             await trio.sleep(QUESTION_POLL_S)
-        self._trusted_until = -math.inf
+        self._trusted_until = -math.inf  # another node of the same roll call may just have taken the mark
         await copies.note(may_be_snapshot=False, answers=True)
         copies.roll_call_ended.set()
         copies.is_roll_call_overdue = False

@@ -125,7 +125,7 @@ class PlannedPost(msgspec.Struct, frozen=True):
     choices: PostChoices = NO_CHOICES
     members_only: bool = False  # visitors could not see it
     unguarded: Unguarded | None = None  # only between a format and the plan
-    # Who saw it depends on whether the account in this network was private, which another document says.
+    # The audience depends on whether the account in this network was private, which another document says.
     needs_privacy_of: str = ""
 
 
