@@ -53,26 +53,27 @@ def at_the_blobs(monkeypatch):
 async def test_blobs_of_other_nodes_are_streamed_and_a_failing_source_is_replaced(
     tmp_path, quick, monkeypatch
 ):
-    send, broken = Fetching._send, []
+    send, lacking, failing_sources = Fetching._send, set(), {}
 
     async def send_half(self, sender, request):
-        if not broken or self._me != broken[0]:
+        """The node that gets the first request for a lacking blob can never send that blob."""
+        digest = request.hash.hex()
+        if digest not in lacking or failing_sources.setdefault(digest, self) is not self:
             async for chunk in send(self, sender, request):
                 yield chunk
             return
-        broken.append(request.hash)
         yield b"half of the bytes"
         raise PeerRefused("unavailable", "the disk has failed")
 
     monkeypatch.setattr(Fetching, "_send", send_half)
     async with running_cluster(tmp_path, "abc") as members:
-        a, b, c = members
         _, _, blobs = await distributed(members)
-        lacking = blobs - c.blobs()
-        broken.append(bytes.fromhex((await see_status(a))["node_id"]))
+        # The shares depend on random node ids, and one node may have all blobs.
+        a, b, c = sorted(members, key=lambda member: len(member.blobs()), reverse=True)
+        lacking.update(blobs - c.blobs())
         made = (await back_up(c.node, tmp_path / "backups"))[-1]
         assert (made["blobs"], made["missing_count"]) == (len(blobs), 0)
-        assert made["blobs_streamed"] == len(lacking) > 0 and len(broken) > 1
+        assert made["blobs_streamed"] == len(lacking) > 0 and failing_sources.keys() == lacking
         assert blobs - c.blobs() == lacking  # nothing was stored here
         assert verify(find_backup(tmp_path / "backups"), silent, PASSPHRASE).damage_count == 0
 
