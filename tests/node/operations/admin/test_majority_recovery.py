@@ -6,7 +6,16 @@ import pytest
 import trio
 
 from cluster.members.recovery import open_stores
-from cluster.partition.keys import OUTBOX_CURSORS, OutboxCursor, OutboxCursorKey
+from cluster.partition import mailbox
+from cluster.partition.keys import (
+    HEADS,
+    HEADS_PARTITION,
+    OUTBOX,
+    OUTBOX_CURSORS,
+    HeadKey,
+    OutboxCursor,
+    OutboxCursorKey,
+)
 from node.operations.maintenance import recovery
 from storage.ids import partition_of
 from storage.rows import Overlay
@@ -28,10 +37,15 @@ async def planned(member, lost):
 
 
 def lose_messages(data, source, destination):
-    """Make the source believe that the destination has accepted more messages than it has."""
+    """Make the source believe that the destination has accepted more messages than it has. Such a
+    source has also trimmed the earlier ones, which otherwise stay for some seconds after their delivery."""
     with open_stores(data) as (_, shards, _journal):
         transaction = shards[source % len(shards)].begin()
         rows = Overlay(transaction)
+        head = HEADS.get(rows, HeadKey(HEADS_PARTITION, source))
+        earlier = [(destination, key.sequence) for key, _ in OUTBOX.scan(rows, source, destination)]
+        mailbox.trim(rows, head, source, earlier)
+        HEADS.put(rows, HeadKey(HEADS_PARTITION, source), head)
         OUTBOX_CURSORS.put(rows, OutboxCursorKey(source, destination), OutboxCursor(1 << 20))
         rows.flush()
         transaction.commit()
@@ -43,6 +57,9 @@ async def test_the_last_node_names_lost_files_and_skips_lost_messages(tmp_path):
         post = await ada.post_photo(picture())
         await well(c, 3)
         assert not (await planned(c, 0))["needed"]
+        for member in (a, b, c):
+            await member.node.settled()
+        assert not (await order(c, "digest"))["different"]  # so this node has all deliveries
         for member in (c, a, b):
             await stopped(member)
     files = len(c.blobs())
