@@ -129,6 +129,10 @@ class Watched:
         page = self.context.new_page()
         if self.scripts:
             page.goto = lambda address, goto=page.goto: self._ready(page, goto(address))
+            # With options, the test expects a page that does not finish.
+            page.reload = lambda reload=page.reload, **options: (
+                reload(**options) if options else self._ready(page, reload())
+            )
         page.wait_for_load_state = lambda state="load", wait=page.wait_for_load_state: (
             self._idle(page) if state == "networkidle" else wait(state)
         )

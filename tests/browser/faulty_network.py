@@ -130,5 +130,5 @@ def reload_without(page, script):
     """Reload the page while the request for a script is held. Return its route, which the test continues."""
     held = []
     page.route(f"**/{script}", lambda route: held.append(route))
-    page.reload()
+    page.reload(wait_until="load")  # it cannot be ready without the script
     return held[0]

@@ -188,7 +188,6 @@ def test_a_reloaded_feed_begins_at_the_top(visit, author):
             page.locator("photo-post").last.scroll_into_view_if_needed()
             page.wait_for_load_state("networkidle")
         page.reload()
-        page.wait_for_selector("html[data-ready]", state="attached")
         page.wait_for_load_state("networkidle")
         assert page.evaluate("scrollY") == 0
         expect(page.locator("photo-post").first).to_contain_text(f"No. {POSTS - 1}")
