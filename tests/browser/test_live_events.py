@@ -32,6 +32,9 @@ def test_open_pages_show_what_happens(visit, people, url, script):
         for page in (first, second):
             expect(page.locator(".pill")).to_be_visible()
         first.close()
+        # A comment arrives also if it falls between two connections. A lower count needs the new one.
+        bob.call("POST", f"/v1/posts/{post}/comments", json={"text": "Still lovely"})
+        expect(second.locator(f"#post-{post} .talk .count")).to_have_text("2")
         bob.call("DELETE", f"/v1/posts/{post}/like")
         expect(second.locator(f"#post-{post} .likers .count")).to_have_text("0")
         second.goto(f"{url}/notifications")
