@@ -1,16 +1,14 @@
-"""Renders accounts and statuses for one reader.
+"""Renders statuses for one reader.
 
 Posts and their authors are encoded once and shared by all readers, until a commit writes one of their rows
 (`derived_values.py`). What differs between readers is appended, so a timeline is a join of bytes. Posts that
 not everybody may see are encoded for each reader, because their URLs name the reader.
 """
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Sequence
 from functools import cached_property, partial
-from html import escape
 from itertools import chain, islice, repeat
 from typing import Final, NamedTuple
-from urllib.parse import quote
 
 import msgspec
 from msgspec import Raw
@@ -19,8 +17,9 @@ from cluster.clock import now_ms
 from node.features.accounts import mention_reads
 from node.features.feeds import tag_rule_commands
 from node.features.feeds.repost_commands import may_repost, reposts_of
-from node.features.mastodon.attachments import NO_PICTURE, attachment
-from node.features.mastodon.entities import Account, Attachment, Status, StatusMention, StatusTag, Visibility
+from node.features.mastodon.account_rendering import AccountRendering
+from node.features.mastodon.attachments import attachment
+from node.features.mastodon.entities import Attachment, Status, Visibility
 from node.features.mastodon.status_ids import Target, find_target, status_id_of
 from node.features.pins.commands import PINS, PinsKey
 from node.features.posts.comment_mark_rows import (
@@ -37,18 +36,14 @@ from node.features.posts.warning_rows import split_caption
 from node.features.saved.rows import SavedKey
 from node.http.request import Request
 from node.runtime.node import Node
-from node.runtime.remote_lookup import Origin, RemoteOrigins
 from node.social.audiences import audience_of
-from node.social.hashtags import Hashtag
 from node.social.keys import CommentKey, LikeGivenKey, PostKey, UserKey
 from node.social.media import signed_until
-from node.social.mentions import COMMENT_LINKS, MENTIONS_MAX, REPLIES, CommentLinksKey, ReplyKey
-from node.social.people import NOBODY, UserView, rfc3339, user_views, usernames
+from node.social.mentions import COMMENT_LINKS, REPLIES, CommentLinksKey, ReplyKey
+from node.social.people import NOBODY, rfc3339
 from node.social.publication import is_imported
 from node.social.records import COMMENTS, POSTS, USERS, Comment, Post, ShownMore
-from node.social.text_links import Address, Mention
 from node.social.visibility import account_access, find_post, hidden_between, is_closed, is_public, is_remote
-from node.web.linked_text import REL, links_of
 from node.web.shell import Web
 from storage.ids import time_of
 from storage.rows import Reader
@@ -81,109 +76,13 @@ def rendering_for(node: Node, rows: Reader, request: Request) -> "Rendering":
     return Rendering(node, rows, request.viewer, base_of(node, request))
 
 
-class Rendering:
+class Rendering(AccountRendering):
     """For one snapshot. Methods return None for what the reader may not see, unless they say otherwise."""
 
     def __init__(self, node: Node, rows: Reader, viewer: int, base: str) -> None:
-        self.node = node
-        self.rows = rows
-        self.viewer = viewer
-        self.base = base
-        self._derived = node.hot.for_apps
+        super().__init__(node, rows, viewer, base)
         self._stamp = signed_until(now_ms())  # so that URLs get a new key soon after it is in force
         self._posts: dict[int, Post | None] = {}
-        self._authors: dict[int, bytes] = {}
-
-    # --- accounts --------------------------------------------------------------------------------------
-    def accounts(self, users: Iterable[int], *, lists: bool = True) -> list[Account]:
-        """Return those of the users who are visible, in order. `lists` is that of `user_views`."""
-        views = user_views(self.rows, users, self.viewer, self.node.avatar_url, lists=lists)
-        return [self.account(view) for view in views]
-
-    def account(self, user: UserView, rows: Reader | None = None) -> Account:
-        """`rows` are those of a cache, which must know all that was read."""
-        base, rows = self.base, self.rows if rows is None else rows
-        origin, avatar = self._profile(rows, int(user.id), user.username), user.avatar_url or NO_PICTURE
-        avatar = base + avatar if avatar.startswith("/") else avatar
-        unlinked = mention_reads.in_description(rows, self.node.find_user, int(user.id), user.bio)
-        return Account(
-            id=user.id, username=user.username.partition("@")[0], acct=user.username,
-            display_name=user.display_name, note=self.html(user.bio, (), unlinked), url=origin.page,
-            uri=origin.id, created_at=user.created_at, locked=user.private,
-            followers_count=user.follower_count, following_count=user.following_count,
-            statuses_count=user.post_count, avatar=avatar, avatar_static=avatar, header=base + NO_PICTURE,
-            header_static=base + NO_PICTURE, discoverable=not user.private,
-        )  # fmt: skip
-
-    def _profile(self, rows: Reader, user: int | None, name: str) -> Origin:
-        origin = self.node.get(RemoteOrigins).of_user(rows, user) if user and "@" in name else None
-        return origin or Origin(f"{self.base}/@{name}", f"{self.base}/@{name}")
-
-    def origin(self, rows: Reader, item: int, url: str) -> Origin:
-        """Return the addresses of a post, comment or message, which has this URL if it is local."""
-        return self.node.get(RemoteOrigins).of_item(rows, item) or Origin(url, url)
-
-    def author(self, user: int) -> bytes:
-        """Return an account for a status, as JSON; empty if it is not active. The caller checks blocks."""
-        if user not in self._authors:
-            viewer = user if user == self.viewer else NOBODY
-
-            def encode(rows: Reader) -> bytes:
-                views = user_views(rows, [user], viewer, self.node.avatar_url, lists=False)
-                return _encode(self.account(views[0], rows)) if views else b""
-
-            self._authors[user] = self._derived.get(
-                self.rows, ("account", user, viewer, self.base), encode, size=len
-            )
-        return self._authors[user]
-
-    # --- texts -----------------------------------------------------------------------------------------
-    def html(self, text: str, hashtags: Collection[str] = (), unlinked: Collection[str] = ()) -> str:
-        """Return a text as HTML, with links for its mentions, its addresses and these hashtags."""
-        parts: list[str] = []
-        end = 0
-        for link in links_of(text, hashtags, unlinked):
-            parts += (
-                escape(text[end : link.start]),
-                self._anchor(link, escape(text[link.start + 1 : link.end])),
-            )
-            end = link.end
-        body = "".join([*parts, escape(text[end:])]).replace("\n\n", "</p><p>").replace("\n", "<br>")
-        return f"<p>{body}</p>" if body else ""
-
-    def _anchor(self, link: Mention | Address | Hashtag, name: str) -> str:
-        if isinstance(link, Hashtag):
-            href = escape(self._tag(link.name).url)
-            return f'<a href="{href}" class="mention hashtag" rel="tag">#<span>{name}</span></a>'
-        if isinstance(link, Mention):
-            user = self.node.find_user(self.rows, link.name) if "@" in link.name else None
-            href = escape(self._profile(self.rows, user, link.name.lower()).page)
-            return (
-                f'<span class="h-card"><a href="{href}" class="u-url mention">@<span>{name}</span></a></span>'
-            )
-        return f'<a href="{escape(link.href)}" rel="{REL}" target="_blank">{escape(link.shown)}</a>'
-
-    def _tag(self, name: str) -> StatusTag:
-        return StatusTag(name, f"{self.base}/tags/{quote(name, safe='')}")
-
-    def mentions(self, text: str, unlinked: Collection[str] = ()) -> tuple[StatusMention, ...]:
-        return self._mentions(self.rows, text, self.viewer, unlinked)
-
-    def _mentions(
-        self, rows: Reader, text: str, viewer: int, unlinked: Collection[str]
-    ) -> tuple[StatusMention, ...]:
-        names = (name for name in mention_reads.names_in(text) if name not in unlinked)
-        mentions = []
-        for name in islice(names, MENTIONS_MAX):
-            user = self.node.find_user(rows, name)
-            if user and account_access(rows, user, viewer).account:
-                username = usernames(rows, {user})[user]  # apps match the URL with that in the text
-                mentions.append(
-                    StatusMention(
-                        str(user), username.partition("@")[0], username, self._profile(rows, user, name).page
-                    )
-                )
-        return tuple(mentions)
 
     # --- statuses --------------------------------------------------------------------------------------
     def status(self, status_id: int) -> Raw | None:

@@ -6,7 +6,7 @@ import msgspec
 
 from node.features.comments.actions import like_comment
 from node.features.feeds import repost_actions
-from node.features.mastodon import posting, status_lists
+from node.features.mastodon import posting, replies, status_lists
 from node.features.mastodon.paging import Paging, add_link
 from node.features.mastodon.posting import NewStatus, StatusChange, scheduled_status
 from node.features.mastodon.rendering import Rendering, base_of, rendering_for
@@ -170,7 +170,7 @@ async def create(
         if parameters.visibility == "direct":
             return render(await posting.send_direct(caller, parameters, base))
         if parameters.in_reply_to_id:
-            return render(await posting.reply(caller, parameters, base))
+            return render(await replies.reply(caller, parameters, base))
         post_id = await posting.publish(caller, parameters)
     with node.database.read() as rows:
         planned = scheduled_status(rendering_for(node, rows, request), post_id)

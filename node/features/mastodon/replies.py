@@ -1,0 +1,47 @@
+"""Translates replies into comments."""
+
+from node.features.mastodon.entities import Status
+from node.features.mastodon.posting import NO_REPLY_MEDIA, NewStatus
+from node.features.mastodon.rendering import Rendering
+from node.features.mastodon.routes import not_offered
+from node.features.mastodon.status_ids import current_target, no_status
+from node.features.posts import actions, preference_commands
+from node.features.posts.switch_rows import switches_of
+from node.http.problems import checked_id
+from node.runtime.caller import Caller
+from node.runtime.site_settings import OFF
+from node.social.people import user_view
+from node.social.records import Comment
+from storage.ids import partition_of
+
+
+async def reply(caller: Caller, new: NewStatus, base: str) -> Status:
+    """Create a comment, which everybody reads who sees the post. Like an unlisted reply, it is in no
+    timeline."""
+    node = caller.node
+    if new.media() or new.scheduled_at:
+        raise not_offered("Replies cannot be scheduled." if new.scheduled_at else NO_REPLY_MEDIA)
+    status_id = checked_id("in_reply_to_id", new.in_reply_to_id)
+    target = await current_target(node, status_id, caller.user)
+    with node.database.read() as rows:
+        if Rendering(node, rows, caller.user, base).target(target) is None:
+            raise no_status(status_id)
+        if (
+            new.local_only
+            and node.site.view().federation != OFF
+            and not switches_of(rows, target.post).stays_local
+        ):
+            raise not_offered("A reply goes wherever its post goes, so it cannot stay on this site alone.")
+        is_private = user_view(rows, caller.user, caller.user, node.avatar_url).private
+        is_usually_private = is_private or preference_commands.read(rows, caller.user).audience
+    visibility = new.visibility or ("private" if is_usually_private else "public")
+    if visibility not in ("public", "unlisted"):  # also below a private post, which its author can open later
+        raise not_offered(
+            "Everybody who sees the post, now or later, can read its replies. "
+            "Choose public for your reply, or send a direct message."
+        )
+    added = await actions.add_comment(caller, target.post, new.text, target.comment)
+    await node.database.require_visible(partition_of(target.post))
+    with node.database.read() as rows:
+        comment = Comment(caller.user, new.text, added.created_ms)
+        return Rendering(node, rows, caller.user, base).comment_status(target.post, added.id, comment)
