@@ -2,7 +2,7 @@
 
 from itertools import islice
 
-from node.features.mastodon import account_actions, people_views
+from node.features.mastodon import account_actions, notification_views
 from node.features.mastodon.notification_reads import Event, events_page, find_event
 from node.features.mastodon.paging import Paging, add_link
 from node.features.mastodon.rendering import base_of, rendering_for
@@ -40,13 +40,13 @@ def notifications(node: Node, rows: Reader, request: Request, parameters: Notifi
     rendering = rendering_for(node, rows, request)
     if events:
         add_link(request, rendering.base, events[-1].id, events[0].id)
-    return render([shown for event in events if (shown := people_views.notification(rendering, event))])
+    return render([shown for event in events if (shown := notification_views.notification(rendering, event))])
 
 
 @routes.add("GET", "/api/v1/notifications/<id:event_id>", "A notification", scope="read:notifications")
 def show_notification(node: Node, rows: Reader, request: Request, event_id: int) -> Response:
     event = find_event(rows, request.viewer, event_id)
-    shown = people_views.notification(rendering_for(node, rows, request), event) if event else None
+    shown = notification_views.notification(rendering_for(node, rows, request), event) if event else None
     if shown is None:
         raise Problem("not_found", f"there is no notification {event_id}")
     return render(shown)
@@ -89,7 +89,7 @@ def list_conversations(node: Node, rows: Reader, request: Request, parameters: P
     if page:
         add_link(request, base_of(node, request), page[-1].conversation.newest, page[0].conversation.newest)
     rendering, views = rendering_for(node, rows, request), view_conversations(node, rows, viewer, page)
-    return render([people_views.conversation(rendering, view) for view in views])
+    return render([notification_views.conversation(rendering, view) for view in views])
 
 
 @routes.add(
@@ -101,7 +101,7 @@ async def read_messages(node: Node, request: Request, caller: Caller, conversati
     await node.database.require_visible(partition_of(conversation_id))
     with node.database.read() as rows:
         view = read_conversation(node, rows, caller.user, conversation_id)
-        return render(people_views.conversation(rendering_for(node, rows, request), view))
+        return render(notification_views.conversation(rendering_for(node, rows, request), view))
 
 
 @routes.add(

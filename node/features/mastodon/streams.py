@@ -15,7 +15,8 @@ from cluster.clock import now_ms
 from node.features.feeds import tag_rule_commands
 from node.features.live_events.service import RECIPIENTS_PER_TURN, UNREADABLE, LiveEvents, errors_logged
 from node.features.mastodon.notification_reads import find_event, follow_event_id
-from node.features.mastodon.people_views import conversation_update, notification, suggested_statuses
+from node.features.mastodon.notification_views import conversation_update, notification
+from node.features.mastodon.people_views import suggested_statuses
 from node.features.mastodon.rendering import Rendering
 from node.http.app_scopes import allows
 from node.runtime.node import Node
