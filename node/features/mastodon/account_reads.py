@@ -1,13 +1,20 @@
 """How a user is related to other accounts. Pure reads."""
 
 from collections.abc import Sequence
+from typing import Final
 
 import msgspec
 
-from node.social.keys import BlockKey, FollowRequestKey, MuteKey
+from node.features.follows import following_index
+from node.features.moderation.report_commands import REPORTS, ReportKey
+from node.social.keys import BlockKey, FollowerKey, FollowRequestKey, MuteKey
 from node.social.people import NOBODY, AvatarUrl, UserView, user_view, user_views
-from node.social.records import BLOCKS, FOLLOW_REQUESTS, MUTES
+from node.social.records import BLOCKS, FOLLOW_REQUESTS, FOLLOWERS, MUTES
+from node.social.visibility import account_access
 from storage.rows import Reader
+
+FOLLOWS_CHECKED_MAX: Final = 2000  # for the familiar followers of one request: a few milliseconds
+FAMILIAR_MAX: Final = 10  # of one account; apps show a few avatars
 
 
 class Relationship(msgspec.Struct, frozen=True):
@@ -51,6 +58,23 @@ def relationships(rows: Reader, viewer: int, users: Sequence[int]) -> list[Relat
             )
         )
     return related
+
+
+def familiar_followers(rows: Reader, viewer: int, users: Sequence[int]) -> dict[int, list[int]]:
+    """Return for each id some of its followers whom the viewer follows; none if its followers are hidden."""
+    followed = following_index.read(rows, viewer)[: FOLLOWS_CHECKED_MAX // max(1, len(users))]
+    familiar: dict[int, list[int]] = {user: [] for user in users}
+    for user in familiar:
+        if account_access(rows, user, viewer).posts:
+            follows = FOLLOWERS.get_many(rows, [FollowerKey(user, other) for other in followed])
+            familiar[user] = sorted(key.viewer for key in follows)[:FAMILIAR_MAX]
+    return familiar
+
+
+def reported_as(rows: Reader, viewer: int, subject: int) -> str:
+    """Return the category of the viewer's report of something; empty if there is none."""
+    report = REPORTS.get(rows, ReportKey(viewer, subject))
+    return report.category if report else ""
 
 
 def profile(rows: Reader, user: int, viewer: int, avatar_url: AvatarUrl) -> UserView:

@@ -17,7 +17,7 @@ from node.social.hashtags import Hashtag
 from node.social.mentions import MENTIONS_MAX
 from node.social.people import NOBODY, UserView, user_views, usernames
 from node.social.text_links import Address, Mention
-from node.social.visibility import account_access
+from node.social.visibility import account_access, allows_indexing
 from node.web.linked_text import REL, links_of
 from storage.rows import Reader
 
@@ -33,6 +33,7 @@ class AccountRendering:
         self.viewer = viewer
         self.base = base
         self._derived = node.hot.for_apps
+        self._is_site_indexed = node.site.view().is_indexed
         self._authors: dict[int, bytes] = {}
 
     # --- accounts --------------------------------------------------------------------------------------
@@ -47,13 +48,15 @@ class AccountRendering:
         origin, avatar = self._profile(rows, int(user.id), user.username), user.avatar_url or NO_PICTURE
         avatar = base + avatar if avatar.startswith("/") else avatar
         unlinked = mention_reads.in_description(rows, self.node.find_user, int(user.id), user.bio)
+        is_indexed = self._is_site_indexed and allows_indexing(rows, int(user.id))
         return Account(
             id=user.id, username=user.username.partition("@")[0], acct=user.username,
             display_name=user.display_name, note=self.html(user.bio, (), unlinked), url=origin.page,
             uri=origin.id, created_at=user.created_at, locked=user.private,
             followers_count=user.follower_count, following_count=user.following_count,
             statuses_count=user.post_count, avatar=avatar, avatar_static=avatar, header=base + NO_PICTURE,
-            header_static=base + NO_PICTURE, discoverable=not user.private,
+            header_static=base + NO_PICTURE, discoverable=not user.private, indexable=is_indexed,
+            noindex=not is_indexed,
         )  # fmt: skip
 
     def _profile(self, rows: Reader, user: int | None, name: str) -> Origin:
@@ -74,7 +77,7 @@ class AccountRendering:
                 return _encode(self.account(views[0], rows)) if views else b""
 
             self._authors[user] = self._derived.get(
-                self.rows, ("account", user, viewer, self.base), encode, size=len
+                self.rows, ("account", user, viewer, self.base, self._is_site_indexed), encode, size=len
             )
         return self._authors[user]
 

@@ -7,13 +7,21 @@ from typing import Annotated, Any, Final, Literal
 import msgspec
 from msgspec import Meta
 
-from node.features.accounts.actions import update_profile
+from node.features.accounts.actions import choose_indexing, update_profile
 from node.features.accounts.commands import AVATAR_KEPT, AVATAR_NONE
 from node.features.blocks import actions as blocks
 from node.features.follows import actions as follows
 from node.features.follows import reads as lists
 from node.features.mastodon import account_actions
-from node.features.mastodon.account_reads import profile, relationships, user_at
+from node.features.mastodon.account_choices import Credentials, Following, Muting
+from node.features.mastodon.account_reads import (
+    familiar_followers,
+    profile,
+    relationships,
+    reported_as,
+    user_at,
+)
+from node.features.mastodon.instance_views import rules
 from node.features.mastodon.paging import Paging, add_link
 from node.features.mastodon.parameters import MULTIPART, uploaded
 from node.features.mastodon.people_views import own_account
@@ -27,7 +35,7 @@ from node.http.request import Request, Response, render
 from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
-from node.social import findings, validation
+from node.social import findings
 from node.social.people import AvatarUrl, PeoplePage, rfc3339
 from node.social.visibility import account_access
 from storage.ids import partition_of
@@ -56,32 +64,14 @@ class Ids(msgspec.Struct, frozen=True):
     id: tuple[Id, ...] = ()
 
 
-class Source(msgspec.Struct, frozen=True):
-    privacy: Literal["public", "unlisted", "private", "direct"] | None = None
-
-
-class ProfileField(msgspec.Struct, frozen=True):
-    value: str = ""
-
-
-class Credentials(msgspec.Struct, frozen=True):
-    display_name: Annotated[str, Meta(max_length=validation.DISPLAY_NAME_MAX)] | None = None
-    note: Annotated[str, Meta(max_length=validation.BIO_MAX)] | None = None
-    locked: bool | None = None
-    source: Source = Source()
-    fields_attributes: tuple[ProfileField, ...] = ()
-
-
-class Muting(msgspec.Struct, frozen=True):
-    duration: int = 0
-
-
 class NewReport(msgspec.Struct, frozen=True):
     account_id: Id
     status_ids: Annotated[tuple[Id, ...], Meta(max_length=REPORTED_MAX)] = ()
     comment: Annotated[str, Meta(max_length=findings.TEXT_MAX)] = ""
-    category: str = "other"
+    category: Literal["spam", "legal", "violation", "other"] = "other"
+    rule_ids: tuple[str, ...] = ()
     forward: bool = False
+    forward_to_domains: tuple[str, ...] = ()
 
 
 # --- one's own account ---------------------------------------------------------------------------------
@@ -100,19 +90,19 @@ def verify_credentials(node: Node, rows: Reader, request: Request) -> Response:
 async def update_credentials(node: Node, request: Request, caller: Caller) -> Response:
     bytes_max = dict.fromkeys(("avatar", "header"), node.settings.media.photo_bytes_max)
     async with uploaded(node, request, Credentials, bytes_max) as (change, files):
-        if "header" in files:
-            raise not_offered("Profiles on this site have no header picture.")
-        if any(field.value for field in change.fields_attributes):
-            raise not_offered("Profiles on this site have no extra fields; put the text into the bio.")
-        if change.source.privacy in ("unlisted", "direct"):
-            raise not_offered("Posts on this site are public or for followers.")
+        await node.database.require_current(caller.home)
+        with node.database.read() as rows:
+            before = own_account(rendering_for(node, rows, request))
+        change.check(before, files)
         avatar = await store_photo(caller, files["avatar"]) if "avatar" in files else AVATAR_KEPT
     if avatar != AVATAR_KEPT:
         await wait_for_variants(node, avatar, AVATAR_TIMEOUT_S)
     await update_profile(
         caller, display_name=change.display_name, bio=change.note, avatar=avatar, private=change.locked
     )
-    if change.source.privacy:
+    if change.indexable is not None:
+        await choose_indexing(caller, is_allowed=change.indexable)
+    if change.chooses_audience(before):
         await account_actions.choose_audience(caller, is_public=change.source.privacy == "public")
     return _render_own(node, request)
 
@@ -120,6 +110,11 @@ async def update_credentials(node: Node, request: Request, caller: Caller) -> Re
 @routes.add("DELETE", "/api/v1/profile/avatar", "Remove the avatar", scope="write:accounts")
 async def delete_avatar(node: Node, request: Request, caller: Caller) -> Response:
     await update_profile(caller, avatar=AVATAR_NONE)
+    return _render_own(node, request)
+
+
+@routes.add("DELETE", "/api/v1/profile/header", "No profile has a header", scope="write:accounts")
+async def delete_header(node: Node, request: Request) -> Response:
     return _render_own(node, request)
 
 
@@ -155,6 +150,13 @@ async def lookup_account(node: Node, request: Request, parameters: Lookup) -> Re
 @routes.add("GET", "/api/v1/accounts/relationships", "Relations to accounts", scope="read:follows")
 def show_relationships(rows: Reader, viewer: int, parameters: Ids) -> Response:
     return render(relationships(rows, viewer, list(dict.fromkeys(parameters.id))))
+
+
+@routes.add("GET", "/api/v1/accounts/familiar_followers", "Followers whom you follow", scope="read:follows")
+def show_familiar_followers(node: Node, rows: Reader, request: Request, parameters: Ids) -> Response:
+    rendering = rendering_for(node, rows, request)
+    familiar = familiar_followers(rows, request.viewer, parameters.id)
+    return render([{"id": str(user), "accounts": rendering.accounts(ids)} for user, ids in familiar.items()])
 
 
 # --- lists ---------------------------------------------------------------------------------------------
@@ -200,7 +202,7 @@ def _is_closed(rows: Reader, user: int, viewer: int) -> bool:
 
 
 def _render_people(node: Node, rows: Reader, request: Request, paging: Paging, page_of: PageOf) -> Response:
-    """These lists are only read downwards, with the `max_id` of their link."""
+    paging.require_downwards()
     page = page_of(paging.before if paging.max_id else None, paging.count(40, 80), node.avatar_url)
     rendering = rendering_for(node, rows, request)
     add_link(request, rendering.base, page.after, None)
@@ -208,10 +210,16 @@ def _render_people(node: Node, rows: Reader, request: Request, paging: Paging, p
 
 
 # --- relations -----------------------------------------------------------------------------------------
+@routes.add("POST", f"{ACCOUNT}/follow", "Follow an account", scope="write:follows")
+async def follow_account(caller: Caller, parameters: Following, user_id: int) -> Response:
+    parameters.check()
+    await follows.follow(caller, user_id)
+    return await _render_relationship(caller, user_id)
+
+
 @routes.add("POST", f"{ACCOUNT}/mute", "Mute an account", scope="write:mutes")
 async def mute(caller: Caller, parameters: Muting, user_id: int) -> Response:
-    if parameters.duration > 0:
-        raise not_offered("A mute on this site lasts until you end it; choose no duration.")
+    parameters.check()
     await follows.mute(caller, user_id)
     return await _render_relationship(caller, user_id)
 
@@ -232,7 +240,6 @@ def _serve(path: str, scope: str, action: Callable[[Caller, int], Awaitable[obje
         return await _render_relationship(caller, user_id)
 
 
-_serve(f"{ACCOUNT}/follow", "write:follows", follows.follow)
 _serve(f"{ACCOUNT}/unfollow", "write:follows", follows.unfollow)
 _serve(f"{ACCOUNT}/remove_from_followers", "write:follows", follows.remove_follower)
 _serve(f"{ACCOUNT}/block", "write:blocks", blocks.block)
@@ -250,24 +257,41 @@ async def report(node: Node, request: Request, caller: Caller, parameters: NewRe
         account = rendering_for(node, rows, request).account(user)
     targets = [await current_target(node, status_id, caller.user) for status_id in parameters.status_ids]
     subjects = [(findings.COMMENT, on.comment) if on.comment else (findings.POST, on.post) for on in targets]
-    category = CATEGORY_OF.get(parameters.category, "other")
-    for kind, subject in subjects or [(findings.USER, parameters.account_id)]:
-        stored = await moderation.report(
-            caller, kind, subject, category, parameters.comment, forward=parameters.forward
-        )
+    subjects = subjects or [(findings.USER, parameters.account_id)]
+    category, text = CATEGORY_OF.get(parameters.category, "other"), _report_text(node, parameters)
+    domain = user.username.partition("@")[2]
+    if parameters.forward and {name.lower() for name in parameters.forward_to_domains} - {domain}:
+        raise not_offered("A report can only be forwarded to the server of the reported account.")
+    forward = parameters.forward and bool(domain)
+    with node.database.read() as rows:
+        earlier = [reported_as(rows, caller.user, subject) for _, subject in subjects]
+    if all(sent and (text or forward or sent != category) for sent in earlier):
+        raise not_offered("You have already reported this, and a report cannot be changed.")
+    for kind, subject in subjects:
+        stored = await moderation.report(caller, kind, subject, category, text, forward=forward)
     return render(
         {
             "id": str(subject),
             "action_taken": False,
             "action_taken_at": None,
-            "category": parameters.category
-            if parameters.category in (*CATEGORY_OF, "violation")
-            else "other",
+            "category": parameters.category,
             "comment": parameters.comment,
-            "forwarded": parameters.forward and "@" in user.username,
+            "forwarded": forward,
             "created_at": rfc3339(stored.at_ms),
             "status_ids": [str(status_id) for status_id in parameters.status_ids],
-            "rule_ids": [],
+            "rule_ids": parameters.rule_ids,
             "target_account": account,
         }
     )
+
+
+def _report_text(node: Node, new: NewReport) -> str:
+    """Return the comment and the broken rules, which are cited by their numbers if there is little room."""
+    known, broken = {rule["id"]: rule["text"] for rule in rules(node)}, dict.fromkeys(new.rule_ids)
+    if broken.keys() - known.keys():
+        raise not_offered("This site has no such rule; load its rules again.")
+    for cited in ([f"§{rule} {known[rule]}" for rule in broken], [f"§{rule}" for rule in broken]):
+        text = "\n".join([new.comment, *cited]).strip()
+        if len(text) <= findings.TEXT_MAX:
+            return text
+    raise not_offered("The comment leaves no room for the rules; shorten it.")

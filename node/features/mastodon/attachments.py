@@ -13,11 +13,12 @@ from node.social.photo_sizes import EDGES
 from node.social.records import PostMedia, Rendition, ShownMore, Video
 
 FILES: Final = "/media/apps"
-NO_PICTURE: Final = f"{FILES}/missing.png"  # for accounts without an avatar, and all headers
+NO_PICTURE: Final = f"{FILES}/missing.png"  # for missing avatars and previews, and all headers
 NO_POST: Final = 0  # in the URL of an upload, which only its owner sees
 NEVER_S: Final = 1 << 40  # the expiry of the signatures
 FULL: Final = "xlarge"
 PREVIEW: Final = "medium"
+LOOP: Final = "large"  # the size of the video of an animation
 VIDEO_EDGE_MAX: Final = 1080  # the shorter one; phones need no more
 VERSION_BYTES: Final = 8  # of a hash, in the name of a video
 
@@ -43,27 +44,31 @@ def attachment(
     """Return a medium as this reader gets it; for NOBODY, as everybody does."""
     is_photo, video = entry.type.startswith("image/"), more.video
     if not entry.variants:
-        meta = AttachmentMeta()
-        return Attachment(
-            str(entry.media), "image" if is_photo else "video", None, None, meta, entry.alt or None, None
-        )
+        preview = base + NO_PICTURE  # Mastodon for Android rejects a video without one
+        kind: Final = "image" if is_photo else "video"
+        return Attachment(str(entry.media), kind, None, preview, AttachmentMeta(), entry.alt or None, None)
     signature = signer.sign(VIEW, signed_fields(post_id, entry.media, viewer), NEVER_S)
     folder = f"{base}{FILES}/{post_id}/{entry.media}/{viewer}/{signature}/"
     edition = f"?edition={more.edition}" if more.edition else ""
     name, original = f"{FULL}.jpeg{edition}", _size(entry.width, entry.height, EDGES[FULL])
     best = best_rendition(video) if video else None
-    plays = video is not None and (best is not None or not is_photo)
-    if video is not None and plays:
+    if video is not None and is_photo:
+        name, scaled = video_name(video.plain), _size(entry.width, entry.height, EDGES[LOOP])
+        width, height = (max(2, edge & ~1) for edge in (scaled.width, scaled.height))  # H.264 needs even ones
+        original = _size(width, height, EDGES[LOOP], video.duration_ms / 1000)
+    elif video is not None:
         name = video_name(video.plain or best.blob) if best else "video.mp4"
         shown = best or entry
         original = _size(shown.width, shown.height, max(shown.width, shown.height), video.duration_ms / 1000)
     focus = Focus((more.focus[0] - 50) / 50, (50 - more.focus[1]) / 50) if more.focus else None
     return Attachment(
         id=str(entry.media),
-        type="image" if not plays else "gifv" if is_photo else "video",
+        type="image" if video is None else "gifv" if is_photo else "video",
         url=folder + name,
         preview_url=f"{folder}{PREVIEW}.jpeg{edition}",
-        meta=AttachmentMeta(original, _size(entry.width, entry.height, EDGES[PREVIEW]), focus),
+        meta=AttachmentMeta(
+            original, _size(entry.width, entry.height, EDGES[PREVIEW]), focus, original.duration
+        ),
         description=entry.alt or None,
         blurhash=entry.placeholder or None,
     )

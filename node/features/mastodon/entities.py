@@ -27,6 +27,9 @@ class Account(msgspec.Struct, frozen=True, kw_only=True):
     header: str
     header_static: str
     discoverable: bool
+    indexable: bool
+    noindex: bool
+    hide_collections: bool = False
     bot: bool = False
     group: bool = False
     last_status_at: str | None = None
@@ -55,6 +58,7 @@ class AttachmentMeta(msgspec.Struct, frozen=True, omit_defaults=True):
     original: Size | None = None  # None only while the upload is processed
     small: Size | None = None
     focus: Focus | None = None
+    duration: float | None = None  # that of `original`, where Tusky reads it
 
 
 class Attachment(msgspec.Struct, frozen=True):

@@ -98,14 +98,14 @@ def _remote_file(medium: ShownMedium, name: str) -> str:
 
 async def _video(node: Node, request: Request, medium: ShownMedium, name: str) -> Response:
     video = medium.more.video
-    if video is None or (not video.renditions and video.progress is None):
+    if video is None or (not (video.renditions or video.plain) and video.progress is None):
         raise Problem("not_found")
     named = next((size for size in video.renditions if video_name(size.blob) == name), None)
+    if video.plain and named is None:
+        return await _stored(node, request, video.plain, "video/mp4", is_shared=medium.is_public)
     size = named or best_rendition(video)
     if size is None:
         raise Problem("unavailable", "this video is still being encoded", {"Retry-After": "10"})
-    if video.plain and named is None:
-        return await _stored(node, request, video.plain, "video/mp4", is_shared=medium.is_public)
     blobs = [size.blob, video.sound] if video.sound else [size.blob]
     return await node.get(PlainFiles).answer(request, blobs, _headers("video/mp4", medium.is_public))
 

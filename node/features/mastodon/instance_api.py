@@ -4,30 +4,30 @@ from typing import Annotated, Any, Final
 
 import msgspec
 
+from node.features.announcements.actions import mark_read
 from node.features.mastodon import account_actions, instance_views
 from node.features.mastodon.people_views import markers, own_source
-from node.features.mastodon.rendering import base_of
-from node.features.mastodon.routes import MastodonRoutes
+from node.features.mastodon.rendering import base_of, rendering_for
+from node.features.mastodon.routes import MastodonRoutes, not_offered
 from node.features.mastodon.site_numbers import SiteNumbers
 from node.features.notifications.marker_commands import TIMELINES
 from node.http.app_scopes import ANY
 from node.http.request import Request, Response, render
 from node.runtime.caller import Caller
 from node.runtime.node import Node
-from node.runtime.problems import Problem
+from node.social import site_texts
+from node.social.people import NOBODY
 from storage.rows import Reader
 
 routes = MastodonRoutes()
 
+ANNOUNCEMENTS: Final = "/api/v1/announcements"
+ANNOUNCEMENT: Final = f"{ANNOUNCEMENTS}/<id:announcement_id>"
+REACTION: Final = f"{ANNOUNCEMENTS}/<id:_id>/reactions/<_name>"
 EMPTY_LISTS: Final = (
-    *("v1/custom_emojis", "v1/lists", "v1/filters", "v2/filters", "v1/announcements", "v1/endorsements"),
+    *("v1/custom_emojis", "v1/lists", "v1/filters", "v2/filters", "v1/endorsements"),
     *("v1/featured_tags", "v1/featured_tags/suggestions", "v1/domain_blocks", "v1/trends/links"),
-    *(
-        "v1/instance/peers",
-        "v1/instance/activity",
-        "v1/instance/domain_blocks",
-        "v1/accounts/familiar_followers",
-    ),
+    *("v1/instance/peers", "v1/instance/activity", "v1/instance/domain_blocks"),
     *(
         f"v1/accounts/<id:_id>/{name}"
         for name in ("lists", "featured_tags", "endorsements", "identity_proofs")
@@ -37,7 +37,10 @@ NOT_OFFERED: Final = {  # the sentence, by the methods and paths that it answers
     "This site has no lists.": ("POST v1/lists", "GET v1/lists/<id:_id>", "GET v1/timelines/list/<id:_id>"),
     "This site has no filters; mute an account instead.": ("POST v1/filters", "POST v2/filters"),
     "This site has no polls.": ("GET v1/polls/<id:_id>", "POST v1/polls/<id:_id>/votes"),
-    "This site is not connected to other servers.": ("POST v1/domain_blocks", "DELETE v1/domain_blocks"),
+    "Only admins can block a server; block its accounts instead.": (
+        "POST v1/domain_blocks",
+        "DELETE v1/domain_blocks",
+    ),
     "Profiles on this site cannot feature hashtags or accounts.": (
         "POST v1/featured_tags",
         *(f"POST v1/accounts/<id:_id>/{verb}" for verb in ("pin", "unpin", "endorse", "unendorse")),
@@ -50,6 +53,10 @@ NOT_OFFERED: Final = {  # the sentence, by the methods and paths that it answers
 
 class MarkerNames(msgspec.Struct, frozen=True):
     timeline: tuple[str, ...] = ()
+
+
+class AnnouncementFilter(msgspec.Struct, frozen=True):
+    with_dismissed: bool = True  # apps expect read ones too, as Mastodon sends them
 
 
 class Place(msgspec.Struct, frozen=True):
@@ -77,8 +84,44 @@ def instance_rules(node: Node) -> Response:
 
 
 @routes.add("GET", "/api/v1/instance/extended_description", "The site's welcome", sign_in="ignored")
-def instance_description(node: Node) -> Response:
-    return render(instance_views.extended_description(node))
+def instance_description(node: Node, rows: Reader, request: Request) -> Response:
+    return render(instance_views.extended_description(rendering_for(node, rows, request)))
+
+
+@routes.add("GET", "/api/v1/instance/privacy_policy", "The site's privacy policy", sign_in="ignored")
+def instance_privacy_policy(node: Node, rows: Reader, request: Request) -> Response:
+    return render(instance_views.site_text(rendering_for(node, rows, request), site_texts.PRIVACY))
+
+
+@routes.add("GET", "/api/v1/instance/terms_of_service", "The site's terms", sign_in="ignored")
+def instance_terms(node: Node, rows: Reader, request: Request) -> Response:
+    terms = instance_views.site_text(rendering_for(node, rows, request), site_texts.TERMS)
+    day = terms["updated_at"].partition("T")[0]
+    return render({**terms, "effective_date": day, "effective": True, "succeeded_by": None})
+
+
+@routes.add(
+    "GET", ANNOUNCEMENTS, "Announcements for members", sign_in="optional", for_visitors=True, scope=ANY
+)
+def show_announcements(
+    node: Node, rows: Reader, request: Request, parameters: AnnouncementFilter
+) -> Response:
+    if request.viewer == NOBODY:
+        return render([])
+    announcements = instance_views.announcements(rendering_for(node, rows, request))
+    return render([shown for shown in announcements if parameters.with_dismissed or not shown["read"]])
+
+
+@routes.add("POST", f"{ANNOUNCEMENT}/dismiss", "Mark an announcement as read", scope="write:accounts")
+async def dismiss_announcement(caller: Caller, announcement_id: int) -> Response:
+    await mark_read(caller, announcement_id)
+    return render({})
+
+
+@routes.add("PUT", REACTION, "Not offered", scope=ANY)
+@routes.add("DELETE", REACTION, "Not offered", scope=ANY)
+def react_to_announcement(_id: int, _name: str) -> Response:
+    raise not_offered("Announcements on this site have no reactions.")
 
 
 @routes.add("GET", "/api/v1/instance/translation_languages", "No languages", sign_in="ignored")
@@ -119,15 +162,15 @@ async def set_markers(node: Node, caller: Caller, parameters: NewMarkers) -> Res
 def _serve(method: str, path: str, sentence: str) -> None:
     """Answer with an empty list, or with the sentence if there is one."""
 
-    def not_offered(_id: int = 0) -> Response:
+    def with_id(_id: int = 0) -> Response:
         if sentence:
-            raise Problem("invalid_field", sentence)
+            raise not_offered(sentence)
         return render([])
 
     def without_id() -> Response:
-        return not_offered()
+        return with_id()
 
-    handler: Any = not_offered if "<" in path else without_id
+    handler: Any = with_id if "<" in path else without_id
     routes.add(method, f"/api/{path}", "Not offered", sign_in="optional", for_visitors=True, scope=ANY)(
         handler
     )

@@ -21,6 +21,7 @@ from node.social import media
 PROCESSED_WITHIN_S: Final = 30.0  # if the app cannot ask again, or a focal point waits for the photo
 ENCODED_INTERVAL_S: Final = 0.25
 SCOPE: Final = "write:media"
+NO_THUMBNAIL: Final = "This site makes the previews itself; send no thumbnail."
 
 routes = MastodonRoutes()
 
@@ -45,8 +46,12 @@ async def own_upload(caller: Caller, request: Request, media_id: int) -> Respons
     return _answer(caller, request, media_id, unfinished=206)
 
 
-@routes.add("PUT", "/api/v1/media/<id:media_id>", "Describe an upload", scope=SCOPE)
-async def describe(caller: Caller, request: Request, parameters: MediumTexts, media_id: int) -> Response:
+@routes.add("PUT", "/api/v1/media/<id:media_id>", "Describe an upload", upload=MULTIPART, scope=SCOPE)
+async def describe(caller: Caller, request: Request, media_id: int) -> Response:
+    bytes_max = {"thumbnail": caller.node.settings.media.photo_bytes_max}
+    async with uploaded(caller.node, request, MediumTexts, bytes_max) as (parameters, files):
+        if files:
+            raise not_offered(NO_THUMBNAIL)
     focus = focus_given(parameters.focus)
     if parameters.description is not None:
         await actions.set_alt(caller, media_id, parameters.description)
@@ -62,10 +67,15 @@ async def discard(caller: Caller, media_id: int) -> Response:
 
 async def _receive(caller: Caller, request: Request) -> int:
     node = caller.node
-    bytes_max = {"file": node.get(PartReceiver).types.bytes_max}
+    bytes_max = {
+        "file": node.get(PartReceiver).types.bytes_max,
+        "thumbnail": node.settings.media.photo_bytes_max,
+    }
     async with uploaded(node, request, MediumTexts, bytes_max) as (texts, files):
         if "file" not in files:
             raise not_offered("Send a photo or a video as `file`, in a multipart form.")
+        if "thumbnail" in files:
+            raise not_offered(NO_THUMBNAIL)
         focus = focus_given(texts.focus)
         media_id = await actions.store_temporary(caller, files["file"], texts.description or "")
     await actions.wait_for_variants(node, media_id, PROCESSED_WITHIN_S if focus else None)

@@ -47,6 +47,11 @@ class Paging(msgspec.Struct, frozen=True):
             return _bound("min_id", self.min_id)
         return _bound("since_id", self.since_id) if self.since_id else 0
 
+    def require_downwards(self) -> None:
+        """Raises Problem for a lower bound, which lists without a link to newer entries cannot obey."""
+        if self.after:
+            raise Problem("invalid_field", "This list has no since_id or min_id; follow its Link header.")
+
     def count(self, usual: int = LIMIT, most: int = LIMIT_MAX) -> int:
         return min(self.limit, most) if self.limit > 0 else usual
 

@@ -6,6 +6,7 @@ from typing import Any
 import msgspec
 from msgspec import Raw
 
+from node.features.accounts.indexing_commands import wants_indexing
 from node.features.discovery.search_views import visible_posts
 from node.features.follows.reads import count_follow_requests
 from node.features.mastodon.entities import Account
@@ -29,14 +30,19 @@ def own_source(node: Node, rows: Reader, viewer: int) -> dict[str, Any]:
         "privacy": "private" if user.private or preference_commands.read(rows, viewer).audience else "public",
         "sensitive": False,
         "language": None,
+        "discoverable": not user.private,
+        "indexable": wants_indexing(rows, viewer),
+        "hide_collections": False,
         "follow_requests_count": count_follow_requests(rows, viewer, REQUESTS_COUNTED_MAX),
     }
 
 
 def own_account(rendering: Rendering) -> Account:
+    """Apps send `indexable` back, so here it is the choice, which a private account keeps for later."""
     node, rows, viewer = rendering.node, rendering.rows, rendering.viewer
     account = rendering.account(user_view(rows, viewer, viewer, node.avatar_url))
-    return msgspec.structs.replace(account, source=own_source(node, rows, viewer))
+    source = own_source(node, rows, viewer)
+    return msgspec.structs.replace(account, source=source, indexable=source["indexable"])
 
 
 def markers(rows: Reader, viewer: int, timelines: Iterable[str]) -> dict[str, Any]:

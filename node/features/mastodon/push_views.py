@@ -20,6 +20,7 @@ ALERTS: Final = (
     *("mention", "status", "reblog", "follow", "follow_request", "favourite", "poll", "update"),
     *("admin.sign_up", "admin.report"),
 )
+NEVER_SENT: Final = ("update", "admin.sign_up", "admin.report")  # shown as off; apps ask for them by default
 POLICIES: Final = ("all", "followed", "follower", "none")
 ID_LIMIT: Final = 2**31 - 1  # apps read the id as a number of 32 bits
 BODY_MAX: Final = 140  # characters
@@ -39,7 +40,7 @@ def view_subscription(rows: Reader, user: int, token: int) -> dict[str, Any]:
         "id": token % ID_LIMIT + 1,
         "endpoint": device.endpoint,
         "standard": device.app.is_standard,
-        "alerts": {alert: alert in device.app.alerts for alert in ALERTS},
+        "alerts": {alert: alert in device.app.alerts and alert not in NEVER_SENT for alert in ALERTS},
         "policy": device.app.policy,
         "server_key": urlsafe_b64encode(push_subscription_commands.public_key(rows)).decode(),
     }

@@ -1,7 +1,8 @@
 """Search, hashtags, trends and suggestions."""
 
 import re
-from typing import Any, Final
+from collections.abc import Sequence
+from typing import Any, Final, Literal
 from urllib.parse import quote, unquote
 
 import msgspec
@@ -10,23 +11,25 @@ from node.features.discovery import actions, followed_tag_commands
 from node.features.discovery.explore_views import view_hashtags, view_posts
 from node.features.discovery.explorer import Explorer
 from node.features.discovery.search import Kind
-from node.features.discovery.search_views import UNRESOLVED, find, resolve
+from node.features.discovery.search_views import UNRESOLVED, find, resolve, visible_posts
 from node.features.discovery.tag_views import require_tag
 from node.features.discovery.text import QUERY_MAX
-from node.features.feeds.tag_rule_commands import tag_named
-from node.features.follows.reads import directory
+from node.features.feeds.tag_rule_commands import not_banned, tag_named
+from node.features.follows.reads import directory, latest_authors
 from node.features.mastodon.account_reads import user_at
 from node.features.mastodon.entities import Account
+from node.features.mastodon.paging import Paging, add_link
 from node.features.mastodon.people_views import suggested_statuses
 from node.features.mastodon.rendering import Rendering, base_of, rendering_for
 from node.features.mastodon.routes import MastodonRoutes
+from node.features.mastodon.site_numbers import tag_histories
 from node.features.mastodon.status_ids import Target
 from node.http.callers import caller_of
 from node.http.request import Request, Response, render
 from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.remote_lookup import Resolved
-from node.social.people import NOBODY
+from node.social.people import NOBODY, user_views
 from storage.rows import Reader
 
 routes = MastodonRoutes()
@@ -35,6 +38,7 @@ RESULTS_MAX: Final = 200  # of all pages of a search
 KIND_OF: Final[dict[str, Kind]] = {"accounts": "people", "hashtags": "tags", "statuses": "posts"}
 PERIOD: Final = "week"  # of trends
 _POST_PATH: Final = re.compile(r"/p/([0-9]{1,18}[0-9]?)/?(?:\?[^#]*)?(?:#comment-([0-9]{1,19})|#.*)?")
+_AUTHOR: Final = re.compile(r"(?<!\S)from:(\S+)")  # apps add it to search the posts of a profile
 _NAME_PATH: Final = re.compile(r"/(@|tags/)([^/?#]+)/?(?:[?#].*)?")
 
 
@@ -49,10 +53,19 @@ class Window(msgspec.Struct, frozen=True):
 
 class Search(Window, frozen=True):
     q: str = ""
-    type: str = ""
+    type: Literal["accounts", "hashtags", "statuses"] | None = None
     following: bool = False
     account_id: str = ""
     resolve: bool = False  # fetch an unknown handle; URLs are always fetched
+    exclude_unreviewed: bool = False  # hashtags that moderators keep out of suggestions
+    max_id: str = ""
+    min_id: str = ""
+
+
+class Directory(Window, frozen=True):
+    """`local` needs no field, because the directory has no accounts of other servers."""
+
+    order: Literal["new", "active"] = "new"
 
 
 class _Author(msgspec.Struct, frozen=True):
@@ -69,7 +82,7 @@ class _Post(msgspec.Struct, frozen=True):
 # --- search --------------------------------------------------------------------------------------------
 @routes.add("GET", "/api/v2/search", "Search, or resolve a URL", sign_in="optional", scope="read:search")
 async def search(node: Node, request: Request, parameters: Search) -> Response:
-    return render(await _search(node, request, parameters, parameters.type))
+    return render(await _search(node, request, parameters, parameters.type or ""))
 
 
 @routes.add("GET", "/api/v1/accounts/search", "Search accounts", scope="read:accounts")
@@ -86,24 +99,45 @@ async def _search(node: Node, request: Request, query: Search, only: str) -> dic
             rendering = rendering_for(node, rows, request)
             results = _resolve(rendering, text.removeprefix(base)) or _resolved(rendering, resolved)
     else:
-        limit = RESULTS_MAX if query.following or query.account_id else part.stop
-        limits = {kind: limit for name, kind in KIND_OF.items() if only not in KIND_OF or only == name}
-        words = f"@{user_at(text, base)}" if user_at(text, base) != text else text
-        matches = await find(node, request.viewer, words[:QUERY_MAX], limits, resolved=resolved)
-        posts = [msgspec.json.decode(post, type=_Post) for post in matches.posts]
-        post_ids = [int(post.id) for post in posts if query.account_id in ("", post.user.id)]
-        with node.database.read() as rows:
-            rendering = rendering_for(node, rows, request)
-            results = {
-                "accounts": [
-                    rendering.account(user)
-                    for user in matches.people
-                    if user.followed_by_me or not query.following
-                ],
-                "hashtags": [_tag(rendering, tag.name) for tag in matches.tags],
-                "statuses": suggested_statuses(rendering, post_ids),
-            }
-    return {name: results.get(name, [])[part] if only in ("", name) else [] for name in KIND_OF}
+        results = await _matches(node, request, query, only, resolved)
+    page = {name: results.get(name, [])[part] if only in ("", name) else [] for name in KIND_OF}
+    return page | {"hashtags": await _tags(node, request, page["hashtags"])}
+
+
+async def _matches(
+    node: Node, request: Request, query: Search, only: str, resolved: Resolved
+) -> dict[str, list[Any]]:
+    """Return the best matches. Statuses are newest first, because apps page them by the last id."""
+    text, base = _AUTHOR.sub("", query.q).strip(), base_of(node, request)
+    limits = {
+        kind: RESULTS_MAX if query.following or kind == "posts" else query.part().stop
+        for name, kind in KIND_OF.items()
+        if only in ("", name)
+    }
+    words = f"@{user_at(text, base)}" if user_at(text, base) != text else text
+    matches = await find(
+        node, request.viewer, words[:QUERY_MAX], limits, suggests=query.exclude_unreviewed, resolved=resolved
+    )
+    posts = [msgspec.json.decode(post, type=_Post) for post in matches.posts]
+    bounds = Paging(max_id=query.max_id, min_id=query.min_id)
+    within = range(bounds.after + 1, bounds.before)
+
+    def results(rows: Reader) -> dict[str, list[Any]]:
+        rendering, author = rendering_for(node, rows, request), query.account_id
+        if not author and (named := _AUTHOR.search(query.q)):
+            name = user_at(named[1], base)
+            author = str(request.viewer if name == "me" else node.find_user(rows, name) or NOBODY)
+        post_ids = [int(post.id) for post in posts if author in ("", post.user.id)]
+        visible = list(visible_posts(node, rows, request.viewer, post_ids))
+        statuses = {post.id: status for post, status in rendering.admitted(visible)}
+        people = [user for user in matches.people if user.followed_by_me or not query.following]
+        return {
+            "accounts": [rendering.account(user) for user in people],
+            "hashtags": [tag.name for tag in matches.tags],
+            "statuses": [statuses[status] for status in sorted(statuses, reverse=True) if status in within],
+        }
+
+    return await node.database.with_rows(results)
 
 
 def _resolve(rendering: Rendering, path: str) -> dict[str, list[Any]]:
@@ -118,7 +152,7 @@ def _resolve(rendering: Rendering, path: str) -> dict[str, list[Any]]:
         user = rendering.node.find_user(rendering.rows, match[2])
         return {"accounts": rendering.accounts([user] if user else [], lists=False)}
     tag = tag_named(unquote(match[2])) if match else ""
-    return {"hashtags": [_tag(rendering, tag)]} if tag else {}
+    return {"hashtags": list(not_banned(rendering.rows, [tag]))} if tag else {}
 
 
 def _resolved(rendering: Rendering, resolved: Resolved) -> dict[str, list[Any]]:
@@ -130,43 +164,54 @@ def _resolved(rendering: Rendering, resolved: Resolved) -> dict[str, list[Any]]:
 
 
 # --- hashtags ------------------------------------------------------------------------------------------
-def _tag(rendering: Rendering, name: str) -> dict[str, Any]:
-    tag: dict[str, Any] = {
-        "name": name,
-        "url": f"{rendering.base}/tags/{quote(name, safe='')}",
-        "history": [],
-    }
-    if rendering.viewer != NOBODY:
-        tag["following"] = followed_tag_commands.follows(rendering.rows, rendering.viewer, name)
-    return tag
-
-
-def _render_tag(node: Node, request: Request, name: str) -> Response:
+async def _tags(node: Node, request: Request, names: Sequence[str]) -> list[dict[str, Any]]:
+    histories, base, viewer = await tag_histories(node, names), base_of(node, request), request.viewer
     with node.database.read() as rows:
-        return render(_tag(rendering_for(node, rows, request), name))
+        return [
+            {
+                "name": name,
+                "url": f"{base}/tags/{quote(name, safe='')}",
+                "history": histories[name],
+                **(
+                    {}
+                    if viewer == NOBODY
+                    else {"following": followed_tag_commands.follows(rows, viewer, name)}
+                ),
+            }
+            for name in names
+        ]
+
+
+async def _render_tag(node: Node, request: Request, name: str) -> Response:
+    return render((await _tags(node, request, [name]))[0])
 
 
 @routes.add("GET", "/api/v1/tags/<name>", "A hashtag", sign_in="optional", scope="read:statuses read:follows")
-def show_tag(node: Node, request: Request, name: str) -> Response:
-    return _render_tag(node, request, require_tag(node, name))
+async def show_tag(node: Node, request: Request, name: str) -> Response:
+    return await _render_tag(node, request, require_tag(node, name))
 
 
 @routes.add("POST", "/api/v1/tags/<name>/follow", "Follow a hashtag", scope="write:follows")
 async def follow_tag(node: Node, request: Request, caller: Caller, name: str) -> Response:
     await actions.follow_tag(caller, name)
-    return _render_tag(node, request, tag_named(name))
+    return await _render_tag(node, request, tag_named(name))
 
 
 @routes.add("POST", "/api/v1/tags/<name>/unfollow", "Stop following a hashtag", scope="write:follows")
 async def unfollow_tag(node: Node, request: Request, caller: Caller, name: str) -> Response:
     await actions.unfollow_tag(caller, name)
-    return _render_tag(node, request, tag_named(name))
+    return await _render_tag(node, request, tag_named(name))
 
 
-@routes.add("GET", "/api/v1/followed_tags", "All followed hashtags", scope="read:follows")
-def followed_tags(node: Node, rows: Reader, request: Request) -> Response:
-    rendering = rendering_for(node, rows, request)
-    return render([_tag(rendering, name) for name in followed_tag_commands.read(rows, request.viewer)])
+@routes.add("GET", "/api/v1/followed_tags", "Followed hashtags", scope="read:follows")
+async def followed_tags(node: Node, request: Request, parameters: Paging) -> Response:
+    """`max_id` is the number of hashtags that are left, so unfollowing one of a page skips none."""
+    parameters.require_downwards()
+    with node.database.read() as rows:
+        names = followed_tag_commands.read(rows, request.viewer)
+    left, count = names[max(0, len(names) - parameters.before) :], parameters.count(len(names), len(names))
+    add_link(request, base_of(node, request), len(left[count:]), None)
+    return render(await _tags(node, request, left[:count]))
 
 
 # --- trends and suggestions ----------------------------------------------------------------------------
@@ -175,8 +220,8 @@ def followed_tags(node: Node, rows: Reader, request: Request) -> Response:
 async def trending_tags(node: Node, request: Request, parameters: Window) -> Response:
     trending = await node.get(Explorer).trends.current()
     with node.database.read() as rows:
-        rendering, tags = rendering_for(node, rows, request), view_hashtags(rows, trending.hashtags[PERIOD])
-        return render([_tag(rendering, tag.name) for tag in tags[parameters.part(10)]])
+        tags = view_hashtags(rows, trending.hashtags[PERIOD])
+    return render(await _tags(node, request, [tag.name for tag in tags[parameters.part(10)]]))
 
 
 @routes.add("GET", "/api/v1/trends/statuses", "Popular posts", sign_in="optional", scope="read:statuses")
@@ -214,10 +259,12 @@ async def _suggested(node: Node, request: Request, window: Window) -> list[Accou
     return await node.database.with_rows(lambda rows: rendering_for(node, rows, request).accounts(users))
 
 
-@routes.add(
-    "GET", "/api/v1/directory", "The newest public accounts", sign_in="optional", scope="read:accounts"
-)
-def newest_accounts(node: Node, rows: Reader, request: Request, parameters: Window) -> Response:
-    part, rendering = parameters.part(40), rendering_for(node, rows, request)
-    page = directory(rows, node.partitions, request.viewer, None, part.stop, node.avatar_url)
-    return render([rendering.account(user) for user in page.users[part]])
+@routes.add("GET", "/api/v1/directory", "Public accounts", sign_in="optional", scope="read:accounts")
+def public_accounts(node: Node, rows: Reader, request: Request, parameters: Directory) -> Response:
+    part, rendering, viewer = parameters.part(40), rendering_for(node, rows, request), request.viewer
+    users = list(directory(rows, node.partitions, viewer, None, part.stop, node.avatar_url).users)
+    if parameters.order == "active":  # accounts without posts come last
+        authors = latest_authors(rows, node.partitions, RESULTS_MAX)
+        active = [user for user in user_views(rows, authors, viewer, node.avatar_url) if not user.muted_by_me]
+        users = active + [user for user in users if int(user.id) not in authors]
+    return render([rendering.account(user) for user in users[part]])

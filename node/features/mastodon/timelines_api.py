@@ -25,6 +25,8 @@ routes = MastodonRoutes()
 
 
 class PublicFilter(Paging, frozen=True):
+    """`local` and `only_media` need no fields, because they hold for all posts of these timelines."""
+
     remote: bool = False  # only posts of other sites, which are in no public timeline
 
 

@@ -53,6 +53,8 @@ async def test_handles_and_urls_are_resolved_and_what_is_opened_is_filled(site):
     (status,) = await ada.call("GET", f"/api/v1/accounts/{ada.id}/statuses")
     (mention,) = status["mentions"]
     assert (mention["acct"], mention["url"]) == (new.handle, new.id) and new.id in status["content"]
+    await node.settled()
+    assert (await ada.call("GET", "/api/v1/instance"))["stats"]["domain_count"] == 2
 
 
 async def test_a_post_can_stay_local(site):

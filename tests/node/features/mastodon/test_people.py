@@ -3,8 +3,9 @@
 import re
 
 import pytest
+import trio
 
-from tests.node.node_fixture import picture, running
+from tests.node.node_fixture import POLL_S, SETTLED_TIMEOUT_S, picture, running
 
 API = "/api/v1"
 TIME = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z")
@@ -20,6 +21,14 @@ def has_types(value, **types):
 
 def ids(entities):
     return [entity["id"] for entity in entities]
+
+
+async def indexed(user, count):
+    """Return the public timeline when the search index has so many posts."""
+    with trio.fail_after(SETTLED_TIMEOUT_S):
+        while len(statuses := await user.call("GET", f"{API}/timelines/public?local=1&only_media=1")) < count:
+            await trio.sleep(POLL_S)
+    return statuses
 
 
 async def relation(user, other, verb):
@@ -107,6 +116,7 @@ async def test_search_hashtags_and_reports(node):
     public = await ada.post_photo(caption="Dusk #lake")
     private = await ada.post_photo(picture((1, 2, 3)), caption="Dusk at home", audience="followers")
     await node.settled()
+    await indexed(bob, 1)
 
     async def search(text):
         results = await bob.call("GET", "/api/v2/search", params={"q": text})

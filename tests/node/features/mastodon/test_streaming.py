@@ -95,7 +95,10 @@ async def test_push_messages_in_both_codings(tmp_path, monkeypatch):
                 body = {"subscription": {**device.subscription, "standard": is_standard}}
                 made = await app.call("POST", path, json={**body, "data": {"alerts": {"favourite": True}}})
                 assert 0 < made["id"] < 2**31 and made["alerts"]["favourite"] and not made["alerts"]["poll"]
-                changed = await app.call("PUT", path, data={"data[alerts][follow]": "true"})
+                changed = await app.call(
+                    "PUT", path, data={"data[alerts][follow]": "true", "data[alerts][update]": "true"}
+                )
+                assert not changed["alerts"]["update"]  # it is never sent
                 assert (changed["id"], changed["alerts"]["favourite"]) == (made["id"], False)
                 devices.append((app, device))
             await bob.call("POST", f"/v1/posts/{post['id']}/like")
