@@ -36,6 +36,9 @@ PUBLIC: Final = "public, max-age=86400, immutable"  # caches may keep a file for
 PRIVATE: Final = "private, no-store"
 # The player fetches parts of videos, which then have another origin than its page.
 FOR_CDN: Final = {"Access-Control-Allow-Origin": "*", "Access-Control-Expose-Headers": "Content-Range"}
+# Apps in a browser read the pixels of avatars, which they get as JPEG files. An operator's list of
+# origins comes first; apps then load each avatar a second time, only to show it.
+FOR_APPS: Final = {"Access-Control-Allow-Origin": "*"}
 FILE_POLICY: Final = "default-src 'none'; sandbox"  # harmless even if a browser takes the bytes for a page
 PUBLISHED_WITHIN_S: Final = 0.5  # after the photo's post is complete
 PUBLISHED_INTERVAL_S: Final = 0.01
@@ -134,6 +137,8 @@ def resolve(
     }
     if served.public and node.settings.http.media_url:
         headers |= FOR_CDN
+    elif served.public and served.type == "image/jpeg" and not node.settings.http.cors_origins:
+        headers |= FOR_APPS
     if not (is_indexable and node.site.view().is_indexed):
         headers["X-Robots-Tag"] = "noindex"
     if node.database.is_single_node or node.database.is_current((blob_references.blob_partition(digest),)):

@@ -10,7 +10,7 @@ from collections.abc import Callable
 from typing import Final
 
 from node.http.files import answer_file
-from node.http.media_files import FILE_POLICY, FOR_CDN, MODERATORS, PRIVATE, PUBLIC
+from node.http.media_files import FILE_POLICY, FOR_APPS, FOR_CDN, MODERATORS, PRIVATE, PUBLIC
 from node.http.request import STALE_HEADER, Request, Response
 from node.images.probe import MP4, SNIFF_BYTES, sniff_video
 from node.runtime.node import ForMainProcess, Node, ReadNode
@@ -63,6 +63,8 @@ async def answer_remote(
     }  # fmt: skip
     if is_public and node.settings.http.media_url:
         headers |= {**FOR_CDN, "Cache-Control": UNPURGED}
+    elif is_public and form == "jpeg" and not node.settings.http.cors_origins:
+        headers |= FOR_APPS
     if not node.database.is_single_node and not node.database.is_current((partition,)):
         etag, headers = f"{etag}-stale", headers | {"Cache-Control": "no-store", STALE_HEADER: "true"}
     return answer_file(request, file, etag=etag, headers=headers)

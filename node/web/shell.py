@@ -37,6 +37,9 @@ THEMES: Final = ("light", "dark")
 PATH_CHARACTERS_MAX: Final = 500  # of an address to return to
 AUTHORIZE: Final = "/oauth/authorize"
 AUTHORIZE_CHARACTERS_MAX: Final = 5000  # its query contains the registration and the state of an app
+NO_OPENER: Final = ("Cross-Origin-Opener-Policy", "same-origin")
+# Apps in a browser sign in through a popup. One page with NO_OPENER on its way cuts it off for good.
+POPUP_PATHS: Final = (AUTHORIZE, "/sign-in", "/sign-up", "/join/")
 FORM: Final = "application/x-www-form-urlencoded"
 FIELDS_MAX: Final = 128  # of a form; the longest one has a list of 100 people
 
@@ -75,7 +78,7 @@ class Web:
             ("Content-Security-Policy", policy),
             ("Referrer-Policy", "same-origin"),  # without a referrer, browsers send no origin either
             ("Permissions-Policy", PERMISSIONS),
-            ("Cross-Origin-Opener-Policy", "same-origin"),
+            NO_OPENER,
             ("Cache-Control", PAGE_CACHING),
             ("Vary", "Cookie, Accept-Language, Accept-Encoding"),
         )
@@ -122,10 +125,19 @@ class Web:
             "theme": theme if theme in THEMES else None,
             **values,
         }
+        # Error pages do not know where their form leads, and people go back from them.
+        is_popup = request.path.startswith(POPUP_PATHS) and values.get("next", AUTHORIZE).startswith(
+            AUTHORIZE
+        )
+        if is_popup and "next" in values:
+            values["bare"] = True  # the links of the header would lose the app
         words = self.words(request, site.name)
-        return self._html(
+        response = self._html(
             request, self.pages.page(template, words, values, pieces, keeps_frame=keeps_frame), status
         )
+        if is_popup:
+            response.headers.remove(NO_OPENER)
+        return response
 
     def is_indexable(
         self, request: Request, shown: Iterable[ShortUser | UserView | None], rows: Reader | None = None

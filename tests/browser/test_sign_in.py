@@ -83,7 +83,7 @@ def test_somebody_signs_in_in_every_way_and_loses_the_phone(visit, people, url):
         expect(page.get_by_text("9 codes are left")).to_be_visible()
 
 
-def test_an_app_on_another_origin_gets_its_code(visit, url, people):
+def test_an_app_on_another_origin_gets_its_code_in_a_popup(visit, url, people):
     ada = people("ada")
     callback = url.replace("127.0.0.1", "localhost") + "/healthz"
     asked = {"client_name": "Darkroom", "redirect_uris": callback, "scopes": "read write push"}
@@ -91,14 +91,20 @@ def test_an_app_on_another_origin_gets_its_code(visit, url, people):
     query = {"client_id": app["client_id"], "response_type": "code", "scope": asked["scopes"]}
     with visit(PHONE) as phone:
         phone.expected.append("//localhost:")
-        page = phone.page()
-        page.goto(f"{url}/oauth/authorize?{urlencode(query)}")
+        opener = phone.page()
+        opener.goto(callback)
+        with opener.expect_popup() as popup:
+            opener.evaluate(
+                "url => { window.popup = open(url) }", f"{url}/oauth/authorize?{urlencode(query)}"
+            )
+        page = popup.value
         page.fill("#username", ada.name)
         page.fill("#password", ada.password)
         page.click("main form button")
         page.wait_for_selector(".scopes")
         page.get_by_role("button", name="Allow").click()
         page.wait_for_url(f"{callback}?code=*")
+        assert page.evaluate("opener !== null") and not opener.evaluate("popup.closed")
         fields = {**app, "grant_type": "authorization_code", "code": page.url.partition("=")[2]}
         assert ada.call("POST", "/oauth/token", json=fields)["scope"] == asked["scopes"]
         page.goto(f"{url}/settings/apps")

@@ -2,6 +2,7 @@
 
 import re
 from dataclasses import replace
+from urllib.parse import urlencode
 from xml.etree import ElementTree
 
 import pytest
@@ -197,6 +198,30 @@ async def test_consent_follows_the_second_factor_and_a_stream_ends_with_its_toke
         await bob.call("POST", f"/v1/users/{user}/follow")
         with trio.fail_after(10):
             assert b"event: notif" not in await stream.aread()
+
+
+async def test_only_the_pages_of_an_apps_sign_in_keep_their_opener(node):
+    app, policy = await App.register(node), "cross-origin-opener-policy"
+    back = urlencode({"next": app.path()})
+    async with Visitor(node) as desk, Visitor(node) as popup:
+        _, codes = await set_up_app(await desk.sign_up("ada"))
+        pages = [
+            await popup.get(path) for path in (f"/sign-in?{back}", f"/sign-up?{back}", "/sign-in/forgotten")
+        ]
+        assert 'href="/sign-up"' not in pages[0].text  # it would lose the app
+        wrong = fields_of(pages[0]) | {"username": "ada", "password": "wrong"}
+        pages += [await popup.http.post("/sign-in", data=form) for form in (wrong, wrong | {"csrf": "old"})]
+        pages.append(step := await popup.sign_in("ada", next=app.path()))
+        for code in ("000000", codes[0]):
+            pages.append(await popup.http.post("/sign-in/second-step", data=fields_of(step) | {"code": code}))
+        pages += [
+            await popup.get(app.path()),
+            await popup.get(app.path(scope="none"), 400),
+            await app.decide(popup),
+        ]
+        assert not [page.url.path for page in pages if policy in page.headers]
+        for path in ("/", "/sign-in", "/settings/apps", f"/settings?{back}"):
+            assert (await popup.get(path)).headers[policy] == "same-origin"
 
 
 @pytest.mark.slow
