@@ -14,7 +14,7 @@ from storage.rows import Reader
 
 def is_withheld(rows: Reader, blob_hash: bytes, viewer: int, *, is_moderator: bool) -> bool:
     """Return whether a blob is kept only for others than the viewer: for legal holds, for moderators, or for
-    the author of a hidden post."""
+    the author of a hidden or retracted post."""
     if is_moderator:
         return is_only_held(rows, blob_hash)
     for key, reference in BLOB_REFERENCES.scan(rows, blob_partition(blob_hash), blob_hash):
@@ -36,7 +36,7 @@ def _is_shown(rows: Reader, medium: Media, *, is_owner: bool) -> bool:
         message = MESSAGES_SENT.get(rows, MessageKey(reported.conversation, message_id))
         return message is not None and not message.gone
     if medium.avatar or not medium.posts:
-        return True
+        return is_owner or media.retraction_of(medium) is None
     for post_id in medium.posts:
         post = POSTS.get(rows, PostKey(post_id))
         if post is None or post.deleting or is_evidence(post):

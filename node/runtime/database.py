@@ -5,7 +5,7 @@ makes the `Heliograph-Token` with which a client reads its own writes.
 """
 
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from typing import Any, Final, Generic, Protocol, TypeVar, overload
 
 import msgspec
@@ -15,7 +15,7 @@ from blake3 import blake3
 from cluster.members import meta_rows
 from cluster.partition import mailbox
 from cluster.partition.commands import Refused
-from cluster.partition.keys import META_PARTITION
+from cluster.partition.keys import META_PARTITION, OUTBOX_CURSORS, OutboxCursorKey
 from cluster.partition.outbox_relay import MessageId
 from cluster.routing.footprint import FOOTPRINT, parked
 from cluster.routing.router import Router, SpaceBeingFreed, Unavailable
@@ -392,6 +392,15 @@ class Database:
             raise Behind(destination)
         # Snapshots show that a message has arrived before caches learn of its commit.
         await self.require_current(destination)
+
+    async def relayed(self, source: int, destinations: Collection[int]) -> None:
+        """Wait for the messages that reads show as sent from `source` to these partitions, such as those that
+        another message has caused. Gives up after CATCH_UP_TIMEOUT_S."""
+        keys = [OutboxCursorKey(source, destination) for destination in destinations]
+        cursors = await self.with_rows(lambda rows: OUTBOX_CURSORS.get_many(rows, keys))
+        with parked(), trio.move_on_after(CATCH_UP_TIMEOUT_S + self.router.transit_s):
+            for key, cursor in cursors.items():
+                await self.router.wait_for((source, key.destination, cursor.sequence))
 
     def is_current(self, partitions: Sequence[int] | None = None) -> bool:
         """Return whether this node receives changes of these partitions (None: of all) without delay. Sends

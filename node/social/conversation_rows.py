@@ -79,6 +79,13 @@ class GroupNamesKey(Key, kind=0x05, family=CONVERSATION_ROWS):
     conversation: Id
 
 
+class MessageMarksKey(Key, kind=0x06, family=CONVERSATION_ROWS):
+    """Only messages that are edited, liked or saved have this row. Newest first."""
+
+    conversation: Id
+    message: Descending
+
+
 class MembershipKey(Key, kind=0x68, family=USER_ROWS):
     """The conversations of a user, in no useful order."""
 
@@ -133,6 +140,12 @@ class Message(msgspec.Struct, array_like=True, frozen=True):
     gone: str = ""  # DELETED | REMOVED: nobody sees the content
 
 
+class MessageMarks(msgspec.Struct, array_like=True, frozen=True):
+    edited_ms: int = 0
+    liked_by: tuple[int, ...] = ()
+    saved_by: tuple[int, ...] = ()  # no member learns this about the others
+
+
 class Membership(msgspec.Struct, array_like=True, frozen=True):
     # The user has left the group, but their messages are still there: they end with the account.
     left: bool
@@ -168,6 +181,7 @@ class ReportedMessage(msgspec.Struct, array_like=True, frozen=True):
 
 CONVERSATIONS: Final = Table(ConversationKey, Codec(Conversation))
 MESSAGES_SENT: Final = Table(MessageKey, Codec(Message))
+MESSAGE_MARKS: Final = Table(MessageMarksKey, Codec(MessageMarks))
 HIDDEN_MESSAGES: Final = Table(HiddenMessageKey, Codec(Present))
 MEMBERSHIPS: Final = Table(MembershipKey, GrownCodec(Membership))
 FORMER_MEMBERS: Final = Table(FormerMemberKey, Codec(FormerMember))
@@ -176,6 +190,7 @@ MESSAGING: Final = Table(MessagingKey, Codec(Messaging))
 REPORTED_MESSAGES: Final = Table(ReportedMessageKey, Codec(ReportedMessage))
 
 HERE: Final = Membership(False)
+UNMARKED: Final = MessageMarks()
 
 
 # --- what follows from them ----------------------------------------------------------------------------
@@ -234,6 +249,10 @@ def require_message(rows: Reader, conversation_id: int, member: Member, message_
     if message is None or message.number <= member.hidden:
         raise Refused("not_found", f"there is no message {message_id}")
     return message
+
+
+def marks_of(rows: Reader, conversation_id: int, message_id: int) -> MessageMarks:
+    return MESSAGE_MARKS.get(rows, MessageMarksKey(conversation_id, message_id)) or UNMARKED
 
 
 def messaging_of(rows: Reader, user: int) -> Messaging:

@@ -18,6 +18,7 @@ import msgspec
 
 from cluster.partition.apply import Apply
 from node.social.blob_references import OF_HOLDS, send_drop, send_keep
+from node.social.conversation_rows import marks_of
 from node.social.keys import MediaKey
 from node.social.legal_rows import (
     DELETED,
@@ -89,11 +90,15 @@ def keep_comment(
         _keep(apply, held, copy, {}, is_newer=time_of(comment_id) > held.since_ms)
 
 
-def keep_message(apply: Apply, conversation: int, message_id: int, sender: int, text: str) -> None:
-    """Copy the text of a message before it is deleted, if its sender is held. `keep_medium` copies photos."""
+def keep_message(
+    apply: Apply, conversation: int, message_id: int, sender: int, text: str, why: str = DELETED
+) -> None:
+    """Copy the text of a message before it is deleted or changed, if its sender is held. `keep_medium` copies
+    photos."""
     for held in _holds(apply, sender):
-        copy = copy_of_message(conversation, message_id, sender, text, DELETED, apply.now)
-        _keep(apply, held, copy, {}, is_newer=time_of(message_id) > held.since_ms)
+        copy = copy_of_message(conversation, message_id, sender, text, why, apply.now)
+        written_ms = marks_of(apply, conversation, message_id).edited_ms or time_of(message_id)
+        _keep(apply, held, copy, {}, is_newer=written_ms > held.since_ms)
 
 
 def keep_profile(apply: Apply, user: int, account: User, why: str) -> None:

@@ -49,6 +49,7 @@ from node.social.records import (
     Post,
     PostMedia,
     RemoteFile,
+    Retracted,
     ShownMore,
     User,
 )
@@ -186,6 +187,11 @@ def is_apart(media: Media) -> bool:
 
 def is_used(media: Media) -> bool:
     return bool(media.posts or media.avatar or is_apart(media))
+
+
+def retraction_of(media: Media) -> Retracted | None:
+    """Return the former reach of a medium that waits to be posted again."""
+    return media.more.retracted if media.more and not is_used(media) else None
 
 
 def edit_of(media: Media) -> PhotoEdit | None:

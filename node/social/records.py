@@ -361,6 +361,13 @@ class RemoteFile(_More, frozen=True):
     checked: tuple[bytes, ...] = ()  # digests of the last downloads: its server may send other bytes later
 
 
+class Retracted(_More, frozen=True):
+    """The reach of the deleted post that showed a medium last. Apps cannot name it when they post again."""
+
+    audience: str = ""
+    stays_local: bool = False
+
+
 class MediaMore(_More, frozen=True):
     facts: PhotoFacts | None = None  # only for the owner; posts embed what they show of them
     derived: tuple[DerivedBlob, ...] = ()
@@ -377,6 +384,7 @@ class MediaMore(_More, frozen=True):
     edition: int = 0  # how often it was edited
     animated: bool = False  # a photo with several frames; `video` is its loop, if one could be made
     remote: RemoteFile | None = None
+    retracted: Retracted | None = None  # it has outlasted a post or a message. Only from level 11 on
 
 
 class Media(_Record, frozen=True):

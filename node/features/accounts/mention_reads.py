@@ -75,7 +75,7 @@ def in_comment(
 
 
 def in_fixed_text(rows: Reader, find_user: FindUser, item: int, text: str) -> tuple[str, ...]:
-    """Return the unlinked names of a text that cannot be edited: a message or an announcement."""
+    """Return the unlinked names of a message or an announcement, whose names are as old as its id."""
     return unlinked(rows, find_user, Written(item, names_in(text), time_of(item)))
 
 

@@ -29,6 +29,7 @@ exclude("work on photos and videos that is under way", CHECKSUMS, ARCHIVE_NEWS, 
     "messages",
     conversation_rows.CONVERSATIONS,
     conversation_rows.MESSAGES_SENT,
+    conversation_rows.MESSAGE_MARKS,
     conversation_rows.MEMBERSHIPS,
     own=True,
 )
@@ -53,6 +54,7 @@ def messages(rows: Reader, user: int) -> Iterator[Any]:
                 continue
             if not has_kept(rows, user, message_key, message):
                 continue
+            marks = conversation_rows.marks_of(rows, key.conversation, message_key.message)
             yield {
                 "conversation": title,
                 "with": with_names,
@@ -63,6 +65,9 @@ def messages(rows: Reader, user: int) -> Iterator[Any]:
                 if message.attachment and message.attachment.kind == "post"
                 else None,
                 "at": rfc3339(time_of(message_key.message)),
+                "edited_at": rfc3339(marks.edited_ms) if marks.edited_ms else None,
+                "liked": user in marks.liked_by,
+                "saved": user in marks.saved_by,
             }
 
 

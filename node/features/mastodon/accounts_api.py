@@ -27,7 +27,7 @@ from node.features.mastodon.parameters import MULTIPART, uploaded
 from node.features.mastodon.people_views import own_account
 from node.features.mastodon.rendering import base_of, rendering_for
 from node.features.mastodon.routes import MastodonRoutes, not_offered
-from node.features.mastodon.status_ids import current_target
+from node.features.mastodon.status_ids import Target, current_target
 from node.features.media.actions import store_photo, wait_for_variants
 from node.features.moderation import actions as moderation
 from node.http.remote_opening import open_user, resolve_handle
@@ -256,19 +256,18 @@ async def report(node: Node, request: Request, caller: Caller, parameters: NewRe
         user = profile(rows, parameters.account_id, caller.user, node.avatar_url)
         account = rendering_for(node, rows, request).account(user)
     targets = [await current_target(node, status_id, caller.user) for status_id in parameters.status_ids]
-    subjects = [(findings.COMMENT, on.comment) if on.comment else (findings.POST, on.post) for on in targets]
-    subjects = subjects or [(findings.USER, parameters.account_id)]
+    subjects = [*map(_subject, targets)] or [(findings.USER, parameters.account_id, 0)]
     category, text = CATEGORY_OF.get(parameters.category, "other"), _report_text(node, parameters)
     domain = user.username.partition("@")[2]
     if parameters.forward and {name.lower() for name in parameters.forward_to_domains} - {domain}:
         raise not_offered("A report can only be forwarded to the server of the reported account.")
     forward = parameters.forward and bool(domain)
     with node.database.read() as rows:
-        earlier = [reported_as(rows, caller.user, subject) for _, subject in subjects]
+        earlier = [reported_as(rows, caller.user, subject) for _, subject, _ in subjects]
     if all(sent and (text or forward or sent != category) for sent in earlier):
         raise not_offered("You have already reported this, and a report cannot be changed.")
-    for kind, subject in subjects:
-        stored = await moderation.report(caller, kind, subject, category, text, forward=forward)
+    for kind, subject, conversation in subjects:
+        stored = await moderation.report(caller, kind, subject, category, text, conversation, forward=forward)
     return render(
         {
             "id": str(subject),
@@ -283,6 +282,13 @@ async def report(node: Node, request: Request, caller: Caller, parameters: NewRe
             "target_account": account,
         }
     )
+
+
+def _subject(target: Target) -> tuple[str, int, int]:
+    """Return the kind and the id of a reported status, and the conversation of a message."""
+    if target.direct:
+        return findings.MESSAGE, target.direct.id, target.direct.listed.id
+    return (findings.COMMENT, target.comment, 0) if target.comment else (findings.POST, target.post, 0)
 
 
 def _report_text(node: Node, new: NewReport) -> str:

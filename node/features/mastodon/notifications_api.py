@@ -3,18 +3,17 @@
 from itertools import islice
 
 from node.features.mastodon import account_actions, notification_views
+from node.features.mastodon.direct_statuses import Thread, is_listed
 from node.features.mastodon.notification_reads import Event, events_page, find_event
 from node.features.mastodon.paging import Paging, add_link
-from node.features.mastodon.rendering import base_of, rendering_for
+from node.features.mastodon.rendering import rendering_for
 from node.features.mastodon.routes import MastodonRoutes
 from node.features.messages import actions as messages
-from node.features.messages.reads import conversations_of, is_visible
-from node.features.messages.views import read_conversation, view_conversations
+from node.features.messages.reads import conversations_of, find_conversation
 from node.http.request import Request, Response, render
 from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
-from node.social.conversation_rows import DECLINED
 from storage.ids import partition_of
 from storage.rows import Reader
 
@@ -77,19 +76,15 @@ async def dismiss_notification(caller: Caller, event_id: int) -> Response:
 def list_conversations(node: Node, rows: Reader, request: Request, parameters: Paging) -> Response:
     viewer, count, after, before = request.viewer, parameters.count(), parameters.after, parameters.before
     between = [
-        listed
-        for listed in conversations_of(rows, viewer)
-        if after < listed.conversation.newest < before and listed.me.request_state != DECLINED
+        listed for listed in conversations_of(rows, viewer) if after < listed.conversation.newest < before
     ]
     ordered = reversed(between) if parameters.min_id else between
-    page = list(
-        islice((listed for listed in ordered if is_visible(rows, viewer, listed.conversation)), count)
-    )
+    rendering = rendering_for(node, rows, request)
+    page = list(islice((listed for listed in ordered if is_listed(rendering, listed)), count))
     page.sort(key=lambda listed: -listed.conversation.newest)
     if page:
-        add_link(request, base_of(node, request), page[-1].conversation.newest, page[0].conversation.newest)
-    rendering, views = rendering_for(node, rows, request), view_conversations(node, rows, viewer, page)
-    return render([notification_views.conversation(rendering, view) for view in views])
+        add_link(request, rendering.base, page[-1].conversation.newest, page[0].conversation.newest)
+    return render([Thread(rendering, listed).conversation() for listed in page])
 
 
 @routes.add(
@@ -100,8 +95,8 @@ async def read_messages(node: Node, request: Request, caller: Caller, conversati
     await messages.mark_read(caller, conversation_id)
     await node.database.require_visible(partition_of(conversation_id))
     with node.database.read() as rows:
-        view = read_conversation(node, rows, caller.user, conversation_id)
-        return render(notification_views.conversation(rendering_for(node, rows, request), view))
+        listed = find_conversation(rows, conversation_id, caller.user)
+        return render(Thread(rendering_for(node, rows, request), listed).conversation())
 
 
 @routes.add(

@@ -6,19 +6,20 @@ from typing import Annotated, Any, Final
 
 import msgspec
 
+from node.features.accounts.mention_reads import names_in
 from node.features.comments.actions import edit_comment
-from node.features.mastodon.attachments import NO_POST, attachment
 from node.features.mastodon.entities import Status
 from node.features.mastodon.rendering import Rendering
 from node.features.mastodon.routes import not_offered
-from node.features.mastodon.status_ids import Target
+from node.features.mastodon.status_ids import Target, current_target
 from node.features.media import actions as media_actions
 from node.features.media.edit_commands import own_medium
-from node.features.messages.actions import Content, send_to_user
+from node.features.messages import actions as messages
+from node.features.messages.reads import Located, is_hidden, photos_of
 from node.features.posts import actions, preference_commands
 from node.features.posts.choices import Choices
-from node.features.posts.commands import ALBUM_MAX
-from node.features.posts.field_types import Alt, Caption
+from node.features.posts.commands import ALBUM_MAX, CAPTION_MAX
+from node.features.posts.field_types import Alt
 from node.features.posts.warning_rows import split_caption, with_warning
 from node.http.moments import moment_ms
 from node.http.problems import checked_id
@@ -26,11 +27,13 @@ from node.runtime.caller import Caller
 from node.runtime.remote_lookup import resolve_mentions
 from node.social import audiences, media
 from node.social.people import rfc3339
-from node.social.visibility import require_own_post
-from storage.ids import partition_of, time_of
+from node.social.visibility import require_local, require_own_post
+from storage.ids import partition_of
 
 AUDIENCE_OF: Final = {"public": audiences.EVERYONE, "private": audiences.FOLLOWERS, "": None}
 PROCESSED_WITHIN_S: Final = 10.0  # for a photo whose focal point is chosen
+NO_MEDIA: Final = "A post on this site needs a photo or a video."
+NO_DIRECT_COVER: Final = "Photos in direct messages cannot be marked as sensitive on this site."
 NO_REPLY_MEDIA: Final = "Replies cannot have photos or videos on this site."
 
 Ids = Annotated[tuple[str, ...], msgspec.Meta(max_length=ALBUM_MAX)]
@@ -47,18 +50,25 @@ class Poll(msgspec.Struct, frozen=True):
 
 
 class StatusChange(msgspec.Struct, frozen=True):
-    status: Caption | None = None
-    spoiler_text: Caption | None = None
+    status: str | None = None
+    spoiler_text: str | None = None
     sensitive: bool | None = None
-    media_ids: Ids = ()
+    media_ids: Ids | None = None
     media_attributes: Annotated[tuple[MediumTexts, ...], msgspec.Meta(max_length=ALBUM_MAX)] = ()
     poll: Poll | None = None
+
+    def __post_init__(self) -> None:
+        if len(self.text) > CAPTION_MAX:  # apps count each link as 23 characters
+            raise not_offered(
+                f"The text has {len(self.text)} characters, and may have {CAPTION_MAX}. "
+                "Links and the warning count with their whole length."
+            )
 
     def media(self) -> list[int]:
         """Raises Problem, also for a poll."""
         if self.poll is not None and self.poll.options:
             raise not_offered("This site has no polls.")
-        return [checked_id("media_ids", text) for text in self.media_ids]
+        return [checked_id("media_ids", text) for text in self.media_ids or ()]
 
     @property
     def text(self) -> str:
@@ -69,7 +79,9 @@ class NewStatus(StatusChange, frozen=True):
     in_reply_to_id: str = ""
     visibility: str = ""
     scheduled_at: str = ""
-    local_only: bool = False
+    local_only: bool | None = None
+    quoted_status_id: str = ""
+    quote_id: str = ""  # the same, as other servers name it
 
 
 def time_given(text: str) -> int:
@@ -104,13 +116,24 @@ async def change_focus(caller: Caller, media_id: int, focus: tuple[int, int] | N
         await media_actions.set_focus(caller, media_id, focus)
 
 
+async def _describe_uploads(caller: Caller, new: NewStatus) -> None:
+    """Some apps describe the media of a redraft only in the new status."""
+    for texts in new.media_attributes:
+        media_id, focus = checked_id("media_attributes", texts.id), focus_given(texts.focus)
+        with caller.node.database.read() as rows:
+            alt = own_medium(rows, caller.user, media_id).alt
+        if texts.description is not None and texts.description != alt:
+            await media_actions.set_alt(caller, media_id, texts.description)
+        await change_focus(caller, media_id, focus)
+
+
 async def publish(caller: Caller, new: NewStatus) -> int:
     """Create a post, which may be scheduled, and return its own id."""
     media_ids, database = new.media(), caller.node.database
     if new.visibility not in AUDIENCE_OF:
         raise not_offered("This site has no unlisted posts. Choose public, or followers only.")
     if not media_ids:
-        raise not_offered("A post on this site needs a photo or a video.")
+        raise not_offered(NO_MEDIA)
     await media_actions.wait_for_media(caller.node, caller.user, media_ids)
     await database.require_visible(caller.home)
     with database.read() as rows:
@@ -118,47 +141,80 @@ async def publish(caller: Caller, new: NewStatus) -> int:
         usual = preference_commands.read(rows, caller.user).audience
     if not new.scheduled_at and any(upload and upload.state == media.STORED for upload in uploads):
         raise not_offered("A photo or video is still being processed. Try again in a moment.")
-    # Apps get every narrow default as `private`, and send that back.
-    audience = usual if usual and new.visibility == "private" else AUDIENCE_OF[new.visibility]
+    await _describe_uploads(caller, new)
+    # Apps get every narrow audience as `private`, and send that back: the default, or that of a deleted post.
+    earlier = [reach for upload in uploads if upload and (reach := media.retraction_of(upload))]
+    narrowest = max((reach.audience for reach in earlier), key=audiences.AUDIENCES.index, default="")
+    audience = AUDIENCE_OF[new.visibility]
+    if new.visibility != "public":
+        audience = narrowest or usual or audience
+    stays_local = any(reach.stays_local for reach in earlier) if new.local_only is None else new.local_only
     choices = Choices(
         audience=audience, warning=new.spoiler_text or "",
         publish_at_ms=time_given(new.scheduled_at) if new.scheduled_at else None,
-        is_covered=True if new.sensitive or new.spoiler_text else None, stays_local=new.local_only or None,
+        is_covered=True if new.sensitive or new.spoiler_text else None, stays_local=stays_local or None,
     )  # fmt: skip
     created = await actions.publish_media(caller, media_ids, caption=new.text, choices=choices)
     await database.require_visible(caller.home)
     return created.post
 
 
-async def send_direct(caller: Caller, new: NewStatus, base: str) -> Status:
-    """Send a message to the one person whom the text mentions."""
-    node, photos = caller.node, tuple(new.media())
+async def answered_message(caller: Caller, new: NewStatus) -> Located | None:
+    """Return the message to which a new status replies; None if it replies to something else, or nothing."""
+    if not new.in_reply_to_id:
+        return None
+    target = await current_target(caller.node, checked_id("in_reply_to_id", new.in_reply_to_id), caller.user)
+    if target.direct and new.visibility not in ("", "direct"):
+        raise not_offered("A reply to a direct message must be a direct message.")
+    return target.direct
+
+
+async def send_direct(caller: Caller, new: NewStatus, answered: Located | None) -> tuple[int, int]:
+    """Send a message to the people whom the text mentions. A reply stays in its conversation, unless it
+    mentions only some of the members. Returns the ids of the conversation and of the message."""
+    node, content = caller.node, messages.Content(new.text, tuple(new.media()))
+    if new.scheduled_at:
+        raise not_offered("A direct message cannot be scheduled.")
+    if new.sensitive and content.photos:
+        raise not_offered(NO_DIRECT_COVER)
     await resolve_mentions(caller, new.text)
-    others = [user for user in actions.mentioned(node, new.text) if user != caller.user]
-    if len(others) != 1 or new.scheduled_at:
-        raise not_offered("A direct message must mention exactly one other person, and cannot be scheduled.")
-    conversation, message = await send_to_user(caller, others[0], Content(new.text, photos))
     with node.database.read() as rows:
-        rendering, url = Rendering(node, rows, caller.user, base), f"{base}/messages/{conversation}"
-        uploads = {photo: own_medium(rows, caller.user, photo) for photo in photos}
-        attachments = tuple(
-            attachment(
-                node.signer,
-                base,
-                NO_POST,
-                caller.user,
-                media.embedded(photo, row, row.alt),
-                media.shown_more(row),
-            )
-            for photo, row in uploads.items()
-            if row.variants
+        named = (node.find_user(rows, name) for name in names_in(new.text))
+        others = [user for user in dict.fromkeys(named) if user and user != caller.user]
+        members = {member.user for member in answered.listed.conversation.members} if answered else set()
+        omitted = [
+            user for user in members - {caller.user, *others} if not is_hidden(rows, caller.user, user)
+        ]
+        if new.local_only:
+            require_local(rows, others or members, "sent what stays on this site")
+    if not (others or answered):
+        raise not_offered("A direct message must mention the people who are to get it.")
+    if answered and not members.issuperset(others):
+        raise not_offered(
+            "This reply mentions somebody outside the conversation. Remove the @, or write a new message."
         )
-        return Status(
-            id=str(message), uri=f"{url}#{message}", url=url, created_at=rfc3339(time_of(message)),
-            content=rendering.html(new.text), visibility="direct", mentions=rendering.mentions(new.text),
-            media_attachments=attachments, account=msgspec.Raw(rendering.author(caller.user)),
-            favourited=False, reblogged=False, bookmarked=False, muted=False,
-        )  # fmt: skip
+    await _describe_uploads(caller, new)
+    if answered and not (others and omitted):
+        return answered.listed.id, await messages.send_message(caller, answered.listed.id, content)
+    return await messages.send_to_users(caller, others, content)
+
+
+async def edit_direct(caller: Caller, located: Located, change: StatusChange) -> None:
+    """Only the text of a message can change; apps send the rest back as it is."""
+    with caller.node.database.read() as rows:
+        photos = photos_of(rows, located.id, located.message)
+    alts = {str(photo): medium.alt for photo, medium in photos.items()}
+    is_described_anew = any(
+        new.description not in (None, alts.get(new.id)) for new in change.media_attributes
+    )
+    if is_described_anew or (change.media() != [*photos] and change.media_ids is not None):
+        raise not_offered("Only the text of a direct message can be edited. Delete and redraft it instead.")
+    if change.sensitive and photos:
+        raise not_offered(NO_DIRECT_COVER)
+    text = located.message.text if change.status is None else change.status
+    await messages.edit_message(
+        caller, located.listed.id, located.id, with_warning(change.spoiler_text or "", text)
+    )
 
 
 async def edit(caller: Caller, target: Target, change: StatusChange, base: str) -> Status | None:
@@ -173,6 +229,8 @@ async def edit(caller: Caller, target: Target, change: StatusChange, base: str) 
             return Rendering(node, rows, caller.user, base).comment_status(
                 target.post, target.comment, edited.comment
             )
+    if change.media_ids == ():
+        raise not_offered(NO_MEDIA)
     with node.database.read() as rows:
         post = require_own_post(rows, target.post, caller.user)
         warning, text = split_caption(rows, target.post, post)

@@ -3,6 +3,7 @@
 from typing import NamedTuple
 
 from node.features.mastodon.attachments import NO_POST
+from node.features.messages.reads import locate_message, photos_of
 from node.features.posts.viewing import find_photo
 from node.http.withheld_files import is_withheld
 from node.runtime.node import Node
@@ -21,10 +22,11 @@ class ShownMedium(NamedTuple):
 
 
 async def require_medium(node: Node, post_id: int, media_id: int, viewer: int) -> ShownMedium:
-    """Return a processed medium that the reader may see now. Raises Problem not_found."""
+    """Return a processed medium that the reader may see now. `post_id` can also name a message. Raises
+    Problem not_found."""
     shown = _find(node, post_id, media_id, viewer)
     if shown is None:  # another node may have made it a moment ago
-        await node.database.require_current(partition_of(media_id))
+        await node.database.require_current(*{partition_of(media_id), partition_of(post_id or media_id)})
         shown = _find(node, post_id, media_id, viewer)
     if shown is None:
         raise Problem("not_found")
@@ -48,7 +50,17 @@ def _find(node: Node, post_id: int, media_id: int, viewer: int) -> ShownMedium |
         )
     photo = find_photo(node, post_id, media_id, viewer)
     if photo is None:
-        return None
+        return _in_message(node, post_id, media_id, viewer)
     post, entry, is_public = photo
     more = post.more.media[post.media.index(entry)] if post.more and post.more.media else ShownMore()
     return ShownMedium(post.author, entry, more, is_public)
+
+
+def _in_message(node: Node, message_id: int, media_id: int, viewer: int) -> ShownMedium | None:
+    with node.database.read() as rows:
+        located = None if viewer in (NOBODY, SERVERS) else locate_message(rows, viewer, message_id)
+        medium = photos_of(rows, message_id, located.message).get(media_id) if located else None
+    if located is None or medium is None or not medium.variants:
+        return None
+    entry = media.embedded(media_id, medium, medium.alt)
+    return ShownMedium(located.message.sender, entry, media.shown_more(medium), False)

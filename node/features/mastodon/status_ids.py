@@ -1,8 +1,8 @@
 """The ids of statuses, and what they name.
 
-Apps sort by id, so a post has the id that was minted at its publication. A comment and a repost have their
-own. A post that is in no timeline, because it is imported or was never published, has the post's id, which is
-accepted for all others too.
+Apps sort by id, so a post has the id that was minted at its publication. Comments, reposts and messages have
+their own. A post that is in no timeline, because it is imported or was never published, has the post's id,
+which is accepted for all others too.
 
 No row leads from a publication to its post. Both ids are from the same partition, and nearly always so close
 that a short scan finds the post. For the rest, such as scheduled posts, the search index knows it.
@@ -19,6 +19,7 @@ from node.features.discovery.site_index import SiteIndex, index_query
 from node.features.feeds.repost_commands import reposts_of
 from node.features.feeds.repost_places import site_reposters
 from node.features.follows import following_index
+from node.features.messages.reads import Located, locate_message
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.social.keys import CommentPostKey, PostKey
@@ -33,11 +34,12 @@ INDEXED_MAX: Final = 8  # imported posts may have the same place in the index
 
 
 class Target(NamedTuple):
-    """What an id names. Nothing has checked yet who may see it."""
+    """What an id names. Nothing has checked yet who may see the post."""
 
     post: int
     comment: int = 0
     reposter: int = 0
+    direct: Located | None = None  # a message that the viewer can read; `post` is 0 then
 
 
 def status_id_of(post_id: int, post: Post) -> int:
@@ -58,7 +60,12 @@ def find_target(node: Node, rows: Reader, status_id: int, viewer: int) -> Target
         return Target(status_id)
     if of := COMMENT_POSTS.get(rows, CommentPostKey(status_id)):
         return Target(of.post, status_id)
-    return _scanned(rows, status_id) or _repost(rows, status_id, viewer) or _indexed(node, rows, status_id)
+    return (
+        _scanned(rows, status_id)
+        or _message(rows, status_id, viewer)
+        or _repost(rows, status_id, viewer)
+        or _indexed(node, rows, status_id)
+    )
 
 
 def require_target(node: Node, rows: Reader, status_id: int, viewer: int) -> Target:
@@ -81,6 +88,11 @@ def _scanned(rows: Reader, status_id: int) -> Target | None:
         if status_id_of(post_id, POSTS.codec.decode(key, value)) == status_id:
             return Target(post_id)
     return None
+
+
+def _message(rows: Reader, status_id: int, viewer: int) -> Target | None:
+    located = locate_message(rows, viewer, status_id) if viewer != NOBODY else None
+    return Target(0, direct=located) if located else None
 
 
 def _repost(rows: Reader, status_id: int, viewer: int) -> Target | None:

@@ -7,11 +7,16 @@ import msgspec
 from node.features.comments.actions import like_comment
 from node.features.feeds import repost_actions
 from node.features.mastodon import posting, replies, status_lists
+from node.features.mastodon.attachments import NO_POST, attachment
+from node.features.mastodon.direct_statuses import Thread, direct_status
+from node.features.mastodon.entities import Attachment
 from node.features.mastodon.paging import Paging, add_link
 from node.features.mastodon.posting import NewStatus, StatusChange, scheduled_status
 from node.features.mastodon.rendering import Rendering, base_of, rendering_for
 from node.features.mastodon.routes import MastodonRoutes, not_offered
 from node.features.mastodon.status_ids import Target, current_target, find_target, no_status, require_target
+from node.features.messages import actions as messages
+from node.features.messages.reads import Located, find_readable, likers
 from node.features.pins.actions import pin_post
 from node.features.posts import actions
 from node.features.posts.choices import Choices
@@ -27,6 +32,9 @@ from node.http.remote_opening import fill, may_fetch
 from node.http.request import Request, Response, render
 from node.runtime.caller import Caller
 from node.runtime.node import Node, ReadNode
+from node.social import media
+from node.social.conversation_rows import marks_of
+from node.social.feature_levels import Level
 from node.social.visibility import NOBODY, account_access, muted
 from storage.ids import partition_of
 from storage.rows import Reader
@@ -44,8 +52,14 @@ class NewTime(msgspec.Struct, frozen=True):
     scheduled_at: str
 
 
+class Deletion(msgspec.Struct, frozen=True):
+    delete_media: bool | None = None
+
+
 def _visible(rendering: Rendering, status_id: int) -> tuple[Target, msgspec.Raw]:
     target = require_target(rendering.node, rendering.rows, status_id, rendering.viewer)
+    if target.direct:
+        return target, msgspec.Raw(msgspec.json.encode(direct_status(rendering, target.direct)))
     shown = rendering.target(target)
     if shown is None:
         raise no_status(status_id)
@@ -53,8 +67,10 @@ def _visible(rendering: Rendering, status_id: int) -> tuple[Target, msgspec.Raw]
 
 
 async def _target(caller: Caller, request: Request, status_id: int) -> Target:
-    """Return the post or comment to which a write applies; for a repost, its post."""
+    """Return the post, comment or message to which a write applies; for a repost, its post."""
     target = await current_target(caller.node, status_id, caller.user)
+    if target.direct:
+        return target
     with caller.node.database.read() as rows:
         if rendering_for(caller.node, rows, request).target(target) is None:
             raise no_status(status_id)
@@ -62,7 +78,12 @@ async def _target(caller: Caller, request: Request, status_id: int) -> Target:
 
 
 async def _post(caller: Caller, request: Request, status_id: int, verb: str) -> int:
-    target = await _target(caller, request, status_id)
+    return _post_of(await _target(caller, request, status_id), verb)
+
+
+def _post_of(target: Target, verb: str) -> int:
+    if target.direct:
+        raise not_offered(f"Direct messages cannot be {verb}.")
     if target.comment:
         raise not_offered(f"Replies cannot be {verb} on this site.")
     return target.post
@@ -84,17 +105,39 @@ async def _written(
     return render(status)
 
 
+async def _written_message(
+    caller: Caller, request: Request, conversation_id: int, message_id: int
+) -> Response:
+    """The user's partition may not know a new conversation yet, so the message's id is not enough."""
+
+    def read(rows: Reader) -> Response:
+        located = find_readable(rows, caller.user, conversation_id, message_id)
+        if located is None:
+            raise no_status(message_id)
+        return render(direct_status(rendering_for(caller.node, rows, request), located))
+
+    await caller.node.database.require_visible(partition_of(message_id))
+    return await caller.node.database.with_rows(read)
+
+
+async def _mark_message(caller: Caller, request: Request, located: Located, **marks: bool) -> Response:
+    await messages.mark_message(caller, located.listed.id, located.id, **marks)
+    return await _written_message(caller, request, located.listed.id, located.id)
+
+
 async def _open_status(node: ReadNode, request: Request) -> None:
     if may_fetch(node, request):
         main, status_id = node.get(Node), request.parameters["status_id"]
         target = await main.database.with_rows(
             lambda rows: find_target(main, rows, status_id, request.viewer)
         )
-        if target is not None:
+        if target is not None and target.post:
             await fill(node, request, post=target.post)
 
 
 def _source(rendering: Rendering, target: Target) -> dict[str, str]:
+    if target.direct:
+        return {"text": target.direct.message.text, "spoiler_text": ""}
     post = rendering.visible_post(target.post)
     comment = rendering.visible_comment(target.post, target.comment) if target.comment else None
     warning, text = "", comment.text if comment else ""
@@ -114,7 +157,10 @@ def status(node: Node, rows: Reader, request: Request, status_id: int) -> Respon
 )
 def context(node: Node, rows: Reader, request: Request, status_id: int) -> Response:
     rendering = rendering_for(node, rows, request)
-    return render(status_lists.context(rendering, _visible(rendering, status_id)[0]))
+    target, _ = _visible(rendering, status_id)
+    if target.direct:
+        return render(Thread(rendering, target.direct.listed).context(status_id))
+    return render(status_lists.context(rendering, target))
 
 
 @routes.add("GET", f"{STATUS}/source", "The text of a status, for editing", scope="read:statuses")
@@ -134,6 +180,9 @@ def history(node: Node, rows: Reader, request: Request, status_id: int) -> Respo
 def favourited_by(node: Node, rows: Reader, request: Request, parameters: Paging, status_id: int) -> Response:
     rendering = rendering_for(node, rows, request)
     target, _ = _visible(rendering, status_id)
+    if target.direct:
+        marks = marks_of(rows, target.direct.listed.id, status_id)
+        return render(rendering.accounts(likers(rows, request.viewer, marks), lists=False))
     if target.comment:  # only their number is shown, as in our own API
         return render([])
     page = likes_page(
@@ -149,7 +198,7 @@ def favourited_by(node: Node, rows: Reader, request: Request, parameters: Paging
 def reblogged_by(node: Node, rows: Reader, request: Request, status_id: int) -> Response:
     rendering, viewer = rendering_for(node, rows, request), request.viewer
     target, _ = _visible(rendering, status_id)
-    users = () if target.comment else reposters_of(rows, target.post).users
+    users = () if target.comment or target.direct else reposters_of(rows, target.post).users
     hidden = muted(rows, viewer, users)
     return render(
         rendering.accounts(
@@ -165,10 +214,15 @@ async def create(
 ) -> Response:
     if parameters.visibility not in ("", "public", "unlisted", "private", "direct"):
         raise not_offered("visibility: expected public, private or direct")
+    if parameters.quoted_status_id or parameters.quote_id:
+        raise not_offered("This site has no quotes. Put the link into your text instead.")
     async with idempotency.once(request, msgspec.json.encode(parameters)) as retry:
         caller, base = caller_of(node, request, retry), base_of(node, request)
-        if parameters.visibility == "direct":
-            return render(await posting.send_direct(caller, parameters, base))
+        answered = await posting.answered_message(caller, parameters)
+        if answered or parameters.visibility == "direct":
+            return await _written_message(
+                caller, request, *await posting.send_direct(caller, parameters, answered)
+            )
         if parameters.in_reply_to_id:
             return render(await replies.reply(caller, parameters, base))
         post_id = await posting.publish(caller, parameters)
@@ -180,32 +234,66 @@ async def create(
 @routes.add("PUT", STATUS, "Edit a status", scope=WRITE, publishes=True)
 async def edit(caller: Caller, request: Request, parameters: StatusChange, status_id: int) -> Response:
     target = await _target(caller, request, status_id)
+    if target.direct:
+        await posting.edit_direct(caller, target.direct, parameters)
+        return await _written_message(caller, request, target.direct.listed.id, status_id)
     comment = await posting.edit(caller, target, parameters, base_of(caller.node, request))
     return render(comment) if comment else await _written(caller, request, target)
 
 
 @routes.add("DELETE", STATUS, "Delete a status, and return it with its text", scope=WRITE)
-async def delete(caller: Caller, request: Request, status_id: int) -> Response:
+async def delete(caller: Caller, request: Request, parameters: Deletion, status_id: int) -> Response:
     await caller.node.database.require_current(partition_of(status_id))
     with caller.node.database.read() as rows:
         rendering = rendering_for(caller.node, rows, request)
         target, shown = _visible(rendering, status_id)
         deleted = msgspec.json.decode(shown) | _source(rendering, target)
-    if target.comment:
+    media_ids = [int(shown["id"]) for shown in deleted["media_attachments"]]
+    keeps_media = bool(media_ids) and _keeps_media(caller, parameters)
+    if target.direct and keeps_media:
+        await messages.retract_message(caller, target.direct.listed.id, status_id)
+    elif target.direct:
+        await messages.delete_message(caller, target.direct.listed.id, status_id, for_everyone=True)
+    elif target.comment:
         await actions.delete_comment(caller, target.comment)
     elif target.reposter == caller.user:
         await repost_actions.undo_repost(caller, target.post)
     elif target.reposter:
         raise no_status(status_id)
     else:
-        await actions.delete_post(caller, target.post)
+        await actions.delete_post(caller, target.post, keeps_media=keeps_media)
+    await caller.node.database.visible(partition_of(status_id), caller.home)
+    if keeps_media:
+        deleted["media_attachments"] = _uploads(caller, rendering.base, media_ids)
     return render(deleted)
+
+
+def _keeps_media(caller: Caller, deletion: Deletion) -> bool:
+    """During an upgrade, media cannot be kept. Then only an app that insists on them is refused."""
+    if deletion.delete_media is None:
+        return caller.node.database.level >= Level.PHOTO_APPROVALS
+    return not deletion.delete_media
+
+
+def _uploads(caller: Caller, base: str, media_ids: list[int]) -> list[Attachment]:
+    """Return media with URLs that do not depend on their deleted status."""
+    with caller.node.database.read() as rows:
+        return [
+            attachment(
+                caller.node.signer, base, NO_POST, caller.user, media.embedded(media_id, medium, medium.alt),
+                media.shown_more(medium),
+            )
+            for media_id in media_ids
+            if (medium := media.get(rows, caller.user, media_id))
+        ]  # fmt: skip
 
 
 # --- reacting ------------------------------------------------------------------------------------------
 @routes.add("POST", f"{STATUS}/favourite", "Like a status", scope="write:favourites", publishes=True)
 async def favourite(caller: Caller, request: Request, status_id: int) -> Response:
     target = await _target(caller, request, status_id)
+    if target.direct:
+        return await _mark_message(caller, request, target.direct, is_liked=True)
     await (
         like_comment(caller, target.comment, is_liked=True)
         if target.comment
@@ -217,6 +305,8 @@ async def favourite(caller: Caller, request: Request, status_id: int) -> Respons
 @routes.add("POST", f"{STATUS}/unfavourite", "Remove a like", scope="write:favourites")
 async def unfavourite(caller: Caller, request: Request, status_id: int) -> Response:
     target = await _target(caller, request, status_id)
+    if target.direct:
+        return await _mark_message(caller, request, target.direct, is_liked=False)
     await (
         like_comment(caller, target.comment, is_liked=False)
         if target.comment
@@ -247,7 +337,10 @@ async def unreblog(caller: Caller, request: Request, status_id: int) -> Response
 
 @routes.add("POST", f"{STATUS}/bookmark", "Save a status", scope="write:bookmarks")
 async def bookmark(caller: Caller, request: Request, status_id: int) -> Response:
-    post_id = await _post(caller, request, status_id, "bookmarked")
+    target = await _target(caller, request, status_id)
+    if target.direct:
+        return await _mark_message(caller, request, target.direct, is_saved=True)
+    post_id = _post_of(target, "bookmarked")
     with caller.node.database.read() as rows:
         collection = saved_of(rows, caller.user, [post_id]).get(post_id, EVERYTHING)
     await saved.save_post(caller, post_id, collection)
@@ -256,7 +349,10 @@ async def bookmark(caller: Caller, request: Request, status_id: int) -> Response
 
 @routes.add("POST", f"{STATUS}/unbookmark", "Remove a saved status", scope="write:bookmarks")
 async def unbookmark(caller: Caller, request: Request, status_id: int) -> Response:
-    post_id = await _post(caller, request, status_id, "bookmarked")
+    target = await _target(caller, request, status_id)
+    if target.direct:
+        return await _mark_message(caller, request, target.direct, is_saved=False)
+    post_id = _post_of(target, "bookmarked")
     await saved.unsave_post(caller, post_id)
     return await _written(caller, request, Target(post_id))
 
@@ -275,9 +371,22 @@ async def unpin(caller: Caller, request: Request, status_id: int) -> Response:
     return await _written(caller, request, Target(post_id))
 
 
-@routes.add("POST", f"{STATUS}/mute", "Not offered: mute a thread", scope="write:mutes")
-def mute_thread(status_id: int) -> Response:
-    raise not_offered("Threads cannot be muted on this site. Mute the person instead.")
+@routes.add("POST", f"{STATUS}/mute", "Mute the conversation of a direct status", scope="write:mutes")
+async def mute_thread(caller: Caller, request: Request, status_id: int) -> Response:
+    target = await _target(caller, request, status_id)
+    if not target.direct:
+        raise not_offered("Only conversations can be muted on this site. Mute the person instead.")
+    await messages.arrange(caller, target.direct.listed.id, muted=True)
+    return await _written_message(caller, request, target.direct.listed.id, status_id)
+
+
+@routes.add("POST", f"{STATUS}/unmute", "Unmute the conversation of a direct status", scope="write:mutes")
+async def unmute_thread(caller: Caller, request: Request, status_id: int) -> Response:
+    target = await _target(caller, request, status_id)
+    if not target.direct:
+        return await _written(caller, request, target)
+    await messages.arrange(caller, target.direct.listed.id, muted=False)
+    return await _written_message(caller, request, target.direct.listed.id, status_id)
 
 
 # --- scheduled statuses --------------------------------------------------------------------------------
@@ -305,7 +414,8 @@ async def reschedule(caller: Caller, request: Request, parameters: NewTime, post
 
 
 @routes.add("DELETE", SCHEDULED, "Delete a scheduled status", scope=WRITE)
-async def unschedule(caller: Caller, request: Request, post_id: int) -> Response:
+async def unschedule(caller: Caller, request: Request, parameters: Deletion, post_id: int) -> Response:
+    """Apps edit a scheduled status by deleting it and scheduling its media again."""
     _scheduled(caller.node, request, post_id)
-    await actions.delete_post(caller, post_id)
+    await actions.delete_post(caller, post_id, keeps_media=_keeps_media(caller, parameters))
     return render({})

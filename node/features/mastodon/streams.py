@@ -18,6 +18,7 @@ from node.features.mastodon.notification_reads import find_event, follow_event_i
 from node.features.mastodon.notification_views import conversation_update, notification
 from node.features.mastodon.people_views import suggested_statuses
 from node.features.mastodon.rendering import Rendering
+from node.features.messages.reads import locate_message
 from node.http.app_scopes import allows
 from node.runtime.node import Node
 from node.runtime.problems import Problem
@@ -216,6 +217,8 @@ class AppStreams:
                 await self._notify(change.author, event_id)
             case changes.MessageSent():
                 await self._send_message(change)
+            case changes.MessageWithdrawn():
+                await self._send_withdrawal(change)
 
     async def _send_post(self, event: str, author: int, post_id: int) -> None:
         receivers = self._of_users(await self._live.connected_followers(author), USER)
@@ -262,10 +265,23 @@ class AppStreams:
         allowed = [pair for pair in receivers if allows(pair[0].signed, "read:notifications")]
         await self._send(allowed, "notification", render)
 
-    async def _send_message(self, sent: changes.MessageSent) -> None:
+    async def _send_withdrawal(self, withdrawn: changes.MessageWithdrawn) -> None:
+        def render(rendering: Rendering) -> int | None:
+            """The same change is announced when moderators restore the message."""
+            is_restored = locate_message(rendering.rows, rendering.viewer, withdrawn.message)
+            return None if is_restored else withdrawn.message
+
+        await self._send(
+            self._of_users(self._members(withdrawn.conversation), USER, DIRECT), "delete", render
+        )
+
+    def _members(self, conversation_id: int) -> list[int]:
         with self._node.database.read() as rows:
-            conversation = CONVERSATIONS.get(rows, ConversationKey(sent.conversation))
-        members = [member.user for member in conversation.members] if conversation else []
+            conversation = CONVERSATIONS.get(rows, ConversationKey(conversation_id))
+        return [member.user for member in conversation.members] if conversation else []
+
+    async def _send_message(self, sent: changes.MessageSent) -> None:
+        members = self._members(sent.conversation)
         render = partial(conversation_update, sent.conversation)
         await self._send(self._of_users(members, DIRECT), "conversation", render)
         for member in members:

@@ -1,7 +1,9 @@
 """Timelines, and the other lists of statuses."""
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from functools import partial
+from heapq import merge
+from operator import itemgetter
 from typing import Annotated, Final
 
 import msgspec
@@ -9,7 +11,7 @@ import msgspec
 from node.features.community.lists import newest_page
 from node.features.discovery.tag_views import posts_page
 from node.features.feeds.tag_rule_commands import not_banned, tag_named
-from node.features.mastodon import status_lists
+from node.features.mastodon import direct_statuses, status_lists
 from node.features.mastodon.paging import Entry, Paging, Slice, read_page, render_page, slice_of
 from node.features.mastodon.rendering import Rendering, base_of, rendering_for
 from node.features.mastodon.routes import MastodonRoutes
@@ -95,12 +97,12 @@ async def of_account(node: Node, request: Request, parameters: AccountFilter, us
 
 @routes.add("GET", "/api/v1/favourites", "The posts that you like", scope="read:favourites")
 async def favourites(node: Node, request: Request, parameters: Paging) -> Response:
-    return await _own_list(node, request, parameters, status_lists.favourites)
+    return await _own_list(node, request, parameters, status_lists.favourites, direct_statuses.favourites)
 
 
 @routes.add("GET", "/api/v1/bookmarks", "Your saved posts", scope="read:bookmarks")
 async def bookmarks(node: Node, request: Request, parameters: Paging) -> Response:
-    return await _own_list(node, request, parameters, status_lists.bookmarks)
+    return await _own_list(node, request, parameters, status_lists.bookmarks, direct_statuses.bookmarks)
 
 
 @routes.add("GET", "/api/v1/scheduled_statuses", "Your scheduled posts", scope=READ)
@@ -109,8 +111,11 @@ async def scheduled_statuses(node: Node, request: Request, parameters: Paging) -
 
 
 async def _own_list(
-    node: Node, request: Request, paging: Paging, entries: Callable[[Rendering, int], Iterator[Entry]]
+    node: Node, request: Request, paging: Paging, *lists: Callable[[Rendering, int], Iterator[Entry]]
 ) -> Response:
+    def entries(rendering: Rendering, before: int) -> Iterable[Entry]:
+        return merge(*(listed(rendering, before) for listed in lists), key=itemgetter(0), reverse=True)
+
     async def read(before: int, count: int) -> Slice:
         return await node.database.with_rows(
             lambda rows: slice_of(entries(rendering_for(node, rows, request), before), count)

@@ -172,7 +172,7 @@ async def store_photo(caller: Caller, photo: Received) -> int:
 
 async def set_focus(caller: Caller, media: int, focus: tuple[int, int] | None) -> None:
     """Choose the point that crops show, in percent from the left and the top; None is the centre."""
-    await caller.do(caller.home, SetFocus(caller.user, media, focus))
+    await caller.do(caller.home, SetFocus(caller.user, media, focus), step=f"focus {media}")
     await caller.node.database.require_visible(caller.home)
     caller.node.get(Remaker).request(caller.user, media)
 
@@ -217,7 +217,7 @@ async def set_alt(caller: Caller, media: int, alt: str) -> None:
     """Describe a medium for its next post. A text that a moderator must read is refused: send it for the
     post."""
     _check_alt(caller.node, alt)
-    await caller.do(caller.home, SetAlt(caller.user, media, alt))
+    await caller.do(caller.home, SetAlt(caller.user, media, alt), step=f"alt {media}")
     await caller.node.database.require_visible(caller.home)
 
 

@@ -140,10 +140,17 @@ def make_temporary(apply: Apply, command: MakeTemporary) -> None:
     medium = own_medium(apply, command.owner, command.media)
     if medium.expires_ms or media_rows.is_used(medium):
         return
-    after = replace(medium, expires_ms=apply.now + UNUSED_MS)
-    key = UploadExpiryKey(apply.partition, after.expires_ms, command.media)
-    UPLOAD_EXPIRIES.put(apply, key, UploadPromise(command.owner))
-    media_rows.put(apply, command.owner, command.media, medium, after)
+    put_temporary(apply, command.owner, command.media, medium, medium)
+
+
+def put_temporary(apply: Apply, owner: int, media_id: int, before: Media, after: Media) -> None:
+    """Write an uploaded medium that is deleted UNUSED_MS from now, if nothing shows it then."""
+    if before.expires_ms:
+        UPLOAD_EXPIRIES.delete(apply, UploadExpiryKey(apply.partition, before.expires_ms, media_id))
+    after = replace(after, expires_ms=apply.now + UNUSED_MS)
+    key = UploadExpiryKey(apply.partition, after.expires_ms, media_id)
+    UPLOAD_EXPIRIES.put(apply, key, UploadPromise(owner))
+    media_rows.put(apply, owner, media_id, before, after)
 
 
 def set_alt(apply: Apply, command: SetAlt) -> None:

@@ -12,12 +12,14 @@ from node.features.messages.commands import (
     DeleteMessage,
     MarkRead,
     OpenConversation,
+    RetractMessage,
     SendMessage,
     Sent,
     SetMessaging,
 )
 from node.features.messages.group_commands import AddMembers, CreateGroup, RemoveMember, RenameGroup
-from node.features.messages.reads import check_room, find_conversation, is_member
+from node.features.messages.mark_commands import EditMessage, MarkMessage
+from node.features.messages.reads import check_room, conversations_of, find_conversation, is_member
 from node.features.posts.switch_rows import switches_of
 from node.runtime.caller import Caller
 from node.runtime.problems import Problem
@@ -58,6 +60,22 @@ async def send_to_user(caller: Caller, user: int, content: Content) -> tuple[int
     return conversation_id, await send_message(caller, conversation_id, content)
 
 
+async def send_to_users(caller: Caller, users: Sequence[int], content: Content) -> tuple[int, int]:
+    """The same for several users: the newest group of exactly these people gets the message, or a new one."""
+    if len(users) == 1:
+        return await send_to_user(caller, users[0], content)
+    _check_content(caller, content)
+    _check_photos(caller, content.photos)
+    with caller.node.database.read() as rows:
+        groups = [
+            listed.id
+            for listed in conversations_of(rows, caller.user)
+            if {member.user for member in listed.conversation.members} == {caller.user, *users}
+        ]
+    conversation_id = groups[0] if groups else await create_group(caller, users, "")
+    return conversation_id, await send_message(caller, conversation_id, content)
+
+
 async def send_message(caller: Caller, conversation_id: int, content: Content) -> int:
     """Send a message to a conversation, and return its id when it can be read."""
     _check_content(caller, content)
@@ -75,7 +93,17 @@ async def send_message(caller: Caller, conversation_id: int, content: Content) -
     home = partition_of(conversation_id)
     sent = await caller.do(home, command, Sent, delivered_to=caller.home if content.photos else None)
     await caller.node.database.require_visible(home)
+    if sent.number <= 2:  # the first message; a group begins with a line about it
+        await _wait_for_members(caller, conversation_id)
     return sent.message
+
+
+async def _wait_for_members(caller: Caller, conversation_id: int) -> None:
+    """Members find a message by its id only when their partitions know the conversation."""
+    database = caller.node.database
+    row = await database.with_rows(lambda rows: CONVERSATIONS.get(rows, ConversationKey(conversation_id)))
+    homes = {partition_of(member.user) for member in row.members} if row else set()
+    await database.relayed(partition_of(conversation_id), homes)
 
 
 def _require_opt_in(caller: Caller, conversation_id: int) -> None:
@@ -137,6 +165,36 @@ async def delete_message(
 ) -> None:
     command = DeleteMessage(caller.user, conversation_id, message_id, for_everyone)
     await caller.do(partition_of(conversation_id), command, grows=False)
+
+
+async def retract_message(caller: Caller, conversation_id: int, message_id: int) -> None:
+    """Delete a message for everyone, and keep its photos as uploads."""
+    command = RetractMessage(caller.user, conversation_id, message_id)
+    await caller.do(partition_of(conversation_id), command, grows=False, delivered_to=caller.home)
+
+
+async def edit_message(caller: Caller, conversation_id: int, message_id: int, text: str) -> None:
+    caller.require_accepted_texts()
+    screen_text(caller.node, text)
+    with caller.node.database.read() as rows:
+        members = find_conversation(rows, conversation_id, caller.user).conversation.members
+        require_local(rows, [member.user for member in members], "sent a changed message")
+    await use_allowance(caller, "", (text,))
+    command = EditMessage(caller.user, conversation_id, message_id, "" if is_blank(text) else text)
+    await caller.do(partition_of(conversation_id), command)
+
+
+async def mark_message(
+    caller: Caller,
+    conversation_id: int,
+    message_id: int,
+    *,
+    is_liked: bool | None = None,
+    is_saved: bool | None = None,
+) -> None:
+    """Like or save a message, or undo that. None changes nothing."""
+    command = MarkMessage(caller.user, conversation_id, message_id, is_liked, is_saved)
+    await caller.do(partition_of(conversation_id), command, grows=bool(is_liked or is_saved))
 
 
 async def mark_read(caller: Caller, conversation_id: int, up_to: int = 0) -> None:

@@ -20,7 +20,7 @@ import msgspec
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
 from node.features.mail import throttle
-from node.features.messages import photo_commands
+from node.features.messages import mark_commands, photo_commands
 from node.social import changes, legal_copies, newcomers
 from node.social.conversation_rows import (
     ACCEPTED,
@@ -43,6 +43,7 @@ from node.social.conversation_rows import (
     REQUESTED,
     TEXT_MAX,
     TOO_MANY,
+    UNMARKED,
     WAITING_MAX,
     Attachment,
     Conversation,
@@ -59,6 +60,7 @@ from node.social.conversation_rows import (
     MessagingKey,
     ReportedMessageKey,
     find_member,
+    find_reported,
     messaging_of,
     not_found,
     pair_id,
@@ -119,6 +121,15 @@ class DeleteMessage(msgspec.Struct, array_like=True, frozen=True, tag=802):
     conversation: int
     message: int
     for_everyone: bool
+
+
+class RetractMessage(msgspec.Struct, array_like=True, frozen=True, tag=2251):
+    """Like `DeleteMessage` for everyone, but the photos become temporary uploads, which can be sent again.
+    Those of a reported message stay with its case."""
+
+    user: int
+    conversation: int
+    message: int
 
 
 class MarkRead(msgspec.Struct, array_like=True, frozen=True, tag=803):
@@ -358,6 +369,17 @@ def delete_message(apply: Apply, command: DeleteMessage) -> None:
         erase(apply, conversation_id, message_id, message)
 
 
+def retract_message(apply: Apply, command: RetractMessage) -> None:
+    _, me = require_member(apply, command.conversation, command.user)
+    message = require_message(apply, command.conversation, me, command.message)
+    if message.sender != command.user or message.event:
+        raise Refused("forbidden", f"message {command.message} is not yours")
+    if find_reported(apply, command.message) is None:
+        photo_commands.return_photos(apply, message.sender, command.message, message.photos)
+    if message.gone != DELETED:
+        erase(apply, command.conversation, command.message, replace(message, photos=()))
+
+
 def erase(apply: Apply, conversation_id: int, message_id: int, message: Message) -> None:
     """Delete the content of a message. Its number stays, so that counts are right."""
     _release(apply, conversation_id, message_id, message)
@@ -415,6 +437,7 @@ def _release(apply: Apply, conversation_id: int, message_id: int, message: Messa
     moderators have decided (`moderation/message_report_commands.py`)."""
     if message.text and not message.event:
         legal_copies.keep_message(apply, conversation_id, message_id, message.sender, message.text)
+    mark_commands.put_marks(apply, conversation_id, message_id, UNMARKED)
     if message.photos and not REPORTED_MESSAGES.has(apply, ReportedMessageKey(apply.partition, message_id)):
         photo_commands.drop_photos(apply, message.sender, message_id, message.photos)
 
@@ -546,6 +569,8 @@ def forget_messages(apply: Apply, work: ForgetMessages) -> ForgetMessages | None
         if not user or user == message.sender or user in message.about:
             _release(apply, conversation, key.message, message)
             MESSAGES_SENT.delete(apply, key)
+        else:
+            mark_commands.forget_marks(apply, key, user)
         work = replace(work, beyond=key.message)
     if len(scanned) == SCANNED_PER_PIECE:
         return work
@@ -585,6 +610,7 @@ COMMANDS: Final[_Functions] = {
     OpenConversation: open_conversation,
     SendMessage: send_message,
     DeleteMessage: delete_message,
+    RetractMessage: retract_message,
     MarkRead: mark_read,
     ArrangeConversation: arrange_conversation,
     SetMessaging: set_messaging,

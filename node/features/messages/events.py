@@ -54,7 +54,7 @@ class MessagesReadEvent(msgspec.Struct, frozen=True):
 
 
 class ConversationEvent(msgspec.Struct, frozen=True):
-    """Its members or its name have changed, or what the user decided about it."""
+    """Its members, its name, or the text or likes of a message have changed, or what the user decided."""
 
     conversation_id: str
 

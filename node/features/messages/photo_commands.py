@@ -10,7 +10,9 @@ from typing import Any, Final
 import msgspec
 
 from cluster.partition.apply import Apply
+from node.features.media.edit_commands import put_temporary
 from node.social import legal_copies, media
+from node.social.records import Retracted
 from node.social.state_machine import encode
 from storage.ids import partition_of
 
@@ -31,6 +33,14 @@ class PhotosGone(msgspec.Struct, array_like=True, frozen=True, tag=805):
     photos: tuple[int, ...]
 
 
+class PhotosReturned(msgspec.Struct, array_like=True, frozen=True, tag=2250):
+    """Sent to the sender's partition when the message has been retracted."""
+
+    owner: int
+    message: int
+    photos: tuple[int, ...]
+
+
 def send_photos(apply: Apply, owner: int, message: int, photos: tuple[int, ...]) -> None:
     if photos:
         apply.send(partition_of(owner), encode(PhotosSent(owner, message, photos)))
@@ -39,6 +49,11 @@ def send_photos(apply: Apply, owner: int, message: int, photos: tuple[int, ...])
 def drop_photos(apply: Apply, owner: int, message: int, photos: tuple[int, ...]) -> None:
     if photos:
         apply.send(partition_of(owner), encode(PhotosGone(owner, message, photos)))
+
+
+def return_photos(apply: Apply, owner: int, message: int, photos: tuple[int, ...]) -> None:
+    if photos:
+        apply.send(partition_of(owner), encode(PhotosReturned(owner, message, photos)))
 
 
 def photos_sent(apply: Apply, _: int, message: PhotosSent) -> None:
@@ -58,5 +73,18 @@ def photos_gone(apply: Apply, _: int, message: PhotosGone) -> None:
             media.delete_medium(apply, message.owner, media_id, medium)
 
 
+def photos_returned(apply: Apply, _: int, message: PhotosReturned) -> None:
+    for media_id in message.photos:
+        medium = media.get(apply, message.owner, media_id)
+        if medium is not None and media.message_of(medium) == message.message:
+            legal_copies.keep_medium(apply, message.owner, media_id, medium, 0)
+            upload = media.with_more(medium, message=0, retracted=Retracted())
+            put_temporary(apply, message.owner, media_id, medium, upload)
+
+
 _Functions = dict[type, Callable[..., Any]]
-MESSAGES: Final[_Functions] = {PhotosSent: photos_sent, PhotosGone: photos_gone}
+MESSAGES: Final[_Functions] = {
+    PhotosSent: photos_sent,
+    PhotosGone: photos_gone,
+    PhotosReturned: photos_returned,
+}

@@ -12,6 +12,7 @@ from itertools import islice
 from typing import Final, NamedTuple
 
 from cluster.partition.commands import Refused
+from node.social.checked_media import listed_category
 from node.social.conversation_rows import (
     ADDED_MAX,
     CONVERSATIONS,
@@ -33,14 +34,16 @@ from node.social.conversation_rows import (
     Member,
     Message,
     MessageKey,
+    MessageMarks,
     find_member,
     last_shown,
     not_found,
     require_member,
     unread,
 )
-from node.social.keys import BlockKey, UserKey
-from node.social.records import BLOCKS, USERS
+from node.social.keys import BlockKey, MediaKey, UserKey
+from node.social.media import message_of
+from node.social.records import BLOCKS, MEDIA, USERS, Media
 from node.social.visibility import muted
 from storage.ids import partition_of
 from storage.rows import Reader
@@ -58,6 +61,14 @@ class Listed(NamedTuple):
     def shows(self, message: Message) -> bool:
         """Return whether the message is among those that the member sees, unless they deleted it."""
         return self.me.hidden < message.number <= last_shown(self.conversation, self.me)
+
+
+class Located(NamedTuple):
+    """A message, and its conversation as one member has it."""
+
+    listed: Listed
+    id: int
+    message: Message
 
 
 class ConversationPage(NamedTuple):
@@ -225,6 +236,67 @@ def find_message(rows: Reader, listed: Listed, message_id: int) -> Message:
     if message is None or not _is_shown(rows, listed, message_id, message):
         raise Refused("not_found", f"there is no message {message_id}")
     return message
+
+
+def locate_message(rows: Reader, user: int, message_id: int) -> Located | None:
+    """Return a message that the user can read, by its id alone. It is in the partition of its
+    conversation."""
+    keys = [
+        MessageKey(key.conversation, message_id)
+        for key, _ in MEMBERSHIPS.scan(rows, user)
+        if partition_of(key.conversation) == partition_of(message_id)
+    ]
+    key = next(iter(MESSAGES_SENT.get_many(rows, keys)), None)
+    return find_readable(rows, user, key.conversation, message_id) if key else None
+
+
+def find_readable(rows: Reader, user: int, conversation_id: int, message_id: int) -> Located | None:
+    try:
+        listed = find_conversation(rows, conversation_id, user)
+        located = Located(listed, message_id, find_message(rows, listed, message_id))
+    except Refused:
+        return None
+    return located if _is_readable(rows, located) else None
+
+
+def _is_readable(rows: Reader, located: Located) -> bool:
+    """Return whether the member sees content in the message."""
+    listed, message_id, message = located
+    if message.gone or message.event or not _is_shown(rows, listed, message_id, message):
+        return False
+    return not is_hidden(rows, listed.me.user, message.sender)
+
+
+def readable_messages(
+    rows: Reader, listed: Listed, beyond: int | None = None, *, are_later: bool = False
+) -> Iterator[Located]:
+    """Yield the messages with content before this one, or after it, the nearest first."""
+    start = None if beyond is None else MessageKey(listed.id, beyond)
+    scan = MESSAGES_SENT.scan(rows, listed.id, beyond=start, reverse=are_later)
+    for key, message in islice(scan, SCANNED_MAX):
+        if message.number <= listed.me.hidden:
+            return
+        if _is_readable(rows, located := Located(listed, key.message, message)):
+            yield located
+
+
+def photos_of(rows: Reader, message_id: int, message: Message) -> dict[int, Media]:
+    """Return the photos of a message, in order. Forbidden pictures are left out."""
+    if not message.photos:
+        return {}
+    uploads = MEDIA.get_many(rows, [MediaKey(message.sender, photo) for photo in message.photos])
+    media = {key.media: medium for key, medium in uploads.items()}
+    return {
+        photo: media[photo]
+        for photo in message.photos
+        if photo in media
+        and message_of(media[photo]) in (0, message_id)  # 0: it was sent a moment ago
+        and not listed_category(rows, photo)
+    }
+
+
+def likers(rows: Reader, user: int, marks: MessageMarks) -> list[int]:
+    return [liker for liker in marks.liked_by if not is_hidden(rows, user, liker)]
 
 
 def has_kept(rows: Reader, user: int, key: MessageKey, message: Message) -> bool:

@@ -17,26 +17,28 @@ from node.features.messages.reads import (
     find_message,
     is_hidden,
     last_message,
+    likers,
     name_of,
+    photos_of,
     unread_messages,
 )
 from node.features.posts.views import Renderer
 from node.http.pagination import PAGE_LIMIT, ListCursors
 from node.runtime.node import ReadNode
-from node.social import checked_media
 from node.social.conversation_rows import (
     ACCEPTED,
     MESSAGING,
     REQUESTED,
+    UNMARKED,
     Message,
     MessagingKey,
+    marks_of,
     messaging_of,
     unread,
 )
-from node.social.keys import MediaKey
-from node.social.media import READY, message_of
+from node.social.media import READY
 from node.social.people import ShortUser, rfc3339, short_users
-from node.social.records import MEDIA, Media
+from node.social.records import Media
 from storage.ids import time_of
 from storage.rows import Reader
 
@@ -69,6 +71,8 @@ class MessageView(msgspec.Struct, frozen=True):
     deleted: bool  # for everyone, or removed by moderators
     created_at: str
     unlinked_mentions: tuple[str, ...] = ()  # names in the text that belong to somebody else by now
+    edited_at: str | None = None
+    like_count: int = 0
 
 
 class ConversationMember(msgspec.Struct, frozen=True):
@@ -176,6 +180,7 @@ def _view_message(
     sender = shown.get(message.sender)
     has_content = not message.gone and sender is not None
     attached, text = (message.attachment, message.text) if has_content else (None, "")
+    marks = marks_of(rows, conversation, message_id) if has_content else UNMARKED
     return MessageView(
         id=str(message_id),
         conversation_id=str(conversation),
@@ -189,25 +194,17 @@ def _view_message(
         about=tuple(shown[user] for user in message.about if user in shown),
         deleted=bool(message.gone),
         created_at=rfc3339(time_of(message_id)),
+        edited_at=rfc3339(marks.edited_ms) if marks.edited_ms else None,
+        like_count=len(likers(rows, viewer, marks)),
     )
 
 
 def view_photos(
     node: ReadNode, rows: Reader, viewer: int, message_id: int, message: Message
 ) -> tuple[MessagePhoto, ...]:
-    """Return the photos of a message, with URLs that are signed for the viewer. Forbidden pictures are left
-    out."""
-    if not message.photos:
-        return ()
-    uploads = MEDIA.get_many(rows, [MediaKey(message.sender, photo) for photo in message.photos])
-    media = {key.media: medium for key, medium in uploads.items()}
-    return tuple(
-        _view_photo(node, viewer, photo, media[photo])
-        for photo in message.photos
-        if photo in media
-        and message_of(media[photo]) in (0, message_id)  # 0: it was sent a moment ago
-        and not checked_media.listed_category(rows, photo)
-    )
+    """Return the photos of a message, with URLs that are signed for the viewer."""
+    photos = photos_of(rows, message_id, message)
+    return tuple(_view_photo(node, viewer, photo, medium) for photo, medium in photos.items())
 
 
 def _view_photo(node: ReadNode, viewer: int, photo: int, medium: Media) -> MessagePhoto:

@@ -17,7 +17,15 @@ from node.features.media.actions import Promise, declared_upload, upload_lifetim
 from node.features.media.upload_commands import Promised
 from node.features.posts import preference_commands
 from node.features.posts.choices import NONE, Choices, checked_facts, checked_license
-from node.features.posts.commands import Created, CreatePhoto, CreatePost, DeletePost, EditPost, PromisePost
+from node.features.posts.commands import (
+    Created,
+    CreatePhoto,
+    CreatePost,
+    DeletePost,
+    EditPost,
+    PromisePost,
+    RetractPost,
+)
 from node.features.posts.comment_commands import COMMENT_MAX, AddComment, Added, DeleteComment
 from node.features.posts.like_commands import Like, Likes, Unlike
 from node.features.posts.preference_commands import Preferences, SetPreferences
@@ -145,8 +153,9 @@ async def _changes_what_moderators_judge(caller: Caller, edit: EditPost) -> bool
     return any(medium not in alts for medium in edit.media or ()) or screen_text(node, *new_texts) is not None
 
 
-async def delete_post(caller: Caller, post: int) -> None:
-    await caller.do(partition_of(post), DeletePost(caller.user, post), grows=False)
+async def delete_post(caller: Caller, post: int, *, keeps_media: bool = False) -> None:
+    command = (RetractPost if keeps_media else DeletePost)(caller.user, post)
+    await caller.do(partition_of(post), command, grows=False)
 
 
 async def change_preferences(caller: Caller, choices: Choices) -> None:

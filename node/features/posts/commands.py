@@ -9,7 +9,7 @@ Any of them can be a draft, which its author or its time publishes (`draft_comma
 The command itself hides a deleted post; work then deletes its likes and comments, and finally its row.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Container
 from itertools import islice
 from typing import Any, Final
 
@@ -18,6 +18,7 @@ import msgspec
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
 from node.features.accounts.mention_rows import bind_mentions, forget_mentions
+from node.features.media.edit_commands import put_temporary
 from node.features.media.upload_commands import UPLOAD_PROMISE_MS, Promised, promise, store
 from node.features.posts.choices import Choices, changed_more, new_more
 from node.features.posts.comment_commands import end_comments
@@ -56,6 +57,7 @@ from node.social.media import (
     has_room,
     remove_post_from_media,
     replace,
+    with_more,
 )
 from node.social.publication import (
     NO_POST_MORE,
@@ -68,7 +70,7 @@ from node.social.publication import (
     withdraw,
     write_media,
 )
-from node.social.records import DRAFTS, IMPORTS, POSTS, TIMELINES, UNFINISHED, USERS, Post
+from node.social.records import DRAFTS, IMPORTS, POSTS, TIMELINES, UNFINISHED, USERS, Post, Retracted
 from node.social.state_machine import encode
 from node.social.visibility import is_closed, is_known_abroad, require_active_user, require_own_post, story_of
 
@@ -147,6 +149,13 @@ class EditPost(msgspec.Struct, array_like=True, frozen=True, tag=103):
 
 class DeletePost(msgspec.Struct, array_like=True, frozen=True, tag=104):
     """Refused `not_found`, `forbidden`."""
+
+    actor: int
+    post: int
+
+
+class RetractPost(msgspec.Struct, array_like=True, frozen=True, tag=2250):
+    """Like `DeletePost`, but the post's media become temporary uploads, which can be posted again."""
 
     actor: int
     post: int
@@ -371,15 +380,29 @@ def delete_post(apply: Apply, command: DeletePost) -> None:
     begin_deletion(apply, command.post, post)
 
 
-def begin_deletion(apply: Apply, post_id: int, post: Post) -> None:
-    """Hide the post from everybody and release its media; work deletes likes, comments and the row itself."""
+def retract_post(apply: Apply, command: RetractPost) -> None:
+    post = require_own_post(apply, command.post, command.actor)
+    reach, kept = Retracted(audience_of(post), switches_of(apply, command.post).stays_local), []
+    for entry in post.media:
+        medium = media_rows.get(apply, post.author, entry.media)
+        if medium is not None and medium.original and medium.posts == (command.post,):
+            upload = replace(medium, posts=(), shown=False, alt=entry.alt)
+            put_temporary(apply, post.author, entry.media, medium, with_more(upload, retracted=reach))
+            kept.append(entry.media)
+    begin_deletion(apply, command.post, post, kept)
+
+
+def begin_deletion(apply: Apply, post_id: int, post: Post, kept: Container[int] = ()) -> None:
+    """Hide the post from everybody and release its media, except those in `kept`; work deletes likes,
+    comments and the row itself."""
     legal_copies.keep_post(apply, post_id, post, DELETED)
     POSTS.put(apply, PostKey(post_id), replace(post, deleting=True))
     withdraw(apply, post_id, post)
     if is_known_abroad(USERS.get(apply, UserKey(post.author))):
         withdraw_from_servers(apply, post_id, post)
     story_rows.release(apply, post_id, post)
-    remove_post_from_media(apply, post.author, post_id, [entry.media for entry in post.media])
+    released = [entry.media for entry in post.media if entry.media not in kept]
+    remove_post_from_media(apply, post.author, post_id, released)
     guest_links.forget_post(apply, post.author, post_id)
     mentions.tell_tagged_later(apply, post_id)
     apply.add_work(encode(EndPost(post_id)))
@@ -441,5 +464,6 @@ COMMANDS: Final[_Functions] = {
     CreatePhoto: create_photo,
     EditPost: edit_post,
     DeletePost: delete_post,
+    RetractPost: retract_post,
 }
 WORK: Final[_Functions] = {EndPost: end_post}

@@ -86,6 +86,8 @@ export function messageView(message, talk, isGroup) {
         "p",
         { class: "meta" },
         h("time", { datetime: message.created_at }, dayOf(message.created_at)),
+        message.edited_at ? h("span", {}, t("comment_edited")) : null,
+        message.like_count ? h("span", {}, t("likes", { count: message.like_count })) : null,
         !deleted && id !== "0" ? h("button", { type: "button", class: "link", "data-act": "delete" }, t("delete")) : null,
         !deleted && !own && user ? h("a", { class: "link", href: href(`/messages/${talk}/report?message=${id}`) }, t("report")) : null,
       ),

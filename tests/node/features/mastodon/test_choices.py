@@ -84,6 +84,17 @@ async def test_moderators_get_the_rules_of_a_report(node):
     assert await is_refused(ada, "POST", path, json=report | {"comment": "And more"})
 
 
+async def test_only_members_report_a_direct_status(node):
+    ada, bob, eve = [await node.sign_up(name) for name in ("ada", "bob", "eve")]
+    sent = await ada.call("POST", f"{API}/statuses", json={"status": "@bob Buy", "visibility": "direct"})
+    await node.settled()
+    report = {"account_id": ada.id, "status_ids": [sent["id"]]}
+    assert (await eve.ask("POST", f"{API}/reports", json=report)).status_code == 404
+    await bob.call("POST", f"{API}/reports", json=report)
+    [stored] = (await bob.call("GET", "/v1/reports"))["reports"]
+    assert (stored["kind"], stored["id"]) == ("message", sent["id"])
+
+
 @pytest.mark.slow
 async def test_filters_and_orders_of_lists(node):
     ada, bob, eve = [await node.sign_up(name) for name in ("ada", "bob", "eve")]

@@ -7,6 +7,7 @@ import msgspec
 from node.features.mastodon.paging import Paging, read_page, slice_of
 from node.features.mastodon.parameters import read_parameters
 from node.http.request import Request
+from tests.node.node_fixture import picture
 from tests.node.web.visitors import Visitor
 
 
@@ -89,3 +90,17 @@ async def test_min_id_returns_what_is_directly_above_it():
                 (Paging(since_id=str(after)), above[:count]),
             ):
                 assert [number for number, _ in (await read_page(paging, read, count)).entries] == expected
+
+
+async def test_an_app_on_another_origin_can_read_avatars(node):
+    ada = await node.sign_up("ada")
+    account = await ada.call("PATCH", "/api/v1/accounts/update_credentials", files={"avatar": picture()})
+    for url in (account["avatar"], account["header"]):
+        answer = await node.http.get(url, headers={"Origin": "https://app.example"})
+        assert (answer.status_code, answer.headers["Access-Control-Allow-Origin"]) == (200, "*")
+
+
+async def test_a_text_that_is_too_long_because_of_its_link_is_refused_with_that_reason(node):
+    ada = await node.sign_up("ada")
+    answer = await ada.ask("POST", "/api/v1/statuses", json={"status": "https://example.org/" + "a" * 2200})
+    assert answer.status_code == 422 and "whole length" in answer.json()["error"]
