@@ -92,7 +92,8 @@ def test_an_app_on_another_origin_gets_its_code_in_a_popup(visit, url, people):
     with visit(PHONE) as phone:
         phone.expected.append("//localhost:")
         opener = phone.page()
-        opener.goto(callback)
+        opener.evaluate("url => { location = url }", callback)  # it has no scripts to wait for
+        opener.wait_for_url(callback)
         with opener.expect_popup() as popup:
             opener.evaluate(
                 "url => { window.popup = open(url) }", f"{url}/oauth/authorize?{urlencode(query)}"
