@@ -109,9 +109,10 @@ class FileOfPost(WantedFile):
     edit: dict[str, Any] | None = None
 
 
-class Comment(msgspec.Struct, frozen=True):
+class Comment(msgspec.Struct, frozen=True, omit_defaults=True):
     text: str
     created_at: str
+    audience: str | None = None
 
 
 class FoundPost(msgspec.Struct):

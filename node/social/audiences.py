@@ -5,8 +5,13 @@ Each audience contains the next one. `visibility.py` decides who belongs to them
 
 from typing import Final, Literal
 
+import msgspec
+
 from cluster.partition.commands import Refused
+from node.social.keys import CommentAudienceKey
 from node.social.records import Post
+from storage.records import Codec
+from storage.rows import Table
 
 EVERYONE: Final = ""
 FOLLOWERS: Final = "followers"
@@ -21,8 +26,27 @@ NAMES: Final[dict[str, AudienceName]] = {
 BY_NAME: Final = {name: audience for audience, name in NAMES.items()}
 
 
+class CommentAudience(msgspec.Struct, array_like=True, frozen=True):
+    """The audience for which a comment was written."""
+
+    audience: str  # one of the post's author
+    writer: int  # the comment's author, who need not belong to it
+
+
+COMMENT_AUDIENCES: Final = Table(CommentAudienceKey, Codec(CommentAudience))
+
+
 def audience_of(post: Post) -> str:
     return post.more.audience if post.more else EVERYONE
+
+
+def narrowest(*audiences: str) -> str:
+    return max(audiences, key=AUDIENCES.index)
+
+
+def restriction_name(audience: str) -> AudienceName | None:
+    """Return the name for a field that is left out if the audience is everyone."""
+    return NAMES[audience] if audience else None
 
 
 def checked_audience(audience: str) -> str:

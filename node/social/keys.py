@@ -244,6 +244,13 @@ class HeldCommentKey(Key, kind=0x40, family=POST_ROWS):
     comment: Descending
 
 
+class CommentAudienceKey(Key, kind=0x28, family=POST_ROWS):
+    """Comments that were not written for everyone, also held ones. Only from `Level.PHOTO_APPROVALS` on."""
+
+    post: Id
+    comment: U64
+
+
 class CommentPostKey(Key, kind=0x26):
     """Maps a comment's id to its post (both live in the post's partition)."""
 

@@ -4,7 +4,7 @@ The proposer of a command finds the names in a text and looks up their accounts,
 partition, and which characters are letters depends on the interpreter's Unicode tables. Commands carry the
 ids.
 
-Only people who may see the post are notified, and nobody twice. Those who are mentioned in a draft, or in a
+Only people who may see the text are notified, and nobody twice. Those who are mentioned in a draft, or in a
 post that they may not see yet, are notified when it is published or its audience changes. So are
 people who are tagged in its photos (`node/features/people_tags/`).
 """
@@ -19,7 +19,7 @@ from node.social.feature_levels import Level
 from node.social.keys import POST_ROWS, CommentKey
 from node.social.records import COMMENTS
 from node.social.state_machine import encode
-from node.social.visibility import find_post
+from node.social.visibility import find_post, withheld_comments
 from storage.keys import U64, Id, Key
 from storage.records import Codec
 from storage.rows import PRESENT, Present, Reader, Table
@@ -185,7 +185,7 @@ def notify_about_comment(apply: Apply, post_id: int, post_author: int, comment_i
         return
     COMMENT_LINKS.put(apply, key, msgspec.structs.replace(links, is_notified=True))
     for person in _people(links, post_author, author):
-        if _sees(apply, post_id, person):
+        if _sees_comment(apply, post_id, comment_id, person):
             kind: stored_notifications.StoredKind = "reply" if person == links.answered else "mention"
             stored_notifications.notify(apply, person, kind, by=author, post=post_id, subject=comment_id)
 
@@ -201,7 +201,7 @@ def mention_more(
     if after != before:
         COMMENT_LINKS.put(apply, key, after)
     for person in _people(after, post_author, author):
-        if person not in known and _sees(apply, post_id, person):
+        if person not in known and _sees_comment(apply, post_id, comment_id, person):
             stored_notifications.notify(apply, person, "mention", by=author, post=post_id, subject=comment_id)
 
 
@@ -217,6 +217,10 @@ def forget_comment(apply: Apply, post_id: int, post_author: int, comment_id: int
     if links.is_notified:
         for person in _people(links, post_author, author):
             stored_notifications.withdraw(apply, person, comment_id)
+
+
+def _sees_comment(apply: Apply, post_id: int, comment_id: int, person: int) -> bool:
+    return _sees(apply, post_id, person) and not withheld_comments(apply, post_id, [comment_id], person)
 
 
 def _people(links: CommentLinks, post_author: int, author: int) -> list[int]:

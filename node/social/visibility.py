@@ -7,6 +7,9 @@ followers. Authors can restrict a post further, to one of the audiences of `audi
 unfinished or hidden are visible to their author only, and removed ones to nobody. For whatever is hidden from
 a viewer, the result is the same as if it did not exist. `viewer` is NOBODY for a reader who is not signed in.
 
+A comment is visible to those who see its post and belong to the audience for which it was written, so opening
+a post or an account does not open its comments (`withheld_comments`).
+
 Muted people are visible, but feeds, notifications and suggestions leave them out (`muted`).
 
 Feed pages repeat these checks in `feeds/page_builder.py`, because they read the rows of many authors at
@@ -18,9 +21,37 @@ from typing import Final, NamedTuple
 
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
-from node.social.audiences import AUDIENCES, audience_of
-from node.social.keys import BlockKey, CloseFriendKey, FollowerKey, MuteKey, PostKey, UserKey
-from node.social.records import BLOCKS, CLOSE_FRIENDS, FOLLOWERS, MUTES, POSTS, USERS, Post, StoryMore, User
+from node.social.audiences import (
+    AUDIENCES,
+    COMMENT_AUDIENCES,
+    EVERYONE,
+    audience_of,
+    narrowest,
+)
+from node.social.audiences import FOLLOWERS as FOR_FOLLOWERS
+from node.social.keys import (
+    BlockKey,
+    CloseFriendKey,
+    CommentAudienceKey,
+    CommentKey,
+    FollowerKey,
+    MuteKey,
+    PostKey,
+    UserKey,
+)
+from node.social.records import (
+    BLOCKS,
+    CLOSE_FRIENDS,
+    COMMENTS,
+    FOLLOWERS,
+    MUTES,
+    POSTS,
+    USERS,
+    Comment,
+    Post,
+    StoryMore,
+    User,
+)
 from storage.rows import Reader
 
 NOBODY: Final = 0  # in place of a viewer's id
@@ -163,6 +194,40 @@ def find_post(rows: Reader, post_id: int, viewer: int) -> Post | None:
     if not account_access(rows, post.author, viewer).posts:
         return None
     return post if is_addressed(rows, post, viewer) else None
+
+
+# --- comments ------------------------------------------------------------------------------------------
+def comment_audience(rows: Reader, post_id: int, comment_id: int) -> str:
+    """Return the audience that a comment keeps; EVERYONE if it only follows its post."""
+    kept = COMMENT_AUDIENCES.get(rows, CommentAudienceKey(post_id, comment_id))
+    return kept.audience if kept else EVERYONE
+
+
+def reply_audience(rows: Reader, post_id: int, post: Post, answers: int = 0) -> str:
+    """Return the audience of a comment that is written now, below the post or its comment `answers`."""
+    author = USERS.get(rows, UserKey(post.author))
+    of_account = FOR_FOLLOWERS if author is None or is_closed(author) else EVERYONE
+    of_answered = comment_audience(rows, post_id, answers) if answers else EVERYONE
+    return narrowest(audience_of(post), of_account, of_answered)
+
+
+def withheld_comments(rows: Reader, post_id: int, comment_ids: Iterable[int], viewer: int) -> set[int]:
+    """Return those of a post's comments that were written neither for the viewer nor by the viewer. The
+    caller checks the post, and the accounts of the writers."""
+    kept = COMMENT_AUDIENCES.get_many(rows, [CommentAudienceKey(post_id, comment) for comment in comment_ids])
+    if not kept:
+        return set()
+    post = POSTS.get(rows, PostKey(post_id))
+    addressed = audiences(rows, post.author, viewer) if post else ()
+    return {
+        key.comment for key, row in kept.items() if row.audience not in addressed and row.writer != viewer
+    }
+
+
+def addressed_comment(rows: Reader, post_id: int, comment_id: int, viewer: int) -> Comment | None:
+    """Return a comment, or None if it is absent, held, or among the viewer's `withheld_comments`."""
+    comment = COMMENTS.get(rows, CommentKey(post_id, comment_id))
+    return None if comment is None or withheld_comments(rows, post_id, [comment_id], viewer) else comment
 
 
 # --- stories -------------------------------------------------------------------------------------------

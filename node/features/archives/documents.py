@@ -20,9 +20,9 @@ from node.features.posts.switch_rows import switches_of
 from node.features.posts.warning_rows import split_caption
 from node.images.probe import HEIC, JXL, RAW_TYPES
 from node.social import grids, guest_photos
-from node.social.audiences import NAMES, AudienceName, audience_of
+from node.social.audiences import COMMENT_AUDIENCES, NAMES, AudienceName, audience_of
 from node.social.grids import Place
-from node.social.keys import CommentKey, MediaKey, PostKey, UserKey
+from node.social.keys import CommentAudienceKey, CommentKey, MediaKey, PostKey, UserKey
 from node.social.media import edit_of, focus_of, message_of
 from node.social.media import get as get_medium
 from node.social.people import rfc3339, usernames
@@ -71,6 +71,7 @@ class ArchivedComment(msgspec.Struct, frozen=True, omit_defaults=True):
     text: str
     created_at: str
     own: bool = False  # by the author of the post
+    audience: AudienceName | None = None  # if it was not written for everyone
 
 
 class ArchivedPost(msgspec.Struct, frozen=True):
@@ -305,14 +306,20 @@ def _guest_photos(
 def comments_of(rows: Reader, post_id: int, author: int) -> Iterator[ArchivedComment]:
     """Yield the comments of a post that its author sees, the newest first."""
     scan = COMMENTS.scan(rows, post_id, beyond=CommentKey(post_id, ID_MAX))
-    while batch := [comment for _, comment in islice(scan, NAMES_AT_ONCE)]:
+    while batch := list(islice(scan, NAMES_AT_ONCE)):
         names = usernames(
-            rows, {author, *visible_users(rows, author, {comment.author for comment in batch}, author)}
+            rows, {author, *visible_users(rows, author, {comment.author for _, comment in batch}, author)}
         )
-        for stored in batch:
+        kept = COMMENT_AUDIENCES.get_many(
+            rows, [CommentAudienceKey(post_id, key.comment) for key, _ in batch]
+        )
+        restricted = {key.comment: NAMES[row.audience] for key, row in kept.items()}
+        for key, stored in batch:
             if stored.author in names:
-                at = rfc3339(stored.created_ms)
-                yield ArchivedComment(names[stored.author], stored.text, at, stored.author == author)
+                at, audience = rfc3339(stored.created_ms), restricted.get(key.comment)
+                yield ArchivedComment(
+                    names[stored.author], stored.text, at, stored.author == author, audience
+                )
 
 
 def read_profile(rows: Reader, owner: int, user: User) -> tuple[Profile, list[OriginalFile]]:

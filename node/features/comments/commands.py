@@ -39,7 +39,7 @@ from node.social.records import (
     PostOf,
 )
 from node.social.state_machine import encode
-from node.social.visibility import find_post, require_own_post
+from node.social.visibility import addressed_comment, find_post, require_own_post
 from storage.ids import partition_of
 from storage.rows import PRESENT, Reader
 
@@ -100,10 +100,10 @@ def no_comment(comment_id: int) -> Refused:
 
 
 def require_comment(rows: Reader, comment_id: int, viewer: int) -> tuple[int, Post, Comment]:
-    """Return a comment below a post that the viewer may see, after that post's id and row."""
+    """Return a comment that the viewer may see, after its post's id and row."""
     of = COMMENT_POSTS.get(rows, CommentPostKey(comment_id))
     post = find_post(rows, of.post, viewer) if of else None
-    comment = COMMENTS.get(rows, CommentKey(of.post, comment_id)) if of else None
+    comment = addressed_comment(rows, of.post, comment_id, viewer) if of else None
     if of is None or post is None or comment is None:
         raise no_comment(comment_id)
     return of.post, post, comment

@@ -5,7 +5,7 @@ from typing import Final
 
 import msgspec
 
-from node.features.posts.reads import CommentView, comment_view, visible_users, with_marks
+from node.features.posts.reads import CommentView, addressed_comments, comment_view, visible_users, with_marks
 from node.runtime.derived_values import DerivedValues
 from node.runtime.node import ReadNode
 from node.social.mentions import first_comments
@@ -15,7 +15,7 @@ from node.web.rendering import split_posts
 from storage.rows import Reader
 
 SHOWN: Final = 2  # comments below a post
-READ_MAX: Final = 10  # the oldest ones, among which replies and those of hidden people are skipped
+READ_MAX: Final = 10  # the oldest ones, among which replies and hidden comments are skipped
 _NO_COMMENTS: Final = b'"comment_count":0,'  # no text contains this, because JSON escapes quotation marks
 
 
@@ -57,7 +57,8 @@ def _extend(node: ReadNode, derived: DerivedValues, rows: Reader, viewer: int, r
 
 
 def _first(node: ReadNode, rows: Reader, viewer: int, post_id: int, author: int) -> list[CommentView]:
-    oldest = {key.comment: row for key, row in islice(COMMENTS.scan(rows, post_id, reverse=True), READ_MAX)}
+    scan = COMMENTS.scan(rows, post_id, reverse=True)
+    oldest = addressed_comments(rows, post_id, viewer, islice(scan, READ_MAX))
     replies = first_comments(rows, post_id, list(oldest))
     known = visible_users(rows, viewer, {row.author for row in oldest.values()}, author)
     shown = [place for place, row in oldest.items() if row.author in known and place not in replies][:SHOWN]

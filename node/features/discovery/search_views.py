@@ -27,9 +27,9 @@ from node.runtime.problems import Problem
 from node.runtime.remote_lookup import RemoteLookup, Resolved
 from node.social import people, visibility
 from node.social.hashtags import hashtags
-from node.social.keys import CommentKey, CommentPostKey
+from node.social.keys import CommentPostKey
 from node.social.people import NOBODY, UserView
-from node.social.records import COMMENT_POSTS, COMMENTS, Comment
+from node.social.records import COMMENT_POSTS, Comment
 from storage.rows import Reader
 
 # How many results of each kind a search without `kind` shows, in the order of the page.
@@ -160,7 +160,7 @@ class _Visible:
         comments: list[tuple[int, int, Comment]] = []
         for match in matches:
             of = COMMENT_POSTS.get(rows, CommentPostKey(match.id))
-            comment = COMMENTS.get(rows, CommentKey(of.post, match.id)) if of else None
+            comment = visibility.addressed_comment(rows, of.post, match.id, viewer) if of else None
             if not (of and comment and visibility.find_post(rows, of.post, viewer)):
                 continue
             if (banned := self._banned_for(match)) and not banned.isdisjoint(hashtags(comment.text)):

@@ -22,7 +22,7 @@ from node.features.posts.switch_rows import switches_of
 from node.features.posts.warning_rows import split_caption
 from node.runtime.node import Node
 from node.social import media
-from node.social.audiences import EVERYONE, FOLLOWERS, audience_of
+from node.social.audiences import EVERYONE, FOLLOWERS, audience_of, narrowest
 from node.social.conversation_rows import CONVERSATIONS, MESSAGES_SENT, ConversationKey, MessageKey
 from node.social.hashtags import Hashtag, find_hashtags
 from node.social.keys import CommentKey, CommentPostKey, FollowerKey, PostKey, UserKey
@@ -32,7 +32,15 @@ from node.social.publication import is_imported
 from node.social.records import COMMENT_POSTS, COMMENTS, POSTS, USERS, Post, PostMedia, ShownMore, User
 from node.social.records import FOLLOWERS as FOLLOWER_EDGES
 from node.social.text_links import Address, Mention, find_links
-from node.social.visibility import NOBODY, SERVERS, allows_indexing, find_post, is_gone, is_limited
+from node.social.visibility import (
+    NOBODY,
+    SERVERS,
+    allows_indexing,
+    comment_audience,
+    find_post,
+    is_gone,
+    is_limited,
+)
 from storage.ids import time_of
 from storage.rows import Reader
 
@@ -184,7 +192,7 @@ class Documents:
         return Note(json, post.author, reach, post.author, addressed)
 
     def comment(self, comment_id: int) -> Note | None:
-        """A comment has the audience of its post."""
+        """A comment has the audience of its post, or the narrower one for which it was written."""
         rows = self._rows
         of = COMMENT_POSTS.get(rows, CommentPostKey(comment_id))
         comment = COMMENTS.get(rows, CommentKey(of.post, comment_id)) if of else None
@@ -205,8 +213,10 @@ class Documents:
                 audience_of(post) if post.published and not is_gone(post) else None,
                 remote.followers,
             )
-        if reach is None:
+        kept = comment_audience(rows, of.post, comment_id)
+        if reach is None or kept not in (EVERYONE, FOLLOWERS):
             return None
+        reach = narrowest(reach, kept)
         links = COMMENT_LINKS.get(rows, CommentLinksKey(of.post, comment_id))
         first = COMMENTS.get(rows, CommentKey(of.post, links.first)) if links and links.first else None
         is_reply = links is not None and first is not None and bool(self.actor_id(first.author))

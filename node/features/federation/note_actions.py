@@ -2,7 +2,7 @@
 
 | the note | becomes |
 |---|---|
-| answers a known post or comment, for all its readers | a comment |
+| answers a known post or comment, in public or for the followers of the post's author | a comment |
 | has photos or videos, and is public or for followers | a post, if somebody here follows, opens or is named |
 | otherwise names local accounts | a message to each, at first as a request |
 
@@ -51,12 +51,14 @@ from node.runtime.remote_lookup import Resolved
 from node.social import people
 from node.social.audiences import EVERYONE, FOLLOWERS, audience_of
 from node.social.conversation_rows import TEXT_MAX
+from node.social.feature_levels import Level
 from node.social.hashtags import hashtags
 from node.social.keys import CommentPostKey, PostKey
 from node.social.mentions import MENTIONS_MAX
 from node.social.newcomers import COMMENTS
 from node.social.records import COMMENT_POSTS, FOLLOW_REQUESTS, POSTS
 from node.social.validation import DAY_MS, is_blank
+from node.social.visibility import audiences
 from storage.ids import partition_of
 
 # Older posts are only shown in the grid. A delivery may be days late; a fetched post was not meant for feeds.
@@ -178,7 +180,8 @@ class Notes:
         is_new = entry is None or entry.kind == GONE
         if note.in_reply_to:
             parent = await self._parent(note, budget, parents if is_wanted or named else 0)
-            if parent.post and await self._is_for_all_readers(note, parent.post):
+            is_stored = entry is not None and entry.kind == COMMENT
+            if parent.post and await self._is_comment(note, parent.post, () if is_stored else named):
                 return await self._store_comment(note, author, parent, named, is_new=is_new)
         elif (
             note.files
@@ -201,8 +204,13 @@ class Notes:
             log.debug("parent_not_stored", reason=str(error))
             return Resolved()
 
-    async def _is_for_all_readers(self, note: RemoteNote, post_id: int) -> bool:
-        """A reply for its author's own followers, or for single people, must not become a comment."""
+    @property
+    def _can_restrict_comments(self) -> bool:
+        return self._node.database.level >= Level.PHOTO_APPROVALS
+
+    async def _is_comment(self, note: RemoteNote, post_id: int, named: tuple[int, ...]) -> bool:
+        """A reply for its author's own followers, or for single people, must not become a comment. Nor does
+        a restricted one below a public post, if one of the `named` people could read it only as a message."""
         if note.is_public:
             return True
         await self._node.database.require_current(partition_of(post_id))
@@ -210,10 +218,12 @@ class Notes:
             post = POSTS.get(rows, PostKey(post_id))
             if post is None:
                 return False
+            all_follow = all(FOLLOWERS in audiences(rows, post.author, user) for user in named)
+            reaches = (EVERYONE, FOLLOWERS) if all_follow and self._can_restrict_comments else (FOLLOWERS,)
             if remote := remote_account(rows, post.author):
-                return audience_of(post) == FOLLOWERS and remote.followers in note.audience
+                return audience_of(post) in reaches and remote.followers in note.audience
             reach = policy.reach_of(rows, self._node.site.view(), post_id, post)
-        return reach == FOLLOWERS and self._addresses.followers(post.author) in note.audience
+        return reach in reaches and self._addresses.followers(post.author) in note.audience
 
     def _origin(
         self, kind: str, note: RemoteNote, author: Remote, within: int, *, is_new: bool
@@ -259,7 +269,8 @@ class Notes:
         text = _with_links(note, COMMENT_MAX)
         review = await before_publishing(self._actors.caller(author), COMMENTS if is_new else "", text)
         origin = self._origin(COMMENT, note, author, parent.post, is_new=is_new)
-        command = StoreComment(origin, text, parent.comment, named, note.published_ms, review)
+        audience = FOLLOWERS if self._can_restrict_comments and not note.is_public else EVERYONE
+        command = StoreComment(origin, text, parent.comment, named, note.published_ms, review, audience)
         return Resolved(post=parent.post, comment=await self._execute(partition_of(parent.post), command))
 
     async def _store_messages(self, note: RemoteNote, author: Remote, named: tuple[int, ...]) -> None:

@@ -32,7 +32,7 @@ from node.features.posts import commands as posts
 from node.features.posts import comment_commands as comments
 from node.features.posts.choices import Choices
 from node.features.posts.switch_rows import Switches, put_switches
-from node.social.audiences import checked_audience
+from node.social.audiences import EVERYONE, checked_audience
 from node.social.conversation_rows import MESSAGES_SENT, MessageKey
 from node.social.findings import Review
 from node.social.keys import CommentKey, ImportKey, PostKey, RemoteObjectKey
@@ -71,6 +71,7 @@ class StoreComment(msgspec.Struct, array_like=True, frozen=True, tag=1971):
     mentions: tuple[int, ...]
     created_ms: int
     review: Review | None
+    audience: str = EVERYONE  # as in `AddComment`; an update can narrow it
 
 
 class StoreMessage(msgspec.Struct, array_like=True, frozen=True, tag=1972):
@@ -146,18 +147,18 @@ def _edit_post(apply: Apply, post_id: int, command: StorePost) -> None:
 
 
 def store_comment(apply: Apply, command: StoreComment) -> int:
-    origin, text = command.origin, command.text
+    origin, text, audience = command.origin, command.text, checked_audience(command.audience)
     if comment_id := _stored(apply, origin, origin.mark.digest):
         if _note_update(apply, comment_id, origin):
+            comments.keep_audience(apply, origin.within, comment_id, origin.author, audience)
             edit_comment(
                 apply, EditComment(origin.author, comment_id, text, command.review, command.mentions)
             )
         return comment_id
     new = comments.AddComment(
-        origin.author, origin.within, text, command.review, command.answers, command.mentions
+        origin.author, origin.within, text, command.review, command.answers, command.mentions, audience
     )
-    added = comments.add_comment(apply, new)
-    assert isinstance(added, comments.Added)
+    added = comments.make_comment(apply, new)
     key = CommentKey(origin.within, added.comment)
     if (comment := COMMENTS.get(apply, key)) and 0 < command.created_ms < apply.now:
         COMMENTS.put(apply, key, replace(comment, created_ms=command.created_ms))

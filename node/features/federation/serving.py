@@ -28,7 +28,7 @@ from node.features.federation.rows import (
     remote_object,
 )
 from node.features.federation.signatures import BadSignature, SignedRequest
-from node.features.posts.reads import GridCursor, grid_page, visible_users
+from node.features.posts.reads import GridCursor, addressed_comments, grid_page, visible_users
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.runtime.site_settings import ALLOW_LIST
@@ -36,7 +36,7 @@ from node.social import people
 from node.social.audiences import EVERYONE
 from node.social.keys import CommentKey, CommentPostKey, FollowerKey, UserKey
 from node.social.records import COMMENT_POSTS, COMMENTS, FOLLOWERS, USERS, User
-from node.social.visibility import NOBODY, find_post
+from node.social.visibility import NOBODY, find_post, withheld_comments
 from storage.ids import partition_of
 from storage.rows import Reader
 
@@ -191,7 +191,9 @@ class Serving:
                 if partition_of(item) < self._node.partitions
                 else None
             )
-            return f"/p/{of.post}" if of and find_post(rows, of.post, NOBODY) else "/"
+            if of is None or withheld_comments(rows, of.post, [item], NOBODY):
+                return "/"
+            return f"/p/{of.post}" if find_post(rows, of.post, NOBODY) else "/"
 
     # --- collections, after `admit` ----------------------------------------------------------------------
     def counted(self, rows: Reader, user: int, name: str) -> Json:
@@ -235,7 +237,7 @@ class Serving:
         return document
 
     def replies(self, rows: Reader, post_id: int, after: int | None) -> Json:
-        """Return the ids of the comments on a public post, the oldest first."""
+        """Return the ids of the public comments on a public post, the oldest first."""
         documents = Documents(self._node, rows)
         note = documents.post(post_id) if partition_of(post_id) < self._node.partitions else None
         if note is None or note.reach != EVERYONE:
@@ -247,10 +249,10 @@ class Serving:
         comments = list(islice(COMMENTS.scan(rows, post_id, beyond=beyond, reverse=True), PAGE_REPLIES))
         shown = visible_users(rows, NOBODY, {comment.author for _, comment in comments})
         items = [
-            documents.comment_id(key.comment)
-            for key, comment in comments
+            documents.comment_id(comment_id)
+            for comment_id, comment in addressed_comments(rows, post_id, NOBODY, comments).items()
             if comment.author in shown
-            and (remote_object(rows, key.comment) or documents.actor_id(comment.author))
+            and (remote_object(rows, comment_id) or documents.actor_id(comment.author))
         ]
         document: Json = {
             "id": f"{url}?after={after}",

@@ -54,7 +54,7 @@ from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.social import media as media_rows
 from node.social import validation
-from node.social.audiences import AudienceName
+from node.social.audiences import EVERYONE, AudienceName
 from node.social.feature_levels import Level
 from node.social.guest_photos import NAME_MAX, PHOTOS_MAX
 from node.social.hashtags import hashtags
@@ -69,11 +69,12 @@ PICTURE_TIMEOUT_S: Final = 30.0  # to fetch and to process it; the client waits
 Field = Literal["display_name", "bio", "picture"]
 
 
-class CommentOfImport(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class CommentOfImport(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
     """A comment by the person who imports the post. It may quote others."""
 
     text: Annotated[str, Meta(min_length=1, max_length=COMMENT_MAX)]
     created_at: Annotated[str, Meta(max_length=40)]
+    audience: AudienceName | None = None  # if it was not written for everyone
 
 
 class NewGuestPhoto(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
@@ -167,6 +168,9 @@ def _command(node: Node, viewer: int, post: ImportedPost) -> ImportPost:
         ImportedComment(comment.text, min(iso_ms(comment.created_at) or at_ms, now))
         for comment in post.comments
     )
+    audiences = tuple(audience_given(comment.audience) or EVERYONE for comment in post.comments)
+    if any(audiences):
+        node.database.require_level(Level.PHOTO_APPROVALS)
     texts = (
         post.caption,
         post.location,
@@ -177,7 +181,7 @@ def _command(node: Node, viewer: int, post: ImportedPost) -> ImportPost:
         viewer, bytes.fromhex(post.key), at_ms, post.caption, post.location, hashtags(post.caption), files,
         post.sensitive, choices, screen_text(node, *texts), details, comments,
         post.unpublished, caption_sizes(node, viewer, post.files), post.choices.comments_off,
-        post.choices.reposts_off, edits,
+        post.choices.reposts_off, edits, audiences if any(audiences) else (),
     )  # fmt: skip
 
 

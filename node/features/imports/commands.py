@@ -30,7 +30,7 @@ from node.features.media.upload_commands import check_medium, media_types, new_m
 from node.features.media.upload_commands import store as store_medium
 from node.features.posts.choices import Choices, new_more
 from node.features.posts.commands import CAPTION_MAX, LOCATION_MAX, OLD_ALBUM_MAX, album_max, choose_local
-from node.features.posts.comment_commands import COMMENT_MAX, CommentMade
+from node.features.posts.comment_commands import COMMENT_MAX, CommentMade, keep_audience, new_audience
 from node.features.posts.draft_commands import planned
 from node.features.posts.switch_rows import put_switches, switches_of
 from node.features.posts.warning_rows import covered
@@ -38,6 +38,7 @@ from node.features.video.commands import CAPTIONS_MAX, LABEL_MAX, LANGUAGE_MAX
 from node.social import changes, grids
 from node.social import findings as checks
 from node.social import media as media_rows
+from node.social.audiences import EVERYONE
 from node.social.feature_levels import Level
 from node.social.findings import Review
 from node.social.guest_photos import (
@@ -77,7 +78,7 @@ from storage.ids import partition_of
 from storage.rows import Reader
 
 STARTED_AT_ONCE_MAX: Final = 50  # media; each changes four rows
-COMMENTS_MAX: Final = 100  # of an imported post; each writes three rows
+COMMENTS_MAX: Final = 100  # of an imported post; each writes up to four rows
 POST_CAPTIONS_MAX: Final = 200  # subtitle files of an imported post; all are written in one apply
 GUEST_PHOTOS_AT_ONCE_MAX: Final = 20  # each writes six rows
 
@@ -140,6 +141,8 @@ class ImportPost(msgspec.Struct, array_like=True, frozen=True, tag=400):
     comments_off: bool = False
     reposts_off: bool = False
     edits: tuple[tuple[int, PhotoEdit], ...] = ()  # by the number of a file that is not processed yet
+    # In the order of the comments; empty if none is restricted. Only from `Level.PHOTO_APPROVALS` on.
+    comment_audiences: tuple[str, ...] = ()
 
 
 class AddImportedPhotos(msgspec.Struct, array_like=True, frozen=True, tag=870):
@@ -200,8 +203,10 @@ def import_post(apply: Apply, command: ImportPost) -> Imported:
         media_rows.put(apply, author, media_id, before, after, provisional[media_id])
     for media_id, (_, after) in album.items():  # which reads the rows of the others
         _add_captions(apply, command, media_id, after, captions.get(media_id, ()))
-    for comment in command.comments:
+    audiences = command.comment_audiences or (EVERYONE,) * len(command.comments)
+    for comment, audience in zip(command.comments, audiences, strict=True):
         comment_id = apply.mint()
+        keep_audience(apply, post_id, comment_id, author, new_audience(apply, post_id, new, audience))
         row = Comment(author, comment.text, comment.created_ms)
         COMMENT_POSTS.put(apply, CommentPostKey(comment_id), PostOf(post_id))
         COMMENTS.put(apply, CommentKey(post_id, comment_id), row)
@@ -246,6 +251,8 @@ def _with_switches(apply: Apply, post_id: int, new: Post, command: ImportPost) -
 def _check_comments(command: ImportPost) -> None:
     if len(command.comments) > COMMENTS_MAX:
         raise Refused("invalid_field", f"comments: {len(command.comments)}, at most {COMMENTS_MAX}")
+    if len(command.comment_audiences) not in (0, len(command.comments)):
+        raise Refused("invalid_field", "comments: want an audience for each, or for none")
     for comment in command.comments:
         if not comment.text:
             raise Refused("invalid_field", "comments: one is empty")

@@ -7,10 +7,11 @@ import msgspec
 from node.features.live_events.event_types import EventType, FollowersOf, View
 from node.features.posts.reads import CommentView, comment_view
 from node.social import changes
+from node.social.audiences import restriction_name
 from node.social.keys import CommentKey, FollowerKey, FollowRequestKey, LikeKey, UserKey
 from node.social.people import ShortUser, rfc3339
 from node.social.records import COMMENTS, FOLLOW_REQUESTS, FOLLOWERS, LIKES, USERS
-from node.social.visibility import audiences, find_post
+from node.social.visibility import audiences, comment_audience, find_post
 from storage.ids import time_of
 from storage.rows import Reader
 
@@ -113,7 +114,9 @@ def _commented(view: View, change: changes.Commented, viewer: int) -> CommentEve
     user = view.person(change.user, viewer)
     if comment is None or post is None or user is None:
         return None
-    return CommentEvent(comment_view(change.comment, change.post, comment, user), post.comments)
+    audience = restriction_name(comment_audience(view.rows, change.post, change.comment))
+    shown = comment_view(change.comment, change.post, comment, user)
+    return CommentEvent(msgspec.structs.replace(shown, audience=audience), post.comments)
 
 
 # --- followers -----------------------------------------------------------------------------------------

@@ -43,7 +43,17 @@ from node.social.mentions import COMMENT_LINKS, REPLIES, CommentLinksKey, ReplyK
 from node.social.people import NOBODY, rfc3339
 from node.social.publication import is_imported
 from node.social.records import COMMENTS, POSTS, USERS, Comment, Post, ShownMore
-from node.social.visibility import account_access, find_post, hidden_between, is_closed, is_public, is_remote
+from node.social.visibility import (
+    account_access,
+    addressed_comment,
+    comment_audience,
+    find_post,
+    hidden_between,
+    is_closed,
+    is_public,
+    is_remote,
+    withheld_comments,
+)
 from node.web.shell import Web
 from storage.ids import time_of
 from storage.rows import Reader
@@ -210,7 +220,7 @@ class Rendering(AccountRendering):
     # --- comments --------------------------------------------------------------------------------------
     def visible_comment(self, post_id: int, comment_id: int) -> Comment | None:
         """Return a comment, even of somebody whom the reader has muted."""
-        comment = COMMENTS.get(self.rows, CommentKey(post_id, comment_id))
+        comment = addressed_comment(self.rows, post_id, comment_id, self.viewer)
         if comment is None or self.visible_post(post_id) is None:
             return None
         return comment if visible_users(self.rows, self.viewer, {comment.author}, self.viewer) else None
@@ -220,20 +230,23 @@ class Rendering(AccountRendering):
         return None if comment is None else Raw(_encode(self.comment_status(post_id, comment_id, comment)))
 
     def comment_status(self, post_id: int, comment_id: int, comment: Comment) -> Status:
-        """Return a comment that the reader may see. It has the visibility of its post."""
+        """Return a comment that the reader may see. Unless it is restricted, it has its post's visibility."""
         marks = COMMENT_MARKS.get(self.rows, CommentMarksKey(post_id, comment_id)) or NO_MARKS
         answered, url = self.answered(post_id, comment_id), f"{self.base}/p/{post_id}#comment-{comment_id}"
         origin = self.origin(self.rows, comment_id, url)
         unlinked = mention_reads.in_comment(self.rows, self.node.find_user, post_id, comment_id, comment.text)
         like = CommentLikeGivenKey(self.viewer, comment_id)
+        is_restricted = bool(comment_audience(self.rows, post_id, comment_id))
+        scan = REPLIES.scan(self.rows, post_id, comment_id)
+        replies = {key.comment for key, _ in islice(scan, REPLIES_READ_MAX)}
         return Status(
             id=str(comment_id), uri=origin.id, url=origin.page, created_at=rfc3339(comment.created_ms),
             content=self.html(comment.text, (), unlinked),
-            visibility=self._cached(post_id, NOBODY).visibility,
+            visibility="private" if is_restricted else self._cached(post_id, NOBODY).visibility,
             edited_at=rfc3339(marks.edited_ms) if marks.edited_ms else None,
             in_reply_to_id=str(answered.status), in_reply_to_account_id=str(answered.author),
             mentions=self.mentions(comment.text, unlinked), favourites_count=marks.likes,
-            replies_count=len([*islice(REPLIES.scan(self.rows, post_id, comment_id), REPLIES_READ_MAX)]),
+            replies_count=len(replies - withheld_comments(self.rows, post_id, replies, self.viewer)),
             account=Raw(self.author(comment.author)), reblogged=False, bookmarked=False, muted=False,
             favourited=self.viewer != NOBODY and COMMENT_LIKES_GIVEN.has(self.rows, like),
         )  # fmt: skip

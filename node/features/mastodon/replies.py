@@ -1,5 +1,7 @@
 """Translates replies into comments."""
 
+from typing import Final
+
 from node.features.mastodon.entities import Status
 from node.features.mastodon.posting import NO_REPLY_MEDIA, NewStatus
 from node.features.mastodon.rendering import Rendering
@@ -10,13 +12,25 @@ from node.features.posts.switch_rows import switches_of
 from node.http.problems import checked_id
 from node.runtime.caller import Caller
 from node.runtime.site_settings import OFF
+from node.social.audiences import EVERYONE
+from node.social.feature_levels import Level
 from node.social.people import user_view
 from node.social.records import Comment
+from node.social.visibility import reply_audience, require_visible_post
 from storage.ids import partition_of
+
+BELOW_PUBLIC: Final = (
+    "This post is public, so everybody can read a reply to it. "
+    "Choose public for your reply, or send a direct message."
+)
+NOT_UPGRADED: Final = (
+    "A reply cannot stay private until all nodes of this site are upgraded. "
+    "Choose public, which shows it to those who see the post now or later, or send a direct message."
+)
 
 
 async def reply(caller: Caller, new: NewStatus, base: str) -> Status:
-    """Create a comment, which everybody reads who sees the post. Like an unlisted reply, it is in no
+    """Create a comment, for the audience of the status that it answers. Like an unlisted reply, it is in no
     timeline."""
     node = caller.node
     if new.media() or new.scheduled_at:
@@ -34,13 +48,15 @@ async def reply(caller: Caller, new: NewStatus, base: str) -> Status:
             raise not_offered("A reply goes wherever its post goes, so it cannot stay on this site alone.")
         is_private = user_view(rows, caller.user, caller.user, node.avatar_url).private
         is_usually_private = is_private or preference_commands.read(rows, caller.user).audience
+        post = require_visible_post(rows, target.post, caller.user)
+        audience = reply_audience(rows, target.post, post, target.comment)
     visibility = new.visibility or ("private" if is_usually_private else "public")
-    if visibility not in ("public", "unlisted"):  # also below a private post, which its author can open later
-        raise not_offered(
-            "Everybody who sees the post, now or later, can read its replies. "
-            "Choose public for your reply, or send a direct message."
-        )
-    added = await actions.add_comment(caller, target.post, new.text, target.comment)
+    can_restrict = node.database.level >= Level.PHOTO_APPROVALS
+    if visibility not in ("public", "unlisted") and not (audience and can_restrict):
+        raise not_offered(NOT_UPGRADED if audience else BELOW_PUBLIC)
+    added = await actions.add_comment(
+        caller, target.post, new.text, target.comment, audience=audience if can_restrict else EVERYONE
+    )
     await node.database.require_visible(partition_of(target.post))
     with node.database.read() as rows:
         comment = Comment(caller.user, new.text, added.created_ms)

@@ -25,7 +25,7 @@ from node.features.mastodon.posting import scheduled_status
 from node.features.mastodon.rendering import Rendering
 from node.features.mastodon.status_ids import Target
 from node.features.pins.commands import pinned
-from node.features.posts.reads import visible_users
+from node.features.posts.reads import addressed_comments, visible_users
 from node.features.saved.reads import places
 from node.features.saved.rows import EVERYTHING
 from node.runtime.node import Node
@@ -219,13 +219,14 @@ def scheduled(rendering: Rendering, before: int) -> Iterator[Entry]:
 def context(rendering: Rendering, target: Target) -> dict[str, list[Any]]:
     """Return the ancestors and descendants of a visible status, each after what it replies to."""
     rows, post = rendering.rows, rendering.encoded(target.post)
-    comments = list(islice(COMMENTS.scan(rows, target.post), COMMENTS_MAX))
+    newest = islice(COMMENTS.scan(rows, target.post), COMMENTS_MAX)
+    comments = addressed_comments(rows, target.post, rendering.viewer, newest).items()
     known = visible_users(rows, rendering.viewer, {comment.author for _, comment in comments}, post.author)
     replies: dict[int, list[Status]] = {}  # by what they reply to, newest first
-    listed = {key.comment for key, comment in comments if comment.author in known} | {target.comment}
-    for key, comment in comments:
+    listed = {comment_id for comment_id, comment in comments if comment.author in known} | {target.comment}
+    for comment_id, comment in comments:
         if comment.author in known:
-            status = rendering.comment_status(target.post, key.comment, comment)
+            status = rendering.comment_status(target.post, comment_id, comment)
             parent = int(status.in_reply_to_id or 0)
             replies.setdefault(parent if parent in listed else post.id, []).append(status)
     descendants, pending = [], replies.get(target.comment or post.id, [])

@@ -8,7 +8,7 @@ from node.features.moderation.decision_log_commands import Logged
 from node.social.findings import COMMENT, EVENT, POST, USER
 from node.social.keys import CommentKey, CommentPostKey, HeldCommentKey, PostKey, UserKey
 from node.social.records import COMMENT_POSTS, COMMENTS, HELD_COMMENTS, POSTS, USERS, Comment
-from node.social.visibility import find_post, is_gone, is_limited
+from node.social.visibility import addressed_comment, find_post, is_gone, is_limited
 from storage.rows import Reader
 
 
@@ -51,7 +51,7 @@ def visible_text(rows: Reader, viewer: int, kind: str, subject: int) -> str:
     parent = COMMENT_POSTS.get(rows, CommentPostKey(subject))
     if parent is None or find_post(rows, parent.post, viewer) is None:
         return ""
-    comment = COMMENTS.get(rows, CommentKey(parent.post, subject))
+    comment = addressed_comment(rows, parent.post, subject, viewer)
     return comment.text if comment else ""
 
 

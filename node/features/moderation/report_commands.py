@@ -29,12 +29,19 @@ from node.social.findings import (
     Finding,
     send_finding,
 )
-from node.social.keys import USER_ROWS, BlockKey, CommentKey, CommentPostKey, CountsKey, PostKey, UserKey
+from node.social.keys import USER_ROWS, BlockKey, CommentPostKey, CountsKey, PostKey, UserKey
 from node.social.media import check_text
-from node.social.records import BLOCKS, COMMENT_POSTS, COMMENTS, COUNTS, POSTS, USERS
+from node.social.records import BLOCKS, COMMENT_POSTS, COUNTS, POSTS, USERS
 from node.social.state_machine import encode
 from node.social.story_rows import note_report
-from node.social.visibility import account_access, find_post, find_story, is_public, require_active_user
+from node.social.visibility import (
+    account_access,
+    addressed_comment,
+    find_post,
+    find_story,
+    is_public,
+    require_active_user,
+)
 from storage.ids import partition_of
 from storage.keys import U64, Descending, Id, Key
 from storage.records import Codec
@@ -186,7 +193,7 @@ def reportable_author(rows: Reader, kind: str, subject: int, by: int) -> int | N
     post_id, comment_author = subject, 0
     if kind == COMMENT:
         of = COMMENT_POSTS.get(rows, CommentPostKey(subject))
-        comment = COMMENTS.get(rows, CommentKey(of.post, subject)) if of else None
+        comment = addressed_comment(rows, of.post, subject, by) if of else None
         if of is None or comment is None:
             return None
         post_id, comment_author = of.post, comment.author

@@ -55,7 +55,7 @@ from node.social.records import (
     USERS,
     User,
 )
-from node.social.visibility import account_access, is_addressed, is_limited, story_of
+from node.social.visibility import account_access, is_addressed, is_limited, story_of, withheld_comments
 from storage.ids import time_of
 from storage.rows import Reader
 
@@ -482,6 +482,8 @@ class Moderated:
         if is_reported or item.kind not in (POST, COMMENT, EVENT):
             return True
         post_id = find_comment(self._rows, item.id)[0] if item.kind == COMMENT else item.id
+        if item.kind == COMMENT and withheld_comments(self._rows, post_id, [item.id], self._viewer):
+            return False
         return item.kind != EVENT and self._is_for(post_id, [self._viewer])
 
     def logged(self, decision: int, logged: Logged) -> LoggedDecision:

@@ -20,7 +20,6 @@ from node.features.moderation.report_commands import ANSWERS, Answer
 from node.features.posts.reads import visible_entries
 from node.social.findings import COMMENT, POST
 from node.social.hiding import DELETE, REMOVE
-from node.social.keys import CommentKey
 from node.social.people import NOBODY
 from node.social.records import (
     COMMENTS,
@@ -36,7 +35,7 @@ from node.social.stored_notifications import (
     StoredNotification,
 )
 from node.social.story_rows import STORY_VIEWS, StoryViewKey
-from node.social.visibility import find_post
+from node.social.visibility import addressed_comment, find_post
 from storage.ids import ID_MAX
 from storage.rows import Reader, Table
 
@@ -184,7 +183,7 @@ def is_shown(rows: Reader, user: int, notification: Notification) -> Notificatio
     if notification.kind == "site_is_copy" and not is_copy(rows):
         return None
     if notification.kind in ABOUT_COMMENTS and notification.subject:
-        comment = COMMENTS.get(rows, CommentKey(notification.post, notification.subject))
+        comment = addressed_comment(rows, notification.post, notification.subject, user)
         if comment is None:
             return None
         notification = notification._replace(text=comment.text)

@@ -34,6 +34,7 @@ from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.runtime.remote_lookup import require_opt_in, resolve_mentions
 from node.social import records
+from node.social.audiences import EVERYONE
 from node.social.feature_levels import Level
 from node.social.findings import Review
 from node.social.hashtags import hashtags
@@ -54,6 +55,7 @@ class AddedComment(NamedTuple):
     created_ms: int
     thread: int  # the comment below which it is shown; 0 if it is no reply
     is_held: bool  # others see it once a moderator has read it
+    audience: str
 
 
 # --- posts ---------------------------------------------------------------------------------------------
@@ -201,17 +203,22 @@ async def unlike(caller: Caller, post: int, *, early: bool = False) -> Likes:
 
 
 async def add_comment(
-    caller: Caller, post: int, text: str, reply_to: int = 0, *, early: bool = False
+    caller: Caller, post: int, text: str, reply_to: int = 0, *, audience: str = EVERYONE, early: bool = False
 ) -> AddedComment:
-    """Comment on a post, or reply to its comment `reply_to`. `early` is that of `Database.do`."""
+    """Comment on a post, or reply to its comment `reply_to`. `audience` is that of `AddComment`, and `early`
+    that of `Database.do`."""
+    if audience:
+        caller.node.database.require_level(Level.PHOTO_APPROVALS)
     if is_blank(text):
         raise Problem("invalid_field", f"text: empty, want 1 to {COMMENT_MAX} characters")
     require_opt_in(caller, post=post)
     review = await before_publishing(caller, COMMENTS, text)
     await resolve_mentions(caller, text)
-    command = AddComment(caller.user, post, text, review, reply_to, mentioned(caller.node, text))
+    command = AddComment(caller.user, post, text, review, reply_to, mentioned(caller.node, text), audience)
     added = await caller.do(partition_of(post), command, Added, delivered_to=caller.home, early=early)
-    return AddedComment(added.comment, added.created_ms, added.first, is_held=review is not None)
+    return AddedComment(
+        added.comment, added.created_ms, added.first, is_held=review is not None, audience=added.audience
+    )
 
 
 async def delete_comment(caller: Caller, comment: int) -> None:

@@ -16,10 +16,12 @@ from node.features.accounts.mention_rows import forget_mentions
 from node.features.posts.comment_mark_rows import COMMENT_MARKS, CommentMarksKey, EndCommentLikes
 from node.features.posts.switch_rows import ALL_ON, put_switches, switches_of
 from node.social import changes, legal_copies, mentions, stored_notifications
+from node.social.audiences import COMMENT_AUDIENCES, EVERYONE, CommentAudience, checked_audience, narrowest
 from node.social.feature_levels import Level
 from node.social.findings import COMMENT, Review, report
 from node.social.hiding import REVIEW
 from node.social.keys import (
+    CommentAudienceKey,
     CommentKey,
     CommentMadeKey,
     CommentPostKey,
@@ -41,7 +43,14 @@ from node.social.records import (
     PostOf,
 )
 from node.social.state_machine import encode
-from node.social.visibility import REMOVED, find_post, require_published_post
+from node.social.visibility import (
+    REMOVED,
+    addressed_comment,
+    comment_audience,
+    find_post,
+    reply_audience,
+    require_published_post,
+)
 from storage.ids import partition_of
 
 COMMENT_MAX: Final = 2200  # characters
@@ -61,12 +70,16 @@ class AddComment(msgspec.Struct, array_like=True, frozen=True, tag=170):
     review: Review | None = None  # why a moderator must read it first; only from `checks.LEVEL` on
     answers: int = 0  # the comment that it answers; only from `Level.CONVERSATIONS` on, like `mentions`
     mentions: tuple[int, ...] = ()
+    # The widest audience that it may get, even if the post was opened since its author read it. Only from
+    # `Level.PHOTO_APPROVALS` on.
+    audience: str = EVERYONE
 
 
 class Added(msgspec.Struct, array_like=True, frozen=True):
     comment: int
     created_ms: int
     first: int = 0  # the comment below which it is shown
+    audience: str = EVERYONE
 
 
 class DeleteComment(msgspec.Struct, array_like=True, frozen=True, tag=171):
@@ -95,17 +108,26 @@ class TakeBackComment(msgspec.Struct, array_like=True, frozen=True, tag=172):
     comment: int
 
 
-def add_comment(apply: Apply, command: AddComment) -> Added | tuple[int, int]:
-    """Below `Level.CONVERSATIONS`, the result has no third field, as in the rows of older nodes."""
+def add_comment(apply: Apply, command: AddComment) -> Added | tuple[int, ...]:
+    """Results are stored, so they lack the fields that older nodes would not write."""
+    added = make_comment(apply, command)
+    if apply.level < Level.CONVERSATIONS:
+        return added.comment, added.created_ms
+    return added if added.audience else (added.comment, added.created_ms, added.first)
+
+
+def make_comment(apply: Apply, command: AddComment) -> Added:
     author, post_id = command.author, command.post
     post = require_published_post(apply, post_id, author)
     require_open_comments(apply, post_id)
     if not command.text:
         raise Refused("invalid_field", f"text: empty, want 1 to {COMMENT_MAX} characters")
     check_text("text", command.text, COMMENT_MAX)
-    if command.answers and not COMMENTS.has(apply, CommentKey(post_id, command.answers)):
+    if command.answers and addressed_comment(apply, post_id, command.answers, author) is None:
         raise Refused("not_found", f"there is no comment {command.answers} under this post")
+    audience = new_audience(apply, post_id, post, command.audience, command.answers)
     comment_id = apply.mint()
+    keep_audience(apply, post_id, comment_id, author, audience)
     comment = Comment(author, command.text, apply.now)
     COMMENT_POSTS.put(apply, CommentPostKey(comment_id), PostOf(post_id))
     first = mentions.link_comment(apply, post_id, comment_id, command.answers, command.mentions)
@@ -119,8 +141,21 @@ def add_comment(apply: Apply, command: AddComment) -> Added | tuple[int, int]:
         HELD_COMMENTS.put(apply, HeldCommentKey(post_id, comment_id), HeldComment(comment, REVIEW))
         report(apply, COMMENT, comment_id, author, command.review)
     apply.send(partition_of(author), encode(CommentMade(author, comment_id, post_id)))
-    added = Added(comment_id, apply.now, first)
-    return added if apply.level >= Level.CONVERSATIONS else (added.comment, added.created_ms)
+    return Added(comment_id, apply.now, first, audience)
+
+
+def new_audience(apply: Apply, post_id: int, post: Post, widest: str, answers: int = 0) -> str:
+    """Return the audience that a new comment keeps. Raises Refused `invalid_field`."""
+    if apply.level < Level.PHOTO_APPROVALS and not widest:
+        return EVERYONE
+    return narrowest(checked_audience(widest), reply_audience(apply, post_id, post, answers))
+
+
+def keep_audience(apply: Apply, post_id: int, comment_id: int, writer: int, audience: str) -> None:
+    """Restrict a comment to this audience, unless it has a narrower one."""
+    if audience:
+        kept = narrowest(audience, comment_audience(apply, post_id, comment_id))
+        COMMENT_AUDIENCES.put(apply, CommentAudienceKey(post_id, comment_id), CommentAudience(kept, writer))
 
 
 def require_open_comments(apply: Apply, post_id: int) -> None:
@@ -135,7 +170,7 @@ def delete_comment(apply: Apply, command: DeleteComment) -> None:
     of = COMMENT_POSTS.get(apply, CommentPostKey(command.comment))
     if of is None:
         raise absent
-    comment = COMMENTS.get(apply, CommentKey(of.post, command.comment))
+    comment = addressed_comment(apply, of.post, command.comment, command.actor)
     post = POSTS.get(apply, PostKey(of.post))
     if post is None or post.deleting:
         raise absent
@@ -180,6 +215,8 @@ def _remove_held(apply: Apply, post_id: int, post_author: int, comment_id: int, 
 
 def _forget(apply: Apply, post_id: int, post_author: int, comment_id: int, author: int) -> None:
     COMMENT_POSTS.delete(apply, CommentPostKey(comment_id))
+    if comment_audience(apply, post_id, comment_id):
+        COMMENT_AUDIENCES.delete(apply, CommentAudienceKey(post_id, comment_id))
     forget_mentions(apply, comment_id)
     mentions.forget_comment(apply, post_id, post_author, comment_id, author)
     if marks := COMMENT_MARKS.get(apply, CommentMarksKey(post_id, comment_id)):
@@ -252,6 +289,7 @@ def end_comments(apply: Apply, post_id: int, limit: int) -> bool:
 def _has_room(apply: Apply) -> bool:
     """Return whether one more comment can be deleted. Older versions do not check it."""
     rows = ROWS_PER_COMMENT + (MARK_ROWS if apply.level >= Level.STRICT else 0)
+    rows += 1 if apply.level >= Level.PHOTO_APPROVALS else 0  # its audience
     return apply.level < Level.CONVERSATIONS or apply.has_room(rows)
 
 

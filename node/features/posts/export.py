@@ -8,7 +8,7 @@ from node.features.posts.choices import ALL_RIGHTS_RESERVED
 from node.features.posts.reposter_rows import POST_REPOSTERS
 from node.features.posts.warning_rows import COVERS
 from node.social import records
-from node.social.audiences import NAMES
+from node.social.audiences import COMMENT_AUDIENCES, NAMES
 from node.social.checked_media import MARKS
 from node.social.keys import CommentKey, HeldCommentKey
 from node.social.mentions import COMMENT_LINKS, POST_MENTIONS, REPLIES
@@ -29,7 +29,7 @@ from node.social.records import (
     VIDEO_PIECES,
 )
 from node.social.sections import exclude, link, section, username_of
-from node.social.visibility import find_post
+from node.social.visibility import comment_audience, find_post
 from storage.rows import Reader
 
 
@@ -39,7 +39,7 @@ def likes(rows: Reader, user: int) -> Iterator[Any]:
         yield {"post": link(key.post), "by": _author_of(rows, key.post, user), "at": rfc3339(like.since_ms)}
 
 
-@section("comments", records.COMMENTS_MADE, records.HELD_COMMENTS, own=True)
+@section("comments", records.COMMENTS_MADE, records.HELD_COMMENTS, COMMENT_AUDIENCES, own=True)
 def comments(rows: Reader, user: int) -> Iterator[Any]:
     """The comments that the person wrote, wherever they are."""
     for key, of in records.COMMENTS_MADE.scan(rows, user):
@@ -49,11 +49,13 @@ def comments(rows: Reader, user: int) -> Iterator[Any]:
             comment = held.comment if held else None
         if comment is not None:
             at = rfc3339(comment.created_ms)
+            audience = comment_audience(rows, of.post, key.comment)
             yield {
                 "post": link(of.post),
                 "by": _author_of(rows, of.post, user),
                 "text": comment.text,
                 "at": at,
+                **({"audience": NAMES[audience]} if audience else {}),
             }
 
 

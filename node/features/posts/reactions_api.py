@@ -17,6 +17,7 @@ from node.http.request import Request, Response, empty, render
 from node.http.routes import Routes
 from node.runtime.caller import Caller
 from node.runtime.node import Node, ReadNode
+from node.social.audiences import restriction_name
 from node.social.people import rfc3339, short_users
 from storage.rows import Reader
 
@@ -83,7 +84,9 @@ async def add_comment(
     with node.database.read() as rows:
         author = short_users(node.hot.over(rows), [viewer], node.avatar_url)[viewer]
     at, thread = rfc3339(added.created_ms), str(added.thread) if added.thread else None
-    return render(CommentView(str(added.id), str(post_id), author, body.text, at, added.is_held, thread), 201)
+    audience = restriction_name(added.audience)
+    view = CommentView(str(added.id), str(post_id), author, body.text, at, added.is_held, thread, audience)
+    return render(view, 201)
 
 
 @routes.add(

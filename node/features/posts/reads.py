@@ -4,8 +4,8 @@ Each page checks access in the partition of its object. Its cursor names the las
 that stays in a list appears exactly once while new ones are added above.
 """
 
-from collections.abc import Iterable, Iterator
-from itertools import islice
+from collections.abc import Collection, Iterable, Iterator
+from itertools import chain, islice
 from typing import Final, NamedTuple, TypeVar
 
 import msgspec
@@ -19,9 +19,10 @@ from node.features.posts.comment_mark_rows import (
     CommentMarksKey,
 )
 from node.social import grids
-from node.social.audiences import audience_of
+from node.social.audiences import COMMENT_AUDIENCES, NAMES, AudienceName, audience_of
 from node.social.keys import (
     BlockKey,
+    CommentAudienceKey,
     CommentKey,
     LikeGivenKey,
     LikeListKey,
@@ -49,14 +50,17 @@ from node.social.visibility import (
     muted,
     require_access,
     require_visible_post,
+    withheld_comments,
 )
 from storage.rows import Reader
 
 LIMIT_MAX: Final = 100  # things in a page
 ENTRIES_READ_MAX: Final = 1000  # entries read for one page; then it ends short, with a cursor
 _TOP: Final = (1 << 64) - 1
+SKIPPED: Final = GUESTS  # in place of the author of an entry that a list passes over
 
 T = TypeVar("T")
+CommentEntry = tuple[int, int, Comment]  # place, author, comment
 
 
 class SeenPost(NamedTuple):
@@ -93,6 +97,7 @@ class CommentView(msgspec.Struct, frozen=True, omit_defaults=True):
     created_at: str
     in_review: bool = False  # only its author knows it, until a moderator has read it
     reply_to: str | None = None  # the comment below which it is shown
+    audience: AudienceName | None = None  # of the post's author, if it was not written for everyone
     like_count: int = 0
     liked_by_me: bool = False
     edited_at: str | None = None
@@ -200,9 +205,8 @@ def comments_page(
     """Return the post's comments, newest first, without those of users who are hidden from the viewer. Raises
     Refused `not_found`."""
     author = require_visible_post(rows, post_id, viewer).author
-    beyond = None if after is None else CommentKey(post_id, after)
-    entries = ((key.comment, c.author, c) for key, c in COMMENTS.scan(rows, post_id, beyond=beyond))
-    page, last = visible_entries(rows, viewer, entries, limit, author=author)
+    entries = chain.from_iterable(comment_batches(rows, post_id, viewer, after, limit))
+    page, last = visible_entries(rows, viewer, entries, limit, SKIPPED, author)
     users = short_users(rows, [user for _, user, _ in page], avatar_url)
     firsts = first_comments(rows, post_id, [place for place, _, _ in page])
     comments = [
@@ -210,6 +214,32 @@ def comments_page(
         for place, user, comment in page
     ]
     return CommentPage(tuple(with_marks(rows, comments, viewer, find_user)), last)
+
+
+def comment_batches(
+    rows: Reader, post_id: int, viewer: int, after: int | None, size: int
+) -> Iterator[list[CommentEntry]]:
+    """Yield the `comment_entries` of a post, newest first."""
+    scan = COMMENTS.scan(rows, post_id, beyond=None if after is None else CommentKey(post_id, after))
+    while batch := list(islice(scan, max(1, size))):
+        yield comment_entries(rows, post_id, viewer, batch)
+
+
+def comment_entries(
+    rows: Reader, post_id: int, viewer: int, comments: Collection[tuple[CommentKey, Comment]]
+) -> list[CommentEntry]:
+    """Return the entries of comments. Withheld ones have the author SKIPPED: they stay, so that they count
+    against ENTRIES_READ_MAX."""
+    withheld = withheld_comments(rows, post_id, [key.comment for key, _ in comments], viewer)
+    return [(key.comment, SKIPPED if key.comment in withheld else row.author, row) for key, row in comments]
+
+
+def addressed_comments(
+    rows: Reader, post_id: int, viewer: int, comments: Iterable[tuple[CommentKey, Comment]]
+) -> dict[int, Comment]:
+    """Return these comments by their ids, in the same order, without withheld ones."""
+    entries = comment_entries(rows, post_id, viewer, list(comments))
+    return {place: comment for place, user, comment in entries if user != SKIPPED}
 
 
 def comment_view(
@@ -228,12 +258,16 @@ def with_mentions(rows: Reader, comment: CommentView, find_user: FindUser) -> Co
 def with_marks(
     rows: Reader, comments: list[CommentView], viewer: int, find_user: FindUser
 ) -> list[CommentView]:
-    """Return the comments with their likes, the times of their edits, and their unlinked mentions."""
+    """Return the comments with their audiences, likes, times of edits, and unlinked mentions."""
     keys = [CommentMarksKey(int(comment.post_id), int(comment.id)) for comment in comments]
     stored, marked = COMMENT_MARKS.get_many(rows, keys), []
     likes = [CommentLikeGivenKey(viewer, key.comment) for key in keys] if _is_member(viewer) else []
     liked = {key.comment for key in COMMENT_LIKES_GIVEN.get_many(rows, likes)}
+    kept = COMMENT_AUDIENCES.get_many(rows, [CommentAudienceKey(key.post, key.comment) for key in keys])
+    restricted = {key.comment: NAMES[row.audience] for key, row in kept.items()}
     for key, comment in zip(keys, comments, strict=True):
+        if key.comment in restricted:
+            comment = msgspec.structs.replace(comment, audience=restricted[key.comment])
         if key.comment in liked:
             comment = msgspec.structs.replace(comment, liked_by_me=True)
         if marks := stored.get(key):

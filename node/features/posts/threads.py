@@ -12,8 +12,13 @@ import msgspec
 from node.features.accounts.mention_reads import FindUser, no_user
 from node.features.posts.reads import (
     LIMIT_MAX,
+    SKIPPED,
+    CommentEntry,
     CommentPage,
     CommentView,
+    addressed_comments,
+    comment_batches,
+    comment_entries,
     comment_view,
     visible_entries,
     visible_users,
@@ -22,14 +27,11 @@ from node.features.posts.reads import (
 from node.social.keys import CommentKey
 from node.social.mentions import REPLIES, ReplyKey, first_comments
 from node.social.people import AvatarUrl, short_users
-from node.social.records import COMMENTS, Comment
-from node.social.visibility import GUESTS, require_visible_post
+from node.social.records import COMMENTS
+from node.social.visibility import addressed_comment, require_visible_post
 from storage.rows import Reader
 
 REPLIES_SHOWN: Final = 10  # below each comment of a page; others are on a page of their own
-_BELOW: Final = GUESTS  # in place of the author of an entry that is shown elsewhere
-
-Entry = tuple[int, int, Comment]  # place, author, comment
 
 
 class Thread(msgspec.Struct, frozen=True):
@@ -55,23 +57,23 @@ def threads_page(
     """Return the post's comments, newest first, each with its first replies. Raises Refused `not_found`."""
     author = require_visible_post(rows, post_id, viewer).author
     entries = _first_entries(rows, post_id, viewer, author, after)
-    page, last = visible_entries(rows, viewer, entries, limit, _BELOW, author)
-    replies = {place: _replies(rows, post_id, place, 0, REPLIES_SHOWN + 1) for place, _, _ in page}
-    writers = {user for _, user, _ in page} | {user for thread in replies.values() for _, user, _ in thread}
+    page, last = visible_entries(rows, viewer, entries, limit, SKIPPED, author)
+    replies = {place: _first_replies(rows, post_id, place, viewer) for place, _, _ in page}
+    writers = {user for _, user, _ in page} | {user for below, _ in replies.values() for _, user, _ in below}
     known = visible_users(rows, viewer, writers, author)
     users = short_users(rows, known, avatar_url)
     threads = []
     for place, user, comment in page:
-        below = replies[place]
+        below, has_more = replies[place]
         shown = [
             comment_view(reply, post_id, answer, users[by], place)
-            for reply, by, answer in below[:REPLIES_SHOWN]
+            for reply, by, answer in below
             if by in users
         ]
         view, *shown = with_marks(
             rows, [comment_view(place, post_id, comment, users[user]), *shown], viewer, find_user
         )
-        threads.append(Thread(view, tuple(shown), len(below) > REPLIES_SHOWN))
+        threads.append(Thread(view, tuple(shown), has_more))
     return ThreadPage(tuple(threads), last)
 
 
@@ -88,7 +90,7 @@ def replies_page(
     """Return the replies below a comment, the oldest first. Raises Refused `not_found`."""
     author = require_visible_post(rows, post_id, viewer).author
     page, last = visible_entries(
-        rows, viewer, _all_replies(rows, post_id, first, after or 0), limit, author=author
+        rows, viewer, _replies(rows, post_id, first, viewer, after or 0), limit, SKIPPED, author
     )
     users = short_users(rows, [user for _, user, _ in page], avatar_url)
     views = [comment_view(place, post_id, comment, users[user], first) for place, user, comment in page]
@@ -104,7 +106,7 @@ def first_comment(
     find_user: FindUser = no_user,
 ) -> CommentView | None:
     """Return the comment above the replies, if it still exists and the viewer may see it."""
-    comment = COMMENTS.get(rows, CommentKey(post_id, comment_id))
+    comment = addressed_comment(rows, post_id, comment_id, viewer)
     author = require_visible_post(rows, post_id, viewer).author
     if comment is None or not visible_users(rows, viewer, {comment.author}, author):
         return None
@@ -114,32 +116,39 @@ def first_comment(
 
 def _first_entries(
     rows: Reader, post_id: int, viewer: int, author: int, after: int | None
-) -> Iterator[Entry]:
-    """Yield all comments. Those that are shown below another one have the author `_BELOW`."""
-    beyond = None if after is None else CommentKey(post_id, after)
-    scan = COMMENTS.scan(rows, post_id, beyond=beyond)
-    while batch := [(key.comment, comment.author, comment) for key, comment in islice(scan, LIMIT_MAX)]:
+) -> Iterator[CommentEntry]:
+    """Yield all comments. Those that are shown below another one have the author SKIPPED, too."""
+    for batch in comment_batches(rows, post_id, viewer, after, LIMIT_MAX):
         firsts = first_comments(rows, post_id, [place for place, _, _ in batch])
-        above = COMMENTS.get_many(rows, [CommentKey(post_id, first) for first in set(firsts.values())])
+        stored = COMMENTS.get_many(rows, [CommentKey(post_id, first) for first in set(firsts.values())])
+        above = addressed_comments(rows, post_id, viewer, stored.items()) if stored else {}
         known = (
             visible_users(rows, viewer, {parent.author for parent in above.values()}, author)
             if above
             else set()
         )
-        shown = {key.comment for key, parent in above.items() if parent.author in known}
+        shown = {place for place, parent in above.items() if parent.author in known}
         for place, user, comment in batch:
-            yield place, _BELOW if firsts.get(place) in shown else user, comment
+            yield place, SKIPPED if firsts.get(place) in shown else user, comment
 
 
-def _replies(rows: Reader, post_id: int, first: int, after: int, limit: int) -> list[Entry]:
+def _first_replies(rows: Reader, post_id: int, first: int, viewer: int) -> tuple[list[CommentEntry], bool]:
+    """Return the replies that are shown below a comment, and whether there may be more."""
+    shown: list[CommentEntry] = []
+    for passed, entry in enumerate(_replies(rows, post_id, first, viewer, 0, REPLIES_SHOWN + 1)):
+        if entry[1] != SKIPPED:
+            shown.append(entry)
+        if len(shown) > REPLIES_SHOWN or passed == LIMIT_MAX:
+            return shown[:REPLIES_SHOWN], True
+    return shown, False
+
+
+def _replies(
+    rows: Reader, post_id: int, first: int, viewer: int, after: int, batch_size: int = LIMIT_MAX
+) -> Iterator[CommentEntry]:
     scan = REPLIES.scan(rows, post_id, first, beyond=ReplyKey(post_id, first, after))
-    keys = [CommentKey(post_id, key.comment) for key, _ in islice(scan, limit)]
-    stored = COMMENTS.get_many(rows, keys)  # without those that moderators hide
-    return [(key.comment, stored[key].author, stored[key]) for key in keys if key in stored]
-
-
-def _all_replies(rows: Reader, post_id: int, first: int, after: int) -> Iterator[Entry]:
-    scan = REPLIES.scan(rows, post_id, first, beyond=ReplyKey(post_id, first, after))
-    while keys := [CommentKey(post_id, key.comment) for key, _ in islice(scan, LIMIT_MAX)]:
-        stored = COMMENTS.get_many(rows, keys)
-        yield from ((key.comment, stored[key].author, stored[key]) for key in keys if key in stored)
+    while keys := [CommentKey(post_id, key.comment) for key, _ in islice(scan, batch_size)]:
+        stored = COMMENTS.get_many(rows, keys)  # without those that moderators hide
+        yield from comment_entries(
+            rows, post_id, viewer, [(key, stored[key]) for key in keys if key in stored]
+        )

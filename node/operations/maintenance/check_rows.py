@@ -27,7 +27,7 @@ from cluster.partition.keys import (
 from node.features.follows import following_index
 from node.features.state_machine import MODULES
 from node.social import records
-from node.social.audiences import CLOSE, audience_of
+from node.social.audiences import CLOSE, COMMENT_AUDIENCES, audience_of
 from node.social.blob_references import blob_partition
 from node.social.grids import grid_key
 from node.social.keys import (
@@ -35,6 +35,7 @@ from node.social.keys import (
     BlobReferenceKey,
     CommentKey,
     CommentMadeKey,
+    CommentPostKey,
     CountsKey,
     DraftKey,
     FollowerKey,
@@ -60,6 +61,7 @@ from node.social.records import (
     BLOCK_LIST,
     BLOCKS,
     CLOSE_FRIENDS,
+    COMMENT_POSTS,
     COMMENTS,
     COMMENTS_MADE,
     COUNTS,
@@ -308,6 +310,9 @@ def check_counts_of_post(rows: Reader, post: int) -> Iterator[Finding]:
         "comments": (_count(COMMENTS.scan(rows, post)), stored.comments if stored else 0),
     }
     yield from _compared(f"post {post}", counted)
+    for key, _ in COMMENT_AUDIENCES.scan(rows, post):
+        if not COMMENT_POSTS.has(rows, CommentPostKey(key.comment)):
+            yield f"post {post}: comment {key.comment} has an audience, but does not exist"
 
 
 def _blob(rows: Reader, key: Any, blob: Blob) -> Iterator[Finding]:

@@ -196,6 +196,7 @@ export function commentView(comment, author) {
         "p",
         { class: "meta" },
         h("time", { datetime: comment.created_at }, dayOf(comment.created_at)),
+        comment.audience ? h("span", {}, t(`comment_for_${comment.audience}`)) : null,
         comment.edited_at ? h("span", {}, t("comment_edited")) : null,
         h("span", { class: "liked" }, comment.like_count ? t("likes", { count: comment.like_count }) : null),
         acts ? h("button", { type: "button", class: "link", "data-act": "like", "aria-pressed": String(Boolean(comment.liked_by_me)), "aria-label": t("comment_like") }, icon("heart")) : null,

@@ -3,8 +3,10 @@
 import json
 from datetime import UTC, datetime, timedelta
 
+import pytest
 import trio
 
+from tests.node.features.federation.peers import actor_of, base_of, federating
 from tests.node.node_fixture import SETTLED_TIMEOUT_S, picture
 
 # What vic sees of people after these relations. Before, each of them did the same: posted, commented, liked,
@@ -335,3 +337,112 @@ async def check_matrix(node):
     wrong = {row: (names ^ expected[row]) for row, names in found.items() if names != expected[row]}
     assert not wrong and found.keys() == expected.keys()
     assert (await cast.vic.call("GET", "/v1/conversations"))["unread"] == UNREAD
+
+
+# --- restricted comments -------------------------------------------------------------------------------
+# Who reads a comment after its post was opened, by the audience for which it was written. The writer and the
+# former friend were close friends then, and follow no more.
+COMMENT_READERS = {
+    "followers": {"owner", "writer", "chosen", "fan"},
+    "close_friends": {"owner", "writer", "chosen"},
+    "private account": {"owner", "writer", "chosen", "fan"},
+}
+
+
+async def comment_reads(ask, post, comment, writer):
+    """Pairs (path, whether the response shows the comment)."""
+    status = f"/api/v1/statuses/{comment}"
+    for path in (
+        *(f"/v1/posts/{post}/{part}" for part in ("comments", "threads")),
+        *(f"/p/{post}", f"/p/{post}/comments/{comment}"),
+        *(status, f"{status}/history", f"/api/v1/statuses/{post}/context"),
+        f"/api/v1/accounts/{writer}/statuses",
+    ):
+        yield path, "numbat" in (await ask("GET", path)).text
+    for path in (f"/v1/posts/{post}/comments/{comment}/replies", f"{status}/context"):
+        yield path, "bilby" in (await ask("GET", path)).text
+    yield "app likes", (await ask("GET", f"{status}/favourited_by")).is_success
+
+
+async def comment_uses(user, post, comment):
+    """The same for what needs an account. A write counts unless the comment is said not to exist."""
+    status, own = f"/api/v1/statuses/{comment}", f"/v1/comments/{comment}"
+    link = f"{base_of(user.node)}/p/{post}%23comment-{comment}"
+    for path in ("/v1/feed?comments=true", "/", f"/api/v2/search?resolve=true&q={link}"):
+        yield path, "numbat" in (await user.ask("GET", path)).text
+    yield "search", bool((await user.call("GET", "/v1/search?q=numbat&kind=comments"))["comments"])
+    requests = [
+        ("GET", f"{status}/source", None),
+        ("POST", f"{own}/like", None),
+        ("POST", f"{status}/favourite", None),
+        ("PATCH", own, {"text": "numbat again"}),
+        ("POST", f"/v1/posts/{post}/comments", {"text": "Yes", "reply_to": comment}),
+        ("POST", "/api/v1/statuses", {"status": "Yes", "in_reply_to_id": comment, "visibility": "private"}),
+    ]
+    if user.name not in ("owner", "writer"):
+        report = {"kind": "comment", "id": comment, "category": "spam"}
+        requests += [("DELETE", own, None), ("POST", "/v1/reports", report)]
+        for path in ("/v1/notifications", "/api/v1/notifications"):
+            yield path, "numbat" in (await user.ask("GET", path)).text
+    for method, path, body in requests:
+        yield f"{method} {path}", (await user.ask(method, path, json=body)).status_code != 404
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("audience", COMMENT_READERS)
+async def test_a_restricted_comment_keeps_its_readers_in_all_protocols(tmp_path, audience):
+    async with federating(tmp_path, peers=2) as (node, peer, other):
+        remote_fan, remote_stranger = peer.actor("sam"), other.actor("tom")
+        post, comment, people = await opened_post(node, audience, remote_fan)
+        wrong = []
+        for name, user in (*people.items(), ("visitor", None)):
+            ask = user.ask if user else node.http.request
+            results = [pair async for pair in comment_reads(ask, post, comment, people["writer"].id)]
+            results += [pair async for pair in comment_uses(user, post, comment)] if user else []
+            wrong += [
+                (name, row) for row, is_seen in results if is_seen != (name in COMMENT_READERS[audience])
+            ]
+        assert not wrong
+
+        url = f"{base_of(node)}/ap/comments/{comment}"
+        assert (await remote_fan.get(node, url)).is_success == ("fan" in COMMENT_READERS[audience])
+        assert (await remote_stranger.get(node, url)).status_code == 404
+        assert (await node.http.get(url, headers={"Accept": "application/activity+json"})).status_code == 404
+        replies = await remote_stranger.get(node, f"{base_of(node)}/ap/posts/{post}/replies?after=0")
+        assert replies.json()["items"] == []
+        before = await people["owner"].call("GET", f"/v1/posts/{post}/comments")
+        for kind, subject in (("Like", url), ("Create", remote_stranger.note(inReplyTo=url))):
+            await remote_stranger.post(node, remote_stranger.activity(kind, subject))
+        await node.settled()
+        assert await people["owner"].call("GET", f"/v1/posts/{post}/comments") == before
+
+
+async def opened_post(node, audience, remote_fan):
+    """Return the ids of a post that is public by now and of its restricted comment, and the people."""
+    names = "owner", "writer", "chosen", "former", "fan", "stranger"
+    people = {name: await node.sign_up(name) for name in names}
+    owner, writer, is_private = people["owner"], people["writer"], audience == "private account"
+    await remote_fan.send(node, "Follow", actor_of(node, owner))
+    for name in ("writer", "chosen", "former", "fan"):
+        await people[name].follow(owner)
+        if name != "fan":
+            await owner.call("POST", f"/v1/users/{people[name].id}/close-friend")
+    await owner.call("PATCH", "/v1/users/me", json={"private": is_private})
+    post = (await owner.post_photo(audience="everyone" if is_private else audience))["id"]
+    text = "numbat @chosen @former @fan @stranger"
+    comment = (await writer.call("POST", f"/v1/posts/{post}/comments", json={"text": text}))["id"]
+    await owner.call("PATCH", "/v1/users/me", json={"private": False})
+    await owner.call("PATCH", f"/v1/posts/{post}", json={"audience": "everyone"})
+    await writer.call("POST", "/api/v1/statuses", json={"status": "bilby", "in_reply_to_id": comment})
+    for name in ("writer", "former", "stranger"):  # a repost brings the post into their feeds
+        await people[name].follow(people["fan"])
+    await people["fan"].call("PUT", f"/v1/posts/{post}/repost")
+    await node.settled()
+    for name in ("writer", "former"):
+        assert "numbat" in (await people[name].ask("GET", "/v1/feed?comments=true")).text  # fills caches
+        await people[name].call("DELETE", f"/v1/follows/{owner.id}")
+    await node.settled()
+    with trio.fail_after(SETTLED_TIMEOUT_S):  # until the index has followed
+        while not (await owner.call("GET", "/v1/search?q=numbat&kind=comments"))["comments"]:
+            await trio.sleep(0.05)
+    return post, comment, people

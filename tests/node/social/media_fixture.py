@@ -15,7 +15,7 @@ from node.social import blob_references as blobs
 from node.social import grids, legal_rows, media, publication, story_rows
 from node.social import media_jobs as jobs
 from node.social import records as tables
-from node.social.audiences import audience_of
+from node.social.audiences import COMMENT_AUDIENCES, audience_of
 from node.social.hashtags import hashtags
 from node.social.records import VariantPair
 from node.social.validation import IMPORT_MARK_BYTES
@@ -389,6 +389,8 @@ class MediaNetwork(SocialNetwork):
         held = {k.comment: (k.post, h.comment.author) for k, h in all_rows(rows, t.HELD_COMMENTS)}
         assert not found.keys() & held.keys()
         found |= held
+        for key, kept in all_rows(rows, COMMENT_AUDIENCES):
+            assert found[key.comment] == (key.post, kept.writer)
         assert {k.comment: of.post for k, of in all_rows(rows, t.COMMENT_POSTS)} == {
             comment: post for comment, (post, _) in found.items()
         }

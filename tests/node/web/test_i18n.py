@@ -97,7 +97,7 @@ def test_every_text_is_used():
             "readers_",
         ),
         *("fact_", "text_", "import_", "look_colours_", "look_photos_"),
-        *("mail_", "guest_photo_", "tag_rule_", "audience_"),
+        *("mail_", "guest_photo_", "tag_rule_", "audience_", "comment_for_"),
         *("archives_state_", "archives_why_", "messages_did_"),
         *("found_", "order_", "push_topic_", "push_from_"),
         *("archives_item_", "archives_note_", "archives_profile_", "archives_settings_", "albums_reach_"),

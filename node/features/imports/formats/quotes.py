@@ -13,14 +13,16 @@ import msgspec
 from node.features.archives.documents import ArchivedComment
 from node.features.imports.commands import COMMENTS_MAX
 from node.features.posts.comment_commands import COMMENT_MAX
+from node.social.audiences import AudienceName
 
 NAME_MAX: Final = 60  # characters of a name; a username has fewer
 UNKNOWN: Final = "…"  # for deleted accounts
 
 
-class PlannedComment(msgspec.Struct, frozen=True):
+class PlannedComment(msgspec.Struct, frozen=True, omit_defaults=True):
     text: str
     created_at: str
+    audience: AudienceName | None = None
 
 
 def own_comments(comments: Iterable[ArchivedComment]) -> tuple[PlannedComment, ...]:
@@ -29,11 +31,12 @@ def own_comments(comments: Iterable[ArchivedComment]) -> tuple[PlannedComment, .
     quoted: list[str] = []
     size = 0
     at = ""
+    audience: AudienceName | None = None  # of all that are quoted together
 
     def end_quotes() -> None:
         nonlocal size
         if quoted:
-            planned.append(PlannedComment("\n\n".join(quoted), at))
+            planned.append(PlannedComment("\n\n".join(quoted), at, audience))
             quoted.clear()
             size = 0
 
@@ -43,14 +46,14 @@ def own_comments(comments: Iterable[ArchivedComment]) -> tuple[PlannedComment, .
             continue
         if comment.own:
             end_quotes()
-            planned.append(PlannedComment(text, comment.created_at))
+            planned.append(PlannedComment(text, comment.created_at, comment.audience))
             continue
         quote = _quote(comment, text)
-        if size + len(quote) > COMMENT_MAX:
+        if size + len(quote) > COMMENT_MAX or comment.audience != audience:
             end_quotes()
         quoted.append(quote)
         size += len(quote) + 2
-        at = comment.created_at
+        at, audience = comment.created_at, comment.audience
     end_quotes()
     return tuple(planned[-COMMENTS_MAX:])
 

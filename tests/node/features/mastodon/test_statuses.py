@@ -101,15 +101,6 @@ async def test_replies_and_reactions_widen_no_audience(node):
     assert await ids(bob, f"/api/v1/accounts/{ada.id}/statuses", pinned="true") == [status["id"]]
 
 
-async def test_a_private_reply_is_refused_because_its_post_can_be_opened(node):
-    ada = await node.sign_up("ada")
-    reply = {"status": "Nice", "in_reply_to_id": (await post(ada, visibility="private"))["id"]}
-    assert (await ada.ask("POST", STATUSES, json={**reply, "visibility": "private"})).status_code == 422
-    assert (await ada.call("POST", STATUSES, json={**reply, "visibility": "public"}))[
-        "visibility"
-    ] == "private"
-
-
 async def test_a_private_post_keeps_a_narrower_default_audience(node):
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
     await bob.follow(ada)
