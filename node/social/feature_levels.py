@@ -24,9 +24,7 @@ class Level:
     TOPICS: Final = 8  # topics, webhooks and booking
     STRICT: Final = 9  # key generations, and rules that apply functions of level 8 did not enforce
     CONSENT: Final = 10  # who may see contributions to albums, bound mentions, and complete imports
-    PHOTO_APPROVALS: Final = (
-        11  # people approve their tags for single photos, and comments keep their audience
-    )
+    PHOTO_APPROVALS: Final = 11  # approvals of tags for single photos, and audiences of comments
 
 
 # (first tag, level): the tags of a new level begin above all tags in use, so the level of a type follows

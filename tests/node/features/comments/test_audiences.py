@@ -11,14 +11,22 @@ from node.features.comments.commands import EditComment
 from node.features.deletion.commands import DeleteAccount
 from node.features.follows.close_friend_commands import AddCloseFriend
 from node.features.follows.commands import Follow
-from node.features.imports.commands import ImportedComment
+from node.features.imports.commands import (
+    COMMENTS_MAX,
+    POST_CAPTIONS_MAX,
+    FileDetails,
+    ImportedCaption,
+    ImportedComment,
+    ImportPost,
+)
 from node.features.posts.choices import Choices
-from node.features.posts.commands import EditPost
+from node.features.posts.commands import ALBUM_MAX, EditPost
 from node.features.posts.comment_commands import AddComment, Added, DeleteComment
 from node.features.posts.held_comment_commands import ShowComment, show_comment
 from node.features.posts.threads import REPLIES_SHOWN, threads_page
 from node.social.audiences import AUDIENCES, CLOSE, COMMENT_AUDIENCES, EVERYONE, FOLLOWERS
 from node.social.findings import OTHER, WORDS, Review
+from node.social.validation import IMPORT_MARK_BYTES
 from node.social.visibility import NOBODY
 from tests.node.features.comments.test_comments import listed, told
 from tests.node.features.federation.peers import PUBLIC, actor_of, federating, note_of, now
@@ -131,6 +139,22 @@ def test_an_imported_comment_has_the_narrower_of_two_audiences(network, ann):
     refused("invalid_field", network.import_post, ann, "a", 1, comment_audiences=(CLOSE,), **fields)
     post = network.import_post(ann, "a", 1, comment_audiences=(CLOSE, EVERYONE), **fields).post
     assert [comment.audience for comment in listed(network, post, ann)] == ["followers", "close_friends"]
+
+
+def test_the_largest_import_with_restricted_comments_fits_into_one_apply(network, ann):
+    def subtitles(number):
+        file = network.imported_file(ann, "text/vtt")
+        return ImportedCaption(f"l{number}", "Label", file.hash, file.provisional)
+
+    files = tuple(network.imported_file(ann, "video/mp4") for _ in range(ALBUM_MAX))
+    numbers = range(POST_CAPTIONS_MAX // ALBUM_MAX)
+    command = ImportPost(
+        ann, bytes(IMPORT_MARK_BYTES), 1, "", "", (), files, False, Choices(audience=FOLLOWERS),
+        details=tuple(FileDetails(captions=tuple(map(subtitles, numbers))) for _ in files),
+        comments=(ImportedComment("Nice", 1),) * COMMENTS_MAX,
+    )  # fmt: skip
+    network.run(ann, command)
+    assert len(list(all_rows(network.rows, COMMENT_AUDIENCES))) == COMMENTS_MAX
 
 
 # --- with a node ---------------------------------------------------------------------------------------
