@@ -24,6 +24,7 @@ from node.runtime.node import Node
 from node.social import media
 from node.social.audiences import EVERYONE, FOLLOWERS, audience_of, narrowest
 from node.social.conversation_rows import CONVERSATIONS, MESSAGES_SENT, ConversationKey, MessageKey
+from node.social.feature_levels import Level
 from node.social.hashtags import Hashtag, find_hashtags
 from node.social.keys import CommentKey, CommentPostKey, FollowerKey, PostKey, UserKey
 from node.social.mentions import COMMENT_LINKS, MENTIONS_MAX, CommentLinksKey
@@ -260,6 +261,9 @@ class Documents:
         unlinked = mention_reads.in_fixed_text(rows, self._node.find_user, message_id, message.text)
         text = self._text(words.strip(), unlinked, others)
         photos = ((photo, media.get(rows, sender, photo)) for photo in message.photos)
+        # The sender's URLs outlast a retracted message, but older nodes serve no others.
+        can_retract = self._node.database.level >= Level.PHOTO_APPROVALS
+        place, reader = (message_id, others[0]) if can_retract else (NO_POST, sender)
         earlier = MESSAGES_SENT.scan(rows, conversation_id, beyond=MessageKey(conversation_id, message_id))
         origins = (remote_object(rows, key.message) for key, _ in islice(earlier, EARLIER_MESSAGES_READ))
         json = {
@@ -272,7 +276,7 @@ class Documents:
             "tag": [tag for tag in text.tags if tag["href"] in map(self.actor_id, others)],
             "attachment": [
                 self._attachment(
-                    NO_POST, sender, media.embedded(photo, medium, medium.alt), media.shown_more(medium)
+                    place, reader, media.embedded(photo, medium, medium.alt), media.shown_more(medium)
                 )
                 for photo, medium in photos
                 if medium is not None and medium.variants

@@ -7,6 +7,7 @@ import pytest
 import trio
 
 from tests.node.features.federation.peers import actor_of, base_of, federating
+from tests.node.features.mastodon.test_statuses import post as post_status
 from tests.node.node_fixture import SETTLED_TIMEOUT_S, picture
 
 # What vic sees of people after these relations. Before, each of them did the same: posted, commented, liked,
@@ -446,3 +447,101 @@ async def opened_post(node, audience, remote_fan):
         while not (await owner.call("GET", "/v1/search?q=numbat&kind=comments"))["comments"]:
             await trio.sleep(0.05)
     return post, comment, people
+
+
+# --- direct statuses -----------------------------------------------------------------------------------
+# All of them follow the sender, and all but the last two were in the group when the message was sent.
+MESSAGE_RELATIONS = (
+    "member",
+    "muting",
+    "left",
+    "removed",
+    "blocking",
+    "blocked",
+    "cleared",
+    "hiding",
+    "later",
+    "fan",
+)
+MESSAGE_READERS = {"member", "muting"}
+
+
+async def message_uses(ask, group, message, sender):
+    """Pairs (request, whether it shows the message, or admits that it exists)."""
+    status, own = f"/api/v1/statuses/{message}", f"/v1/conversations/{group}/messages"
+    for path in (
+        *(status, f"{status}/source", f"{status}/history", own, f"{own}/{message}", f"/messages/{group}"),
+        *(f"/api/v1/{name}" for name in ("conversations", "favourites", "bookmarks")),
+    ):
+        yield path, "quokka" in (await ask("GET", path)).text
+    verbs = ("favourite", "bookmark", "mute", "reblog", "pin")
+    for method, path, body in (
+        *(("GET", f"{status}/{part}", None) for part in ("context", "favourited_by", "reblogged_by")),
+        *(("POST", f"{status}/{undo}{verb}", None) for verb in verbs for undo in ("", "un")),
+        *(("PUT", status, {"status": "Mine"}), ("DELETE", status, None)),
+        ("POST", "/api/v1/reports", {"account_id": sender, "status_ids": [message]}),
+        ("POST", "/api/v1/statuses", {"status": "Yes", "in_reply_to_id": message, "visibility": "public"}),
+    ):
+        yield f"{method} {path}", (await ask(method, path, json=body)).status_code not in (401, 404)
+
+
+@pytest.mark.slow
+async def test_a_direct_status_is_only_for_the_members_who_see_its_message(node):
+    sender, people = (
+        await node.sign_up("sender"),
+        {name: await node.sign_up(name) for name in MESSAGE_RELATIONS},
+    )
+    for user in people.values():
+        await user.follow(sender)
+    text = " @".join(("quokka", *MESSAGE_RELATIONS[:-2]))
+    sent = await post_status(sender, status=text, visibility="direct")
+    message, group, photos = sent["id"], sent["url"].rpartition("/")[2], {}
+    for name in MESSAGE_RELATIONS[:-2]:
+        for verb in ("favourite", "bookmark"):
+            status = await people[name].call("POST", f"/api/v1/statuses/{message}/{verb}")
+        photos[name] = status["media_attachments"][0]["preview_url"]
+    own = f"/v1/conversations/{group}"
+    await people["muting"].call("POST", f"/api/v1/accounts/{sender.id}/mute")
+    await people["left"].call("DELETE", f"{own}/members/{people['left'].id}")
+    await sender.call("DELETE", f"{own}/members/{people['removed'].id}")
+    await people["blocking"].call("POST", f"/api/v1/accounts/{sender.id}/block")
+    await sender.call("POST", f"/api/v1/accounts/{people['blocked'].id}/block")
+    await people["cleared"].call("DELETE", f"/api/v1/conversations/{group}")
+    await people["hiding"].call("DELETE", f"{own}/messages/{message}?for=me")
+    await sender.call("POST", f"{own}/members", json={"user_ids": [people["later"].id]})
+    await node.settled()
+
+    asks = {name: user.ask for name, user in people.items()} | {"visitor": node.http.request}
+    wrong = []
+    for name, ask in asks.items():
+        results = [pair async for pair in message_uses(ask, group, message, sender.id)]
+        results += [("photo", (await node.http.get(photos[name])).is_success)] if name in photos else []
+        wrong += [(name, row) for row, is_seen in results if is_seen != (name in MESSAGE_READERS)]
+    assert not wrong
+    answer = await people["member"].call(
+        "POST", "/api/v1/statuses", json={"status": "Yes", "in_reply_to_id": message}
+    )
+    for name, ask in asks.items():
+        for path in (f"/api/v1/statuses/{answer['id']}{part}" for part in ("", "/context")):
+            assert (message in (await ask("GET", path)).text) == (name in MESSAGE_READERS), (name, path)
+
+
+@pytest.mark.slow
+async def test_only_the_server_of_its_recipient_gets_a_direct_status_until_it_is_deleted(tmp_path):
+    async with federating(tmp_path, peers=2) as (node, peer, other):
+        ada, sam, tom = await node.sign_up("ada"), peer.actor("sam"), other.actor("tom")
+        for actor in (sam, tom):
+            await actor.send(node, "Follow", actor_of(node, ada))
+        sent = await post_status(ada, status=f"@{sam.handle} quokka", visibility="direct")
+        status = f"/api/v1/statuses/{sent['id']}"
+        url = f"{base_of(node)}/ap/messages/{sent['url'].rpartition('/')[2]}/{sent['id']}"
+        (photo,) = (await sam.get(node, url)).json()["attachment"]
+        assert (await node.http.get(photo["url"])).is_success
+        assert (await tom.get(node, url)).status_code == (await node.http.get(url)).status_code == 404
+        assert (
+            await ada.ask("PUT", status, json={"status": "It would keep the old text"})
+        ).status_code == 422
+        await ada.call("DELETE", status)
+        assert (
+            (await sam.get(node, url)).status_code == (await node.http.get(photo["url"])).status_code == 404
+        )

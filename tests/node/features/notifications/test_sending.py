@@ -96,7 +96,8 @@ async def test_messages_are_sent_until_they_are_read(node, service):
     again = await wait_for(device, title="ada: 2 new messages")
     assert (again["tag"], again["url"], again["body"]) == (first["tag"], first["url"], "Hello?")
     assert first["url"] == f"/messages/{sent['conversation_id']}"
-    assert len(device.messages) == 2
+    assert (await wait_for(device, title="eve wants to send you a message"))["body"] == ""
+    assert len(device.messages) == 3
 
 
 async def test_both_sides_of_a_follow_request_are_notified(node, service):

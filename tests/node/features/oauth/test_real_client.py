@@ -1,4 +1,4 @@
-"""Mastodon.py, unchanged, signs in to a node over HTTPS and posts a photo."""
+"""Mastodon.py, unchanged, signs in to a node over HTTPS and uses it."""
 
 import re
 import ssl
@@ -7,7 +7,7 @@ import httpx
 import pytest
 
 from tests.cli.live import running
-from tests.node.features.oauth.apps import fields_of
+from tests.node.features.oauth.apps import bearer, fields_of
 from tests.node.node_fixture import PASSWORD, picture
 from tests.node.server.test_server import make_certificate
 
@@ -49,6 +49,35 @@ def test_mastodon_py_signs_in_and_posts_a_photo(tmp_path):
             "Red",
         )
         assert http.get(seen.media_attachments[0].url).headers["content-type"] == "image/jpeg"
+        redraft(ada, status)
+        converse(ada, bob)
+        reply_privately(ada, bob, Mastodon(api_base_url=url, session=http))
         bob.revoke_access_token()
         with pytest.raises(MastodonUnauthorizedError):
             Mastodon(access_token=token, api_base_url=url, session=http).me()
+
+
+def redraft(ada, status):
+    deleted = ada.status_delete(status)
+    again = ada.status_post(deleted.text, media_ids=deleted.media_attachments)
+    assert (again.content, again.media_attachments[0].description) == (status.content, "Red")
+    assert ada.session.get(again.media_attachments[0].url).ok
+
+
+def converse(ada, bob):
+    sent = [ada.status_post(f"@bob {number}", visibility="direct").id for number in range(3)]
+    (conversation,) = bob.conversations()
+    answer = bob.status_reply(bob.status(conversation.last_status), "Yes")
+    assert [status.id for status in ada.status_context(answer).ancestors] == sent
+
+
+def reply_privately(ada, bob, visitor):
+    photo = ada.media_post(picture((1, 2, 3)), "image/jpeg", synchronous=True)
+    status = ada.status_post("For you", media_ids=[photo], visibility="private")
+    answer = bob.status_reply(bob.status(status), "Thanks")
+    own = status.url.replace("/p/", "/v1/posts/")
+    ada.session.patch(own, json={"audience": "everyone"}, headers=bearer(ada.access_token)).raise_for_status()
+    assert [(reply.id, reply.visibility) for reply in ada.status_context(status).descendants] == [
+        (answer.id, "private")
+    ]
+    assert not visitor.status_context(status).descendants
