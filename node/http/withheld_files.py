@@ -36,7 +36,7 @@ def _is_shown(rows: Reader, medium: Media, *, is_owner: bool) -> bool:
         message = MESSAGES_SENT.get(rows, MessageKey(reported.conversation, message_id))
         return message is not None and not message.gone
     if medium.avatar or not medium.posts:
-        return is_owner or media.retraction_of(medium) is None
+        return is_owner or medium.avatar or media.retraction_of(medium) is None
     for post_id in medium.posts:
         post = POSTS.get(rows, PostKey(post_id))
         if post is None or post.deleting or is_evidence(post):

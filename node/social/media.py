@@ -190,8 +190,7 @@ def is_used(media: Media) -> bool:
 
 
 def retraction_of(media: Media) -> Retracted | None:
-    """Return the former reach of a medium that waits to be posted again."""
-    return media.more.retracted if media.more and not is_used(media) else None
+    return media.more.retracted if media.more else None
 
 
 def edit_of(media: Media) -> PhotoEdit | None:

@@ -362,10 +362,13 @@ class RemoteFile(_More, frozen=True):
 
 
 class Retracted(_More, frozen=True):
-    """The reach of the deleted post that showed a medium last. Apps cannot name it when they post again."""
+    """The reach and the rights of a medium's deleted post. Apps cannot name them when they post again."""
 
     audience: str = ""
     stays_local: bool = False
+    license: str = ""
+    shows: tuple[str, ...] = ()
+    offers_original: bool = False
 
 
 class MediaMore(_More, frozen=True):

@@ -39,7 +39,10 @@ AUTHORIZE: Final = "/oauth/authorize"
 AUTHORIZE_CHARACTERS_MAX: Final = 5000  # its query contains the registration and the state of an app
 NO_OPENER: Final = ("Cross-Origin-Opener-Policy", "same-origin")
 # Apps in a browser sign in through a popup. One page with NO_OPENER on its way cuts it off for good.
-POPUP_PATHS: Final = (AUTHORIZE, "/sign-in", "/sign-up", "/join/")
+POPUP_PATHS: Final = frozenset({
+    AUTHORIZE, f"{AUTHORIZE}/", "/sign-up", "/sign-in", "/sign-in/passkey", "/sign-in/second-step",
+    "/sign-in/forgotten", "/sign-in/recovery-code",
+})  # fmt: skip
 FORM: Final = "application/x-www-form-urlencoded"
 FIELDS_MAX: Final = 128  # of a form; the longest one has a list of 100 people
 
@@ -126,9 +129,7 @@ class Web:
             **values,
         }
         # Error pages do not know where their form leads, and people go back from them.
-        is_popup = request.path.startswith(POPUP_PATHS) and values.get("next", AUTHORIZE).startswith(
-            AUTHORIZE
-        )
+        is_popup = request.path in POPUP_PATHS and values.get("next", AUTHORIZE).startswith(AUTHORIZE)
         if is_popup and "next" in values:
             values["bare"] = True  # the links of the header would lose the app
         words = self.words(request, site.name)

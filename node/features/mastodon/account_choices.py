@@ -1,7 +1,7 @@
 """The choices that apps send about accounts, and the refusals of those that the site cannot obey.
 
-Apps send whole forms back, so a value that the account already has is always accepted. Each `check` raises
-Problem, and is called before anything is changed.
+Apps send whole forms back, so an unchanged form is always accepted. Each `check` raises Problem, and is
+called before anything is changed.
 """
 
 from collections.abc import Collection, Mapping
@@ -56,8 +56,10 @@ class Credentials(msgspec.Struct, frozen=True):
             "This site has no link previews that could name their author.": self.attribution_domains,
             "Everybody who sees your posts sees your follows; lock the account to hide them from strangers.":
                 self.hide_collections,
-            "This site suggests all public accounts and no locked ones; lock or unlock the account instead.":
-                self.discoverable not in (None, before.discoverable, not is_locked),
+            "This site suggests all public accounts; switch discoverable on, or lock the account.":
+                self.discoverable is False and not is_locked,
+            "This site suggests no locked accounts; switch discoverable off, or unlock the account.":
+                self.discoverable and is_locked and before.locked,
             "Posts on this site are public or for followers.": source.privacy in ("unlisted", "direct"),
             "Posts of a locked account are only for followers; unlock the account first.":
                 is_locked and source.privacy == "public" and before.source["privacy"] != "public",

@@ -27,8 +27,9 @@ from node.features.mastodon.parameters import MULTIPART, uploaded
 from node.features.mastodon.people_views import own_account
 from node.features.mastodon.rendering import base_of, rendering_for
 from node.features.mastodon.routes import MastodonRoutes, not_offered
-from node.features.mastodon.status_ids import Target, current_target
+from node.features.mastodon.status_ids import current_target
 from node.features.media.actions import store_photo, wait_for_variants
+from node.features.messages.reads import conversation_with
 from node.features.moderation import actions as moderation
 from node.http.remote_opening import open_user, resolve_handle
 from node.http.request import Request, Response, render
@@ -255,8 +256,8 @@ async def report(node: Node, request: Request, caller: Caller, parameters: NewRe
     with node.database.read() as rows:
         user = profile(rows, parameters.account_id, caller.user, node.avatar_url)
         account = rendering_for(node, rows, request).account(user)
-    targets = [await current_target(node, status_id, caller.user) for status_id in parameters.status_ids]
-    subjects = [*map(_subject, targets)] or [(findings.USER, parameters.account_id, 0)]
+    subjects = [await _subject(caller, status_id) for status_id in parameters.status_ids]
+    subjects = subjects or [(findings.USER, parameters.account_id, 0)]
     category, text = CATEGORY_OF.get(parameters.category, "other"), _report_text(node, parameters)
     domain = user.username.partition("@")[2]
     if parameters.forward and {name.lower() for name in parameters.forward_to_domains} - {domain}:
@@ -284,10 +285,14 @@ async def report(node: Node, request: Request, caller: Caller, parameters: NewRe
     )
 
 
-def _subject(target: Target) -> tuple[str, int, int]:
-    """Return the kind and the id of a reported status, and the conversation of a message."""
-    if target.direct:
-        return findings.MESSAGE, target.direct.id, target.direct.listed.id
+async def _subject(caller: Caller, status_id: int) -> tuple[str, int, int]:
+    """Return the kind and the id of a reported status, and the conversation of a message. Apps block first
+    and report then, so a message need not be readable; the action decides."""
+    database = caller.node.database
+    await database.require_current(partition_of(status_id))
+    if conversation := await database.with_rows(lambda rows: conversation_with(rows, caller.user, status_id)):
+        return findings.MESSAGE, status_id, conversation
+    target = await current_target(caller.node, status_id, caller.user)
     return (findings.COMMENT, target.comment, 0) if target.comment else (findings.POST, target.post, 0)
 
 

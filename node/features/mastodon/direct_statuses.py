@@ -40,6 +40,7 @@ from node.social.conversation_rows import (
     marks_of,
 )
 from node.social.people import rfc3339
+from node.social.text_links import Mention, find_links
 from storage.ids import time_of
 
 AROUND_MAX: Final = 100  # messages of a context, in each direction; opening the outermost one shows more
@@ -97,6 +98,17 @@ class Thread:
         ):
             return ""
         return rendering.html(f"{rendering.base}/{'p' if shared.kind == POST else 'stories'}/{shared.id}")
+
+    def redraft_text(self, text: str) -> str:
+        """Return a text that mentions exactly the other members, because its mentions address the redraft. A
+        message from the web app may mention anybody, or nobody."""
+        viewer = str(self._rendering.viewer)
+        members, named = {member.acct.lower() for member in self._members}, mention_reads.names_in(text)
+        for link in reversed([*find_links(text)]):
+            if isinstance(link, Mention) and link.name.lower() not in members:
+                text = text[: link.start] + text[link.start + 1 :]
+        others = (member.acct for member in self._members if member.id != viewer)
+        return "".join(f"@{name} " for name in others if name.lower() not in named) + text
 
     def context(self, message_id: int) -> dict[str, list[Status]]:
         def around(are_later: bool) -> list[Status]:

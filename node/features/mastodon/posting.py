@@ -15,25 +15,31 @@ from node.features.mastodon.status_ids import Target, current_target
 from node.features.media import actions as media_actions
 from node.features.media.edit_commands import own_medium
 from node.features.messages import actions as messages
-from node.features.messages.reads import Located, is_hidden, photos_of
+from node.features.messages.reads import Located, photos_of
 from node.features.posts import actions, preference_commands
-from node.features.posts.choices import Choices
+from node.features.posts.choices import ALL_RIGHTS_RESERVED, FACTS, Choices
 from node.features.posts.commands import ALBUM_MAX, CAPTION_MAX
 from node.features.posts.field_types import Alt
+from node.features.posts.switch_rows import switches_of
 from node.features.posts.warning_rows import split_caption, with_warning
 from node.http.moments import moment_ms
 from node.http.problems import checked_id
 from node.runtime.caller import Caller
 from node.runtime.remote_lookup import resolve_mentions
+from node.runtime.site_settings import OFF
 from node.social import audiences, media
 from node.social.people import rfc3339
+from node.social.records import Retracted
 from node.social.visibility import require_local, require_own_post
 from storage.ids import partition_of
 
 AUDIENCE_OF: Final = {"public": audiences.EVERYONE, "private": audiences.FOLLOWERS, "": None}
+NARROWER: Final = {"public": ("unlisted", "private", "direct"), "private": ("direct",)}
 PROCESSED_WITHIN_S: Final = 10.0  # for a photo whose focal point is chosen
 NO_MEDIA: Final = "A post on this site needs a photo or a video."
-NO_DIRECT_COVER: Final = "Photos in direct messages cannot be marked as sensitive on this site."
+NO_DIRECT_COVER: Final = (
+    "Photos in direct messages cannot be covered. Remove the warning and the sensitive mark."
+)
 NO_REPLY_MEDIA: Final = "Replies cannot have photos or videos on this site."
 
 Ids = Annotated[tuple[str, ...], msgspec.Meta(max_length=ALBUM_MAX)]
@@ -56,6 +62,8 @@ class StatusChange(msgspec.Struct, frozen=True):
     media_ids: Ids | None = None
     media_attributes: Annotated[tuple[MediumTexts, ...], msgspec.Meta(max_length=ALBUM_MAX)] = ()
     poll: Poll | None = None
+    visibility: str = ""
+    local_only: bool | None = None
 
     def __post_init__(self) -> None:
         if len(self.text) > CAPTION_MAX:  # apps count each link as 23 characters
@@ -77,9 +85,7 @@ class StatusChange(msgspec.Struct, frozen=True):
 
 class NewStatus(StatusChange, frozen=True):
     in_reply_to_id: str = ""
-    visibility: str = ""
     scheduled_at: str = ""
-    local_only: bool | None = None
     quoted_status_id: str = ""
     quote_id: str = ""  # the same, as other servers name it
 
@@ -127,6 +133,20 @@ async def _describe_uploads(caller: Caller, new: NewStatus) -> None:
         await change_focus(caller, media_id, focus)
 
 
+def _narrowest(posts: list[Retracted]) -> Choices:
+    """Return choices that grant no more than any of the deleted posts whose media are posted again."""
+    if not posts:
+        return Choices()
+    licenses = {post.license or ALL_RIGHTS_RESERVED for post in posts}
+    return Choices(
+        audience=max((post.audience for post in posts), key=audiences.AUDIENCES.index),
+        stays_local=any(post.stays_local for post in posts),
+        license=licenses.pop() if len(licenses) == 1 else ALL_RIGHTS_RESERVED,
+        shows=tuple(fact for fact in FACTS if all(fact in post.shows for post in posts)),
+        offers_original=all(post.offers_original for post in posts),
+    )
+
+
 async def publish(caller: Caller, new: NewStatus) -> int:
     """Create a post, which may be scheduled, and return its own id."""
     media_ids, database = new.media(), caller.node.database
@@ -142,15 +162,13 @@ async def publish(caller: Caller, new: NewStatus) -> int:
     if not new.scheduled_at and any(upload and upload.state == media.STORED for upload in uploads):
         raise not_offered("A photo or video is still being processed. Try again in a moment.")
     await _describe_uploads(caller, new)
-    # Apps get every narrow audience as `private`, and send that back: the default, or that of a deleted post.
-    earlier = [reach for upload in uploads if upload and (reach := media.retraction_of(upload))]
-    narrowest = max((reach.audience for reach in earlier), key=audiences.AUDIENCES.index, default="")
+    earlier = _narrowest([kept for upload in uploads if upload and (kept := media.retraction_of(upload))])
     audience = AUDIENCE_OF[new.visibility]
-    if new.visibility != "public":
-        audience = narrowest or usual or audience
-    stays_local = any(reach.stays_local for reach in earlier) if new.local_only is None else new.local_only
-    choices = Choices(
-        audience=audience, warning=new.spoiler_text or "",
+    if new.visibility != "public":  # apps get every narrow audience as `private`, and send that back
+        audience = earlier.audience or usual or audience
+    stays_local = earlier.stays_local if new.local_only is None else new.local_only
+    choices = msgspec.structs.replace(
+        earlier, audience=audience, warning=new.spoiler_text or "",
         publish_at_ms=time_given(new.scheduled_at) if new.scheduled_at else None,
         is_covered=True if new.sensitive or new.spoiler_text else None, stays_local=stays_local or None,
     )  # fmt: skip
@@ -179,22 +197,19 @@ async def send_direct(caller: Caller, new: NewStatus, answered: Located | None) 
         raise not_offered(NO_DIRECT_COVER)
     await resolve_mentions(caller, new.text)
     with node.database.read() as rows:
-        named = (node.find_user(rows, name) for name in names_in(new.text))
-        others = [user for user in dict.fromkeys(named) if user and user != caller.user]
+        named = dict.fromkeys(node.find_user(rows, name) for name in names_in(new.text))
+        others = [user for user in named if user and user != caller.user]
         members = {member.user for member in answered.listed.conversation.members} if answered else set()
-        omitted = [
-            user for user in members - {caller.user, *others} if not is_hidden(rows, caller.user, user)
-        ]
         if new.local_only:
             require_local(rows, others or members, "sent what stays on this site")
-    if not (others or answered):
-        raise not_offered("A direct message must mention the people who are to get it.")
+    if not others and (named or not answered):
+        raise not_offered("A direct message must mention the people who are to get it. Check their names.")
     if answered and not members.issuperset(others):
         raise not_offered(
             "This reply mentions somebody outside the conversation. Remove the @, or write a new message."
         )
     await _describe_uploads(caller, new)
-    if answered and not (others and omitted):
+    if answered and (not others or members == {caller.user, *others}):
         return answered.listed.id, await messages.send_message(caller, answered.listed.id, content)
     return await messages.send_to_users(caller, others, content)
 
@@ -221,6 +236,11 @@ async def edit(caller: Caller, target: Target, change: StatusChange, base: str) 
     """Change a post, which keeps its audience, or a comment. Returns the comment, which moderators may have
     to read before it can be found again."""
     node, media_ids = caller.node, change.media()
+    with node.database.read() as rows:
+        shown = msgspec.json.decode(Rendering(node, rows, caller.user, base).target(target) or b"{}")
+        leaves_site = node.site.view().federation != OFF and not switches_of(rows, target.post).stays_local
+    if change.visibility in NARROWER.get(shown.get("visibility"), ()) or (change.local_only and leaves_site):
+        raise not_offered("An edit in an app cannot change who sees a status. Delete and redraft it instead.")
     if target.comment:
         if media_ids:
             raise not_offered(NO_REPLY_MEDIA)

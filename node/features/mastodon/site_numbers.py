@@ -52,7 +52,8 @@ class SiteNumbers:
             try:
                 await self._recount()
             except (NotReady, Postponed) as error:  # an app must start anyway
-                self._valid_until = -1.0
+                if not self._numbers.users:
+                    self._valid_until = -1.0
                 log.info("site_not_counted", reason=str(error))
         return self._numbers if self._node.site.view().readers == EVERYONE else Numbers()
 

@@ -248,6 +248,8 @@ async def delete(caller: Caller, request: Request, parameters: Deletion, status_
         rendering = rendering_for(caller.node, rows, request)
         target, shown = _visible(rendering, status_id)
         deleted = msgspec.json.decode(shown) | _source(rendering, target)
+        if target.direct:
+            deleted["text"] = Thread(rendering, target.direct.listed).redraft_text(deleted["text"])
     media_ids = [int(shown["id"]) for shown in deleted["media_attachments"]]
     keeps_media = bool(media_ids) and _keeps_media(caller, parameters)
     if target.direct and keeps_media:
@@ -263,7 +265,7 @@ async def delete(caller: Caller, request: Request, parameters: Deletion, status_
     else:
         await actions.delete_post(caller, target.post, keeps_media=keeps_media)
     await caller.node.database.visible(partition_of(status_id), caller.home)
-    if keeps_media:
+    if not parameters.delete_media:
         deleted["media_attachments"] = _uploads(caller, rendering.base, media_ids)
     return render(deleted)
 
@@ -276,7 +278,7 @@ def _keeps_media(caller: Caller, deletion: Deletion) -> bool:
 
 
 def _uploads(caller: Caller, base: str, media_ids: list[int]) -> list[Attachment]:
-    """Return media with URLs that do not depend on their deleted status."""
+    """Return the media that can be posted again, with URLs that do not depend on their deleted status."""
     with caller.node.database.read() as rows:
         return [
             attachment(
@@ -284,7 +286,7 @@ def _uploads(caller: Caller, base: str, media_ids: list[int]) -> list[Attachment
                 media.shown_more(medium),
             )
             for media_id in media_ids
-            if (medium := media.get(rows, caller.user, media_id))
+            if (medium := media.get(rows, caller.user, media_id)) and not media.is_apart(medium)
         ]  # fmt: skip
 
 

@@ -19,7 +19,13 @@ from node.features.messages.commands import (
 )
 from node.features.messages.group_commands import AddMembers, CreateGroup, RemoveMember, RenameGroup
 from node.features.messages.mark_commands import EditMessage, MarkMessage
-from node.features.messages.reads import check_room, conversations_of, find_conversation, is_member
+from node.features.messages.reads import (
+    check_room,
+    conversations_of,
+    find_conversation,
+    is_member,
+    kept_messages,
+)
 from node.features.posts.switch_rows import switches_of
 from node.runtime.caller import Caller
 from node.runtime.problems import Problem
@@ -151,10 +157,12 @@ def _check_photos(caller: Caller, photos: Sequence[int]) -> None:
     """Raise Problem unless the photos can be sent. A retry names those of its own message."""
     with caller.node.database.read() as rows:
         uploads = {photo: media.get(rows, caller.user, photo) for photo in photos}
+        messages = {media.message_of(medium) for medium in uploads.values() if medium} - {0}
+        retried = kept_messages(rows, caller.user, messages) if caller.retry and messages else set()
     for photo, medium in uploads.items():
         if medium is None or not media.is_photo(medium) or media.album_of(medium):
             raise Problem("invalid_field", f"media_ids: {photo} is not a photo of yours")
-        if medium.posts or medium.avatar or (media.message_of(medium) and caller.retry is None):
+        if medium.posts or medium.avatar or media.message_of(medium) not in (0, *retried):
             raise Problem("conflict", f"medium {photo} is used elsewhere: upload it again")
         if medium.state in (media.AWAITING, media.FAILED):
             raise Problem("conflict", f"medium {photo} is {medium.state}")

@@ -239,15 +239,20 @@ def find_message(rows: Reader, listed: Listed, message_id: int) -> Message:
 
 
 def locate_message(rows: Reader, user: int, message_id: int) -> Located | None:
-    """Return a message that the user can read, by its id alone. It is in the partition of its
-    conversation."""
+    """Return a message that the user can read, by its id alone."""
+    conversation_id = conversation_with(rows, user, message_id)
+    return find_readable(rows, user, conversation_id, message_id) if conversation_id else None
+
+
+def conversation_with(rows: Reader, user: int, message_id: int) -> int:
+    """Return the present or former conversation of the user that has this message, or 0. Both ids are from
+    one partition."""
     keys = [
         MessageKey(key.conversation, message_id)
         for key, _ in MEMBERSHIPS.scan(rows, user)
         if partition_of(key.conversation) == partition_of(message_id)
     ]
-    key = next(iter(MESSAGES_SENT.get_many(rows, keys)), None)
-    return find_readable(rows, user, key.conversation, message_id) if key else None
+    return next((key.conversation for key in MESSAGES_SENT.get_many(rows, keys)), 0)
 
 
 def find_readable(rows: Reader, user: int, conversation_id: int, message_id: int) -> Located | None:

@@ -382,13 +382,19 @@ def delete_post(apply: Apply, command: DeletePost) -> None:
 
 def retract_post(apply: Apply, command: RetractPost) -> None:
     post = require_own_post(apply, command.post, command.actor)
-    reach, kept = Retracted(audience_of(post), switches_of(apply, command.post).stays_local), []
+    more, stays_local = post.more or NO_POST_MORE, switches_of(apply, command.post).stays_local
+    retracted = Retracted(more.audience, stays_local, more.license, more.shows, more.offers_original)
+    kept = []
     for entry in post.media:
         medium = media_rows.get(apply, post.author, entry.media)
-        if medium is not None and medium.original and medium.posts == (command.post,):
-            upload = replace(medium, posts=(), shown=False, alt=entry.alt)
-            put_temporary(apply, post.author, entry.media, medium, with_more(upload, retracted=reach))
+        if medium is None or not medium.original:
+            continue
+        marked = with_more(replace(medium, alt=entry.alt), retracted=retracted)
+        if medium.posts == (command.post,):
+            put_temporary(apply, post.author, entry.media, medium, replace(marked, posts=(), shown=False))
             kept.append(entry.media)
+        else:
+            media_rows.put(apply, post.author, entry.media, medium, marked)
     begin_deletion(apply, command.post, post, kept)
 
 

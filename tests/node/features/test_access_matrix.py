@@ -466,7 +466,7 @@ MESSAGE_RELATIONS = (
 MESSAGE_READERS = {"member", "muting"}
 
 
-async def message_uses(ask, group, message, sender):
+async def message_uses(ask, group, message):
     """Pairs (request, whether it shows the message, or admits that it exists)."""
     status, own = f"/api/v1/statuses/{message}", f"/v1/conversations/{group}/messages"
     for path in (
@@ -479,7 +479,6 @@ async def message_uses(ask, group, message, sender):
         *(("GET", f"{status}/{part}", None) for part in ("context", "favourited_by", "reblogged_by")),
         *(("POST", f"{status}/{undo}{verb}", None) for verb in verbs for undo in ("", "un")),
         *(("PUT", status, {"status": "Mine"}), ("DELETE", status, None)),
-        ("POST", "/api/v1/reports", {"account_id": sender, "status_ids": [message]}),
         ("POST", "/api/v1/statuses", {"status": "Yes", "in_reply_to_id": message, "visibility": "public"}),
     ):
         yield f"{method} {path}", (await ask(method, path, json=body)).status_code not in (401, 404)
@@ -514,9 +513,11 @@ async def test_a_direct_status_is_only_for_the_members_who_see_its_message(node)
     asks = {name: user.ask for name, user in people.items()} | {"visitor": node.http.request}
     wrong = []
     for name, ask in asks.items():
-        results = [pair async for pair in message_uses(ask, group, message, sender.id)]
+        results = [pair async for pair in message_uses(ask, group, message)]
         results += [("photo", (await node.http.get(photos[name])).is_success)] if name in photos else []
         wrong += [(name, row) for row, is_seen in results if is_seen != (name in MESSAGE_READERS)]
+        report = await ask("POST", "/api/v1/reports", json={"account_id": sender.id, "status_ids": [message]})
+        assert report.is_success == (name in (*MESSAGE_READERS, "blocking", "hiding")), name
     assert not wrong
     answer = await people["member"].call(
         "POST", "/api/v1/statuses", json={"status": "Yes", "in_reply_to_id": message}

@@ -61,7 +61,7 @@ FIELDS = {
         **dict.fromkeys(("facts", "derived", "settings", "description", "edition", "animated"), MADE_AGAIN),
         "video": "captions", "caption_sizes": "captions", "focus": "focus", "edit": "edit",
         "album": "guest_photos", "message": "messages need their readers", "remote": "only of other servers",
-        "retracted": "only read while no post shows the medium",
+        "retracted": "only for a redraft on this site",
     },
     UserMore: {
         **dict.fromkeys(("invited_by", "invitation", "accepted_terms", "quota_bytes"), MODERATED),

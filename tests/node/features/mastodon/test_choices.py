@@ -56,7 +56,8 @@ async def test_whole_forms_can_be_sent_back(node):
     assert await is_refused(ada, "PATCH", UPDATE, json={"source": {"privacy": "public"}})
     assert await ada.call("PATCH", UPDATE, json={"locked": False}) == public
     assert await send_back(locked=True, discoverable=False) == locked
-    opened = await send_back(locked=False)
+    assert await is_refused(ada, "PATCH", UPDATE, json={"locked": False, "discoverable": False})
+    opened = await send_back(locked=False, discoverable=True)
     assert opened["discoverable"] and opened["source"]["privacy"] == "private"
 
 

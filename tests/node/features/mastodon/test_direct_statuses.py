@@ -52,6 +52,7 @@ async def test_a_conversation_is_one_thread_without_deleted_messages(node):
     )
 
 
+@pytest.mark.slow
 async def test_a_reply_in_a_group_reaches_those_whom_it_names(node):
     ada, bob, cat, _ = await friends(node, "ada", "bob", "cat", "dan")
     first = await write(ada, "@bob @cat Hello")
@@ -69,12 +70,15 @@ async def test_a_reply_in_a_group_reaches_those_whom_it_names(node):
     for refused in (
         {"status": "@ada @cat @dan"}, {"visibility": "public"}, {"visibility": "private"},
         {"media_ids": [photo], "sensitive": True}, {"scheduled_at": "2099-01-01T00:00:00Z"},
-        {"quoted_status_id": first["id"]},
+        {"quoted_status_id": first["id"]}, {"status": "@adda Only for you"},
     ):  # fmt: skip
         answer = await bob.ask(
             "POST", STATUSES, json={"status": "Hm", "in_reply_to_id": first["id"], **refused}
         )
         assert answer.status_code == 422, refused
+    await cat.call("POST", f"/api/v1/accounts/{bob.id}/block")
+    await node.settled()
+    assert (await write(bob, "@ada She could read the group again", first))["url"] == aside["url"]
 
 
 async def test_members_like_save_mute_edit_and_report_a_message(node):
@@ -108,6 +112,7 @@ async def test_members_like_save_mute_edit_and_report_a_message(node):
         assert not (await bob.call("POST", f"{path}/un{verb}"))[flag]
     for verb in ("reblog", "pin"):
         assert (await ada.ask("POST", f"{path}/{verb}")).status_code == 422
+    await bob.call("POST", f"/api/v1/accounts/{ada.id}/block")
     await bob.call("POST", "/api/v1/reports", json={"account_id": ada.id, "status_ids": [status["id"]]})
     assert [report["kind"] for report in (await bob.call("GET", "/v1/reports"))["reports"]] == ["message"]
 

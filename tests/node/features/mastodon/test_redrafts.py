@@ -48,12 +48,19 @@ async def test_media_stay_unless_the_app_deletes_them(node, visibility):
     assert (await post_again(ada, deleted)).status_code == 422
 
 
-async def test_a_redraft_keeps_a_reach_that_apps_cannot_name(node):
+@pytest.mark.parametrize("is_shared", [False, True])
+async def test_a_redraft_keeps_the_reach_and_the_rights_that_apps_cannot_name(node, is_shared):
     ada = await node.sign_up("ada")
     first = await ada.post_photo(audience="close_friends", local_only="true")
+    await ada.call(
+        "PATCH", "/v1/users/me/preferences", json={"license": "CC0-1.0", "original_download": True}
+    )
+    if is_shared:
+        await ada.call("POST", "/v1/posts", json={"media_ids": [first["media"][0]["id"]], "audience": "me"})
     again = (await post_again(ada, await delete(ada, first))).json()
     own = await ada.call("GET", f"/v1/posts/{again['url'].rpartition('/')[2]}")
     assert own["audience"] == "close_friends" and again["local_only"]
+    assert (own["license"], own["original_download"]) == (first["license"], False)
     opened = (await post_again(ada, await delete(ada, again), visibility="public", local_only=False)).json()
     assert opened["visibility"] == "public" and "local_only" not in opened
 
@@ -66,6 +73,19 @@ async def test_a_redraft_has_the_newest_descriptions(node):
     await ada.call("PUT", f"{STATUSES}/{status['id']}", json={"media_attributes": texts[:1]})
     again = (await post_again(ada, await delete(ada, status), media_attributes=texts[1:])).json()
     assert [shown["description"] for shown in again["media_attachments"]] == [*"abc"]
+
+
+async def test_a_redrafted_message_keeps_its_recipient_and_never_drops_a_photo_silently(node):
+    ada, bob, _ = [await node.sign_up(name) for name in ("ada", "bob", "cat")]
+    await bob.follow(ada)
+    body = {"text": "A party for @cat", "media_ids": [(await upload(ada))["id"]]}
+    deleted = await delete(ada, await ada.call("POST", f"/v1/users/{bob.id}/messages", json=body))
+    again = (await post_again(ada, deleted)).json()
+    assert (deleted["text"], again["url"]) == ("@bob A party for cat", deleted["url"])
+    assert (await post_again(ada, deleted)).json()["id"] == again["id"]
+    await bob.call("POST", "/api/v1/reports", json={"account_id": ada.id, "status_ids": [again["id"]]})
+    assert (await delete(ada, again))["media_attachments"] == []
+    assert "upload it again" in (await post_again(ada, again, status="@bob")).json()["error"]
 
 
 async def test_a_scheduled_status_can_be_deleted_and_posted_again(node):

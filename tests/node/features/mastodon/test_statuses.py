@@ -52,6 +52,8 @@ async def test_a_status_from_its_upload_to_its_deletion(node):
     assert (status["content"], status["spoiler_text"], status["sensitive"]) == ("<p>Hi</p>", "Food", True)
     path = f"{STATUSES}/{status['id']}"
     change = {"status": "Ho", "spoiler_text": "", "sensitive": False, "visibility": "public"}
+    for refused in ({"visibility": "direct"}, {"media_ids": []}):
+        assert (await ada.ask("PUT", path, json=change | refused)).status_code == 422
     edited = await ada.call("PUT", path, json=change)
     assert (edited["visibility"], edited["sensitive"]) == ("private", False) and edited["edited_at"]
     assert (await ada.call("GET", f"{path}/source"))["text"] == "Ho"
