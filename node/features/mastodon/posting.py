@@ -35,6 +35,10 @@ from storage.ids import partition_of
 
 AUDIENCE_OF: Final = {"public": audiences.EVERYONE, "private": audiences.FOLLOWERS, "": None}
 NARROWER: Final = {"public": ("unlisted", "private", "direct"), "private": ("direct",)}
+FINGERPRINTED: Final = (
+    *("status", "spoiler_text", "sensitive", "media_ids", "media_attributes", "poll", "in_reply_to_id"),
+    *("visibility", "scheduled_at", "local_only"),
+)
 PROCESSED_WITHIN_S: Final = 10.0  # for a photo whose focal point is chosen
 NO_MEDIA: Final = "A post on this site needs a photo or a video."
 NO_DIRECT_COVER: Final = (
@@ -88,6 +92,14 @@ class NewStatus(StatusChange, frozen=True):
     scheduled_at: str = ""
     quoted_status_id: str = ""
     quote_id: str = ""  # the same, as other servers name it
+
+    def fingerprint(self) -> bytes:
+        """Return what identifies a repeated request. Nodes of all versions must agree on these bytes."""
+        fields = msgspec.structs.asdict(self) | {
+            "media_ids": self.media_ids or (),
+            "local_only": bool(self.local_only),
+        }
+        return msgspec.json.encode({name: fields[name] for name in FINGERPRINTED})
 
 
 def time_given(text: str) -> int:

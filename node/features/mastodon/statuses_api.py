@@ -216,7 +216,7 @@ async def create(
         raise not_offered("visibility: expected public, private or direct")
     if parameters.quoted_status_id or parameters.quote_id:
         raise not_offered("This site has no quotes. Put the link into your text instead.")
-    async with idempotency.once(request, msgspec.json.encode(parameters)) as retry:
+    async with idempotency.once(request, parameters.fingerprint()) as retry:
         caller, base = caller_of(node, request, retry), base_of(node, request)
         answered = await posting.answered_message(caller, parameters)
         if answered or parameters.visibility == "direct":

@@ -10,6 +10,7 @@ import trio
 from PIL import Image
 
 from node.features.mastodon import status_ids
+from node.features.mastodon.posting import NewStatus
 from tests.node.node_fixture import picture
 
 STATUSES, HOME = "/api/v1/statuses", "/api/v1/timelines/home"
@@ -67,6 +68,13 @@ async def test_a_status_from_its_upload_to_its_deletion(node):
     assert (await node.http.get(shown["url"])).status_code == 404
     assert (await ada.call("DELETE", path))["text"] == "Ho"
     assert (await ada.ask("GET", path)).status_code == 404
+
+
+def test_a_retry_has_the_fingerprint_that_nodes_of_level_10_compute():
+    assert NewStatus(status="Hi").fingerprint() == (
+        b'{"status":"Hi","spoiler_text":null,"sensitive":null,"media_ids":[],"media_attributes":[],'
+        b'"poll":null,"in_reply_to_id":"","visibility":"","scheduled_at":"","local_only":false}'
+    )
 
 
 async def test_replies_and_reactions_widen_no_audience(node):
