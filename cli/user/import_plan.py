@@ -80,6 +80,7 @@ class Documents(msgspec.Struct, frozen=True):
     fetches: bool = False  # whether the node fetches photos that an archive only links to
     other_services: dict[str, str] = {}  # whose archives cannot be imported, with patterns for their paths
     restores: bool = False  # whether the node takes settings, choices and collections
+    comment_audiences: bool = False  # whether the node takes the audiences of comments
 
 
 class WantedFile(msgspec.Struct):
@@ -312,6 +313,7 @@ def read_plan(api: ApiClient, archives: list[Archive], visibility: str | None) -
     plan.fetches = known.fetches
     options: dict[str, Any] = {"visibility": visibility} if visibility else {}
     options |= {"restores": True} if known.restores else {}
+    options |= {"comment_audiences": True} if known.comment_audiences else {}
     answers: list[tuple[str, Answer]] = []
     for archive in archives:
         for member in archive.members():

@@ -72,6 +72,7 @@ class ArchivedComment(msgspec.Struct, frozen=True, omit_defaults=True):
     created_at: str
     own: bool = False  # by the author of the post
     audience: AudienceName | None = None  # if it was not written for everyone
+    restricted_text: str = ""  # in place of `text`, in a post's `comments`
 
 
 class ArchivedPost(msgspec.Struct, frozen=True):
@@ -210,6 +211,7 @@ def _archived(rows: Reader, post_id: int, post: Post) -> tuple[ArchivedPost, lis
         medium = get_medium(rows, post.author, entry.media)
         if medium is not None:
             media.append(archived_medium(entry.media, medium, entry.alt, files))
+    newest_comments = list(islice(comments_of(rows, post_id, post.author), COMMENTS_MAX))
     archived = ArchivedPost(
         key=key_of(post_id, post),
         id=str(post_id),
@@ -229,7 +231,7 @@ def _archived(rows: Reader, post_id: int, post: Post) -> tuple[ArchivedPost, lis
         audience=NAMES[audience_of(post)],
         local_only=switches.stays_local,
         like_count=post.likes,
-        comments=tuple(reversed(list(islice(comments_of(rows, post_id, post.author), COMMENTS_MAX)))),
+        comments=tuple(map(_guarded, reversed(newest_comments))),
         comment_count=post.comments,
         all_comments=f"comments/{post_id}.json" if post.comments > COMMENTS_MAX else None,
         guest_photos=_guest_photos(rows, post_id, post, files),
@@ -301,6 +303,13 @@ def _guest_photos(
             )
             photos.append(msgspec.structs.replace(archived, added_by=photo.name, accepted=accepted))
     return tuple(photos)
+
+
+def _guarded(comment: ArchivedComment) -> ArchivedComment:
+    """Hide a restricted comment from older nodes, which ignore `audience` but import no empty `text`."""
+    if comment.audience is None:
+        return comment
+    return msgspec.structs.replace(comment, text="", restricted_text=comment.text)
 
 
 def comments_of(rows: Reader, post_id: int, author: int) -> Iterator[ArchivedComment]:

@@ -80,7 +80,8 @@ def _post(t: Words, post: ArchivedPost, top: str) -> Iterator[str]:
         yield '<ul class="comments">\n'
         for comment in post.comments:
             who = f"<strong>{escape(comment.username)}</strong> " if comment.username else ""
-            yield f'<li><p class="text" dir="auto">{who}{escape(comment.text)}</p></li>\n'
+            text = escape(comment.text or comment.restricted_text)
+            yield f'<li><p class="text" dir="auto">{who}{text}</p></li>\n'
         yield "</ul>\n"
     yield "</article>\n"
 

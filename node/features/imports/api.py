@@ -53,19 +53,22 @@ class ImportDocuments(msgspec.Struct, frozen=True):
     fetches: bool  # whether the node fetches files that an archive only links to
     other_services: dict[str, str]  # whose archives cannot be imported, with patterns for their paths
     restores: bool = True  # the node knows that field of a request to plan
+    comment_audiences: bool = True  # likewise
 
 
 class ImportedItems(Body, frozen=True):
     """Items of one list of a document. `visibility`: "me" makes drafts of all posts; "everybody" only of
     those that others could not see. Send it only if the person chose it: without it, posts whose audience is
     unknown become drafts, too. `restores`: the client sends settings, choices and edits back; otherwise posts
-    that need them become drafts."""
+    that need them become drafts. `comment_audiences`: the client sends each comment's `audience` back;
+    otherwise comments that need it are left out."""
 
     path: Annotated[str, Meta(max_length=1000)]
     list: Annotated[str, Meta(max_length=100)]
     items: Items
     visibility: Visibility | None = None
     restores: bool = False
+    comment_audiences: bool = False
 
 
 @routes.add(
@@ -94,6 +97,7 @@ async def plan(node: Node, viewer: int, body: ImportedItems) -> Response:
             body.items,
             body.visibility,
             body.restores,
+            body.comment_audiences,
             limiter=PLANNERS,
         )
     )

@@ -12,6 +12,7 @@ from node.features.imports.formats.instagram import ALL_POSTS, HIDING
 from node.features.imports.formats.planned import (
     DRAFT,
     GUESTS_WAIT,
+    NO_RESTRICTED_COMMENTS,
     NO_SETTINGS,
     NOT_CROPPED,
     UNKNOWN_AUDIENCE,
@@ -80,6 +81,7 @@ def plan_import(
     items: list[Any],
     chosen: Visibility | None,
     restores: bool = False,
+    comment_audiences: bool = False,
 ) -> ImportPlan:
     """Return what the items contain. A client that `restores` sends all of it back. Raises Problem not_found,
     invalid_field."""
@@ -98,6 +100,8 @@ def plan_import(
             for entry in entries
             if isinstance(entry, PlannedPost)
         ]
+        if not comment_audiences:
+            planned = [_without_restricted_comments(post, restores=restores) for post in planned]
         posts = _known(rows, viewer, planned, chosen, is_closed=is_closed)
         names = [entry.name for entry in entries if isinstance(entry, FollowedPerson)]
         here = tuple(_person(node, rows, viewer, name) for name in names)
@@ -164,6 +168,15 @@ def _guarded(node: Node, post: PlannedPost, *, restores: bool, is_closed: bool) 
     return replace(
         post, unguarded=None, local_only=post.local_only or not (restores or post.choices.federates)
     )
+
+
+def _without_restricted_comments(post: PlannedPost, *, restores: bool) -> PlannedPost:
+    """Return the post for a client that drops the audiences of comments, which then get that of the post."""
+    inherited = post.audience if restores else None
+    comments = tuple(comment for comment in post.comments if comment.audience in (None, inherited))
+    if comments == post.comments:
+        return post
+    return replace(post, comments=comments, notes=(*post.notes, NO_RESTRICTED_COMMENTS))
 
 
 def _check_parts(items: list[Any]) -> None:

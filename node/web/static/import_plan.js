@@ -25,9 +25,9 @@ const AUDIENCE_FILES = [
 
 /** All posts of these archives by their keys, with what was left out, people, the profile, settings and collections. */
 export async function readPlan(files, visibility, signal) {
-  const { documents, fetches, restores, other_services: others = {} } = await call("GET", "/v1/imports/documents", { signal });
+  const { documents, fetches, restores, comment_audiences, other_services: others = {} } = await call("GET", "/v1/imports/documents", { signal });
   const plan = { posts: new Map(), byFile: new Map(), skipped: [], people: [], profile: {}, settings: new Set(), changes: new Map(), collections: [], fetches };
-  const options = { ...(visibility && { visibility }), ...(restores && { restores }) }; // nodes of older releases refuse `restores`
+  const options = { ...(visibility && { visibility }), ...(restores && { restores }), comment_audiences }; // older nodes refuse what they do not announce
   const answers = [];
   const damaged = [];
   const hasItems = []; // for the path of each document; a profile in HTML counts only if its table is complete

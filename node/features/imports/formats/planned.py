@@ -39,6 +39,8 @@ SHORTENED: Final = "shortened"  # the text
 SPLIT: Final = "split"  # the album has more files than one post may have
 DRAFT: Final = "draft"  # others saw it, or some of them; here only its author does
 UNKNOWN_AUDIENCE: Final = "unknown_audience"  # the archive does not say who saw it, so it is a draft
+# Only clients without `comment_audiences` get this note, and they show the word itself.
+NO_RESTRICTED_COMMENTS: Final = "no_restricted_comments"
 
 NAMES_MAX: Final = 200  # of one list in settings: as many as a request to plan has items
 NULLS_DEPTH_MAX: Final = 6  # no field that is read is deeper

@@ -41,7 +41,7 @@ def own_comments(comments: Iterable[ArchivedComment]) -> tuple[PlannedComment, .
             size = 0
 
     for comment in comments:
-        text = comment.text.strip()[:COMMENT_MAX]
+        text = (comment.text or comment.restricted_text).strip()[:COMMENT_MAX]
         if not text:
             continue
         if comment.own:

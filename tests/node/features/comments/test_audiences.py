@@ -1,5 +1,8 @@
 """A comment keeps the audience for which it was written. `test_access_matrix.py` has its readers."""
 
+import json
+import re
+import zipfile
 from itertools import combinations
 
 import pytest
@@ -239,6 +242,12 @@ async def test_comments_keep_their_audiences_through_an_archive(node, tmp_path):
     await processed(new)
     [moved] = (await new.call("GET", f"/v1/users/{new.id}/photos"))["photos"]
     assert await audiences_of(new, moved) == ["followers", "followers", None]
+    with zipfile.ZipFile(tmp_path / "ada.zip") as archive:
+        [archived] = json.loads(archive.read("posts/0001.json"))["posts"]
+        html = "".join(archive.read(name).decode() for name in archive.namelist() if name.endswith(".html"))
+    # Older nodes import only these texts.
+    assert [comment["text"] for comment in archived["comments"]] == ["", "", "After"]
+    assert re.findall(r"</strong> (\w+)</p></li>", html) == ["Own", "Before", "After"]
 
 
 @pytest.mark.slow

@@ -368,3 +368,18 @@ async def test_nothing_is_shown_more_widely_while_a_cluster_is_upgraded(tmp_path
         assert (await user.call("GET", "/v1/users/me"))["private"] and list(await posts_of(user)) == [""]
         [quiet] = [item["post_id"] for item in result["items"] if item["name"] == "Quiet"]
         assert (await user.call("GET", f"/v1/posts/{quiet}/switches"))["comments_off"]
+
+
+async def test_only_clients_that_know_comment_audiences_get_restricted_comments(node):
+    ada = await node.sign_up("ada")
+    public = {"username": "ada", "text": "Open", "created_at": POST["created_at"], "own": True}
+    comments = [public | {"text": "", "restricted_text": "Secret", "audience": "followers"}, public]
+
+    async def plan(audience, **options):
+        item = POST | {"audience": audience, "comments": comments}
+        [post] = (await planned(ada, [item], "posts/0001.json", "posts", restores=True, **options))["posts"]
+        return [comment["text"] for comment in post["comments"]], "no_restricted_comments" in post["notes"]
+
+    assert await plan("everyone") == (["Open"], True)
+    assert await plan("everyone", comment_audiences=True) == (["Secret", "Open"], False)
+    assert await plan("followers") == (["Secret", "Open"], False)
