@@ -11,7 +11,7 @@ import msgspec
 from cluster.clock import now_ms
 from cluster.row_cache.exactness import exactness
 from node.features.discovery.index import NotReady
-from node.features.discovery.search import Kind, Match, Rank
+from node.features.discovery.search import ENOUGH, Kind, Match, Rank, add_new
 from node.features.discovery.site_index import SiteIndex
 from node.features.discovery.site_search import SiteSearch
 from node.features.discovery.text import has_all, terms, words
@@ -105,6 +105,10 @@ class _Visible:
             if len(limits) == 1:
                 results.after = last
         return results
+
+    def has_few_comments(self, matches: Sequence[Match]) -> bool:
+        shown, _ = take(matches, None, ENOUGH, self._comments)
+        return len(shown) < ENOUGH
 
     def _people(self, matches: Sequence[Match]) -> Mapping[int, UserView]:
         user_ids, avatar_url = [match.id for match in matches], self._node.avatar_url
@@ -203,9 +207,17 @@ async def find(
     rule are only there if the text is exactly their name. Raises Problem unavailable."""
     search = SiteSearch(node.get(SiteIndex), await followed_by(node, viewer))
     matches = await from_index(search.run(tuple(limits), text))
-    return await node.database.with_rows(
-        lambda rows: _Visible(node, rows, viewer, text, suggests, resolved).results(matches, limits, after)
-    )
+
+    def visible(rows: Reader) -> _Visible:
+        return _Visible(node, rows, viewer, text, suggests, resolved)
+
+    # The index also counts withheld comments, so a missing correction would reveal their words.
+    exact = [match for match in matches.get("comments", ()) if not match.rank.is_corrected]
+    if len(exact) >= ENOUGH and await node.database.with_rows(
+        lambda rows: visible(rows).has_few_comments(exact)
+    ):
+        add_new(matches["comments"], await from_index(search.corrected_matches("comments", text)))
+    return await node.database.with_rows(lambda rows: visible(rows).results(matches, limits, after))
 
 
 async def resolve(caller: Caller, text: str) -> Resolved:

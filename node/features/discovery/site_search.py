@@ -41,6 +41,12 @@ class SiteSearch:
                 search.add_new(matches[kind], further)
         return matches
 
+    async def corrected_matches(self, kind: Kind, text: str) -> list[Match]:
+        """Return what `run` adds to a kind with few matches. Raises NotReady, NoHolder."""
+        searches = search.searches_of(text)
+        corrected = await self._corrected(searches)
+        return [] if corrected == searches else (await self._find([kind], corrected, 1))[kind]
+
     async def _find(
         self, kinds: Sequence[Kind], searches: Searches, is_corrected: int
     ) -> dict[Kind, list[Match]]:

@@ -4,6 +4,8 @@ import pytest
 import trio
 
 from node.features.discovery import tag_views
+from node.features.discovery.search import ENOUGH
+from tests.node.features.comments.test_audiences import say, set_audience
 from tests.node.node_fixture import picture, running
 
 WITHIN_S = 30.0  # less than LOOK_INTERVAL_S, after which the index finds unreported changes
@@ -197,3 +199,24 @@ async def test_posts_with_followed_hashtags_are_in_the_feed(tmp_path):
         await ada.call("PATCH", "/v1/users/me", json={"private": False})
         await bob.call("DELETE", "/v1/tags/dusk/follow")
         assert len(await bob.feed()) == 7
+
+
+@pytest.mark.slow
+async def test_withheld_comments_do_not_decide_about_corrections(node):
+    ada, eve = await node.sign_up("ada"), await node.sign_up("eve")
+    post = await ada.post_photo(audience="me")
+    await say(ada, post, "numbat")
+    await set_audience(ada, post, "everyone")
+    for text in ["numbet wombal"] + ["numbat wombel"] * (ENOUGH - 1):
+        await say(eve, post, text)
+
+    async def texts(user, word):
+        page = await user.call("GET", "/v1/search", params={"q": word, "kind": "comments"})
+        return [comment["text"] for comment in page["comments"]]
+
+    async def is_indexed():
+        return len(await texts(eve, "wombel")) == ENOUGH
+
+    await until(is_indexed)
+    assert await texts(eve, "numbat") == await texts(eve, "wombel")
+    assert set(await texts(ada, "numbat")) == {"numbat", "numbat wombel"}
