@@ -44,6 +44,7 @@ from node.social.newcomers import FOLLOWS
 from node.social.people import rfc3339
 from node.social.records import COMMENT_POSTS, FOLLOW_REQUESTS, FOLLOWERS, POSTS
 from node.social.validation import DAY_MS
+from node.social.visibility import comment_audience
 from storage.ids import partition_of
 
 BURST_S: Final = 10  # for which a server may send all its activities at once
@@ -177,7 +178,7 @@ class Inbox:
         try:
             document = await self._client.fetch(url, budget)
         except Missing as error:
-            if not isinstance(error, Gone) and entry is not None and not self._is_public(entry):
+            if not isinstance(error, Gone) and entry is not None and not await self._is_public(entry):
                 return  # its server hides it from the site's actor, so anybody could have it deleted
             document = {"type": "Tombstone"}
         if "Tombstone" not in parsing.types(document):
@@ -185,11 +186,13 @@ class Inbox:
         elif entry is not None and "Delete" in parsing.types(activity):
             await self._notes.forget(url, entry.author)
 
-    def _is_public(self, entry: Known) -> bool:
+    async def _is_public(self, entry: Known) -> bool:
         item, within = entry.items[0]
+        await self._node.database.require_current(partition_of(item))
         with self._node.database.read() as rows:
             post = None if entry.kind == MESSAGE else POSTS.get(rows, PostKey(within or item))
-        return post is not None and audience_of(post) == EVERYONE
+            kept = comment_audience(rows, within, item) if post and within else EVERYONE
+        return post is not None and audience_of(post) == kept == EVERYONE
 
     # --- objects ---------------------------------------------------------------------------------------
     async def _own_object(self, incoming: Incoming) -> Json:
