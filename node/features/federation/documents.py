@@ -22,7 +22,7 @@ from node.features.posts.switch_rows import switches_of
 from node.features.posts.warning_rows import split_caption
 from node.runtime.node import Node
 from node.social import media
-from node.social.audiences import EVERYONE, FOLLOWERS, audience_of, narrowest
+from node.social.audiences import COMMENT_AUDIENCES, EVERYONE, FOLLOWERS, audience_of, narrowest
 from node.social.conversation_rows import CONVERSATIONS, MESSAGES_SENT, ConversationKey, MessageKey
 from node.social.feature_levels import Level
 from node.social.hashtags import Hashtag, find_hashtags
@@ -228,6 +228,8 @@ class Documents:
             if reach == EVERYONE
             else (post.author, *_followers_among(rows, post.author, text.addressed))
         )
+        if remote and kept and links and _wrote_for_followers(rows, of.post, links.answered, comment_id):
+            readers = (*readers, links.answered)
         addressed = tuple(
             user for user in text.addressed if user in readers and find_post(rows, of.post, user)
         )
@@ -402,6 +404,17 @@ class Documents:
         """Return an active account that has an id on other servers."""
         account = USERS.get(self._rows, UserKey(user)) if user else None
         return account if account and account.state == "active" and self.actor_id(user) else None
+
+
+def _wrote_for_followers(rows: Reader, post_id: int, user: int, before: int) -> bool:
+    """Return whether a remote user has an earlier comment for followers below the post. That stands in for a
+    follow between two other servers, which this site does not know."""
+    if not user or remote_account(rows, user) is None:
+        return False
+    return any(
+        key.comment < before and kept.writer == user and kept.audience == FOLLOWERS
+        for key, kept in COMMENT_AUDIENCES.scan(rows, post_id)
+    )
 
 
 def _followers_among(rows: Reader, author: int, users: Iterable[int]) -> set[int]:

@@ -58,7 +58,7 @@ from node.social.mentions import MENTIONS_MAX
 from node.social.newcomers import COMMENTS
 from node.social.records import COMMENT_POSTS, FOLLOW_REQUESTS, POSTS
 from node.social.validation import DAY_MS, is_blank
-from node.social.visibility import audiences
+from node.social.visibility import audiences, withheld_comments
 from storage.ids import partition_of
 
 # Older posts are only shown in the grid. A delivery may be days late; a fetched post was not meant for feeds.
@@ -181,7 +181,8 @@ class Notes:
         if note.in_reply_to:
             parent = await self._parent(note, budget, parents if is_wanted or named else 0)
             is_stored = entry is not None and entry.kind == COMMENT
-            if parent.post and await self._is_comment(note, parent.post, () if is_stored else named):
+            has_place = parent.post and (is_stored or not await self._is_unverifiable(parent, author))
+            if has_place and await self._is_comment(note, parent.post, () if is_stored else named):
                 return await self._store_comment(note, author, parent, named, is_new=is_new)
         elif (
             note.files
@@ -207,6 +208,16 @@ class Notes:
     @property
     def _can_restrict_comments(self) -> bool:
         return self._node.database.level >= Level.PHOTO_APPROVALS
+
+    async def _is_unverifiable(self, parent: Resolved, author: Remote) -> bool:
+        """Return whether only another server knows if the author may read the answered comment. This site
+        does not know the remote followers of a remote account."""
+        if not parent.comment:
+            return False
+        await self._node.database.require_current(partition_of(parent.post))
+        with self._node.database.read() as rows:
+            is_remote = remote_object(rows, parent.post) is not None
+            return is_remote and bool(withheld_comments(rows, parent.post, [parent.comment], author.user))
 
     async def _is_comment(self, note: RemoteNote, post_id: int, named: tuple[int, ...]) -> bool:
         """A reply for its author's own followers, or for single people, must not become a comment. Nor does

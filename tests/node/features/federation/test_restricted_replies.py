@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.node.features.comments.test_audiences import audiences_of, set_audience
-from tests.node.features.federation.peers import actor_of, federating, note_of
+from tests.node.features.comments.test_audiences import audiences_of, say, set_audience
+from tests.node.features.federation.peers import PUBLIC, actor_of, federating, note_of, now
 from tests.node.features.federation.test_delivery import followed
 
 pytestmark = pytest.mark.slow
@@ -23,3 +23,30 @@ async def test_a_third_server_cannot_delete_a_restricted_comment(tmp_path):
             await tom.post(node, sam.activity("Delete", note["id"]))
         await node.settled()
         assert await audiences_of(ada, post) == ["followers"]
+
+
+async def test_third_servers_converse_below_an_opened_remote_post(tmp_path):
+    async with federating(tmp_path, peers=2) as (node, peer, other):
+        ada, sam, tom, uma = (
+            await node.sign_up("ada"),
+            peer.actor("sam"),
+            other.actor("tom"),
+            other.actor("uma"),
+        )
+        await sam.followed_by(ada)
+        note = sam.photo_note(to=[sam.followers], cc=[])
+        await sam.send(node, "Create", note)
+        [post] = await ada.feed()
+        await say(ada, post, "Question")
+        question = (await peer.received("Create"))["object"]["id"]
+        await sam.send(node, "Update", {**note, "to": [PUBLIC], "updated": now(1)})
+        restricted = {"to": [sam.followers], "cc": [actor_of(node, ada)]}
+        await tom.send(node, "Create", tom.note(inReplyTo=question, **restricted))
+        await uma.send(node, "Create", uma.note(inReplyTo=question, cc=[actor_of(node, ada)]))
+        assert len((await ada.call("GET", "/v1/conversations?requests=true"))["conversations"]) == 2
+
+        await tom.send(node, "Create", tom.note(inReplyTo=note["id"], **restricted))
+        comment, _ = (await ada.call("GET", f"/v1/posts/{post['id']}/comments"))["comments"]
+        await say(ada, post, f"Not for @{uma.handle}", reply_to=comment["id"])
+        answer = await other.received("Create")
+        assert {*answer["to"], *answer["cc"]} == {sam.followers, sam.id, tom.id}
