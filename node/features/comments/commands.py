@@ -9,7 +9,12 @@ import msgspec
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
 from node.features.accounts.mention_rows import bind_mentions
-from node.features.posts.comment_commands import COMMENT_MAX, require_open_comments
+from node.features.posts.comment_commands import (
+    COMMENT_MAX,
+    keep_audience,
+    new_audience,
+    require_open_comments,
+)
 from node.features.posts.comment_mark_rows import (
     COMMENT_LIKES,
     COMMENT_LIKES_GIVEN,
@@ -22,6 +27,7 @@ from node.features.posts.comment_mark_rows import (
 )
 from node.features.posts.switch_rows import put_switches, switches_of
 from node.social import changes, legal_copies, mentions, stored_notifications
+from node.social.audiences import EVERYONE
 from node.social.findings import COMMENT, Review, report
 from node.social.hiding import REVIEW
 from node.social.keys import CommentKey, CommentPostKey, CountsKey, HeldCommentKey, PostKey
@@ -122,6 +128,7 @@ def edit_comment(apply: Apply, command: EditComment) -> Edited:
     after = replace(before, text=command.text)
     if after == before:
         return Edited(post_id, after)
+    keep_audience(apply, post_id, comment_id, author, new_audience(apply, post_id, post, EVERYONE))
     legal_copies.keep_comment(apply, post_id, post.author, comment_id, before, CHANGED)
     bind_mentions(apply, comment_id, before.text, after.text)
     key = CommentMarksKey(post_id, comment_id)

@@ -104,6 +104,19 @@ def test_reviews_edits_and_replies_keep_the_audience(network, ann, bob, cat, pos
     assert told(network, cat) == told(network, dan) == [] and "reply" in told(network, bob)
 
 
+@pytest.mark.parametrize(
+    ("level", "text", "public"), [(FEATURE_LEVEL, "Secret", 0), (FEATURE_LEVEL, "Nice", 1), (10, "Secret", 1)]
+)
+def test_a_changed_text_keeps_the_present_audience(network, bob, post, level, text, public):
+    network.level = level
+    show_to(network, post, EVERYONE)
+    comment = write(network, bob, post)
+    show_to(network, post, FOLLOWERS)
+    network.run(post, EditComment(bob, comment, text, None, ()))
+    show_to(network, post, EVERYONE)
+    assert seen(network, post, NOBODY, bob) == [public, 1]
+
+
 def test_withheld_replies_take_no_place_in_a_thread(network, bob, post):
     show_to(network, post, EVERYONE)
     first = write(network, bob, post)
