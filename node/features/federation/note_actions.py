@@ -21,6 +21,7 @@ from node.features.federation.client import SERVERS_MAX, Budget, Client, Unreach
 from node.features.federation.object_commands import (
     ITEMS_MAX,
     DeleteObject,
+    NarrowComment,
     StoreComment,
     StoreMessage,
     StorePost,
@@ -49,7 +50,7 @@ from node.runtime.problems import Problem
 from node.runtime.rate_limits import Limit, refused
 from node.runtime.remote_lookup import Resolved
 from node.social import people
-from node.social.audiences import EVERYONE, FOLLOWERS, audience_of
+from node.social.audiences import EVERYONE, FOLLOWERS, ME, audience_of
 from node.social.conversation_rows import TEXT_MAX
 from node.social.feature_levels import Level
 from node.social.hashtags import hashtags
@@ -174,6 +175,8 @@ class Notes:
             if before is not None and before.updated_ms < note.updated_ms:
                 await self.forget(note.id, author.user)
             return Resolved()
+        if entry is not None and entry.kind == COMMENT and not note.is_public and self._can_restrict_comments:
+            await self._narrow_comment(note, author, *entry.items[0])
         if self._client.rule_for(note.id).rejects_media:
             note = note._replace(files=())
         named = await self.local_users((*note.mentions, *note.audience))
@@ -283,6 +286,20 @@ class Notes:
         audience = FOLLOWERS if self._can_restrict_comments and not note.is_public else EVERYONE
         command = StoreComment(origin, text, parent.comment, named, note.published_ms, review, audience)
         return Resolved(post=parent.post, comment=await self._execute(partition_of(parent.post), command))
+
+    async def _narrow_comment(self, note: RemoteNote, author: Remote, comment_id: int, post_id: int) -> None:
+        """Restrict a stored comment to the followers of the post's author. If the note does not address
+        them, only that author still sees the earlier text."""
+        database, partition = self._node.database, partition_of(post_id)
+        await database.require_current(partition)
+        with database.read() as rows:
+            post = POSTS.get(rows, PostKey(post_id))
+            if post is None:
+                return
+            remote = remote_account(rows, post.author)
+        followers = remote.followers if remote else self._addresses.followers(post.author)
+        audience = FOLLOWERS if followers in note.audience else ME
+        await database.do(partition, NarrowComment(comment_id, author.user, note.updated_ms, audience))
 
     async def _store_messages(self, note: RemoteNote, author: Remote, named: tuple[int, ...]) -> None:
         text = _with_links(note, TEXT_MAX)

@@ -35,10 +35,10 @@ from node.features.posts.switch_rows import Switches, put_switches
 from node.social.audiences import EVERYONE, checked_audience
 from node.social.conversation_rows import MESSAGES_SENT, MessageKey
 from node.social.findings import Review
-from node.social.keys import CommentKey, ImportKey, PostKey, RemoteObjectKey
+from node.social.keys import CommentKey, CommentPostKey, ImportKey, PostKey, RemoteObjectKey
 from node.social.media import check_text, replace
 from node.social.publication import NO_POST_MORE, PENDING
-from node.social.records import COMMENTS, IMPORTS, POSTS, Post, PostMore, PostOf
+from node.social.records import COMMENT_POSTS, COMMENTS, IMPORTS, POSTS, Post, PostMore, PostOf
 from node.social.state_machine import encode
 from storage.ids import partition_of
 
@@ -72,6 +72,16 @@ class StoreComment(msgspec.Struct, array_like=True, frozen=True, tag=1971):
     created_ms: int
     review: Review | None
     audience: str = EVERYONE  # as in `AddComment`; an update can narrow it
+
+
+class NarrowComment(msgspec.Struct, array_like=True, frozen=True, tag=2254):
+    """Sent to the comment's partition before an update's text, whose refusal must not keep the comment
+    public. Has no effect unless the update is a later version by the comment's author."""
+
+    comment: int
+    author: int
+    updated_ms: int
+    audience: str
 
 
 class StoreMessage(msgspec.Struct, array_like=True, frozen=True, tag=1972):
@@ -163,6 +173,13 @@ def store_comment(apply: Apply, command: StoreComment) -> int:
     if (comment := COMMENTS.get(apply, key)) and 0 < command.created_ms < apply.now:
         COMMENTS.put(apply, key, replace(comment, created_ms=command.created_ms))
     return _register(apply, added.comment, origin, origin.mark.digest)
+
+
+def narrow_comment(apply: Apply, command: NarrowComment) -> None:
+    comment_id, audience = command.comment, checked_audience(command.audience)
+    of, origin = COMMENT_POSTS.get(apply, CommentPostKey(comment_id)), remote_object(apply, comment_id)
+    if of and origin and origin.author == command.author and origin.updated_ms < command.updated_ms:
+        comments.keep_audience(apply, of.post, comment_id, origin.author, audience)
 
 
 def store_message(apply: Apply, command: StoreMessage) -> int:
@@ -261,6 +278,7 @@ _Functions = dict[type, Callable[..., Any]]
 COMMANDS: Final[_Functions] = {
     StorePost: store_post,
     StoreComment: store_comment,
+    NarrowComment: narrow_comment,
     StoreMessage: store_message,
     Remember: remember,
     DeleteObject: delete_object,
