@@ -33,6 +33,7 @@ from node.features.imports import linked_post_commands as linked_posts
 from node.features.mail.queue_commands import QueueMail
 from node.features.messages.commands import DeleteMessage, OpenConversation, SendMessage, Sent, SetMessaging
 from node.features.messages.group_commands import CreateGroup, RemoveMember
+from node.features.messages.mark_commands import MarkMessage
 from node.features.moderation.message_report_commands import ReportMessage
 from node.features.moderation.removal_commands import RemovePost
 from node.features.moderation.report_commands import MakeReport
@@ -115,7 +116,7 @@ def create_every_kind_of_row(network, user, other):
         post = network.post(author, "#sun")
         network.run(post, likes.Like(viewer, post))
         network.run(post, likes.Like(author, post))
-        network.run(post, comments.AddComment(viewer, post, "well seen"))
+        network.run(post, comments.AddComment(viewer, post, "well seen", audience="followers"))
         network.run(post, comments.AddComment(author, post, "thanks"))
     answered = network.run(post, comments.AddComment(user, post, "@other", None, 0, (other,)), comments.Added)
     network.run(post, comments.AddComment(user, post, "again", None, answered.comment), comments.Added)
@@ -229,6 +230,7 @@ def write_messages(network, user, other):
     network.settle()
     sent = network.run(conversation, SendMessage(user, conversation, "Hello", (photo,)), Sent)
     network.run(conversation, SendMessage(other, conversation, "Hello, too"), Sent)
+    network.run(conversation, MarkMessage(other, conversation, sent.message, True, True))
     network.run(conversation, DeleteMessage(other, conversation, sent.message, False))
     network.run(user, SetMessaging(user, True))
     network.run(other, ReportMessage(other, conversation, sent.message, "spam", ""))
@@ -370,7 +372,9 @@ def test_a_deleted_post_leaves_no_row_that_names_it():
     post = share_with_guests(network, ada)
     for user in (ada, ben):
         network.run(post, likes.Like(user, post))
-        made = network.run(post, comments.AddComment(user, post, "well seen"), comments.Added).comment
+        made = network.run(
+            post, comments.AddComment(user, post, "well seen", audience="followers"), comments.Added
+        ).comment
     network.run(post, comments.AddComment(ben, post, "so did I", None, made, (ada,)), comments.Added)
     network.run(
         post, EditPost(ada, post, "@ben", (), None, (), None, Choices(mentions=(ben,), is_covered=True))
