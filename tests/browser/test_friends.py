@@ -104,13 +104,13 @@ def test_two_people_become_friends_at_two_nodes(visit, nodes, service):
         ada.click(".say button.button")
         expect(ada.locator(".message.own")).to_contain_text("Hello Bob!", timeout=LATER_MS)
         expect(bob.locator("[data-place=messages] .asking")).to_contain_text("1", timeout=LATER_MS)
+        devices[1].wait_for(lambda message: "Hello Bob!" in str(message))  # a read message is not pushed
         bob.goto(f"{two.url}/messages")
         bob.locator(".talk-entry a").first.tap()
         expect(bob.locator(".message").first).to_contain_text("Hello Bob!")
         bob.fill("#say", "Hello Ada!")
         bob.click(".say button.button")
         expect(ada.locator(".message").last).to_contain_text("Hello Ada!", timeout=LATER_MS)
-        devices[1].wait_for(lambda message: "Hello Bob!" in str(message))
 
         post_story(ada, one.url, 1)
         post_story(bob, two.url, 2)

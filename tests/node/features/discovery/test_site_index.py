@@ -7,6 +7,7 @@ from node.features.discovery import feature, search, tag_posts
 from node.features.discovery.index import DiscoveryIndex
 from node.features.discovery.scope import Scope
 from node.features.discovery.trend_watch import TrendWatch
+from node.social import media
 from tests.node.cluster_fixture import apply_layout, rows_moved, running_cluster
 from tests.node.features.discovery.test_search import until
 from tests.node.node_fixture import PARTITIONS, picture
@@ -64,6 +65,7 @@ async def test_partial_nodes_answer_as_before(tmp_path, monkeypatch):
     for module, name in ((search, "POPULAR_MAX"), (tag_posts, "MOST_LIKED_OF"), (tag_posts, "RELATED_POSTS")):
         monkeypatch.setattr(module, name, 4)
     monkeypatch.setattr(search, "CANDIDATES_MAX", 5)
+    monkeypatch.setattr(media, "SIGNED_STEP_S", 1 << 40)  # signed URLs would change at each quarter hour
     nodes, install = [], feature.install
     monkeypatch.setattr(feature, "install", lambda app: (nodes.append(app.node), install(app)))
     async with running_cluster(tmp_path, "abc") as members:
