@@ -72,7 +72,7 @@ def familiar_followers(rows: Reader, viewer: int, users: Sequence[int]) -> dict[
 
 
 def reported_as(rows: Reader, viewer: int, subject: int) -> str:
-    """Return the category of the viewer's report of something; empty if there is none."""
+    """Return the category of the viewer's report of the subject; empty without a report."""
     report = REPORTS.get(rows, ReportKey(viewer, subject))
     return report.category if report else ""
 

@@ -11,7 +11,7 @@ from node.features.comments.actions import edit_comment
 from node.features.mastodon.entities import Status
 from node.features.mastodon.rendering import Rendering
 from node.features.mastodon.routes import not_offered
-from node.features.mastodon.status_ids import Target, current_target
+from node.features.mastodon.status_ids import Target
 from node.features.media import actions as media_actions
 from node.features.media.edit_commands import own_medium
 from node.features.messages import actions as messages
@@ -151,7 +151,7 @@ def _narrowest(posts: list[Retracted]) -> Choices:
         return Choices()
     licenses = {post.license or ALL_RIGHTS_RESERVED for post in posts}
     return Choices(
-        audience=max((post.audience for post in posts), key=audiences.AUDIENCES.index),
+        audience=audiences.narrowest(*(post.audience for post in posts)),
         stays_local=any(post.stays_local for post in posts),
         license=licenses.pop() if len(licenses) == 1 else ALL_RIGHTS_RESERVED,
         shows=tuple(fact for fact in FACTS if all(fact in post.shows for post in posts)),
@@ -189,20 +189,12 @@ async def publish(caller: Caller, new: NewStatus) -> int:
     return created.post
 
 
-async def answered_message(caller: Caller, new: NewStatus) -> Located | None:
-    """Return the message to which a new status replies; None if it replies to something else, or nothing."""
-    if not new.in_reply_to_id:
-        return None
-    target = await current_target(caller.node, checked_id("in_reply_to_id", new.in_reply_to_id), caller.user)
-    if target.direct and new.visibility not in ("", "direct"):
-        raise not_offered("A reply to a direct message must be a direct message.")
-    return target.direct
-
-
 async def send_direct(caller: Caller, new: NewStatus, answered: Located | None) -> tuple[int, int]:
     """Send a message to the people whom the text mentions. A reply stays in its conversation, unless it
     mentions only some of the members. Returns the ids of the conversation and of the message."""
     node, content = caller.node, messages.Content(new.text, tuple(new.media()))
+    if new.visibility not in ("", "direct"):
+        raise not_offered("A reply to a direct message must be a direct message.")
     if new.scheduled_at:
         raise not_offered("A direct message cannot be scheduled.")
     if new.sensitive and content.photos:

@@ -20,7 +20,7 @@ from node.features.feeds.repost_commands import may_repost, reposts_of
 from node.features.mastodon.account_rendering import AccountRendering
 from node.features.mastodon.attachments import attachment
 from node.features.mastodon.entities import Attachment, Status, Visibility
-from node.features.mastodon.status_ids import Target, find_target, status_id_of
+from node.features.mastodon.status_ids import Target, status_id_of
 from node.features.pins.commands import PINS, PinsKey
 from node.features.posts.comment_mark_rows import (
     COMMENT_LIKES_GIVEN,
@@ -95,11 +95,6 @@ class Rendering(AccountRendering):
         self._posts: dict[int, Post | None] = {}
 
     # --- statuses --------------------------------------------------------------------------------------
-    def status(self, status_id: int) -> Raw | None:
-        """Return a post, a comment or a repost by the id that apps know."""
-        target = find_target(self.node, self.rows, status_id, self.viewer)
-        return None if target is None else self.target(target)
-
     def target(self, target: Target) -> Raw | None:
         if target.comment:
             return self.comment(target.post, target.comment)

@@ -6,10 +6,9 @@ from node.features.mastodon.entities import Status
 from node.features.mastodon.posting import NO_REPLY_MEDIA, NewStatus
 from node.features.mastodon.rendering import Rendering
 from node.features.mastodon.routes import not_offered
-from node.features.mastodon.status_ids import current_target, no_status
+from node.features.mastodon.status_ids import Target
 from node.features.posts import actions, preference_commands
 from node.features.posts.switch_rows import switches_of
-from node.http.problems import checked_id
 from node.runtime.caller import Caller
 from node.runtime.site_settings import OFF
 from node.social.audiences import EVERYONE
@@ -29,17 +28,13 @@ NOT_UPGRADED: Final = (
 )
 
 
-async def reply(caller: Caller, new: NewStatus, base: str) -> Status:
+async def reply(caller: Caller, new: NewStatus, target: Target, base: str) -> Status:
     """Create a comment, for the audience of the status that it answers. Like an unlisted reply, it is in no
     timeline."""
     node = caller.node
     if new.media() or new.scheduled_at:
         raise not_offered("Replies cannot be scheduled." if new.scheduled_at else NO_REPLY_MEDIA)
-    status_id = checked_id("in_reply_to_id", new.in_reply_to_id)
-    target = await current_target(node, status_id, caller.user)
     with node.database.read() as rows:
-        if Rendering(node, rows, caller.user, base).target(target) is None:
-            raise no_status(status_id)
         if (
             new.local_only
             and node.site.view().federation != OFF

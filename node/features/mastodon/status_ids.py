@@ -34,7 +34,7 @@ INDEXED_MAX: Final = 8  # imported posts may have the same place in the index
 
 
 class Target(NamedTuple):
-    """What an id names. Nothing has checked yet who may see the post."""
+    """The post, comment, repost or message behind an id. The caller checks who may see the post."""
 
     post: int
     comment: int = 0

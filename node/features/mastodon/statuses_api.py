@@ -28,6 +28,7 @@ from node.features.saved.reads import saved_of
 from node.features.saved.rows import EVERYTHING
 from node.http.callers import caller_of
 from node.http.idempotency import IdempotencyKeys
+from node.http.problems import checked_id
 from node.http.remote_opening import fill, may_fetch
 from node.http.request import Request, Response, render
 from node.runtime.caller import Caller
@@ -218,13 +219,15 @@ async def create(
         raise not_offered("This site has no quotes. Put the link into your text instead.")
     async with idempotency.once(request, parameters.fingerprint()) as retry:
         caller, base = caller_of(node, request, retry), base_of(node, request)
-        answered = await posting.answered_message(caller, parameters)
-        if answered or parameters.visibility == "direct":
-            return await _written_message(
-                caller, request, *await posting.send_direct(caller, parameters, answered)
-            )
+        answered = None
         if parameters.in_reply_to_id:
-            return render(await replies.reply(caller, parameters, base))
+            answered = await _target(caller, request, checked_id("in_reply_to_id", parameters.in_reply_to_id))
+        message = answered.direct if answered else None
+        if message or parameters.visibility == "direct":
+            sent = await posting.send_direct(caller, parameters, message)
+            return await _written_message(caller, request, *sent)
+        if answered:
+            return render(await replies.reply(caller, parameters, answered, base))
         post_id = await posting.publish(caller, parameters)
     with node.database.read() as rows:
         planned = scheduled_status(rendering_for(node, rows, request), post_id)

@@ -222,6 +222,7 @@ async def test_only_the_pages_of_an_apps_sign_in_keep_their_opener(node):
         assert not [page.url.path for page in pages if policy in page.headers]
         for path in ("/", "/sign-in", "/settings/apps", f"/settings?{back}"):
             assert (await popup.get(path)).headers[policy] == "same-origin"
+        assert (await popup.http.get("/sign-in/new-password/ended")).headers[policy] == "same-origin"
 
 
 @pytest.mark.slow
