@@ -4,6 +4,7 @@ with."""
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
+from importlib.metadata import version
 from typing import Final
 from urllib.parse import quote, urldefrag, urljoin
 
@@ -37,6 +38,7 @@ AT_ONCE: Final = 4  # requests to one registered domain, so that a slow one dela
 WAITING_MAX: Final = 64  # for one of those
 FETCHES_PER_MINUTE: Final = 3000  # from one registered domain
 SERVERS_MAX: Final = 10_000  # for which a limit keeps a count
+_VERSION: Final = version("heliograph")
 _TEMPORARY: Final = (408, 425, 429)
 
 
@@ -57,6 +59,11 @@ class Budget:
     """The requests that one activity or one lookup may still cause."""
 
     fetches: int = FETCHES_PER_ACTIVITY
+
+
+def user_agent(node: Node) -> str:
+    """Return the name of this program and site, by which the operators of other servers recognise it."""
+    return f"Heliograph/{_VERSION} (+{node.site.view().federation_url})"
 
 
 class Client:

@@ -1,4 +1,4 @@
-"""Our actors, posts, comments and messages as ActivityStreams documents.
+"""Our posts, comments and messages as ActivityStreams documents.
 
 Each method returns None for what must not leave the site. Who may read a restricted note follows from its
 `reach`, which the caller checks.
@@ -6,16 +6,16 @@ Each method returns None for what must not leave the site. Who may read a restri
 
 from collections.abc import Iterable
 from html import escape
-from itertools import chain, islice, repeat
+from itertools import chain, islice
 from typing import Any, Final, NamedTuple
 from urllib.parse import quote
 
 from node.features.accounts import mention_reads
 from node.features.federation import policy
 from node.features.federation.addresses import PUBLIC
-from node.features.federation.rows import SITE_ACTOR, generation, local_actor, remote_account, remote_object
-from node.features.mastodon.attachments import NO_POST, attachment
-from node.features.posts.choices import LICENSES
+from node.features.federation.media.attachments import Attachments
+from node.features.federation.rows import generation, remote_account, remote_object
+from node.features.mastodon.attachments import NO_POST
 from node.features.posts.comment_mark_rows import COMMENT_MARKS, NO_MARKS, CommentMarksKey
 from node.features.posts.reposter_rows import reposters_of
 from node.features.posts.switch_rows import switches_of
@@ -30,13 +30,10 @@ from node.social.keys import CommentKey, CommentPostKey, FollowerKey, PostKey, U
 from node.social.mentions import COMMENT_LINKS, MENTIONS_MAX, CommentLinksKey
 from node.social.people import rfc3339
 from node.social.publication import is_imported
-from node.social.records import COMMENT_POSTS, COMMENTS, POSTS, USERS, Post, PostMedia, ShownMore, User
+from node.social.records import COMMENT_POSTS, COMMENTS, POSTS, USERS, User
 from node.social.records import FOLLOWERS as FOLLOWER_EDGES
 from node.social.text_links import Address, Mention, find_links
 from node.social.visibility import (
-    NOBODY,
-    SERVERS,
-    allows_indexing,
     comment_audience,
     find_post,
     is_gone,
@@ -48,8 +45,6 @@ from storage.rows import Reader
 Json = dict[str, Any]
 
 DIRECT: Final = "direct"  # a reach, besides EVERYONE and FOLLOWERS
-SHOWN_EVERYWHERE: Final = 4  # attachments; Mastodon drops the others without a hint
-ALT_BYTES_MAX: Final = 40_000  # of a post; Misskey refuses activities over 64 KiB
 EARLIER_MESSAGES_READ: Final = 20
 CONTEXT: Final = [
     "https://www.w3.org/ns/activitystreams",
@@ -59,16 +54,12 @@ CONTEXT: Final = [
         "schema": "http://schema.org#",
         **{term: f"as:{term}" for term in ("Hashtag", "sensitive", "manuallyApprovesFollowers")},
         **{term: {"@id": f"as:{term}", "@type": "@id"} for term in ("alsoKnownAs", "movedTo")},
-        **{term: f"toot:{term}" for term in ("blurhash", "discoverable", "indexable")},
+        **{term: f"toot:{term}" for term in ("blurhash", "discoverable", "indexable", "suspended")},
         **{term: f"schema:{term}" for term in ("PropertyValue", "value", "exifData", "license")},
         "focalPoint": {"@id": "toot:focalPoint", "@container": "@list"},
         "commentsEnabled": "http://pixelfed.org/ns#commentsEnabled",
     },
 ]
-_EXIF: Final = {  # FEP-ee3a
-    "camera": "Model", "lens": "LensModel", "aperture": "FNumber", "shutter_speed": "ExposureTime",
-    "iso": "PhotographicSensitivity", "taken": "DateTime",
-}  # fmt: skip
 
 
 class Note(NamedTuple):
@@ -93,48 +84,12 @@ class Documents:
         self._rows = rows
         self.site = node.site.view()
         self.addresses = policy.addresses_of(self.site)
+        self._attachments = Attachments(node, self.addresses.base)
 
     # --- actors ----------------------------------------------------------------------------------------
-    def actor(self, user: int, public_key: str) -> Json | None:
-        account = policy.federating(self._rows, self.site, user)
-        if account is None:
-            return None
-        url, own, is_closed = (
-            self.addresses.actor(user),
-            local_actor(self._rows, user),
-            policy.approves_followers(self.site, account),
-        )
+    def bio(self, user: int, account: User) -> str:
         unlinked = mention_reads.in_description(self._rows, self._node.find_user, user, account.bio)
-        document = {
-            **self.key_of(user, account.username, public_key),
-            "name": account.display_name or account.username,
-            "summary": self._text(account.bio, unlinked).html,
-            "url": f"{self.addresses.base}/@{account.username}",
-            "followers": self.addresses.followers(user),
-            "following": f"{url}/following",
-            "manuallyApprovesFollowers": is_closed,
-            "discoverable": not is_closed,
-            "indexable": self.site.is_indexed and allows_indexing(self._rows, user),
-            "published": rfc3339(account.created_ms),
-            "alsoKnownAs": list(own.aliases),
-        }
-        if account.avatar:
-            icon = f"{self.addresses.base}/media/{account.avatar.jpeg.hex()}.jpeg"
-            document["icon"] = {"type": "Image", "mediaType": "image/jpeg", "url": icon}
-        return {**document, "movedTo": own.moved_to} if own.moved_to else document
-
-    def key_of(self, user: int, name: str, public_key: str) -> Json:
-        """Return as much of an actor as is needed to verify its signatures."""
-        url = self.addresses.actor(user)
-        return {
-            "id": url,
-            "type": "Application" if user == SITE_ACTOR else "Person",
-            "preferredUsername": name,
-            "inbox": f"{url}/inbox",
-            "outbox": f"{url}/outbox",
-            "endpoints": {"sharedInbox": self.addresses.shared_inbox},
-            "publicKey": {"id": self.addresses.key(user), "owner": url, "publicKeyPem": public_key},
-        }
+        return self._text(account.bio, unlinked).html
 
     def actor_id(self, user: int) -> str:
         """Return the id of a remote or a federating account; empty for all others."""
@@ -161,9 +116,7 @@ class Documents:
         warning, caption = split_caption(rows, post_id, post)
         unlinked = mention_reads.in_caption(rows, self._node.find_user, post_id, post)
         text, url = self._text(caption, unlinked), self.post_id(post_id)
-        html = text.html
-        if len(post.media) > SHOWN_EVERYWHERE and reach == EVERYONE:
-            html += f'<p><a href="{self.addresses.base}/p/{post_id}">All {len(post.media)} photos</a></p>'
+        attached = self._attachments.of_post(post_id, post, is_public=reach == EVERYONE)
         # Only those who may see the post here get it because of a mention.
         addressed = tuple(
             user
@@ -173,17 +126,13 @@ class Documents:
         )
         published_ms = post.created_ms if is_imported(post) else time_of(post.published)
         json = {
-            **self._note(url, post.author, html, published_ms, post.edited_ms),
+            **self._note(url, post.author, text.html + attached.html, published_ms, post.edited_ms),
             **self._audience(reach, self.addresses.followers(post.author), addressed),
             "summary": warning or None,
             "sensitive": bool(post.more and post.more.sensitive),
             "tag": self._only(text.tags, text.addressed, addressed),
-            "attachment": self._attachments(post_id, post, NOBODY if reach == EVERYONE else SERVERS),
-            "replies": {
-                "id": f"{self.addresses.post(post_id)}/replies",
-                "type": "Collection",
-                "first": f"{self.addresses.post(post_id)}/replies?after=0",
-            },
+            "attachment": attached.files,
+            "replies": _replies(f"{self.addresses.post(post_id)}/replies"),
             "likes": {"type": "Collection", "totalItems": post.likes},
             "shares": {"type": "Collection", "totalItems": reposters_of(rows, post_id).count},
             "commentsEnabled": not switches_of(rows, post_id).comments_off,
@@ -266,23 +215,22 @@ class Documents:
         # The sender's URLs outlast a retracted message, but older nodes serve no others.
         can_retract = self._node.database.level >= Level.PHOTO_APPROVALS
         place, reader = (message_id, others[0]) if can_retract else (NO_POST, sender)
+        attached = self._attachments.of_message(place, reader, photos)
         earlier = MESSAGES_SENT.scan(rows, conversation_id, beyond=MessageKey(conversation_id, message_id))
         origins = (remote_object(rows, key.message) for key, _ in islice(earlier, EARLIER_MESSAGES_READ))
         json = {
             **self._note(
-                self.addresses.message(conversation_id, message_id), sender, text.html, time_of(message_id), 0
+                self.addresses.message(conversation_id, message_id),
+                sender,
+                text.html + attached.html,
+                time_of(message_id),
+                0,
             ),
             "to": [self.actor_id(other) for other in others],
             "cc": [],
             "inReplyTo": next((origin.url for origin in origins if origin), None),
             "tag": [tag for tag in text.tags if tag["href"] in map(self.actor_id, others)],
-            "attachment": [
-                self._attachment(
-                    place, reader, media.embedded(photo, medium, medium.alt), media.shown_more(medium)
-                )
-                for photo, medium in photos
-                if medium is not None and medium.variants
-            ],
+            "attachment": attached.files,
         }
         return Note(json, sender, DIRECT, 0, others)
 
@@ -322,43 +270,6 @@ class Documents:
         """Leave out the tags of people who may not read the note, because a `Mention` lets them."""
         others = {self.actor_id(user) for user in mentioned if user not in addressed}
         return [tag for tag in tags if tag["href"] not in others]
-
-    # --- attachments -----------------------------------------------------------------------------------
-    def _attachments(self, post_id: int, post: Post, reader: int) -> list[Json]:
-        shown = chain(post.more.media if post.more else (), repeat(ShownMore()))
-        files = [
-            self._attachment(post_id, reader, entry, more)
-            for entry, more in zip(post.media, shown, strict=False)
-        ]
-        for file in files:
-            if sum(len(entry.alt.encode()) for entry in post.media) > ALT_BYTES_MAX and file["name"]:
-                file["name"] = file["name"].encode()[: ALT_BYTES_MAX // len(files)].decode(errors="ignore")
-            if post.more and post.more.license:
-                file["license"] = LICENSES[post.more.license][0]
-        return files
-
-    def _attachment(self, post_id: int, reader: int, entry: PostMedia, more: ShownMore) -> Json:
-        """The URLs are those of apps: they never expire, and each request checks the post again."""
-        file = attachment(self._node.signer, self.addresses.base, post_id, reader, entry, more)
-        size, focus = file.meta.original, file.meta.focus
-        json: Json = {
-            "type": "Document",
-            "mediaType": "image/jpeg" if file.type == "image" else "video/mp4",
-            "url": file.url,
-            "name": file.description,
-            "blurhash": file.blurhash,
-            **({"width": size.width, "height": size.height} if size else {}),
-            **({"focalPoint": [focus.x, focus.y]} if focus else {}),
-        }
-        if file.type != "image":
-            json["icon"] = {"type": "Image", "mediaType": "image/jpeg", "url": file.preview_url}
-            json["duration"] = f"PT{more.video.duration_ms / 1000 if more.video else 0:.3f}S"
-        if more.facts:
-            facts = ((name, getattr(more.facts, field)) for field, name in _EXIF.items())
-            json["exifData"] = [
-                {"type": "PropertyValue", "name": name, "value": str(value)} for name, value in facts if value
-            ]
-        return json
 
     # --- texts -----------------------------------------------------------------------------------------
     def _text(self, text: str, unlinked: tuple[str, ...], answered: Iterable[int] = ()) -> _Text:
@@ -404,6 +315,12 @@ class Documents:
         """Return an active account that has an id on other servers."""
         account = USERS.get(self._rows, UserKey(user)) if user else None
         return account if account and account.state == "active" and self.actor_id(user) else None
+
+
+def _replies(url: str) -> Json:
+    """GoToSocial reads a collection only if its first page is embedded. `serving.py` fills that page."""
+    first = {"id": f"{url}#first", "type": "CollectionPage", "partOf": url, "next": f"{url}?after=0"}
+    return {"id": url, "type": "Collection", "first": {**first, "items": []}}
 
 
 def _wrote_for_followers(rows: Reader, post_id: int, user: int, before: int) -> bool:

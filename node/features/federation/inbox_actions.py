@@ -154,7 +154,8 @@ class Inbox:
             elif handler := next(
                 (self._handlers[kind] for kind in sorted(kinds) if kind in self._handlers), None
             ):
-                if not sender.is_active and not kinds & {"Delete", "Undo"}:
+                is_profile = "Update" in kinds and parsing.id_of(activity.get("object")) == actor
+                if not (sender.is_active or is_profile or kinds & {"Delete", "Undo"}):
                     raise Malformed("the account is suspended here")
                 await handler(Incoming(activity, sender, self._actors.caller(sender), budget))
         except (Malformed, Refused, Problem, Unreachable) as error:
@@ -345,7 +346,7 @@ class Inbox:
             return  # groups announce the activities of their members
         shared = await (self._notes.fetch(url, incoming.budget) if is_followed else self._notes.find(url))
         if shared.post and not shared.comment:
-            await repost_actions.repost(incoming.caller, shared.post)
+            await self._notes.share(incoming.sender, shared.post, incoming.json)
             await self._remember(incoming, REPOST, shared.post)
 
     async def _remember(self, incoming: Incoming, kind: str, target: int) -> None:

@@ -37,6 +37,7 @@ from node.features.federation.rows import (
     remote_account,
     remote_object,
 )
+from node.features.feeds import repost_actions
 from node.features.messages.actions import open_pair
 from node.features.posts.choices import Choices
 from node.features.posts.commands import CAPTION_MAX
@@ -153,6 +154,9 @@ class Notes:
             return True
         await self._node.database.require_current(partition_of(user))
         return read()
+
+    async def share(self, booster: Remote, post_id: int, announce: Json) -> None:
+        await repost_actions.repost(self._actors.caller(booster), post_id)
 
     async def forget(self, url: str, author: int) -> None:
         """Delete what the object has become here, and never store it again."""

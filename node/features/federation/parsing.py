@@ -67,6 +67,7 @@ class RemoteNote(NamedTuple):
     files: tuple[NewFile, ...]
     is_sensitive: bool
     is_public: bool  # also if it is unlisted
+    is_unlisted: bool
     audience: tuple[str, ...]
     mentions: tuple[str, ...]
     in_reply_to: str
@@ -234,6 +235,20 @@ def author_of(document: Json) -> str:
     return next((url for url in ids(people or listed) if same_origin(url, id_of(document))), "")
 
 
+def audience_of(document: Json) -> list[str]:
+    names = ("to", "cc", "bto", "bcc", "audience")
+    return [url for name in names for url in _references(document.get(name), "id")]
+
+
+def is_public(document: Json) -> bool:
+    return not _PUBLIC.isdisjoint(audience_of(document))
+
+
+def is_unlisted(document: Json) -> bool:
+    """Return whether anybody may read it, but public timelines must leave it out."""
+    return is_public(document) and _PUBLIC.isdisjoint(_references(document.get("to"), "id"))
+
+
 def parse_note(document: Json, own_host: str) -> RemoteNote:
     """Raises Malformed."""
     url, author, kinds = id_of(document), author_of(document), types(document)
@@ -253,13 +268,9 @@ def parse_note(document: Json, own_host: str) -> RemoteNote:
         *(link for link in links if link not in content),
     )
     warning = plain(summary, WARNING_MAX, lines=False) if is_note else ""
-    audience = [
-        url
-        for name in ("to", "cc", "bto", "bcc", "audience")
-        for url in _references(document.get(name), "id")
-    ]
+    audience = audience_of(document)
     tags, rules = objects(document.get("tag")), first_object(document.get("interactionPolicy"))
-    published_ms, is_public = time_ms(document.get("published")), not _PUBLIC.isdisjoint(audience)
+    published_ms = time_ms(document.get("published"))
     edited_ms = time_ms(document.get("updated"))
     return RemoteNote(
         id=url,
@@ -270,7 +281,8 @@ def parse_note(document: Json, own_host: str) -> RemoteNote:
         location=plain(natural(first_object(document.get("location")), "name"), LOCATION_MAX, lines=False),
         files=files,
         is_sensitive=document.get("sensitive") is True or bool(warning),
-        is_public=is_public,
+        is_public=is_public(document),
+        is_unlisted=is_unlisted(document),
         audience=tuple(filter(origin_of, audience)),
         mentions=tuple(filter(None, (id_of(tag.get("href")) for tag in tags if "Mention" in types(tag)))),
         in_reply_to=id_of(document.get("inReplyTo")),

@@ -3,7 +3,7 @@
 from typing import Final
 
 from node.features.federation.addresses import Addresses, host_of
-from node.features.federation.rows import SERVER_RULES, ServerRule, ServerRuleKey
+from node.features.federation.rows import SERVER_RULES, ServerRule, ServerRuleKey, local_actor
 from node.features.posts.switch_rows import switches_of
 from node.runtime.site_settings import ALLOW_LIST, MEMBERS, OFF, SiteView
 from node.social.audiences import EVERYONE, FOLLOWERS, audience_of
@@ -54,6 +54,14 @@ def federating(rows: Reader, site: SiteView, user: int) -> User | None:
     if site.federation == OFF or account is None or account.state != "active" or is_remote(account):
         return None
     return account if has_opted_in(site, account) else None
+
+
+def suspended(rows: Reader, site: SiteView, user: int) -> User | None:
+    """Return the account if moderators have suspended it, and other servers knew it before."""
+    account = USERS.get(rows, UserKey(user))
+    if site.federation == OFF or account is None or account.state != "suspended":
+        return None
+    return account if has_opted_in(site, account) and local_actor(rows, user).sealed_key else None
 
 
 def approves_followers(site: SiteView, account: User) -> bool:

@@ -82,6 +82,10 @@ class RemoteAccount(_Record, frozen=True):
     marks: tuple[Mark, ...] = ()  # of the actor, then of its keys
     handle: str = ""
     handle_partition: int = 0
+    # From level 11 on:
+    is_suspended: bool = False  # by its own server
+    updated_ms: int = 0  # by the clock of its server; older updates are ignored
+    other_handle: str = ""
 
 
 class RemoteObject(_Record, frozen=True):

@@ -12,7 +12,7 @@ import msgspec
 
 from cluster.clock import now_s
 from cluster.partition.commands import Refused
-from node.features.federation import policy, signatures
+from node.features.federation import actor_documents, policy, signatures
 from node.features.federation.actor_actions import Actors
 from node.features.federation.actor_keys import ActorKeys
 from node.features.federation.addresses import host_of, origin_of
@@ -40,6 +40,7 @@ from node.social.visibility import NOBODY, find_post, withheld_comments
 from storage.ids import partition_of
 from storage.rows import Reader
 
+SUBSCRIBE: Final = "http://ostatus.org/schema/1.0/subscribe"  # where *Follow* on another server leads
 PAGE_POSTS: Final = 20
 PAGE_REPLIES: Final = 100
 
@@ -73,7 +74,9 @@ class Serving:
             pages = [{"rel": "http://webfinger.net/rel/profile-page", "type": "text/html", "href": page}]
         actor = {"rel": "self", "type": "application/activity+json", "href": addresses.actor(user)}
         aliases = [link["href"] for link in (actor, *pages)]
-        return {"subject": f"acct:{name}@{addresses.host}", "aliases": aliases, "links": [actor, *pages]}
+        follow = {"rel": SUBSCRIBE, "template": f"{addresses.base}/authorize_interaction?uri={{uri}}"}
+        links = [actor, *pages, follow]
+        return {"subject": f"acct:{name}@{addresses.host}", "aliases": aliases, "links": links}
 
     def _site_name(self) -> str:
         return host_of(self._node.site.view().federation_url).partition(":")[0]
@@ -94,7 +97,7 @@ class Serving:
         key = await self._keys.public_key(SITE_ACTOR)
         with self._node.database.read() as rows:
             documents = Documents(self._node, rows)
-            document = documents.key_of(SITE_ACTOR, self._site_name(), key)
+            document = actor_documents.key_of(documents, SITE_ACTOR, self._site_name(), key)
             return {
                 **document,
                 "name": documents.site.name,
@@ -115,7 +118,11 @@ class Serving:
         key = await self._keys.public_key(user)
         with self._node.database.read() as rows:
             documents = Documents(self._node, rows)
-            document = documents.key_of(user, name, key) if is_unsigned else documents.actor(user, key)
+            document = (
+                actor_documents.key_of(documents, user, name, key)
+                if is_unsigned
+                else actor_documents.actor(documents, rows, user, key)
+            )
         if document is None:
             raise Problem("not_found")
         return document

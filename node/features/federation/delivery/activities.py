@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from node.features.federation import policy
+from node.features.federation import actor_documents, policy
 from node.features.federation.addresses import PUBLIC
 from node.features.federation.delivery_commands import (
     SENT,
@@ -320,7 +320,7 @@ class Translation:
 
     def _profile(self, user: int) -> Activity | None:
         key = local_actor(self._rows, user).public_key
-        actor = self._documents.actor(user, key) if key else None
+        actor = actor_documents.actor(self._documents, self._rows, user, key) if key else None
         return self._to_all("Update", user, {**actor, "updated": rfc3339(self._at_ms)}) if actor else None
 
     def _to_account(self, kind: str, user: int, other: int, number: int) -> Activity | None:

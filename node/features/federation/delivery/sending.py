@@ -18,7 +18,7 @@ from cluster.replication.engine import Stopped
 from cluster.replication.waiters import Postponed
 from node.features.federation import policy
 from node.features.federation.actor_keys import ActorKeys
-from node.features.federation.client import ACTIVITY_JSON
+from node.features.federation.client import ACTIVITY_JSON, user_agent
 from node.features.federation.delivery.activities import parties
 from node.features.federation.delivery.parcels import Parcel, Parcels
 from node.features.federation.delivery.schedule import Entry, Lane, Outcome, Schedule, Server, outcome_of
@@ -204,6 +204,7 @@ class Sender:
         for with_query in (True, False):  # older servers verify without the query
             signed = {"Content-Type": ACTIVITY_JSON}
             headers = sign(key_id, key, url, parcel.body, now_s(), signed, with_query=with_query)
+            headers["User-Agent"] = user_agent(self._node)
             try:
                 answer = await client.notify(url, headers=headers, content=parcel.body, timeout_s=TIMEOUT_S)
             except (RequestFailed, UrlNotAllowed) as error:
