@@ -24,6 +24,7 @@ LATER_PATHS = (
     "albums",
     "ap",
     "api",
+    "authorize_interaction",
     "community",
     "places",
     "events",

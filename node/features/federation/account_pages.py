@@ -1,4 +1,4 @@
-"""The page on which users opt in to federation, and move their account."""
+"""The pages on which users opt in to federation, move their account, and arrive from other servers."""
 
 from typing import Final
 
@@ -12,7 +12,14 @@ from node.http.routes import Routes
 from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
+from node.runtime.remote_lookup import Resolved
+from node.social.keys import CommentPostKey
+from node.social.people import usernames
+from node.social.records import COMMENT_POSTS
+from node.social.visibility import account_access, find_post, withheld_comments
 from node.web.shell import Web
+from storage.ids import partition_of
+from storage.rows import Reader
 
 PAGE: Final = "/settings/federation"
 WHY: Final = {  # by the form and the problem's code
@@ -68,3 +75,31 @@ async def change_federation_settings(
             raise
         return _page(node, web, request, WHY[form, error.code], form, typed)
     return web.redirect(PAGE)
+
+
+@routes.add("GET", "/authorize_interaction", "Open the account or post that another server's page names")
+async def authorize_interaction(
+    node: Node, activation: Activation, caller: Caller, web: Web, request: Request
+) -> Response:
+    """Any site can link here, so this follows nobody."""
+    resolved = await activation.resolve(caller, request.query.get("uri", ""))
+    if all(partition_of(subject) < node.partitions for subject in resolved):
+        with node.database.read() as rows:
+            if path := _path_of(rows, resolved, caller.user):
+                return web.redirect(path)
+    t = web.words(request)
+    detail = t("fediverse_not_found") if activation.is_on else t("fediverse_off")
+    return web.message(request, t("fediverse"), detail, 404)
+
+
+def _path_of(rows: Reader, resolved: Resolved, viewer: int) -> str:
+    """Return the page that shows something to the viewer, or ""."""
+    user, post, comment = resolved
+    if user:
+        return f"/@{usernames(rows, {user})[user]}" if account_access(rows, user, viewer).account else ""
+    if comment:
+        parent = COMMENT_POSTS.get(rows, CommentPostKey(comment))
+        post = parent.post if parent and not withheld_comments(rows, parent.post, [comment], viewer) else 0
+    if not post or find_post(rows, post, viewer) is None:
+        return ""
+    return f"/p/{post}#comment-{comment}" if comment else f"/p/{post}"
