@@ -1,11 +1,15 @@
 """Our accounts as ActivityStreams actors."""
 
+from typing import Final
+
 from node.features.federation import policy
 from node.features.federation.documents import Documents, Json
 from node.features.federation.rows import SITE_ACTOR, local_actor
 from node.social.people import rfc3339
 from node.social.visibility import allows_indexing
 from storage.rows import Reader
+
+NO_BIO: Final = "<p></p>"  # Pixelfed drops an update whose summary is empty or null
 
 
 def actor(documents: Documents, rows: Reader, user: int, public_key: str) -> Json | None:
@@ -20,7 +24,7 @@ def actor(documents: Documents, rows: Reader, user: int, public_key: str) -> Jso
     document = {
         **key_of(documents, user, account.username, public_key),
         "name": account.display_name or account.username,
-        "summary": documents.bio(user, account),
+        "summary": documents.bio(user, account) or NO_BIO,
         "url": f"{documents.addresses.base}/@{account.username}",
         "followers": documents.addresses.followers(user),
         "following": f"{url}/following",
@@ -58,7 +62,7 @@ def _suspended(documents: Documents, rows: Reader, user: int, public_key: str) -
     return {
         **key_of(documents, user, account.username, public_key),
         "name": account.username,
-        "summary": "<p></p>",
+        "summary": NO_BIO,
         "url": f"{documents.addresses.base}/@{account.username}",
         "followers": documents.addresses.followers(user),
         "following": f"{documents.addresses.actor(user)}/following",

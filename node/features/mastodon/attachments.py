@@ -19,6 +19,7 @@ NEVER_S: Final = 1 << 40  # the expiry of the signatures
 FULL: Final = "xlarge"
 PREVIEW: Final = "medium"
 LOOP: Final = "large"  # the size of the video of an animation
+POSTER: Final = "large"  # the largest size of a video's poster
 VIDEO_EDGE_MAX: Final = 1080  # the shorter one; phones need no more
 VERSION_BYTES: Final = 8  # of a hash, in the name of a video
 
@@ -50,7 +51,8 @@ def attachment(
     signature = signer.sign(VIEW, signed_fields(post_id, entry.media, viewer), NEVER_S)
     folder = f"{base}{FILES}/{post_id}/{entry.media}/{viewer}/{signature}/"
     edition = f"?edition={more.edition}" if more.edition else ""
-    name, original = f"{FULL}.jpeg{edition}", _size(entry.width, entry.height, EDGES[FULL])
+    name = f"{FULL}.jpeg{edition}"
+    original = _size(entry.width, entry.height, EDGES[FULL if is_photo else POSTER])
     best = best_rendition(video) if video else None
     if video is not None and is_photo:
         name, scaled = video_name(video.plain), _size(entry.width, entry.height, EDGES[LOOP])
