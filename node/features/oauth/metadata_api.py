@@ -6,10 +6,12 @@ from importlib.metadata import version
 from typing import Final
 
 from node.features.mastodon.routes import MastodonRoutes
+from node.features.mastodon.site_numbers import SiteNumbers
 from node.features.oauth import scopes
 from node.http.request import Request, Response, render
 from node.runtime.node import Node
 from node.runtime.problems import Problem
+from node.runtime.site_settings import EVERYONE
 from node.web.shell import AUTHORIZE, Web
 
 NODEINFO_SCHEMA: Final = "http://nodeinfo.diaspora.software/ns/schema/"
@@ -59,10 +61,11 @@ def nodeinfo_links(web: Web, request: Request) -> Response:
 
 
 @routes.add("GET", "/nodeinfo/<schema>", "The software of this site", sign_in="ignored")
-def nodeinfo(node: Node, schema: str) -> Response:
+async def nodeinfo(node: Node, numbers: SiteNumbers, schema: str) -> Response:
     if schema not in NODEINFO_VERSIONS:
         raise Problem("not_found", f"the versions of NodeInfo are {' and '.join(NODEINFO_VERSIONS)}")
-    site = node.site.view()
+    site, counts = node.site.view(), await numbers.stats()
+    usage = {"users": {"total": counts.users, "activeMonth": counts.active_users}, "localPosts": counts.posts}
     return render(
         {
             "version": schema,
@@ -70,7 +73,7 @@ def nodeinfo(node: Node, schema: str) -> Response:
             "protocols": [] if site.federation == "off" else ["activitypub"],
             "services": {"inbound": [], "outbound": ["atom1.0"]},
             "openRegistrations": site.sign_up == "open",
-            "usage": {"users": {}},
+            "usage": usage if site.readers == EVERYONE else {"users": {}},
             # By `upstream`, libraries choose the API for software whose name they do not know.
             "metadata": {"nodeName": site.name or "Heliograph", "upstream": {"name": "mastodon"}},
         }
