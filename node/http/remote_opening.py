@@ -12,7 +12,6 @@ from node.runtime.site_settings import OFF
 from node.social.keys import PostKey, UserKey
 from node.social.people import usernames
 from node.social.records import POSTS, USERS
-from node.social.validation import HANDLE
 from node.social.visibility import is_remote
 
 
@@ -44,7 +43,7 @@ async def open_named(node: ReadNode, request: Request) -> None:
 
 async def resolve_handle(node: ReadNode, request: Request, text: str) -> int:
     """Return the account with this handle, which is fetched if it is not known; 0 for other texts."""
-    if not HANDLE.fullmatch(text.strip().removeprefix("@")) or not may_fetch(node, request):
+    if "@" not in text.strip()[1:] or "/" in text or not may_fetch(node, request):
         return 0
     if not isinstance(node, Node):
         raise ForMainProcess

@@ -173,6 +173,9 @@ class GuardedClient:
                     received = {
                         key.decode("latin-1").lower(): _text(value) for key, value in response.headers
                     }
+                    if "link" in received:  # this header is often repeated
+                        links = (value for key, value in response.headers if key.lower() == b"link")
+                        received["link"] = ", ".join(map(_text, links))
                     if redirects_max and response.status in REDIRECTS and received.get("location"):
                         target = self._parse(received["location"], target)
                         continue

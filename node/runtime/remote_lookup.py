@@ -84,8 +84,8 @@ async def resolve_mentions(caller: Caller, text: str | None) -> None:
     """Fetch the unknown accounts of other servers that a new text mentions."""
     if not text or text.count("@") + text.count("\uff20") < 2:
         return
-    names = (link.name.lower() for link in find_links(text) if isinstance(link, Mention))
-    handles = [*dict.fromkeys(name for name in names if "@" in name)][:MENTIONS_RESOLVED_MAX]
+    names = (link.name for link in find_links(text) if isinstance(link, Mention))
+    handles = [*{name.lower(): name for name in names if "@" in name}.values()][:MENTIONS_RESOLVED_MAX]
 
     async def resolve(handle: str) -> None:
         try:

@@ -120,7 +120,7 @@ def _address(start: int, run: str) -> Address | None:
     host = _HOST.fullmatch(parts[2]) if parts else None
     if parts is None or host is None:
         return None  # no host, or a user name before it, which serves to deceive
-    name = host[1] if host[1].startswith("[") else _ascii_host(host[1])
+    name = host[1] if host[1].startswith("[") else ascii_host(host[1])
     if name is None:
         return None
     origin = parts[1].lower() + name + host[2]
@@ -143,7 +143,7 @@ def _without_punctuation(typed: str) -> str:
     return typed
 
 
-def _ascii_host(host: str) -> str | None:
+def ascii_host(host: str) -> str | None:
     """Return the host as it is looked up (UTS 46); None if it is invalid."""
     if not host.isascii():
         try:

@@ -75,7 +75,8 @@ def name_times(rows: Reader, user: int, account: User) -> tuple[NameTime, ...]:
         *(NameTime(name, own.changes_ms[-1 if name == last else 0], True) for name in later),
     )
     known = {time.name: time for time in noted.names} if noted else {}
-    return tuple(known.get(estimate.name, estimate) for estimate in estimates)
+    other_handles = (time for name, time in known.items() if "@" in name and name != first)
+    return (*(known.get(estimate.name, estimate) for estimate in estimates), *other_handles)
 
 
 def next_change_ms(own: Usernames) -> int:

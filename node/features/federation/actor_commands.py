@@ -13,7 +13,8 @@ from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
 from node.features.accounts import commands as accounts
 from node.features.accounts.commands import AVATAR_KEPT, AVATAR_NONE, UpdateProfile
-from node.features.accounts.mention_rows import note_name
+from node.features.accounts.mention_rows import NameTime, note_name
+from node.features.accounts.username_commands import name_times
 from node.features.federation.media_commands import NewFile, add_medium, url_of
 from node.features.federation.object_commands import Index
 from node.features.federation.rows import (
@@ -113,19 +114,44 @@ def store_actor(apply: Apply, command: StoreActor) -> int:
     after = replace(command.account, fetched_ms=apply.now, moved_ms=before.moved_ms if before else 0)
     if before is not None and before.actor != after.actor:
         raise Refused("invalid_field", "this is the id of another actor's key")
+    if before is not None and after.updated_ms < before.updated_ms:
+        if after.updated_ms:
+            return user
+        after = replace(after, updated_ms=before.updated_ms)
     REMOTE_ACCOUNTS.put(apply, RemoteAccountKey(apply.partition, user), after)
     for key in after.marks[1:]:
         if before is None or key not in before.marks:
             apply.send(key.partition, encode(Index(key.digest, Known(ACTOR, user, apply.now))))
-    if before is not None and account.username != command.account.handle:
-        apply.send(before.handle_partition, encode(SetHandle(account.username, user, False)))
-        if validation.folded(account.username) != validation.folded(command.account.handle):
-            note_name(apply, user, command.account.handle)
-        accounts.put(apply, user, account, replace(account, username=command.account.handle))
-    apply.send(after.handle_partition, encode(SetHandle(command.account.handle, user, True)))
+    _set_handles(apply, user, account, before or after, after)
     if account.state == "active":
         _update_profile(apply, user, account, command)
     return user
+
+
+def is_suspended_by_server(account: RemoteAccount) -> bool:
+    """Only a suspended account lacks a page. Unlike a new field, that can be stored at every level."""
+    return not account.page
+
+
+def handles_of(account: RemoteAccount) -> dict[str, int]:
+    """Return the handles with their partitions. If there is a second one, the last mark belongs to it."""
+    other = {account.other_handle: account.marks[-1].partition} if account.other_handle else {}
+    return {account.handle: account.handle_partition, **other}
+
+
+def _set_handles(apply: Apply, user: int, account: User, before: RemoteAccount, after: RemoteAccount) -> None:
+    old, new = handles_of(before), handles_of(after)
+    for handle, partition in old.items():
+        if handle not in new:
+            apply.send(partition, encode(SetHandle(handle, user, False)))
+    names = [handle.lower() for handle in new]
+    if names != [handle.lower() for handle in old]:
+        held = {time.name: time for time in name_times(apply, user, account)}
+        times = tuple(held.get(name) or NameTime(name, apply.now, False) for name in names)
+        note_name(apply, user, after.handle, times)
+    accounts.put(apply, user, account, replace(account, username=after.handle))
+    for handle, partition in new.items():
+        apply.send(partition, encode(SetHandle(handle, user, True)))
 
 
 def _create(apply: Apply, mark: Mark, command: StoreActor) -> int:
@@ -139,6 +165,8 @@ def _create(apply: Apply, mark: Mark, command: StoreActor) -> int:
     )
     COUNTS.put(apply, CountsKey(user), Counts(0, 0, 0, 0, 0))
     KNOWN.put(apply, KnownKey(apply.partition, mark.digest), Known(ACTOR, user, apply.now))
+    if other := command.account.other_handle.lower():
+        note_name(apply, user, other, (NameTime(other, created_ms, True),))
     changes.announce(apply, changes.ProfileChanged(user))
     return user
 
@@ -164,8 +192,15 @@ def set_handle(apply: Apply, _: int, message: SetHandle) -> None:
 
 def handle_taken_over(apply: Apply, _: int, message: HandleTakenOver) -> None:
     account = USERS.get(apply, UserKey(message.user))
-    if account is not None and account.username == message.handle:
-        note_name(apply, message.user, message.handle)
+    remote = remote_account(apply, message.user)
+    if account is None:
+        return
+    other = remote.other_handle if remote and account.state != "deleted" else ""
+    if message.handle in (account.username, other):
+        kept = (
+            time for time in name_times(apply, message.user, account) if time.name != message.handle.lower()
+        )
+        note_name(apply, message.user, message.handle, tuple(kept))
 
 
 def note_move(apply: Apply, command: NoteMove) -> None:

@@ -7,6 +7,7 @@ from urllib.parse import urlsplit
 from blake3 import blake3
 
 from node.features.federation.rows import SITE_ACTOR, Mark
+from node.social.text_links import ascii_host
 
 URL_MAX: Final = 2048  # characters
 PUBLIC: Final = "https://www.w3.org/ns/activitystreams#Public"
@@ -18,6 +19,7 @@ _URL: Final = re.compile(
 _OWN: Final = re.compile(
     r"/(ap/users|ap/posts|ap/comments|p)/([1-9][0-9]{0,17}|[1-8][0-9]{18})(?:/[0-9]{1,20})?"
 )
+_HANDLE: Final = re.compile(r"(?:acct:)?@?([^\s@/:]{1,64})@([^\s@/:]{1,253})((?::[0-9]{1,5})?)")
 _KINDS: Final = {"ap/users": "user", "ap/posts": "post", "p": "post", "ap/comments": "comment"}
 _STANDARD_PORTS: Final = {"https": 443, "http": 80}
 
@@ -40,6 +42,26 @@ def host_of(url: str) -> str:
 def same_origin(*urls: str) -> bool:
     origins = {origin_of(url) for url in urls}
     return len(origins) == 1 and "" not in origins
+
+
+def typed_url(text: str) -> str:
+    """Return an address with its host in ASCII; empty if the text is not an address."""
+    match = re.fullmatch(r"(https?://)([^/:?#]{1,253})(.*)", text, re.IGNORECASE)
+    url = (match[1] + (ascii_host(match[2]) or "")).lower() + match[3] if match else ""
+    return url if origin_of(url) else ""
+
+
+def typed_handle(text: str) -> str:
+    """Return a handle as WebFinger expects it, with its domain in ASCII; empty for other texts."""
+    match = _HANDLE.fullmatch(text)
+    host = host_of(typed_url(f"https://{match[2]}{match[3]}")) if match else ""
+    return f"{match[1]}@{host}" if match and host else ""
+
+
+def stored_handle(handle: str) -> str:
+    """Return a handle with codes in place of the characters that our names cannot have."""
+    name, _, host = handle.rpartition("@")
+    return re.sub(r"[^A-Za-z0-9_.-]", lambda match: f"_{ord(match[0]):x}", name)[:64] + f"@{host}"
 
 
 def registered_domain(host: str) -> str:

@@ -2,20 +2,21 @@
 with."""
 
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
 from importlib.metadata import version
-from typing import Final
-from urllib.parse import quote, urldefrag, urljoin
+from typing import Final, NamedTuple
+from urllib.parse import quote, unquote, urldefrag, urljoin
 
 import trio
 
 from cluster.clock import now_s
 from node.features.federation import parsing, policy
 from node.features.federation.actor_keys import ActorKeys
-from node.features.federation.addresses import host_of, origin_of, registered_domain
+from node.features.federation.addresses import host_of, origin_of, registered_domain, typed_handle
 from node.features.federation.parsing import DOCUMENT_BYTES_MAX, Json, Malformed
-from node.features.federation.rows import SITE_ACTOR, ServerRule
+from node.features.federation.remote_text import declared_links
+from node.features.federation.rows import SITE_ACTOR, RemoteAccount, ServerRule
 from node.features.federation.signatures import sign
 from node.runtime.guarded_client import (
     REDIRECTS,
@@ -39,6 +40,8 @@ WAITING_MAX: Final = 64  # for one of those
 FETCHES_PER_MINUTE: Final = 3000  # from one registered domain
 SERVERS_MAX: Final = 10_000  # for which a limit keeps a count
 _VERSION: Final = version("heliograph")
+_ACTIVITY_TYPES: Final = (ACTIVITY_JSON, "application/ld+json")
+_JRD: Final = "application/jrd+json, application/json"
 _TEMPORARY: Final = (408, 425, 429)
 
 
@@ -59,6 +62,13 @@ class Budget:
     """The requests that one activity or one lookup may still cause."""
 
     fetches: int = FETCHES_PER_ACTIVITY
+
+
+class Finger(NamedTuple):
+    """An answer of WebFinger."""
+
+    actor: str
+    handle: str  # the one that the server prefers, or empty
 
 
 def user_agent(node: Node) -> str:
@@ -83,6 +93,10 @@ class Client:
         with self._node.database.read() as rows:
             return policy.rule_for(rows, self._node.site.view(), url)
 
+    def rule_for_account(self, account: RemoteAccount) -> ServerRule:
+        with self._node.database.read() as rows:
+            return policy.rule_for_account(rows, self._node.site.view(), account)
+
     def require_allowed(self, url: str) -> ServerRule:
         rule = self.rule_for(url)
         if rule.level == policy.BLOCK:
@@ -102,25 +116,51 @@ class Client:
         """Return the final URL and the document, whose id proves nothing. Its type shows that it is no
         upload."""
         url, answer = await self._follow(url, ACCEPT, budget)
-        mime, _, parameters = answer.headers.get("content-type", "").lower().partition(";")
-        is_linked_data = (
-            mime.strip() == "application/ld+json" and "www.w3.org/ns/activitystreams" in parameters
-        )
-        if mime.strip() != ACTIVITY_JSON and not is_linked_data:
-            raise Malformed(f"the answer has the type {mime[:60]!r}, not {ACTIVITY_JSON}")
-        return url, parsing.decode(answer.body)
+        return url, _document(answer)
 
-    async def webfinger(self, handle: str, budget: Budget) -> str:
-        """Return the id of the actor with this handle."""
+    async def discover(self, url: str, budget: Budget) -> Json:
+        """Like `fetch`, but the address may also be that of a web page which names its document."""
+        url, answer = await self._follow(url, ACCEPT, budget)
+        try:
+            document = _document(answer)
+        except Malformed:
+            for link in declared_links(answer.headers.get("link", ""), answer.body):
+                if "alternate" in link.get("rel", "") and link.get("type", "").startswith(_ACTIVITY_TYPES):
+                    return await self.fetch(_joined(url, link.get("href", "")), budget)
+            raise
+        identifier = parsing.id_of(document)
+        return document if urldefrag(identifier).url == url else await self.fetch(identifier, budget)
+
+    async def webfinger(self, handle: str, budget: Budget, host: str = "") -> Finger:
+        """Ask the handle's domain, or another host. A domain may name its service in host-meta (RFC 6415)."""
         scheme = self._node.site.view().federation_url.partition(":")[0]
-        url = (
-            f"{scheme}://{handle.partition('@')[2]}/.well-known/webfinger?resource=acct:{quote(handle, '@:')}"
-        )
-        _, answer = await self._follow(url, "application/jrd+json, application/json", budget)
-        for link in parsing.objects(parsing.decode(answer.body).get("links")):
-            is_actor = parsing.string(link.get("type")).startswith((ACTIVITY_JSON, "application/ld+json"))
+        folder = f"{scheme}://{host or handle.rpartition('@')[2]}/.well-known"
+        usual = f"{folder}/webfinger?resource={{uri}}"
+        try:
+            return await self._finger(usual, handle, budget)
+        except Malformed:
+            if not host:
+                with suppress(Malformed):
+                    _, answer = await self._follow(f"{folder}/host-meta", "application/xrd+xml", budget)
+                    for link in declared_links("", answer.body):
+                        if link.get("rel") == "lrdd" and link.get("template", usual) != usual:
+                            return await self._finger(link["template"], handle, budget)
+            raise
+
+    async def _finger(self, template: str, handle: str, budget: Budget) -> Finger:
+        try:
+            _, answer = await self._follow(
+                template.replace("{uri}", f"acct:{quote(handle, '@:')}"), _JRD, budget
+            )
+        except Missing:
+            if handle == handle.lower():
+                raise
+            return await self._finger(template, handle.lower(), budget)  # not all servers ignore case
+        document = parsing.decode(answer.body)
+        for link in parsing.objects(document.get("links")):
+            is_actor = parsing.string(link.get("type")).startswith(_ACTIVITY_TYPES)
             if link.get("rel") == "self" and is_actor and (actor := parsing.id_of(link.get("href"))):
-                return actor
+                return Finger(actor, typed_handle(unquote(parsing.string(document.get("subject")))))
         raise Malformed("WebFinger names no actor")
 
     async def _follow(self, url: str, accept: str, budget: Budget) -> tuple[str, Answer]:
@@ -139,10 +179,7 @@ class Client:
                 raise (Unreachable if answer.status >= 500 or answer.status in _TEMPORARY else Malformed)(
                     reason
                 )
-            try:
-                url = urljoin(url, answer.headers.get("location", ""))
-            except ValueError:
-                raise Malformed("a redirect to something that is not a URL") from None
+            url = _joined(url, answer.headers.get("location", ""))
         raise Malformed(f"more than {REDIRECTS_MAX} redirects")
 
     async def _get(self, url: str, accept: str, budget: Budget, *, with_query: bool) -> Answer:
@@ -156,6 +193,7 @@ class Client:
                 async with self._turn(registered_domain(host_of(url))):
                     headers = {
                         "Accept": accept,
+                        "User-Agent": user_agent(self._node),
                         **sign(key_id, key, url, None, now_s(), with_query=with_query),
                     }
                     return await self._guarded.call("GET", url, headers=headers, bytes_max=DOCUMENT_BYTES_MAX)
@@ -176,3 +214,18 @@ class Client:
         finally:
             if not limiter.borrowed_tokens:
                 self._turns.pop(domain, None)
+
+
+def _document(answer: Answer) -> Json:
+    mime, _, parameters = answer.headers.get("content-type", "").lower().partition(";")
+    is_linked_data = mime.strip() == "application/ld+json" and "www.w3.org/ns/activitystreams" in parameters
+    if mime.strip() != ACTIVITY_JSON and not is_linked_data:
+        raise Malformed(f"the answer has the type {mime[:60]!r}, not {ACTIVITY_JSON}")
+    return parsing.decode(answer.body)
+
+
+def _joined(url: str, reference: str) -> str:
+    try:
+        return urljoin(url, reference)
+    except ValueError:
+        raise Malformed("a redirect or a link to something that is not a URL") from None

@@ -1,8 +1,10 @@
 """Fetches what members search for, and fills in the posts and replies of what they open."""
 
+import re
 from collections.abc import AsyncGenerator
 from contextlib import aclosing
 from typing import Any, Final
+from urllib.parse import unquote
 
 import trio
 
@@ -11,7 +13,7 @@ from cluster.partition.commands import Refused
 from cluster.replication.waiters import Postponed
 from node.features.federation import parsing, policy
 from node.features.federation.actor_actions import Actors
-from node.features.federation.addresses import origin_of, same_origin
+from node.features.federation.addresses import same_origin, stored_handle, typed_handle, typed_url
 from node.features.federation.client import SERVERS_MAX, Budget, Client, Unreachable
 from node.features.federation.note_actions import Notes
 from node.features.federation.parsing import Json, Malformed
@@ -23,7 +25,7 @@ from node.runtime.problems import Problem
 from node.runtime.rate_limits import Limit, refused
 from node.runtime.remote_lookup import Resolved
 from node.social.people import NOBODY, usernames
-from node.social.validation import DAY_MS, HANDLE
+from node.social.validation import DAY_MS
 from node.social.visibility import account_access, find_post
 
 LOOKUPS_PER_MINUTE: Final = 60  # of one member
@@ -54,12 +56,14 @@ class Lookups:
                 nursery.start_soon(self._fill, subject)
 
     async def resolve(self, caller: Caller, text: str) -> Resolved:
-        text, addresses = (
-            text.strip().removeprefix("acct:").removeprefix("@"),
-            policy.addresses_of(self._node.site.view()),
-        )
-        is_handle = bool(HANDLE.fullmatch(text))
-        if not is_handle and not origin_of(text):
+        text, addresses = text.strip(), policy.addresses_of(self._node.site.view())
+        if addresses.is_own(url := typed_url(text)):
+            text = re.split("[?#]", url)[0].rstrip("/")
+            if text.startswith(profiles := f"{addresses.base}/@"):
+                name = unquote(text.removeprefix(profiles))
+                text = name if "@" in name else f"{name}@{addresses.host}"
+        is_handle = bool(handle := typed_handle(text))
+        if not (text := handle or typed_url(text)):
             return Resolved()
         if stored := await self._stored(text, is_handle=is_handle):
             return stored
@@ -76,28 +80,28 @@ class Lookups:
 
     async def _stored(self, text: str, *, is_handle: bool) -> Resolved | None:
         addresses = policy.addresses_of(self._node.site.view())
-        if is_handle or text.startswith(f"{addresses.base}/@"):
-            name = text.removeprefix(f"{addresses.base}/@").lower().removesuffix(f"@{addresses.host}")
+        if is_handle:
+            name = stored_handle(text).lower().removesuffix(f"@{addresses.host}")
             with self._node.database.read() as rows:
-                user = self._node.find_user(rows, name)
-                user = (
-                    user if user and usernames(rows, {user}) else None
-                )  # else another actor may have the name
-            return Resolved(user=user) if user else None
+                user = self._node.find_user(rows, name) or 0
+                if not user or not usernames(rows, {user}):
+                    return None  # another actor may have the name by now
+            remote = self._actors.by_id(user)
+            return None if remote and remote.may_have_returned else Resolved(user=user)
         if (own := addresses.parse(text)) is not None:
             return Resolved(**{own.kind: own.id})
         if remote := await self._actors.stored(text):
-            return Resolved(user=remote.user)
+            return None if remote.may_have_returned else Resolved(user=remote.user)
         item = await self._notes.find(text)
         return item if item.post else None
 
     async def _fetch(self, text: str, *, is_handle: bool) -> Resolved:
         budget = Budget()
-        document = await self._client.fetch(
-            await self._client.webfinger(text, budget) if is_handle else text, budget
-        )
+        url = (await self._client.webfinger(text, budget)).actor if is_handle else text
+        document = await self._client.discover(url, budget)
         if parsing.types(document) & parsing.ACTOR_TYPES:
-            return Resolved(user=(await self._actors.store(document)).user)
+            remote = await self._actors.store_fetched(document, handle=text if is_handle else "")
+            return Resolved(user=remote.user)
         return Resolved() if is_handle else await self._notes.store(document, budget, is_wanted=True)
 
     # --- filling in ------------------------------------------------------------------------------------

@@ -13,7 +13,7 @@ from urllib.parse import urlsplit
 
 import msgspec
 
-from node.features.federation.addresses import PUBLIC, host_of, origin_of, same_origin
+from node.features.federation.addresses import PUBLIC, host_of, origin_of, same_origin, stored_handle
 from node.features.federation.media_commands import NewFile
 from node.features.federation.remote_text import plain, shortened, text_of
 from node.features.federation.rows import PublicKey, RemoteAccount
@@ -32,12 +32,15 @@ ALIASES_MAX: Final = 20
 PEM_MAX: Final = 2000  # characters
 WARNING_MAX: Final = 500
 SIDE_MAX: Final = 30_000  # pixels
+VIDEO_BYTES_MAX: Final = 100 << 20  # that are downloaded, as on Mastodon
 ACTOR_TYPES: Final = frozenset({"Person", "Service", "Application", "Group", "Organization"})
 NOTE_TYPES: Final = frozenset({"Note", "Image", "Video", "Article", "Page", "Question", "Event", "Audio"})
 _PUBLIC: Final = frozenset({PUBLIC, "as:Public", "Public"})
 _PREFIXES: Final = ("as:", "https://www.w3.org/ns/activitystreams#")
 _PHOTO: Final = re.compile(r"\.(?:jpe?g|png|webp|gif|avif|heic|jxl)$", re.IGNORECASE)
 _VIDEO: Final = re.compile(r"\.(?:mp4|m4v|webm|mov)$", re.IGNORECASE)
+_PAGE_TYPES: Final = frozenset({"Link", "Page", "Article"})
+_PLAYABLE: Final = ("video/mp4", "video/webm")
 _BLURHASH: Final = re.compile(r"[0-9A-Za-z#$%*+,.:;=?@\[\]^_{|}~-]{6,166}")
 _DURATION: Final = re.compile(r"PT(?:([0-9]{1,2})H)?(?:([0-9]{1,4})M)?(?:([0-9]{1,5}(?:\.[0-9]{1,9})?)S)?")
 _BASE58: Final = "123456789ABCDEFGHJKLMNPQRSTUVWXYZabcdefghijkmnopqrstuvwxyz"
@@ -50,11 +53,15 @@ class Malformed(Exception):
 
 class Actor(NamedTuple):
     account: RemoteAccount
-    handle: str
+    acct: str  # `name@server`, as WebFinger expects it
     display_name: str
     bio: str
     avatar: str
     published_ms: int
+
+    @property
+    def handle(self) -> str:
+        return stored_handle(self.acct)
 
 
 class RemoteNote(NamedTuple):
@@ -177,22 +184,22 @@ def parse_actor(document: Json, own_host: str, key_document: Json | None = None)
         raise Malformed("an actor needs an id, an inbox, and a type such as Person")
     host = host_of(actor)
 
-    def own(url: str) -> str:
-        return url if same_origin(url, actor) else ""
+    def foreign(reference: Any) -> str:
+        """Inboxes and collections may be on any host but ours."""
+        return url if host_of(url := id_of(reference)) != own_host and url != PUBLIC else ""
 
-    if not own(inbox):  # else anybody could direct our deliveries at a third server
-        raise Malformed("the inbox is not on the actor's server")
-    shared_inbox = id_of(first_object(document.get("endpoints")).get("sharedInbox"))
+    if not foreign(inbox):
+        raise Malformed("the inbox is an address of this site")
+    shared_inbox = first_object(document.get("endpoints")).get("sharedInbox")
     account = RemoteAccount(
-        actor, inbox, _keys(document, actor, key_document), own(shared_inbox),
-        own(id_of(document.get("outbox"))), own(id_of(document.get("followers"))),
-        _link(document.get("url")) or actor,
+        actor, inbox, _keys(document, actor, key_document), foreign(shared_inbox),
+        foreign(document.get("outbox")), foreign(document.get("followers")),
+        "" if document.get("suspended") is True else _link(document.get("url")) or actor,
         tuple(ids(document.get("alsoKnownAs"))[:ALIASES_MAX]), id_of(document.get("movedTo")),
+        updated_ms=time_ms(document.get("updated")),
     )  # fmt: skip
     name = natural(document, "preferredUsername") or urlsplit(actor).path.rstrip("/").rpartition("/")[2]
-    name = (
-        re.sub(r"[^A-Za-z0-9_.-]", lambda match: f"_{ord(match[0]):x}", name[:64].lstrip("@"))[:64] or "actor"
-    )
+    name = name[:64].lstrip("@") or "actor"
     bio = shortened(text_of(natural(document, "summary"), host, own_host), BIO_MAX)
     avatar = _link(document.get("icon"))
     return Actor(
@@ -314,32 +321,52 @@ def _files(attachments: list[Json], own_host: str) -> tuple[tuple[NewFile, ...],
     """Return photos and videos, and the addresses of other attachments."""
     files, links = [], []
     for attachment in attachments:
-        sources = (
-            [attachment, *objects(attachment.get("url"))]
-            if "href" in attachment
-            else values(attachment.get("url"))
-        )
-        choices = [file for source in sources if (file := _file(attachment, source))]
-        if choices and host_of(choices[0].url) != own_host:
-            files.append(choices[0])
+        sources = _sources(attachment)
+        choices = [(source, file) for source in sources if (file := _file(attachment, source))]
+        source, file = max(choices, key=lambda choice: _merit(*choice)) if choices else ({}, None)
+        if file and file.is_video and _size(source) > VIDEO_BYTES_MAX:
+            links.append(_link(sources))
+            if file.poster and host_of(file.poster) != own_host:
+                files.append(NewFile(file.poster, alt=file.alt))
+        elif file and host_of(file.url) != own_host:
+            files.append(file)
         elif link := _link(sources):
             links.append(link)
     return tuple(files[:ALBUM_MAX]), links[:ALBUM_MAX]
 
 
-def _file(attachment: Json, source: Any) -> NewFile | None:
-    url, details = _link(source), {**attachment, **(source if isinstance(source, dict) else {})}
-    mime, path, kinds = string(details.get("mediaType")).lower(), url.partition("?")[0], types(attachment)
-    is_unknown = not mime.startswith(
-        ("image/", "video/", "audio/", "text/", "application/x-mpeg", "application/pdf")
-    )
+def _sources(attachment: Json) -> list[Json]:
+    """Return the links to an attachment's files. PeerTube lists them as the tags of a playlist."""
+    listed = [*values(attachment.get("href")), *values(attachment.get("url"))]
+    listed += [tag for link in objects(listed) for tag in objects(link.get("tag"))]
+    shared = {name: attachment.get(name) for name in ("mediaType", "width", "height", "size")}
+    return [shared | (link if isinstance(link, dict) else {"href": link}) for link in values(listed)]
+
+
+def _size(source: Json) -> int:
+    return int(source["size"]) if _is_number(source["size"], 0, 1 << 62) else 0
+
+
+def _merit(source: Json, file: NewFile) -> tuple[int, ...]:
+    """Rank the files of one attachment. A video of height 0 has only sound."""
+    mime, size = string(source["mediaType"]).lower(), _size(source)
+    if not file.is_video:
+        return (bool(mime),)
+    return bool(mime), source["height"] != 0, mime.startswith(_PLAYABLE), size <= VIDEO_BYTES_MAX, size
+
+
+def _file(attachment: Json, source: Json) -> NewFile | None:
+    url, mime, kinds = _link(source), string(source["mediaType"]).lower(), types(attachment)
+    # The address of a page may end like that of a file, so a link counts only with a media type.
+    is_link = bool(kinds & _PAGE_TYPES) or (not kinds and "href" in attachment)
+    is_unknown = not is_link and ("/" not in mime or "octet-stream" in mime)
+    path = url.partition("#")[0].partition("?")[0]
     is_video = mime.startswith("video/") or (is_unknown and ("Video" in kinds or bool(_VIDEO.search(path))))
     is_photo = mime.startswith("image/") or (is_unknown and ("Image" in kinds or bool(_PHOTO.search(path))))
     if not url or not (is_photo or is_video) or "svg" in mime:
         return None
     width, height = (
-        int(side) if _is_number(side, 1, SIDE_MAX) else 0
-        for side in (details.get("width", 0), details.get("height", 0))
+        int(side) if _is_number(side, 1, SIDE_MAX) else 0 for side in (source["width"], source["height"])
     )
     point, blurhash = values(attachment.get("focalPoint")), string(attachment.get("blurhash"))
     has_focus = len(point) == 2 and all(_is_number(part, -1, 1) for part in point)

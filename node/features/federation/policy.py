@@ -2,8 +2,11 @@
 
 from typing import Final
 
+from msgspec.structs import replace
+
+from node.features.federation.actor_commands import is_suspended_by_server
 from node.features.federation.addresses import Addresses, host_of
-from node.features.federation.rows import SERVER_RULES, ServerRule, ServerRuleKey, local_actor
+from node.features.federation.rows import SERVER_RULES, RemoteAccount, ServerRule, ServerRuleKey, local_actor
 from node.features.posts.switch_rows import switches_of
 from node.runtime.site_settings import ALLOW_LIST, MEMBERS, OFF, SiteView
 from node.social.audiences import EVERYONE, FOLLOWERS, audience_of
@@ -37,6 +40,28 @@ def rule_for(rows: Reader, site: SiteView, url: str) -> ServerRule:
     if site.federation == ALLOW_LIST and (rule is None or rule.level != ALLOW):
         return _BLOCKED
     return rule or _ALLOWED
+
+
+def rule_for_handle(rows: Reader, site: SiteView, handle: str) -> ServerRule:
+    """Return the rule of a handle's domain, which an allow list need not name."""
+    return rule_for(rows, replace(site, federation="open"), f"https://{handle.rpartition('@')[2]}")
+
+
+def rule_for_account(rows: Reader, site: SiteView, account: RemoteAccount) -> ServerRule:
+    """Return the restrictions of the account's server together with those of its handle's domain."""
+    server = rule_for(rows, site, account.actor)
+    if not account.other_handle:
+        return server
+    domain = rule_for_handle(rows, site, account.handle)
+    return ServerRule(
+        next((level for level in (BLOCK, LIMIT) if level in (server.level, domain.level)), server.level),
+        server.rejects_media or domain.rejects_media,
+        server.rejects_reports or domain.rejects_reports,
+    )
+
+
+def standing_of_account(rows: Reader, site: SiteView, account: RemoteAccount) -> str:
+    return standing_of(_BLOCKED if is_suspended_by_server(account) else rule_for_account(rows, site, account))
 
 
 def standing_of(rule: ServerRule) -> str:

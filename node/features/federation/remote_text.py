@@ -1,7 +1,7 @@
 """Turns the HTML of other servers into plain text, in which pages find links as in any other; pure."""
 
 import re
-from html import escape
+from html import escape, unescape
 from html.parser import HTMLParser
 from typing import Final
 
@@ -11,11 +11,17 @@ from node.social.text_links import Mention, find_links
 # The parser is quadratic for some input, so the rest is cut off. No text that we keep needs more.
 HTML_MAX: Final = 30_000  # characters
 TAGS_MAX: Final = 1000
+LINK_MAX: Final = 3000  # characters of the attributes of a link
 _CONTROL: Final = re.compile("[\x00-\x08\x0b-\x1f\x7f-\x9f\ud800-\udfff\u202a-\u202e]")
 _UNPARSABLE: Final = re.compile(
     r"<!\[|&#[0-9]{20}"
 )  # the parser raises for unknown sections and huge numbers
 _NAME: Final = re.compile(r"@?([A-Za-z0-9_.-]{1,64})(?:@\S+)?")
+_LINK_TAG: Final = re.compile(r"<link\s([^<>]*)>", re.IGNORECASE)
+_LINK_FIELD: Final = re.compile(r"<([^<>]*)>([^<]*)")
+_ATTRIBUTE: Final = re.compile(
+    r"""\b(rel|type|href|template) ?= ?(?:"([^"]*)"|'([^']*)'|([^\s;,]+))""", re.IGNORECASE
+)
 _OUR_SIGN: Final = "\x01"  # stands for the `@` of a local name while the other names get their host
 _BLOCKS: Final = frozenset(
     [
@@ -71,6 +77,19 @@ def text_of(html: str, host: str, own_host: str) -> str:
             parts += [text[position : link.end], f"@{host}"]
             position = link.end
     return "".join([*parts, text[position:]]).replace(_OUR_SIGN, "@").strip()
+
+
+def declared_links(header: str, body: bytes) -> list[dict[str, str]]:
+    """Return the attributes of the links in a `Link` header, and in an HTML or XRD document."""
+
+    def attributes(text: str) -> dict[str, str]:
+        return {
+            name.lower(): unescape("".join(value)) for name, *value in _ATTRIBUTE.findall(text[:LINK_MAX])
+        }
+
+    tags = _LINK_TAG.findall(body.decode(errors="replace"))[:TAGS_MAX]
+    fields = ({**attributes(rest), "href": url} for url, rest in _LINK_FIELD.findall(header))
+    return [*fields, *map(attributes, tags)]
 
 
 class _Reader(HTMLParser):

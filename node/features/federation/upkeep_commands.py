@@ -12,7 +12,7 @@ import msgspec
 from cluster.partition.apply import Apply
 from node.features.accounts import commands as accounts
 from node.features.deletion.commands import DeleteAccount, delete_account
-from node.features.federation.actor_commands import SetHandle
+from node.features.federation.actor_commands import SetHandle, handles_of, is_suspended_by_server
 from node.features.federation.rows import (
     GONE,
     KNOWN,
@@ -31,6 +31,7 @@ from node.features.feeds.repost_commands import reposts_of
 from node.features.posts.commands import begin_deletion
 from node.social import records
 from node.social.conversation_rows import MEMBERSHIPS
+from node.social.feature_levels import Level
 from node.social.keys import PostKey, RemoteObjectKey, UserKey
 from node.social.media import replace
 from node.social.records import POSTS, USERS
@@ -99,10 +100,14 @@ def set_standing(apply: Apply, command: SetStanding) -> None:
     before = USERS.get(apply, UserKey(command.user))
     if before is None or before.more is None or not before.more.actor:
         return
-    state = before.state
+    remote = remote_account(apply, command.user) if apply.level >= Level.PHOTO_APPROVALS else None
+    state, standing = (
+        before.state,
+        "blocked" if remote and is_suspended_by_server(remote) else command.standing,
+    )
     if state in ("active", "blocked"):  # a suspension by moderators stays
-        state = "blocked" if command.standing == "blocked" else "active"
-    after = replace(before, state=state, more=replace(before.more, standing=command.standing))
+        state = "blocked" if standing == "blocked" else "active"
+    after = replace(before, state=state, more=replace(before.more, standing=standing))
     accounts.put(apply, command.user, before, after)
 
 
@@ -143,7 +148,8 @@ def expire_account(apply: Apply, command: ExpireAccount) -> None:
         return
     delete_account(apply, DeleteAccount(user))
     REMOTE_ACCOUNTS.delete(apply, RemoteAccountKey(apply.partition, user))
-    apply.send(account.handle_partition, encode(SetHandle(account.handle, user, False)))
+    for handle, partition in handles_of(account).items():
+        apply.send(partition, encode(SetHandle(handle, user, False)))
     for mark in account.marks:
         apply.send(mark.partition, encode(Unindex(mark.digest, user)))
 

@@ -115,10 +115,10 @@ async def servers(federation: Federation, domain: str = "") -> Servers:
                 counts = COUNTS.get_many(rows, [CountsKey(key.user) for key, _ in page])
             for key, account in page:
                 if numbers := counts.get(CountsKey(key.user)):
-                    server = view(host_of(account.actor))
-                    server.accounts += 1
-                    server.followers += numbers.following
-                    server.followed += numbers.followers
+                    for server in map(view, {host_of(account.actor), account.handle.partition("@")[2]}):
+                        server.accounts += 1
+                        server.followers += numbers.following
+                        server.followed += numbers.followers
     deliveries = await node.database.with_rows(
         lambda rows: deliveries_by_host(rows, node.partitions, now_ms())
     )

@@ -7,16 +7,16 @@ from urllib.parse import quote
 import trio
 
 from node.features.federation import parsing, policy, signatures
-from node.features.federation.addresses import host_of, origin_of
+from node.features.federation.actor_commands import is_suspended_by_server
+from node.features.federation.addresses import host_of, origin_of, typed_handle, typed_url
 from node.features.federation.admin.actions import servers
 from node.features.federation.admin.views import Check, Step
-from node.features.federation.client import ACTIVITY_JSON, Budget, Unreachable
+from node.features.federation.client import ACTIVITY_JSON, Budget, Unreachable, user_agent
 from node.features.federation.parsing import Json, Malformed
 from node.features.federation.rows import SITE_ACTOR
 from node.features.federation.service import Federation
 from node.runtime.guarded_client import Answer, RequestFailed, UrlNotAllowed
 from node.runtime.site_settings import OFF
-from node.social.validation import HANDLE
 
 TIMEOUT_S: Final = 25.0  # for all steps
 Steps = AsyncIterator[tuple[str, str]]  # what comes next, and what the step before it has found
@@ -48,6 +48,7 @@ async def _own(federation: Federation, username: str) -> Steps:
     """Requests go to the public address, as those of other servers do."""
     node, site = federation.node, federation.node.site.view()
     addresses, user = policy.addresses_of(site), SITE_ACTOR
+    agent = {"User-Agent": user_agent(node)}
     yield "address", ""
     if addresses.base != node.settings.http.public_url.rstrip("/") and node.database.is_single_node:
         raise Malformed(
@@ -68,16 +69,18 @@ async def _own(federation: Federation, username: str) -> Steps:
     yield "webfinger", result
     handle = f"{username or addresses.host.partition(':')[0]}@{addresses.host}"
     url = f"{origin_of(addresses.base)}/.well-known/webfinger?resource=acct:{quote(handle, '@:')}"
-    links = _json(await node.guarded_client.call("GET", url), url).get("links")
+    links = _json(await node.guarded_client.call("GET", url, headers=agent), url).get("links")
     if addresses.actor(user) not in parsing.ids(links):
         raise Malformed(f"{url} does not name {addresses.actor(user)}; let the proxy pass on this path")
     yield "actor", f"@{handle}"
-    answer = await node.guarded_client.call("GET", addresses.actor(user), headers={"Accept": ACTIVITY_JSON})
+    answer = await node.guarded_client.call(
+        "GET", addresses.actor(user), headers={**agent, "Accept": ACTIVITY_JSON}
+    )
     key = parsing.first_object(_json(answer, addresses.actor(user)).get("publicKey")).get("publicKeyPem")
     if key != await federation.keys.public_key(user):
         raise Malformed(f"{addresses.actor(user)} has another key; another site or a cache answers there")
     yield "inbox", addresses.actor(user)
-    headers = {"Content-Type": ACTIVITY_JSON}
+    headers = {**agent, "Content-Type": ACTIVITY_JSON}
     answer = await node.guarded_client.call("POST", addresses.shared_inbox, headers=headers, content=b"{}")
     if answer.status != 401 or b"not signed" not in answer.body:
         raise Malformed(
@@ -93,17 +96,18 @@ def _json(answer: Answer, url: str) -> Json:
 
 
 async def _remote(federation: Federation, subject: str) -> Steps:
-    client, budget, is_handle = federation.client, Budget(), bool(HANDLE.fullmatch(subject))
+    client, budget, is_handle = federation.client, Budget(), bool(typed_handle(subject))
+    subject = typed_handle(subject) or typed_url(subject)
     yield "rule", ""
-    if not is_handle and not origin_of(subject):
+    if not subject:
         raise Malformed("want a handle such as @name@photos.example, or the address of a profile")
     result = client.require_allowed(f"https://{subject.partition('@')[2]}" if is_handle else subject).level
     if is_handle:
         yield "webfinger", result
-        result = subject = await client.webfinger(subject, budget)
+        result = subject = (await client.webfinger(subject, budget)).actor
     yield "actor", result
     actor = parsing.parse_actor(
-        await client.fetch(subject, budget), host_of(federation.node.site.view().federation_url)
+        await client.discover(subject, budget), host_of(federation.node.site.view().federation_url)
     )
     account = actor.account
     yield "key", f"@{actor.handle}" + (f", has moved to {account.moved_to}" if account.moved_to else "")
@@ -115,11 +119,14 @@ async def _remote(federation: Federation, subject: str) -> Steps:
         "account",
         f"{total} posts" if isinstance(total := outbox.get("totalItems"), int) else "has no count",
     )
+    if is_suspended_by_server(account):
+        raise Malformed("its server has suspended this account")
     stored = await federation.actors.stored(account.actor)
     if stored is not None and not stored.is_active:
-        raise Malformed("moderators have suspended or deleted this account")
+        raise Malformed("this account is suspended, blocked or deleted here")
     yield "deliveries", "is known here" if stored else "is not known here yet"
-    known = (await servers(federation, host_of(account.actor))).servers
+    client.require_allowed(account.inbox)
+    known = (await servers(federation, host_of(account.inbox))).servers
     if failing := next((server for server in known if server.lag_s and server.last_error), None):
         raise Unreachable(f"{failing.lag_s:.0f} s behind: {failing.last_error}")
     yield (

@@ -10,10 +10,10 @@ from msgspec.structs import replace
 from cluster.clock import now_s
 from node.features.federation import policy
 from node.features.federation.actor_keys import ActorKeys
-from node.features.federation.addresses import origin_of, same_origin
-from node.features.federation.client import Unreachable
+from node.features.federation.addresses import mark_of, origin_of, same_origin
+from node.features.federation.client import Unreachable, user_agent
 from node.features.federation.parsing import Malformed
-from node.features.federation.rows import SITE_ACTOR
+from node.features.federation.rows import SITE_ACTOR, known, remote_account
 from node.features.federation.signatures import sign
 from node.runtime.guarded_client import (
     REDIRECTS,
@@ -43,8 +43,12 @@ class Downloads:
         host."""
         site = self._node.site.view()
         with self._node.database.read() as rows:
+            entry = known(rows, mark_of(actor, self._node.name_key, self._node.partitions))
+            account = remote_account(rows, entry.author) if entry else None
             rules = (
-                policy.rule_for(rows, site, actor),
+                policy.rule_for_account(rows, site, account)
+                if account
+                else policy.rule_for(rows, site, actor),
                 policy.rule_for(rows, replace(site, federation="open"), url),
             )
         return not any(rule.level == policy.BLOCK or rule.rejects_media for rule in rules)
@@ -68,10 +72,10 @@ class Downloads:
     async def _get(self, actor: str, url: str, target: Path, bytes_max: int) -> str | None:
         """Return the location of a redirect, or None if the file was saved."""
         url = quote(url.partition("#")[0], safe="%/:?=&@!$'()*+,;[]~")
-        headers: dict[str, str] = {}
+        headers = {"User-Agent": user_agent(self._node)}
         if same_origin(actor, url):
             key_id = policy.addresses_of(self._node.site.view()).key(SITE_ACTOR)
-            headers = sign(key_id, await self._keys.private_key(SITE_ACTOR), url, None, now_s())
+            headers |= sign(key_id, await self._keys.private_key(SITE_ACTOR), url, None, now_s())
         async with self._guarded.get(url, headers, bytes_max, DOWNLOAD_TIMEOUT_S) as reply:
             status = reply.status
             if status in REDIRECTS:
