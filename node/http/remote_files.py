@@ -18,9 +18,20 @@ from node.runtime.problems import Problem
 from node.runtime.remote_lookup import RemoteLookup
 from node.social import media
 from node.social.checked_media import listed_category
+from node.social.conversation_rows import (
+    CONVERSATIONS,
+    HIDDEN_MESSAGES,
+    MESSAGES_SENT,
+    ConversationKey,
+    HiddenMessageKey,
+    MessageKey,
+    find_member,
+)
 from node.social.photo_sizes import THUMBNAIL, RemoteName, remote_name, stand_in
-from node.social.visibility import account_access, find_post
+from node.social.records import Media
+from node.social.visibility import account_access, find_post, shows_comment
 from storage.ids import partition_of
+from storage.rows import Reader
 
 UNPURGED: Final = "public, max-age=3600"  # a CDN is not told when such a file is deleted
 _NAME: Final = re.compile(rf"({stand_in(0, 0, 'video.mp4')[:8].hex()}[0-9a-f]{{48}})\.([a-z0-9]{{3,4}})")
@@ -81,8 +92,23 @@ def _check_access(node: Node, name: RemoteName, reader: Callable[[], int]) -> bo
         if is_open and not is_listed and account_access(rows, name.owner, 0).account:
             return True
         viewer = reader()
-        if viewer == MODERATORS or (
-            not is_listed and any(find_post(rows, post, viewer) for post in medium.posts)
-        ):
+        if viewer == MODERATORS or (not is_listed and _is_shown(rows, medium, viewer)):
             return False
     raise Problem("not_found")
+
+
+def _is_shown(rows: Reader, medium: Media, viewer: int) -> bool:
+    """Return whether the viewer sees a post, comment or message that contains the medium."""
+    file, item = media.remote_file(medium), media.message_of(medium)
+    if file is None or not item:
+        return any(find_post(rows, post, viewer) for post in medium.posts)
+    message = MESSAGES_SENT.get(rows, MessageKey(file.within, item))
+    if message is None:
+        return shows_comment(rows, file.within, item, viewer)
+    member = find_member(CONVERSATIONS.get(rows, ConversationKey(file.within)), viewer)
+    return (
+        member is not None
+        and member.hidden < message.number
+        and not (message.gone or HIDDEN_MESSAGES.has(rows, HiddenMessageKey(file.within, viewer, item)))
+        and account_access(rows, message.sender, viewer).account
+    )

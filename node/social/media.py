@@ -55,6 +55,7 @@ from node.social.records import (
 )
 from node.social.state_machine import encode
 from node.social.visibility import is_closed
+from storage.ids import partition_of
 from storage.rows import Reader
 
 AWAITING: Final = "awaiting"
@@ -94,6 +95,14 @@ class TellBlobs(msgspec.Struct, array_like=True, frozen=True, tag=121):
     media: int
     blobs: tuple[bytes, ...]
     provisional: int  # as in `Keep`
+
+
+class PhotosGone(msgspec.Struct, array_like=True, frozen=True, tag=805):
+    """Sent to the sender's partition when a message or a comment has been deleted."""
+
+    owner: int
+    message: int
+    photos: tuple[int, ...]
 
 
 def check_text(name: str, text: str, limit: int) -> None:
@@ -166,6 +175,10 @@ def remote_file(media: Media) -> RemoteFile | None:
     return media.more.remote if media.more else None
 
 
+def has_file(media: Media) -> bool:
+    return bool(media.original or remote_file(media))
+
+
 def is_photo(media: Media) -> bool:
     return media.type.startswith("image/")
 
@@ -176,7 +189,7 @@ def album_of(media: Media) -> int:
 
 
 def message_of(media: Media) -> int:
-    """Return the message that contains the medium; 0: none does."""
+    """Return the message or comment that contains the medium; 0: none does."""
     return media.more.message if media.more else 0
 
 
@@ -297,7 +310,7 @@ def delete_medium(apply: Apply, owner: int, media_id: int, media: Media) -> None
     """Delete the medium with its job and its blobs' references, and subtract its size from the owner's
     bytes."""
     MEDIA.delete(apply, MediaKey(owner, media_id))
-    if media.state == AWAITING or (media.original and media.expires_ms):
+    if media.state == AWAITING or (has_file(media) and media.expires_ms):
         UPLOAD_EXPIRIES.delete(apply, UploadExpiryKey(apply.partition, media.expires_ms, media_id))
     if media.state == STORED:
         job = JOBS.get(apply, JobKey(media_id))
@@ -313,6 +326,11 @@ def delete_medium(apply: Apply, owner: int, media_id: int, media: Media) -> None
     if media.original:
         add_bytes(apply, owner, -media.size - caption_bytes(media))
     _tell(apply, owner, media_id, blob_visibility(media), {})
+
+
+def drop_photos(apply: Apply, owner: int, message: int, photos: tuple[int, ...]) -> None:
+    if photos:
+        apply.send(partition_of(owner), encode(PhotosGone(owner, message, photos)))
 
 
 def add_bytes(apply: Apply, owner: int, size: int) -> None:

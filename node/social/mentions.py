@@ -21,7 +21,7 @@ from node.social.records import COMMENTS
 from node.social.state_machine import encode
 from node.social.visibility import find_post, withheld_comments
 from storage.keys import U64, Id, Key
-from storage.records import Codec
+from storage.records import Codec, GrownCodec
 from storage.rows import PRESENT, Present, Reader, Table
 
 MENTIONS_MAX: Final = 10  # people whom one text notifies: more is spam
@@ -86,11 +86,12 @@ class CommentLinks(msgspec.Struct, array_like=True, frozen=True):
     answered: int  # the author of the answered comment, or 0
     mentions: tuple[int, ...]
     is_notified: bool  # False while moderators have not read the comment
+    parent: int = 0  # the answered comment, unless that is `first`. Only from level 11 on
 
 
 POST_MENTIONS: Final = Table(PostMentionsKey, Codec(PostMentions))
 PEOPLE_TAGS: Final = Table(PeopleTagsKey, Codec(PeopleTags))
-COMMENT_LINKS: Final = Table(CommentLinksKey, Codec(CommentLinks))
+COMMENT_LINKS: Final = Table(CommentLinksKey, GrownCodec(CommentLinks))
 REPLIES: Final = Table(ReplyKey, Codec(Present))
 _NOBODY: Final = PostMentions((), ())
 
@@ -172,7 +173,8 @@ def link_comment(apply: Apply, post_id: int, comment_id: int, answers: int, peop
             first = above.first
         REPLIES.put(apply, ReplyKey(post_id, first, comment_id), PRESENT)
     mentions = tuple(dict.fromkeys(people[:MENTIONS_MAX]))
-    links = CommentLinks(first, answered.author if answered else 0, mentions, False)
+    parent = answers if first not in (0, answers) and apply.level >= Level.PHOTO_APPROVALS else 0
+    links = CommentLinks(first, answered.author if answered else 0, mentions, False, parent)
     COMMENT_LINKS.put(apply, CommentLinksKey(post_id, comment_id), links)
     return first
 

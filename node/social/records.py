@@ -359,6 +359,9 @@ class RemoteFile(_More, frozen=True):
     poster: str = ""  # of a video, if the server names one
     is_measured: bool = False  # a node has decoded it, so its size is right and it has passed the checks
     checked: tuple[bytes, ...] = ()  # digests of the last downloads: its server may send other bytes later
+    # Of a file in a comment or a message, from level 11 on:
+    within: int = 0  # the post or the conversation
+    is_sensitive: bool = False
 
 
 class Retracted(_More, frozen=True):
@@ -379,7 +382,7 @@ class MediaMore(_More, frozen=True):
     # What crops must show: percent from the left and the top. None: the centre.
     focus: tuple[int, int] | None = None
     album: int = 0  # the post to which a guest added it; such a medium is in no other post
-    message: int = 0  # the message that contains it; such a medium is in no post. Only from level 7 on
+    message: int = 0  # the message or comment that contains it, so it is in no post. Only from level 7 on
     # The bytes of a video's captions, by language; they count against the quota. Only from level 9 on.
     caption_sizes: tuple[tuple[str, int], ...] = ()
     description: PhotoDescription | None = None  # only for the owner. This and the next from level 9 on

@@ -230,6 +230,17 @@ def addressed_comment(rows: Reader, post_id: int, comment_id: int, viewer: int) 
     return None if comment is None or withheld_comments(rows, post_id, [comment_id], viewer) else comment
 
 
+def shows_comment(rows: Reader, post_id: int, comment_id: int, viewer: int) -> bool:
+    """Return whether the viewer may see a comment, its post and its writer."""
+    comment = addressed_comment(rows, post_id, comment_id, viewer)
+    if comment is None or find_post(rows, post_id, viewer) is None:
+        return False
+    writer = USERS.get(rows, UserKey(comment.author))
+    if writer is None or not account_access(rows, comment.author, viewer).account:
+        return False
+    return bool(listed(rows, {comment.author: writer}, viewer))
+
+
 # --- stories -------------------------------------------------------------------------------------------
 def story_of(post: Post) -> StoryMore | None:
     """Return what makes the post a story; None if it is none."""

@@ -118,15 +118,15 @@ def require_comment(rows: Reader, comment_id: int, viewer: int) -> tuple[int, Po
 # --- edits and switches --------------------------------------------------------------------------------
 
 
-def edit_comment(apply: Apply, command: EditComment) -> Edited:
+def edit_comment(apply: Apply, command: EditComment, *, has_new_photos: bool = False) -> Edited:
     comment_id, author = command.comment, command.author
     post_id, post, before = require_comment(apply, comment_id, author)
     if before.author != author:
         raise Refused("forbidden", f"comment {comment_id} is not yours")
-    require_open_comments(apply, post_id)
+    require_open_comments(apply, post_id, post, author)
     check_text("text", command.text, COMMENT_MAX)
     after = replace(before, text=command.text)
-    if after == before:
+    if after == before and not has_new_photos:
         return Edited(post_id, after)
     keep_audience(apply, post_id, comment_id, author, new_audience(apply, post_id, post, EVERYONE))
     legal_copies.keep_comment(apply, post_id, post.author, comment_id, before, CHANGED)

@@ -61,7 +61,9 @@ def _first(node: ReadNode, rows: Reader, viewer: int, post_id: int, author: int)
     oldest = addressed_comments(rows, post_id, viewer, islice(scan, READ_MAX))
     replies = first_comments(rows, post_id, list(oldest))
     known = visible_users(rows, viewer, {row.author for row in oldest.values()}, author)
-    shown = [place for place, row in oldest.items() if row.author in known and place not in replies][:SHOWN]
+    shown = [
+        place for place, row in oldest.items() if row.text and row.author in known and place not in replies
+    ][:SHOWN]
     users = short_users(rows, {oldest[place].author for place in shown}, node.avatar_url)
     views = [comment_view(place, post_id, oldest[place], users[oldest[place].author]) for place in shown]
     return with_marks(rows, views, viewer, node.find_user)

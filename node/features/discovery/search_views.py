@@ -19,6 +19,7 @@ from node.features.feeds import tag_rule_commands
 from node.features.feeds.reader import Feeds
 from node.features.follows import following_index
 from node.features.posts import reads as post_pages
+from node.features.posts.comment_mark_rows import is_unlisted
 from node.features.posts.reads import CommentView, comment_view
 from node.features.posts.views import covered
 from node.runtime.caller import Caller
@@ -166,6 +167,8 @@ class _Visible:
             of = COMMENT_POSTS.get(rows, CommentPostKey(match.id))
             comment = visibility.addressed_comment(rows, of.post, match.id, viewer) if of else None
             if not (of and comment and visibility.find_post(rows, of.post, viewer)):
+                continue
+            if comment.author != viewer and is_unlisted(rows, of.post, match.id):
                 continue
             if (banned := self._banned_for(match)) and not banned.isdisjoint(hashtags(comment.text)):
                 continue

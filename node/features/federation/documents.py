@@ -16,28 +16,30 @@ from node.features.federation.addresses import PUBLIC
 from node.features.federation.media.attachments import Attachments
 from node.features.federation.rows import generation, remote_account, remote_object
 from node.features.mastodon.attachments import NO_POST
-from node.features.posts.comment_mark_rows import COMMENT_MARKS, NO_MARKS, CommentMarksKey
+from node.features.posts.comment_mark_rows import COMMENT_MARKS, NO_MARKS, CommentMarksKey, is_unlisted
 from node.features.posts.reposter_rows import reposters_of
 from node.features.posts.switch_rows import switches_of
 from node.features.posts.warning_rows import split_caption
 from node.runtime.node import Node
 from node.social import media
 from node.social.audiences import COMMENT_AUDIENCES, EVERYONE, FOLLOWERS, audience_of, narrowest
-from node.social.conversation_rows import CONVERSATIONS, MESSAGES_SENT, ConversationKey, MessageKey
+from node.social.conversation_rows import CONVERSATIONS, MESSAGES_SENT, ConversationKey, MessageKey, marks_of
 from node.social.feature_levels import Level
 from node.social.hashtags import Hashtag, find_hashtags
 from node.social.keys import CommentKey, CommentPostKey, FollowerKey, PostKey, UserKey
-from node.social.mentions import COMMENT_LINKS, MENTIONS_MAX, CommentLinksKey
+from node.social.mentions import COMMENT_LINKS, MENTIONS_MAX, REPLIES, CommentLinksKey, ReplyKey
 from node.social.people import rfc3339
 from node.social.publication import is_imported
 from node.social.records import COMMENT_POSTS, COMMENTS, POSTS, USERS, User
 from node.social.records import FOLLOWERS as FOLLOWER_EDGES
 from node.social.text_links import Address, Mention, find_links
 from node.social.visibility import (
+    NOBODY,
     comment_audience,
     find_post,
     is_gone,
     is_limited,
+    shows_comment,
 )
 from storage.ids import time_of
 from storage.rows import Reader
@@ -46,6 +48,7 @@ Json = dict[str, Any]
 
 DIRECT: Final = "direct"  # a reach, besides EVERYONE and FOLLOWERS
 EARLIER_MESSAGES_READ: Final = 20
+EMBEDDED_REPLIES_MAX: Final = 50  # of a comment; the collection of its post lists all
 CONTEXT: Final = [
     "https://www.w3.org/ns/activitystreams",
     "https://w3id.org/security/v1",
@@ -168,8 +171,8 @@ class Documents:
             return None
         reach = narrowest(reach, kept)
         links = COMMENT_LINKS.get(rows, CommentLinksKey(of.post, comment_id))
-        first = COMMENTS.get(rows, CommentKey(of.post, links.first)) if links and links.first else None
-        is_reply = links is not None and first is not None and bool(self.actor_id(first.author))
+        above = filter(None, (links.parent, links.first) if links else ())
+        parent = next((earlier for earlier in above if self._has_id(of.post, earlier)), 0)
         unlinked = mention_reads.in_comment(rows, self._node.find_user, of.post, comment_id, comment.text)
         text = self._text(comment.text, unlinked, (post.author, links.answered if links else 0))
         readers = (
@@ -188,12 +191,36 @@ class Documents:
                 self.comment_id(comment_id), comment.author, text.html, comment.created_ms, edited_ms
             ),
             **self._audience(
-                reach, self.addresses.followers(comment.author) if reach == EVERYONE else followers, addressed
+                reach,
+                self.addresses.followers(comment.author) if reach == EVERYONE else followers,
+                addressed,
+                is_listed=not any(is_unlisted(rows, of.post, item) for item in (comment_id, parent)),
             ),
-            "inReplyTo": self.comment_id(links.first) if links and is_reply else self.post_id(of.post),
+            "inReplyTo": self.comment_id(parent) if parent else self.post_id(of.post),
             "tag": self._only(text.tags, text.addressed, addressed),
         }
+        if reach == EVERYONE:
+            json["replies"] = self._replies_to(of.post, comment_id, links.first if links else 0)
         return Note(json, comment.author, reach, post.author, addressed)
+
+    def _has_id(self, post_id: int, comment_id: int) -> bool:
+        comment = COMMENTS.get(self._rows, CommentKey(post_id, comment_id))
+        return comment is not None and bool(self.actor_id(comment.author))
+
+    def _replies_to(self, post_id: int, comment_id: int, first: int) -> Json:
+        """Return the public replies to a comment, which is shown below `first`, as an embedded collection."""
+        rows, url, first = self._rows, self.comment_id(comment_id), first or comment_id
+        later = REPLIES.scan(rows, post_id, first, beyond=ReplyKey(post_id, first, comment_id))
+        items = [
+            self.comment_id(key.comment)
+            for key, _ in islice(later, EMBEDDED_REPLIES_MAX)
+            if (links := COMMENT_LINKS.get(rows, CommentLinksKey(post_id, key.comment)))
+            and (links.parent or first) == comment_id
+            and shows_comment(rows, post_id, key.comment, NOBODY)
+            and self._has_id(post_id, key.comment)
+        ]
+        page = {"id": f"{url}#first", "type": "CollectionPage", "partOf": f"{url}#replies", "items": items}
+        return {"id": f"{url}#replies", "type": "Collection", "first": page}
 
     def message(self, conversation_id: int, message_id: int) -> Note | None:
         rows = self._rows
@@ -217,7 +244,9 @@ class Documents:
         place, reader = (message_id, others[0]) if can_retract else (NO_POST, sender)
         attached = self._attachments.of_message(place, reader, photos)
         earlier = MESSAGES_SENT.scan(rows, conversation_id, beyond=MessageKey(conversation_id, message_id))
-        origins = (remote_object(rows, key.message) for key, _ in islice(earlier, EARLIER_MESSAGES_READ))
+        answered = [key.message for key, sent in islice(earlier, EARLIER_MESSAGES_READ) if not sent.gone]
+        chosen = marks_of(rows, conversation_id, message_id).answers
+        origins = (remote_object(rows, item) for item in (chosen, *answered) if item)
         json = {
             **self._note(
                 self.addresses.message(conversation_id, message_id),
@@ -258,13 +287,15 @@ class Documents:
         }  # fmt: skip
         return {**note, "updated": rfc3339(edited_ms)} if edited_ms > published_ms else note
 
-    def _audience(self, reach: str, followers: str, addressed: Iterable[int]) -> Json:
+    def _audience(
+        self, reach: str, followers: str, addressed: Iterable[int], *, is_listed: bool = True
+    ) -> Json:
         people, collections = [self.actor_id(user) for user in addressed], [followers] if followers else []
-        return (
-            {"to": collections, "cc": people}
-            if reach == FOLLOWERS
-            else {"to": [PUBLIC], "cc": collections + people}
-        )
+        if reach == FOLLOWERS:
+            return {"to": collections, "cc": people}
+        if is_listed:
+            return {"to": [PUBLIC], "cc": collections + people}
+        return {"to": collections, "cc": [PUBLIC, *people]}
 
     def _only(self, tags: list[Json], mentioned: tuple[int, ...], addressed: tuple[int, ...]) -> list[Json]:
         """Leave out the tags of people who may not read the note, because a `Mention` lets them."""

@@ -7,13 +7,17 @@ import msgspec
 
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
+from node.features.media.edit_commands import put_temporary
 from node.features.media.upload_commands import new_medium
 from node.social import findings, media
+from node.social.conversation_rows import PHOTOS_MAX
 from node.social.findings import PictureChecks
 from node.social.media import ALT_MAX, READY, check_text, replace
 from node.social.photo_sizes import EDGES, THUMBNAIL, stand_in
 from node.social.publication import update_ready
 from node.social.records import VARIANTS, DerivedBlob, Media, MediaMore, RemoteFile, VariantPair, Video
+from node.social.visibility import require_active_user
+from storage.rows import Reader
 
 ASSUMED_EDGE: Final = 1080  # pixels, until a node has decoded a file whose size its server did not name
 DIGEST_BYTES: Final = 16
@@ -47,6 +51,29 @@ class MeasureMedium(msgspec.Struct, array_like=True, frozen=True, tag=2000):
     video: Video | None  # with duration and sound; None for a picture
     is_poster: bool  # the picture of a video
     checks: PictureChecks | None
+
+
+class AddReplyFiles(msgspec.Struct, array_like=True, frozen=True, tag=2300):
+    """Sent to the owner's partition before a comment or a message. Returns the ids of the media, which expire
+    like uploads if it is not stored. Refused `unauthenticated`, `invalid_field`."""
+
+    owner: int
+    within: int  # the post or the conversation
+    files: tuple[NewFile, ...]
+    is_sensitive: bool
+
+
+def add_reply_files(apply: Apply, command: AddReplyFiles) -> tuple[int, ...]:
+    owner, files = command.owner, command.files[:PHOTOS_MAX]
+    require_active_user(apply, owner)
+    media_ids = tuple(add_medium(apply, owner, file) for file in files)
+    for media_id, file in zip(media_ids, files, strict=True):
+        if medium := media.get(apply, owner, media_id):
+            remote = RemoteFile(
+                file.url, file.poster, within=command.within, is_sensitive=command.is_sensitive
+            )
+            put_temporary(apply, owner, media_id, medium, media.with_more(medium, remote=remote))
+    return media_ids
 
 
 def add_medium(apply: Apply, owner: int, file: NewFile) -> int:
@@ -106,10 +133,13 @@ def variants_of(owner: int, media_id: int, width: int, height: int) -> tuple[Var
     return tuple(map(pair, VARIANTS))
 
 
-def url_of(apply: Apply, owner: int, media_id: int) -> str:
-    medium = media.get(apply, owner, media_id)
+def url_of(rows: Reader, owner: int, media_id: int) -> str:
+    medium = media.get(rows, owner, media_id)
     file = media.remote_file(medium) if medium else None
     return file.url if file else ""
 
 
-COMMANDS: Final[dict[type, Callable[..., Any]]] = {MeasureMedium: measure_medium}
+COMMANDS: Final[dict[type, Callable[..., Any]]] = {
+    MeasureMedium: measure_medium,
+    AddReplyFiles: add_reply_files,
+}

@@ -4,7 +4,10 @@
 |---|---|
 | answers a known post or comment, in public or for the followers of the post's author | a comment |
 | has photos or videos, and is public or for followers | a post, if somebody here follows, opens or is named |
-| otherwise names local accounts | a message to each, at first as a request |
+| otherwise names local accounts | a message to each, with the post that it answers |
+
+A reply becomes a post only if it continues its author's own thread, and cannot be a comment. Until all nodes
+know unlisted notes and restricted comments, such notes become posts for followers, or messages.
 
 The methods raise Malformed, Unreachable, Problem and Refused.
 """
@@ -16,10 +19,12 @@ from cluster.partition.commands import Refused
 from node.features.checks.publishing import before_publishing, screen_text
 from node.features.federation import parsing, policy
 from node.features.federation.actor_actions import Actors, Remote
-from node.features.federation.addresses import Addresses, host_of, registered_domain
+from node.features.federation.addresses import Addresses, host_of, registered_domain, same_origin
 from node.features.federation.client import SERVERS_MAX, Budget, Client, Unreachable
+from node.features.federation.media_commands import AddReplyFiles, NewFile, url_of
 from node.features.federation.object_commands import (
     ITEMS_MAX,
+    OBJECTS,
     DeleteObject,
     NarrowComment,
     StoreComment,
@@ -33,16 +38,18 @@ from node.features.federation.rows import (
     GONE,
     MESSAGE,
     POST,
+    Known,
     RemoteObject,
     remote_account,
     remote_object,
 )
 from node.features.feeds import repost_actions
+from node.features.feeds.repost_commands import UNLISTED
 from node.features.messages.actions import open_pair
 from node.features.posts.choices import Choices
 from node.features.posts.commands import CAPTION_MAX
 from node.features.posts.comment_commands import COMMENT_MAX
-from node.features.posts.switch_rows import Switches
+from node.features.posts.switch_rows import Switches, switches_of
 from node.features.posts.warning_rows import with_warning
 from node.runtime.database import ALL_DESTINATIONS
 from node.runtime.logs import get_logger
@@ -51,8 +58,9 @@ from node.runtime.problems import Problem
 from node.runtime.rate_limits import Limit, refused
 from node.runtime.remote_lookup import Resolved
 from node.social import people
-from node.social.audiences import EVERYONE, FOLLOWERS, ME, audience_of
-from node.social.conversation_rows import TEXT_MAX
+from node.social.audiences import EVERYONE, FOLLOWERS, ME, audience_of, narrowest
+from node.social.conversation_rows import PHOTOS_MAX, TEXT_MAX, Attachment
+from node.social.conversation_rows import POST as ATTACHED_POST
 from node.social.feature_levels import Level
 from node.social.hashtags import hashtags
 from node.social.keys import CommentPostKey, PostKey
@@ -60,7 +68,7 @@ from node.social.mentions import MENTIONS_MAX
 from node.social.newcomers import COMMENTS
 from node.social.records import COMMENT_POSTS, FOLLOW_REQUESTS, POSTS
 from node.social.validation import DAY_MS, is_blank
-from node.social.visibility import audiences, withheld_comments
+from node.social.visibility import audiences, find_post, withheld_comments
 from storage.ids import partition_of
 
 # Older posts are only shown in the grid. A delivery may be days late; a fetched post was not meant for feeds.
@@ -156,7 +164,16 @@ class Notes:
         return read()
 
     async def share(self, booster: Remote, post_id: int, announce: Json) -> None:
-        await repost_actions.repost(self._actors.caller(booster), post_id)
+        """Store a boost with its reach. One for single people only notifies the post's author."""
+        caller, audience = self._actors.caller(booster), parsing.audience_of(announce)
+        if parsing.is_public(announce):
+            reach = UNLISTED if parsing.is_unlisted(announce) else EVERYONE
+        else:
+            reach = FOLLOWERS if not audience or booster.account.followers in audience else ME
+        if reach and not self._is_upgraded:
+            await repost_actions.undo_repost(caller, post_id)  # it may replace a public one
+        else:
+            await repost_actions.repost(caller, post_id, reach)
 
     async def forget(self, url: str, author: int) -> None:
         """Delete what the object has become here, and never store it again."""
@@ -173,47 +190,108 @@ class Notes:
         author, entry = await self._actors.require(note.author, budget), await self._actors.known(note.id)
         if entry is not None and entry.kind == GONE and entry.author == author.user:
             raise Malformed("this note was deleted")
-        if entry is not None and entry.kind == POST and not note.files:  # an edit has removed them
-            with self._node.database.read() as rows:
-                before = remote_object(rows, entry.items[0][0])
-            if before is not None and before.updated_ms < note.updated_ms:
-                await self.forget(note.id, author.user)
-            return Resolved()
-        if entry is not None and entry.kind == COMMENT and not note.is_public and self._can_restrict_comments:
-            await self._narrow_comment(note, author, *entry.items[0])
+        if note.is_unlisted and not self._is_upgraded:
+            audience = (*note.audience, author.account.followers)
+            note = note._replace(is_public=False, is_unlisted=False, audience=audience)
+        kind = entry.kind if entry else GONE
+        if entry is not None and kind != GONE:
+            if entry.author != author.user or kind not in OBJECTS:
+                raise Malformed("this id belongs to another object")
+            # A repeated message may still lack some of its recipients.
+            if kind != MESSAGE and not await self._is_later(note, entry.items[0][0]):
+                return await self.find(note.id)
+            if (kind == POST and not note.files) or (
+                kind == COMMENT and not (note.is_public or self._is_upgraded)
+            ):
+                await self.forget(note.id, author.user)  # this version cannot replace the stored one
+                return Resolved()
         if self._client.rule_for(note.id).rejects_media:
             note = note._replace(files=())
         named = await self.local_users((*note.mentions, *note.audience))
-        is_new = entry is None or entry.kind == GONE
-        if note.in_reply_to:
-            parent = await self._parent(note, budget, parents if is_wanted or named else 0)
-            is_stored = entry is not None and entry.kind == COMMENT
-            has_place = parent.post and (is_stored or not await self._is_unverifiable(parent, author))
-            if has_place and await self._is_comment(note, parent.post, () if is_stored else named):
-                return await self._store_comment(note, author, parent, named, is_new=is_new)
-        elif (
-            note.files
-            and (note.is_public or author.account.followers in note.audience)
-            and (is_wanted or not is_new or named or await self.is_followed(author.user))
-        ):
-            return await self._store_post(note, author, named, is_new=is_new, is_wanted=is_wanted)
-        if named and not is_wanted and (entry is None or entry.kind in (MESSAGE, GONE)):
-            await self._store_messages(note, author, named)
+        if entry is not None and kind == POST:
+            return await self._update_post(note, author, named, entry.items[0][0])
+        if entry is not None and kind == COMMENT:
+            return await self._update_comment(note, author, named, *entry.items[0])
+        parent, is_own_thread = await self._parent(
+            note, author, budget, parents, is_wanted=is_wanted, is_named=bool(named)
+        )
+        if kind == GONE:
+            has_place = parent.post and not await self._is_unverifiable(parent, author)
+            if has_place and await self._is_comment(note, parent.post, named):
+                return await self._store_comment(note, author, parent, named, is_new=True)
+            is_post = is_own_thread and note.files and await self._post_reaches(note, author, named)
+            if is_post and (is_wanted or named or await self.is_followed(author.user)):
+                return await self._store_post(note, author, named, is_new=True, is_wanted=is_wanted)
+        if not is_wanted and (recipients := named or await self._owner(document, parent.post)):
+            await self._store_messages(note, author, recipients, parent.post, entry)
         return Resolved()
 
-    async def _parent(self, note: RemoteNote, budget: Budget, parents: int) -> Resolved:
-        if not parents or not note.is_public:
-            return await self.find(note.in_reply_to)
-        try:
-            return await self.fetch(note.in_reply_to, budget, parents - 1)
-        except (Malformed, Refused, Problem, Unreachable) as error:
-            if is_temporary(error) or (isinstance(error, Unreachable) and not is_overdue(note.published_ms)):
-                raise
-            log.debug("parent_not_stored", reason=str(error))
-            return Resolved()
+    async def _is_later(self, note: RemoteNote, item: int) -> bool:
+        await self._node.database.require_current(partition_of(item))
+        with self._node.database.read() as rows:
+            before = remote_object(rows, item)
+        return before is not None and before.updated_ms < note.updated_ms
+
+    async def _post_reaches(self, note: RemoteNote, author: Remote, named: tuple[int, ...]) -> bool:
+        """Return whether a post can have the note's audience. A reply must reach all whom it names."""
+        audience = _post_audience(note, author)
+        if audience != FOLLOWERS or not note.in_reply_to:
+            return audience != ME
+        await self._node.database.require_current(partition_of(author.user))
+        with self._node.database.read() as rows:
+            return all(FOLLOWERS in audiences(rows, author.user, user) for user in named)
+
+    async def _owner(self, document: Json, post_id: int) -> tuple[int, ...]:
+        """Return the local author of the answered post, if a reply that names nobody is meant for them."""
+        with self._node.database.read() as rows:
+            post = POSTS.get(rows, PostKey(post_id)) if post_id else None
+        if post and (
+            parsing.is_public(document)
+            or self._addresses.followers(post.author) in parsing.audience_of(document)
+        ):
+            return await self.local_users((self._addresses.actor(post.author),))
+        return ()
+
+    async def _parent(
+        self,
+        note: RemoteNote,
+        author: Remote,
+        budget: Budget,
+        parents: int,
+        *,
+        is_wanted: bool,
+        is_named: bool,
+    ) -> tuple[Resolved, bool]:
+        """Return what the note answers, and whether it begins or continues a thread of its own author.
+
+        A reply may overtake its parent, which is then fetched. It is treated as if it had been delivered,
+        unless somebody here needs it to read a public reply."""
+        url = note.in_reply_to
+        if not url:
+            return Resolved(), True
+        parent, is_near = await self.find(url), same_origin(url, note.id)
+        is_own = is_near and set(note.mentions) <= {note.author}  # a guess, if the parent cannot be read
+        is_unknown = not (parent.post or self._addresses.is_own(url) or await self._actors.known(url))
+        if is_unknown and parents and (is_wanted or is_named or is_near):
+            try:
+                document = await self._client.fetch(url, budget)
+                is_own = parsing.author_of(document) == note.author
+                is_needed = is_wanted or (is_named and note.is_public)
+                parent = await self.store(document, budget, is_wanted=is_needed, parents=parents - 1)
+            except (Malformed, Refused, Problem, Unreachable) as error:
+                can_wait = note.is_public and not is_overdue(note.published_ms)
+                if is_temporary(error) or (isinstance(error, Unreachable) and can_wait):
+                    raise
+                log.debug("parent_not_stored", reason=str(error))
+        if parent.post:
+            with self._node.database.read() as rows:
+                origin = remote_object(rows, parent.post)
+            is_own = origin is not None and origin.author == author.user
+        return parent, is_own
 
     @property
-    def _can_restrict_comments(self) -> bool:
+    def _is_upgraded(self) -> bool:
+        """Whether all nodes know restricted comments and reposts, unlisted notes, and photos in replies."""
         return self._node.database.level >= Level.PHOTO_APPROVALS
 
     async def _is_unverifiable(self, parent: Resolved, author: Remote) -> bool:
@@ -229,15 +307,15 @@ class Notes:
     async def _is_comment(self, note: RemoteNote, post_id: int, named: tuple[int, ...]) -> bool:
         """A reply for its author's own followers, or for single people, must not become a comment. Nor does
         a restricted one below a public post, if one of the `named` people could read it only as a message."""
-        if note.is_public:
-            return True
+        if note.is_public or not self._is_upgraded:
+            return note.is_public
         await self._node.database.require_current(partition_of(post_id))
         with self._node.database.read() as rows:
             post = POSTS.get(rows, PostKey(post_id))
             if post is None:
                 return False
             all_follow = all(FOLLOWERS in audiences(rows, post.author, user) for user in named)
-            reaches = (EVERYONE, FOLLOWERS) if all_follow and self._can_restrict_comments else (FOLLOWERS,)
+            reaches = (EVERYONE, FOLLOWERS) if all_follow else (FOLLOWERS,)
             if remote := remote_account(rows, post.author):
                 return audience_of(post) in reaches and remote.followers in note.audience
             reach = policy.reach_of(rows, self._node.site.view(), post_id, post)
@@ -270,30 +348,74 @@ class Notes:
         caption = shortened(with_warning(note.warning, note.text), CAPTION_MAX, note.page)
         review = screen_text(self._node, caption, note.location, *(file.alt for file in note.files))
         choices = Choices(
-            audience=EVERYONE if note.is_public else FOLLOWERS, mentions=named, is_covered=note.is_sensitive,
+            audience=_post_audience(note, author), mentions=named, is_covered=note.is_sensitive,
             warning=note.warning,
         )  # fmt: skip
         age_ms_max = FETCHED_AGE_MS_MAX if is_wanted else DELIVERED_AGE_MS_MAX
         command = StorePost(
             self._origin(POST, note, author, 0, is_new=is_new), caption, note.location, hashtags(caption),
             note.files, note.published_ms, 0 < note.published_ms < now_ms() - age_ms_max, choices,
-            Switches(note.comments_off, note.reposts_off), review,
+            Switches(note.comments_off, note.reposts_off, is_unlisted=note.is_unlisted), review,
         )  # fmt: skip
         return Resolved(post=await self._execute(partition_of(author.user), command))
+
+    async def _update_post(
+        self, note: RemoteNote, author: Remote, named: tuple[int, ...], post_id: int
+    ) -> Resolved:
+        if not note.files or _post_audience(note, author) == ME:
+            await self._narrow_post(note, author, post_id)
+            return Resolved()
+        try:
+            return await self._store_post(note, author, named, is_new=False, is_wanted=False)
+        except (Problem, Refused) as error:
+            if not is_temporary(error):
+                await self._narrow_post(note, author, post_id)
+            raise
+
+    async def _narrow_post(self, note: RemoteNote, author: Remote, post_id: int) -> None:
+        """Apply only the restrictions of an update whose content is not stored."""
+        with self._node.database.read() as rows:
+            post, before = POSTS.get(rows, PostKey(post_id)), switches_of(rows, post_id)
+            if post is None:
+                return
+            files = tuple(
+                NewFile(url_of(rows, post.author, entry.media), alt=entry.alt) for entry in post.media
+            )
+        choices = Choices(audience=narrowest(audience_of(post), _post_audience(note, author)))
+        is_unlisted = note.is_unlisted or before.is_unlisted
+        command = StorePost(
+            self._origin(POST, note, author, 0, is_new=False), post.caption, post.location, post.hashtags,
+            files, post.created_ms, False, choices,
+            Switches(note.comments_off, note.reposts_off, is_unlisted=is_unlisted), None,
+        )  # fmt: skip
+        await self._execute(partition_of(post_id), command)
+
+    async def _update_comment(
+        self, note: RemoteNote, author: Remote, named: tuple[int, ...], comment_id: int, post_id: int
+    ) -> Resolved:
+        if note.is_unlisted or not note.is_public:
+            await self._narrow_comment(note, author, comment_id, post_id)
+        if not await self._is_comment(note, post_id, ()):
+            return Resolved()
+        return await self._store_comment(note, author, Resolved(post=post_id), named, is_new=False)
 
     async def _store_comment(
         self, note: RemoteNote, author: Remote, parent: Resolved, named: tuple[int, ...], *, is_new: bool
     ) -> Resolved:
-        text = _with_links(note, COMMENT_MAX)
-        review = await before_publishing(self._actors.caller(author), COMMENTS if is_new else "", text)
+        text = self._text(note, COMMENT_MAX)
+        review = await before_publishing(
+            self._actors.caller(author), COMMENTS if is_new else "", text, *(file.alt for file in note.files)
+        )
         origin = self._origin(COMMENT, note, author, parent.post, is_new=is_new)
-        audience = FOLLOWERS if self._can_restrict_comments and not note.is_public else EVERYONE
-        command = StoreComment(origin, text, parent.comment, named, note.published_ms, review, audience)
+        command = StoreComment(
+            origin, text, parent.comment, named, note.published_ms, review,
+            EVERYONE if note.is_public else FOLLOWERS, note.is_unlisted, await self._add_files(note, origin),
+        )  # fmt: skip
         return Resolved(post=parent.post, comment=await self._execute(partition_of(parent.post), command))
 
     async def _narrow_comment(self, note: RemoteNote, author: Remote, comment_id: int, post_id: int) -> None:
-        """Restrict a stored comment to the followers of the post's author. If the note does not address
-        them, only that author still sees the earlier text."""
+        """Unlist a stored comment, or restrict it to the followers of the post's author. If the note does not
+        address them, only that author still sees the earlier text."""
         database, partition = self._node.database, partition_of(post_id)
         await database.require_current(partition)
         with database.read() as rows:
@@ -302,19 +424,24 @@ class Notes:
                 return
             remote = remote_account(rows, post.author)
         followers = remote.followers if remote else self._addresses.followers(post.author)
-        audience = FOLLOWERS if followers in note.audience else ME
-        await database.do(partition, NarrowComment(comment_id, author.user, note.updated_ms, audience))
+        audience = EVERYONE if note.is_public else FOLLOWERS if followers in note.audience else ME
+        await database.do(
+            partition, NarrowComment(comment_id, author.user, note.updated_ms, audience, note.is_unlisted)
+        )
 
-    async def _store_messages(self, note: RemoteNote, author: Remote, named: tuple[int, ...]) -> None:
-        text = _with_links(note, TEXT_MAX)
-        screen_text(self._node, text)
+    async def _store_messages(
+        self, note: RemoteNote, author: Remote, named: tuple[int, ...], post_id: int, entry: Known | None
+    ) -> None:
+        screen_text(self._node, self._text(note, TEXT_MAX), *(file.alt for file in note.files))
+        stored = {within: item for item, within in entry.items} if entry else {}
         refusals = []
         for user in named[:ITEMS_MAX]:
             try:
                 conversation = await open_pair(self._actors.caller(author), user)
-                origin = self._origin(MESSAGE, note, author, conversation, is_new=True)
-                unique = self._actors.mark(f"{note.id} {user}").digest
-                await self._execute(partition_of(conversation), StoreMessage(origin, text, unique))
+                is_new = conversation not in stored
+                if is_new or await self._is_later(note, stored[conversation]):
+                    origin = self._origin(MESSAGE, note, author, conversation, is_new=is_new)
+                    await self._store_message(note, origin, user, post_id)
             except Refused as refusal:  # the other recipients may still get it
                 if is_temporary(refusal):
                     raise
@@ -322,17 +449,41 @@ class Notes:
         if refusals:
             raise refusals[0]
 
+    async def _store_message(self, note: RemoteNote, origin: RemoteObject, user: int, post_id: int) -> None:
+        unique = self._actors.mark(f"{note.id} {user}").digest
+        with self._node.database.read() as rows:
+            post = Attachment(ATTACHED_POST, post_id) if post_id and find_post(rows, post_id, user) else None
+        if self._is_upgraded:
+            photos = await self._add_files(note, origin)
+            command = StoreMessage(origin, self._text(note, TEXT_MAX), unique, photos, post, updates=True)
+        else:
+            link = f"\n\n{self._addresses.base}/p/{post_id}" if post else ""
+            command = StoreMessage(origin, self._text(note, TEXT_MAX - len(link)) + link, unique)
+        await self._execute(partition_of(origin.within), command)
+
+    async def _add_files(self, note: RemoteNote, origin: RemoteObject) -> tuple[int, ...]:
+        if not (note.files and self._is_upgraded):
+            return ()
+        command = AddReplyFiles(origin.author, origin.within, note.files[:PHOTOS_MAX], note.is_sensitive)
+        return (await self._node.database.do(partition_of(origin.author), command, tuple[int, ...])).result
+
+    def _text(self, note: RemoteNote, length_max: int) -> str:
+        """Return the text of a comment or a message, with links to the files that it cannot show. Raises
+        Malformed."""
+        linked = note.files[PHOTOS_MAX:] if self._is_upgraded else note.files
+        text = "\n".join((with_warning(note.warning, note.text), *(file.url for file in linked))).strip()
+        if is_blank(text) and not note.files:
+            raise Malformed("the note is empty")
+        return shortened(text, length_max, note.page if note.is_public else "")
+
     async def _execute(self, partition: int, command: StorePost | StoreComment | StoreMessage) -> int:
-        """Return when the next activity can find the item."""
-        database, index = self._node.database, command.origin.mark.partition
-        item = (await database.do(partition, command, int, delivered_to=index)).result
+        """Return when the next activity can find the item, and its photos can be served."""
+        database, has_photos = self._node.database, not isinstance(command, StorePost) and command.photos
+        awaited = ALL_DESTINATIONS if has_photos else command.origin.mark.partition
+        item = (await database.do(partition, command, int, delivered_to=awaited)).result
         await database.require_visible(partition)
         return item
 
 
-def _with_links(note: RemoteNote, length_max: int) -> str:
-    """Return the text of a comment or a message, in which attachments are links. Raises Malformed."""
-    text = "\n".join((with_warning(note.warning, note.text), *(file.url for file in note.files))).strip()
-    if is_blank(text):
-        raise Malformed("the note is empty")
-    return shortened(text, length_max, note.page if note.is_public else "")
+def _post_audience(note: RemoteNote, author: Remote) -> str:
+    return EVERYONE if note.is_public else FOLLOWERS if author.account.followers in note.audience else ME

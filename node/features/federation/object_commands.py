@@ -28,12 +28,15 @@ from node.features.federation.rows import (
     remote_object,
 )
 from node.features.messages import commands as messages
+from node.features.messages.mark_commands import EditMessage, edit_message
+from node.features.messages.photo_commands import replace_photos
 from node.features.posts import commands as posts
 from node.features.posts import comment_commands as comments
 from node.features.posts.choices import Choices
+from node.features.posts.comment_mark_rows import comment_marks
 from node.features.posts.switch_rows import Switches, put_switches
 from node.social.audiences import EVERYONE, checked_audience
-from node.social.conversation_rows import MESSAGES_SENT, MessageKey
+from node.social.conversation_rows import MESSAGES_SENT, Attachment, MessageKey
 from node.social.findings import Review
 from node.social.keys import CommentKey, CommentPostKey, ImportKey, PostKey, RemoteObjectKey
 from node.social.media import check_text, replace
@@ -72,6 +75,9 @@ class StoreComment(msgspec.Struct, array_like=True, frozen=True, tag=1971):
     created_ms: int
     review: Review | None
     audience: str = EVERYONE  # as in `AddComment`; an update can narrow it
+    # Like `audience`, only from `Level.PHOTO_APPROVALS` on:
+    is_unlisted: bool = False
+    photos: tuple[int, ...] = ()  # from `AddReplyFiles`
 
 
 class NarrowComment(msgspec.Struct, array_like=True, frozen=True, tag=2254):
@@ -82,14 +88,19 @@ class NarrowComment(msgspec.Struct, array_like=True, frozen=True, tag=2254):
     author: int
     updated_ms: int
     audience: str
+    is_unlisted: bool = False
 
 
 class StoreMessage(msgspec.Struct, array_like=True, frozen=True, tag=1972):
-    """Sent to the partition of the conversation `origin.within`. Messages are not updated."""
+    """Sent to the partition of the conversation `origin.within`."""
 
     origin: RemoteObject
     text: str
     unique: bytes  # the digest of the mark of URL and recipient
+    # Only from `Level.PHOTO_APPROVALS` on:
+    photos: tuple[int, ...] = ()  # from `AddReplyFiles`
+    attachment: Attachment | None = None  # the post below which it was written
+    updates: bool = False  # an earlier version of the message
 
 
 class Remember(msgspec.Struct, array_like=True, frozen=True, tag=1973):
@@ -162,17 +173,28 @@ def store_comment(apply: Apply, command: StoreComment) -> int:
         if _note_update(apply, comment_id, origin):
             comments.keep_audience(apply, origin.within, comment_id, origin.author, audience)
             edit_comment(
-                apply, EditComment(origin.author, comment_id, text, command.review, command.mentions)
+                apply,
+                EditComment(origin.author, comment_id, text, command.review, command.mentions),
+                has_new_photos=bool(command.photos),
             )
+            _mark_comment(apply, comment_id, command)
         return comment_id
     new = comments.AddComment(
         origin.author, origin.within, text, command.review, command.answers, command.mentions, audience
     )
-    added = comments.make_comment(apply, new)
+    added = comments.make_comment(apply, new, has_photos=bool(command.photos))
+    _mark_comment(apply, added.comment, command)
     key = CommentKey(origin.within, added.comment)
     if (comment := COMMENTS.get(apply, key)) and 0 < command.created_ms < apply.now:
         COMMENTS.put(apply, key, replace(comment, created_ms=command.created_ms))
     return _register(apply, added.comment, origin, origin.mark.digest)
+
+
+def _mark_comment(apply: Apply, comment_id: int, command: StoreComment) -> None:
+    post_id, photos = command.origin.within, command.photos
+    before = comment_marks(apply, post_id, comment_id)
+    replace_photos(apply, command.origin.author, comment_id, before.photos, photos)
+    comments.change_marks(apply, post_id, comment_id, is_unlisted=command.is_unlisted, photos=photos)
 
 
 def narrow_comment(apply: Apply, command: NarrowComment) -> None:
@@ -180,13 +202,21 @@ def narrow_comment(apply: Apply, command: NarrowComment) -> None:
     of, origin = COMMENT_POSTS.get(apply, CommentPostKey(comment_id)), remote_object(apply, comment_id)
     if of and origin and origin.author == command.author and origin.updated_ms < command.updated_ms:
         comments.keep_audience(apply, of.post, comment_id, origin.author, audience)
+        if command.is_unlisted:
+            comments.change_marks(apply, of.post, comment_id, is_unlisted=True)
 
 
 def store_message(apply: Apply, command: StoreMessage) -> int:
     origin = command.origin
     if message_id := _stored(apply, origin, command.unique):
+        if command.updates and _note_update(apply, message_id, origin):
+            edit_message(
+                apply, EditMessage(origin.author, origin.within, message_id, command.text), command.photos
+            )
         return message_id
-    new = messages.SendMessage(origin.author, origin.within, command.text, notifies=True)
+    new = messages.SendMessage(
+        origin.author, origin.within, command.text, command.photos, command.attachment, notifies=True
+    )
     return _register(apply, messages.send_message(apply, new).message, origin, command.unique)
 
 
@@ -270,7 +300,7 @@ def drop_item(apply: Apply, _: int, message: DropItem) -> None:
     elif origin.kind == COMMENT:
         comments.take_back_comment(apply, apply.partition, comments.TakeBackComment(origin.within, item))
         apply.send(partition_of(origin.author), encode(comments.CommentGone(origin.author, item)))
-    elif (sent := MESSAGES_SENT.get(apply, MessageKey(origin.within, item))) and sent.text:
+    elif (sent := MESSAGES_SENT.get(apply, MessageKey(origin.within, item))) and (sent.text or sent.photos):
         messages.erase(apply, origin.within, item, sent)
 
 

@@ -5,16 +5,20 @@ from node.features.feeds.repost_commands import Repost, UndoRepost, has_reposted
 from node.runtime.caller import Caller
 from node.runtime.problems import Problem
 from node.runtime.remote_lookup import require_opt_in
+from node.social.audiences import EVERYONE
+from node.social.feature_levels import Level
 from node.social.keys import SITE_PARTITION
 from node.social.newcomers import POSTS
 from node.social.visibility import require_visible_post
 from storage.ids import partition_of
 
 
-async def repost(caller: Caller, post_id: int) -> None:
-    """A repost counts as a post against the limits of a new account."""
+async def repost(caller: Caller, post_id: int, reach: str = EVERYONE) -> None:
+    """A repost counts as a post against the limits of a new account. `reach` is that of `Repost`."""
     caller.require_accepted_texts()
     database = caller.node.database
+    if reach:
+        database.require_level(Level.PHOTO_APPROVALS)
     await database.require_current(partition_of(post_id))
     with database.read() as rows:
         post = require_visible_post(rows, post_id, caller.user)
@@ -26,7 +30,7 @@ async def repost(caller: Caller, post_id: int) -> None:
     require_opt_in(caller, user=post.author)
     if is_new:
         await use_allowance(caller, POSTS)
-    await caller.do(caller.home, Repost(caller.user, post_id), delivered_to=SITE_PARTITION)
+    await caller.do(caller.home, Repost(caller.user, post_id, reach), delivered_to=SITE_PARTITION)
     await database.visible(caller.home)
 
 

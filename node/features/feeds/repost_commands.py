@@ -12,17 +12,26 @@ from cluster.partition.apply import Apply
 from node.features.posts.reposter_rows import count_repost
 from node.features.posts.switch_rows import switches_of
 from node.social import changes, stored_notifications
+from node.social.audiences import EVERYONE
 from node.social.keys import SITE_PARTITION, USER_ROWS, PostKey, UserKey
 from node.social.records import POSTS, USERS, Post
 from node.social.state_machine import encode
-from node.social.visibility import hidden_between, is_public, may_federate, require_active_user
+from node.social.visibility import (
+    account_access,
+    audiences,
+    hidden_between,
+    is_public,
+    may_federate,
+    require_active_user,
+)
 from storage.ids import partition_of
 from storage.keys import U64, Id, Key
-from storage.records import Codec
+from storage.records import Codec, GrownCodec
 from storage.rows import PRESENT, Present, Reader, Table
 
 REPOSTS_MAX: Final = 100  # per user; older ones end, when they have long been far down in every feed
 SITE: Final = 0  # an id in SITE_PARTITION
+UNLISTED: Final = "unlisted"  # the reach of a repost for everyone that public timelines leave out
 
 
 class RepostsKey(Key, kind=0x94, family=USER_ROWS):
@@ -38,9 +47,11 @@ class ReposterKey(Key, kind=0xB1):
 
 class Reposts(msgspec.Struct, array_like=True, frozen=True):
     posts: tuple[tuple[int, int], ...]  # (an id minted at the repost, the post), newest first
+    # (the post, UNLISTED or an audience of the user), unless it is EVERYONE. Only from level 11 on.
+    reaches: tuple[tuple[int, str], ...] = ()
 
 
-REPOSTS: Final = Table(RepostsKey, Codec(Reposts))
+REPOSTS: Final = Table(RepostsKey, GrownCodec(Reposts))
 REPOSTERS: Final = Table(ReposterKey, Codec(Present))
 
 
@@ -49,6 +60,7 @@ class Repost(msgspec.Struct, array_like=True, frozen=True, tag=1330):
 
     user: int
     post: int
+    reach: str = EVERYONE  # as in `Reposts`; it replaces that of an existing repost
 
 
 class UndoRepost(msgspec.Struct, array_like=True, frozen=True, tag=1331):
@@ -80,6 +92,25 @@ def has_reposted(rows: Reader, user: int, post_id: int) -> bool:
     return any(post == post_id for _, post in reposts_of(rows, user))
 
 
+def reaches_of(rows: Reader, user: int) -> dict[int, str]:
+    row = REPOSTS.get(rows, RepostsKey(user))
+    return dict(row.reaches) if row else {}
+
+
+def repost_reach(rows: Reader, user: int, post_id: int) -> str:
+    """Return UNLISTED or an audience of the user. A repost is no wider than its post."""
+    return reaches_of(rows, user).get(
+        post_id, UNLISTED if switches_of(rows, post_id).is_unlisted else EVERYONE
+    )
+
+
+def shows_repost(rows: Reader, user: int, post_id: int, viewer: int) -> bool:
+    """Return whether the user has a repost of the post that is meant for the viewer."""
+    if not has_reposted(rows, user, post_id) or not account_access(rows, user, viewer).posts:
+        return False
+    return reaches_of(rows, user).get(post_id, EVERYONE) in (UNLISTED, *audiences(rows, user, viewer))
+
+
 def may_repost(rows: Reader, post_id: int, post: Post, user: int) -> bool:
     """Return whether this is somebody else's public post, which the user's reposts may show."""
     if post.author == user or switches_of(rows, post_id).reposts_off:
@@ -96,6 +127,10 @@ def repost(apply: Apply, command: Repost) -> None:
         _put(apply, user, ((version, post), *reposts_of(apply, user))[:REPOSTS_MAX])
         if may_federate(account):
             changes.for_servers(apply, "repost", user, post, version)
+    reaches = reaches_of(apply, user)
+    if reaches.pop(post, EVERYONE) != command.reach:
+        reaches |= {post: command.reach} if command.reach else {}
+        REPOSTS.put(apply, RepostsKey(user), Reposts(reposts_of(apply, user), tuple(reaches.items())))
 
 
 def undo_repost(apply: Apply, command: UndoRepost) -> None:
@@ -123,7 +158,8 @@ def _put(apply: Apply, user: int, posts: tuple[tuple[int, int], ...]) -> None:
     for post in sorted(before ^ after):
         apply.send(partition_of(post), encode(Reposted(user, post, post in before)))
     if posts:
-        REPOSTS.put(apply, RepostsKey(user), Reposts(posts))
+        reaches = tuple(pair for pair in reaches_of(apply, user).items() if pair[0] in after)
+        REPOSTS.put(apply, RepostsKey(user), Reposts(posts, reaches))
     elif before:
         REPOSTS.delete(apply, RepostsKey(user))
     if bool(before) != bool(posts):

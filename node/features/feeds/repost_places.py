@@ -9,7 +9,8 @@ from itertools import islice
 from typing import Final
 
 from node.features.feeds.merge import place
-from node.features.feeds.repost_commands import REPOSTERS, REPOSTS, SITE, RepostsKey, may_repost
+from node.features.feeds.repost_commands import REPOSTERS, REPOSTS, SITE, RepostsKey, may_repost, reaches_of
+from node.social.audiences import ME
 from node.social.keys import FollowerKey, UserKey
 from node.social.records import FOLLOWERS, USERS, Post, User
 from node.social.visibility import hidden_between, muted
@@ -47,5 +48,7 @@ def shown_reposter(rows: Reader, post_id: int, post: Post, user: int, viewer: in
         return None
     if user == viewer:
         return account
+    if reaches_of(rows, user).get(post_id) == ME:
+        return None
     is_hidden = hidden_between(rows, viewer, user) or muted(rows, viewer, [user])
     return account if not is_hidden and FOLLOWERS.has(rows, FollowerKey(user, viewer)) else None

@@ -34,7 +34,7 @@ from node.features.posts.reads import GridCursor
 from node.features.posts.switch_rows import switches_of
 from node.features.posts.threads import threads_page
 from node.features.posts.videos import OF_AUTHOR, album_text
-from node.features.posts.viewing import render_grid
+from node.features.posts.viewing import render_grid, signed_urls
 from node.features.posts.views import PostView, Renderer, decode_post
 from node.features.site.welcome import NewestAuthors, welcome
 from node.features.stories.tray import find_author
@@ -113,7 +113,9 @@ def post_page(
         raise Problem("not_found")
     post = decode_post(raw[0])
     cursors, after = list_of(node, request, f"threads/{post_id}", int)
-    comments = threads_page(rows, post_id, viewer, after, PAGE_LIMIT, node.avatar_url, node.find_user)
+    comments = threads_page(
+        rows, post_id, viewer, after, PAGE_LIMIT, node.avatar_url, node.find_user, signed_urls(node)
+    )
     text = OF_AUTHOR[album_text(post.media)]
     title = t(text, name=post.user.display_name or post.user.username, count=len(post.media))
     origin = node.get(RemoteOrigins).of_item(rows, post_id) if "@" in post.user.username else None

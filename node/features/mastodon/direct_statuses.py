@@ -13,7 +13,6 @@ from msgspec import Raw
 
 from cluster.clock import now_ms
 from node.features.accounts import mention_reads
-from node.features.mastodon.attachments import attachment
 from node.features.mastodon.entities import Status, StatusMention
 from node.features.mastodon.paging import Entry
 from node.features.mastodon.rendering import Rendering
@@ -29,7 +28,7 @@ from node.features.messages.reads import (
     readable_messages,
     unread_messages,
 )
-from node.social import media
+from node.features.posts.reply_photos import any_sensitive
 from node.social.conversation_rows import (
     DECLINED,
     MESSAGE_MARKS,
@@ -68,14 +67,7 @@ class Thread:
             for member in self._members
             if member.id != str(message.sender)
         )
-        attachments = tuple(
-            attachment(
-                node.signer, rendering.base, message_id, viewer, media.embedded(photo, medium, medium.alt),
-                media.shown_more(medium),
-            )
-            for photo, medium in photos_of(rows, message_id, message).items()
-            if medium.variants
-        )  # fmt: skip
+        photos = photos_of(rows, message_id, message)
         return Status(
             id=str(message_id), uri=rendering.origin(rows, message_id, f"{url}#{message_id}").id, url=url,
             created_at=rfc3339(time_of(message_id)), visibility="direct",
@@ -84,7 +76,8 @@ class Thread:
             in_reply_to_id=str(previous.id) if previous else None,
             in_reply_to_account_id=str(previous.message.sender) if previous else None,
             replies_count=int(any(readable_messages(rows, listed, message_id, are_later=True))),
-            account=Raw(rendering.author(message.sender)), mentions=mentions, media_attachments=attachments,
+            account=Raw(rendering.author(message.sender)), mentions=mentions,
+            media_attachments=rendering.photos(message_id, photos), sensitive=any_sensitive(photos.values()),
             favourites_count=len(likers(rows, viewer, marks)), favourited=viewer in marks.liked_by,
             bookmarked=viewer in marks.saved_by, reblogged=False, muted=listed.me.muted_until_ms > now_ms(),
         )  # fmt: skip

@@ -6,7 +6,7 @@ from typing import Any, Literal
 import msgspec
 from msgspec import UNSET, UnsetType
 
-Visibility = Literal["public", "private", "direct"]
+Visibility = Literal["public", "unlisted", "private", "direct"]
 
 
 class Account(msgspec.Struct, frozen=True, kw_only=True):

@@ -25,9 +25,10 @@ from node.features.posts.warning_rows import split_caption, with_warning
 from node.http.moments import moment_ms
 from node.http.problems import checked_id
 from node.runtime.caller import Caller
-from node.runtime.remote_lookup import resolve_mentions
+from node.runtime.remote_lookup import RemoteOrigins, resolve_mentions
 from node.runtime.site_settings import OFF
 from node.social import audiences, media
+from node.social.feature_levels import Level
 from node.social.people import rfc3339
 from node.social.records import Retracted
 from node.social.visibility import require_local, require_own_post
@@ -189,10 +190,11 @@ async def publish(caller: Caller, new: NewStatus) -> int:
     return created.post
 
 
-async def send_direct(caller: Caller, new: NewStatus, answered: Located | None) -> tuple[int, int]:
+async def send_direct(caller: Caller, new: NewStatus, target: Target | None) -> tuple[int, int]:
     """Send a message to the people whom the text mentions. A reply stays in its conversation, unless it
     mentions only some of the members. Returns the ids of the conversation and of the message."""
     node, content = caller.node, messages.Content(new.text, tuple(new.media()))
+    answered = target.direct if target else None
     if new.visibility not in ("", "direct"):
         raise not_offered("A reply to a direct message must be a direct message.")
     if new.scheduled_at:
@@ -204,6 +206,10 @@ async def send_direct(caller: Caller, new: NewStatus, answered: Located | None) 
         named = dict.fromkeys(node.find_user(rows, name) for name in names_in(new.text))
         others = [user for user in named if user and user != caller.user]
         members = {member.user for member in answered.listed.conversation.members} if answered else set()
+        if target and node.database.level >= Level.PHOTO_APPROVALS:
+            item = answered.id if answered else target.comment or target.post
+            if node.get(RemoteOrigins).of_item(rows, item):
+                content = content._replace(answers=item)
         if new.local_only:
             require_local(rows, others or members, "sent what stays on this site")
     if not others and (named or not answered):

@@ -16,7 +16,7 @@ from msgspec import Raw
 from cluster.clock import now_ms
 from node.features.accounts import mention_reads
 from node.features.feeds import tag_rule_commands
-from node.features.feeds.repost_commands import may_repost, reposts_of
+from node.features.feeds.repost_commands import UNLISTED, may_repost, repost_reach, reposts_of, shows_repost
 from node.features.mastodon.account_rendering import AccountRendering
 from node.features.mastodon.attachments import attachment
 from node.features.mastodon.entities import Attachment, Status, Visibility
@@ -30,21 +30,22 @@ from node.features.posts.comment_mark_rows import (
     CommentMarksKey,
 )
 from node.features.posts.reads import visible_users
+from node.features.posts.reply_photos import any_sensitive, comment_photos
 from node.features.posts.reposter_rows import reposters_of
 from node.features.posts.switch_rows import switches_of
 from node.features.posts.warning_rows import split_caption
 from node.features.saved.rows import SavedKey
 from node.http.request import Request
 from node.runtime.node import Node
+from node.social import media
 from node.social.audiences import audience_of
 from node.social.keys import CommentKey, LikeGivenKey, PostKey, UserKey
 from node.social.media import signed_until
 from node.social.mentions import COMMENT_LINKS, REPLIES, CommentLinksKey, ReplyKey
 from node.social.people import NOBODY, rfc3339
 from node.social.publication import is_imported
-from node.social.records import COMMENTS, POSTS, USERS, Comment, Post, ShownMore
+from node.social.records import COMMENTS, POSTS, USERS, Comment, Media, Post, ShownMore
 from node.social.visibility import (
-    account_access,
     addressed_comment,
     comment_audience,
     find_post,
@@ -154,7 +155,8 @@ class Rendering(AccountRendering):
         if post is None or author is None:  # only while rows of other nodes are guessed
             return EncodedPost(post_id, NOBODY, "private", (), b"")
         status_id, is_open = status_id_of(post_id, post), is_public(post, author)
-        visibility: Visibility = "private" if audience_of(post) or is_closed(author) else "public"
+        switches = switches_of(rows, post_id)
+        visibility = _visibility(bool(audience_of(post)) or is_closed(author), switches.is_unlisted)
         if viewer == NOBODY and not is_open:
             return EncodedPost(status_id, post.author, visibility, (), b"")
         warning, text = split_caption(rows, post_id, post)
@@ -166,7 +168,7 @@ class Rendering(AccountRendering):
         status = Status(
             id=str(status_id), uri=origin.id, url=origin.page,
             content=self.html(text, post.hashtags, unlinked),
-            visibility=visibility, local_only=switches_of(rows, post_id).stays_local or msgspec.UNSET,
+            visibility=visibility, local_only=switches.stays_local or msgspec.UNSET,
             created_at=rfc3339(post.created_ms if has_own_time else time_of(status_id)),
             edited_at=rfc3339(post.edited_ms) if post.edited_ms else None,
             sensitive=bool(post.more and post.more.sensitive) or tag_rule_commands.SENSITIVE in rules,
@@ -188,13 +190,24 @@ class Rendering(AccountRendering):
             if entry.variants
         )
 
+    def photos(self, item: int, photos: dict[int, Media]) -> tuple[Attachment, ...]:
+        """Return the processed media of a comment or a message, with URLs for the reader."""
+        return tuple(
+            attachment(
+                self.node.signer, self.base, item, self.viewer, media.embedded(photo, medium, medium.alt),
+                media.shown_more(medium),
+            )
+            for photo, medium in photos.items()
+            if medium.variants
+        )  # fmt: skip
+
     # --- reposts ---------------------------------------------------------------------------------------
     def repost(self, user: int, post_id: int) -> Raw | None:
         """Return the repost of a post by this user."""
         post = self.visible_post(post_id)
         if post is None or not may_repost(self.rows, post_id, post, user):
             return None
-        if not account_access(self.rows, user, self.viewer).posts:
+        if not shows_repost(self.rows, user, post_id, self.viewer):
             return None
         entry = self.wrapped(user, post_id, self.admitted([post_id])[0][1])
         return entry[1] if entry else None
@@ -205,9 +218,12 @@ class Rendering(AccountRendering):
         if minted is None:
             return None
         url = f"{self.base}/p/{post_id}"
+        is_private = not shows_repost(self.rows, user, post_id, NOBODY)
+        visibility = _visibility(is_private, repost_reach(self.rows, user, post_id) == UNLISTED)
         repost = Status(
             id=str(minted), uri=f"{url}#repost-{minted}", url=url, created_at=rfc3339(time_of(minted)),
-            content="", visibility="public", reblog=status, account=Raw(self.author(user)), favourited=False,
+            content="", visibility=visibility, reblog=status, account=Raw(self.author(user)),
+            favourited=False,
             reblogged=self.viewer != NOBODY and post_id in self._own_lists[0], bookmarked=False, muted=False,
         )  # fmt: skip
         return minted, Raw(_encode(repost))
@@ -231,13 +247,16 @@ class Rendering(AccountRendering):
         origin = self.origin(self.rows, comment_id, url)
         unlinked = mention_reads.in_comment(self.rows, self.node.find_user, post_id, comment_id, comment.text)
         like = CommentLikeGivenKey(self.viewer, comment_id)
-        is_restricted = bool(comment_audience(self.rows, post_id, comment_id))
+        of_post = self._cached(post_id, NOBODY).visibility
+        photos = comment_photos(self.rows, post_id, comment_id, comment.author) if marks.photos else {}
+        is_restricted = of_post == "private" or bool(comment_audience(self.rows, post_id, comment_id))
         scan = REPLIES.scan(self.rows, post_id, comment_id)
         replies = {key.comment for key, _ in islice(scan, REPLIES_READ_MAX)}
         return Status(
             id=str(comment_id), uri=origin.id, url=origin.page, created_at=rfc3339(comment.created_ms),
             content=self.html(comment.text, (), unlinked),
-            visibility="private" if is_restricted else self._cached(post_id, NOBODY).visibility,
+            visibility=_visibility(is_restricted, marks.is_unlisted or of_post == "unlisted"),
+            media_attachments=self.photos(comment_id, photos), sensitive=any_sensitive(photos.values()),
             edited_at=rfc3339(marks.edited_ms) if marks.edited_ms else None,
             in_reply_to_id=str(answered.status), in_reply_to_account_id=str(answered.author),
             mentions=self.mentions(comment.text, unlinked), favourites_count=marks.likes,
@@ -247,9 +266,11 @@ class Rendering(AccountRendering):
         )  # fmt: skip
 
     def answered(self, post_id: int, comment_id: int) -> Answered:
-        """Return what a comment replies to. Rows name only the thread and the answered person, so it is that
+        """Return what a comment replies to. If rows name only the thread and the answered person, it is that
         person's last comment in the thread; or the post, if the reader sees none."""
         links = COMMENT_LINKS.get(self.rows, CommentLinksKey(post_id, comment_id))
+        if links is not None and links.parent and self.visible_comment(post_id, links.parent):
+            return Answered(links.parent, links.answered)
         if links is not None and links.first:
             beyond = ReplyKey(post_id, links.first, comment_id)
             scan = REPLIES.scan(self.rows, post_id, links.first, beyond=beyond, reverse=True)
@@ -259,6 +280,10 @@ class Rendering(AccountRendering):
                     return Answered(earlier, comment.author)
         post = self._cached(post_id, NOBODY)
         return Answered(post.id, post.author)
+
+
+def _visibility(is_restricted: bool, is_unlisted: bool) -> Visibility:
+    return "private" if is_restricted else "unlisted" if is_unlisted else "public"
 
 
 def _size(post: EncodedPost) -> int:

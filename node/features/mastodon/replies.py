@@ -28,6 +28,15 @@ NOT_UPGRADED: Final = (
 )
 
 
+def keeps_unlisted(caller: Caller, visibility: str) -> bool:
+    """Return whether a reply or a repost is stored as unlisted. Only other servers would put it into public
+    timelines, so the mark can be left out during the upgrade of a site that does not federate."""
+    is_unlisted, can_keep = visibility == "unlisted", caller.node.database.level >= Level.PHOTO_APPROVALS
+    if is_unlisted and not can_keep and caller.node.site.view().federation != OFF:
+        raise not_offered("Nothing can be unlisted until all nodes of this site are upgraded. Choose public.")
+    return is_unlisted and can_keep
+
+
 async def reply(caller: Caller, new: NewStatus, target: Target, base: str) -> Status:
     """Create a comment, for the audience of the status that it answers. Like an unlisted reply, it is in no
     timeline."""
@@ -50,7 +59,12 @@ async def reply(caller: Caller, new: NewStatus, target: Target, base: str) -> St
     if visibility not in ("public", "unlisted") and not (audience and can_restrict):
         raise not_offered(NOT_UPGRADED if audience else BELOW_PUBLIC)
     added = await actions.add_comment(
-        caller, target.post, new.text, target.comment, audience=audience if can_restrict else EVERYONE
+        caller,
+        target.post,
+        new.text,
+        target.comment,
+        audience=audience if can_restrict else EVERYONE,
+        is_unlisted=not audience and keeps_unlisted(caller, visibility),
     )
     await node.database.require_visible(partition_of(target.post))
     with node.database.read() as rows:

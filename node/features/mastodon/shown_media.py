@@ -4,13 +4,15 @@ from typing import NamedTuple
 
 from node.features.mastodon.attachments import NO_POST
 from node.features.messages.reads import locate_message, photos_of
+from node.features.posts.reply_photos import comment_photos
 from node.features.posts.viewing import find_photo
 from node.http.withheld_files import is_withheld
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.social import media
-from node.social.records import PostMedia, ShownMore
-from node.social.visibility import NOBODY, SERVERS, account_access
+from node.social.keys import CommentKey, CommentPostKey
+from node.social.records import COMMENT_POSTS, COMMENTS, PostMedia, ShownMore
+from node.social.visibility import NOBODY, SERVERS, account_access, shows_comment
 from storage.ids import partition_of
 
 
@@ -22,8 +24,8 @@ class ShownMedium(NamedTuple):
 
 
 async def require_medium(node: Node, post_id: int, media_id: int, viewer: int) -> ShownMedium:
-    """Return a processed medium that the reader may see now. `post_id` can also name a message. Raises
-    Problem not_found."""
+    """Return a processed medium that the reader may see now. `post_id` can also name a message or a
+    comment. Raises Problem not_found."""
     shown = _find(node, post_id, media_id, viewer)
     if shown is None:  # another node may have made it a moment ago
         await node.database.require_current(*{partition_of(media_id), partition_of(post_id or media_id)})
@@ -50,10 +52,24 @@ def _find(node: Node, post_id: int, media_id: int, viewer: int) -> ShownMedium |
         )
     photo = find_photo(node, post_id, media_id, viewer)
     if photo is None:
-        return _in_message(node, post_id, media_id, viewer)
+        return _in_comment(node, post_id, media_id, viewer) or _in_message(node, post_id, media_id, viewer)
     post, entry, is_public = photo
     more = post.more.media[post.media.index(entry)] if post.more and post.more.media else ShownMore()
     return ShownMedium(post.author, entry, more, is_public)
+
+
+def _in_comment(node: Node, comment_id: int, media_id: int, viewer: int) -> ShownMedium | None:
+    with node.database.read() as rows:
+        of = COMMENT_POSTS.get(rows, CommentPostKey(comment_id))
+        comment = COMMENTS.get(rows, CommentKey(of.post, comment_id)) if of else None
+        if of is None or comment is None or not shows_comment(rows, of.post, comment_id, viewer):
+            return None
+        medium = comment_photos(rows, of.post, comment_id, comment.author).get(media_id)
+    if medium is None:
+        return None
+    return ShownMedium(
+        comment.author, media.embedded(media_id, medium, medium.alt), media.shown_more(medium), False
+    )
 
 
 def _in_message(node: Node, message_id: int, media_id: int, viewer: int) -> ShownMedium | None:

@@ -6,6 +6,7 @@ import msgspec
 
 from node.features.comments.actions import like_comment
 from node.features.feeds import repost_actions
+from node.features.feeds.repost_commands import UNLISTED, shows_repost
 from node.features.mastodon import posting, replies, status_lists
 from node.features.mastodon.attachments import NO_POST, attachment
 from node.features.mastodon.direct_statuses import Thread, direct_status
@@ -34,6 +35,7 @@ from node.http.request import Request, Response, render
 from node.runtime.caller import Caller
 from node.runtime.node import Node, ReadNode
 from node.social import media
+from node.social.audiences import EVERYONE
 from node.social.conversation_rows import marks_of
 from node.social.feature_levels import Level
 from node.social.visibility import NOBODY, account_access, muted
@@ -203,7 +205,7 @@ def reblogged_by(node: Node, rows: Reader, request: Request, status_id: int) -> 
     hidden = muted(rows, viewer, users)
     return render(
         rendering.accounts(
-            user for user in users if user not in hidden and account_access(rows, user, viewer).posts
+            user for user in users if user not in hidden and shows_repost(rows, user, target.post, viewer)
         )
     )
 
@@ -222,9 +224,8 @@ async def create(
         answered = None
         if parameters.in_reply_to_id:
             answered = await _target(caller, request, checked_id("in_reply_to_id", parameters.in_reply_to_id))
-        message = answered.direct if answered else None
-        if message or parameters.visibility == "direct":
-            sent = await posting.send_direct(caller, parameters, message)
+        if (answered and answered.direct) or parameters.visibility == "direct":
+            sent = await posting.send_direct(caller, parameters, answered)
             return await _written_message(caller, request, *sent)
         if answered:
             return render(await replies.reply(caller, parameters, answered, base))
@@ -327,7 +328,8 @@ async def reblog(caller: Caller, request: Request, parameters: NewStatus, status
         is_open = account_access(rows, caller.user, NOBODY).posts
     if parameters.visibility == "direct" or (parameters.visibility == "private" and is_open):
         raise not_offered("Everybody who sees your posts sees your reposts. Repost publicly, or not at all.")
-    await repost_actions.repost(caller, post_id)
+    is_unlisted = is_open and replies.keeps_unlisted(caller, parameters.visibility)
+    await repost_actions.repost(caller, post_id, UNLISTED if is_unlisted else EVERYONE)
     await caller.node.database.require_delivered(partition_of(post_id))
     return await _written(caller, request, Target(post_id, reposter=caller.user))
 

@@ -242,7 +242,9 @@ class AppStreams:
     async def _send_deletion(self, gone: changes.PostGone, status_id: int) -> None:
         """Notify those who could see the post. Its hashtags are deleted, so all such streams get the id."""
         receivers = self._of_users(await self._live.connected_followers(gone.author), USER)
-        if not gone.audience and not gone.closed:
+        with self._node.database.read() as rows:
+            is_remote = bool(visibility.remote_among(rows, [gone.author]))
+        if not (gone.audience or gone.closed or is_remote):
             receivers += [pair for pairs in self._by_tag.values() for pair in pairs]
 
         def render(rendering: Rendering) -> int | None:

@@ -199,11 +199,11 @@ def expire_uploads(apply: Apply, _: ExpireUploads) -> Expired:
         medium = media_rows.get(apply, expiry.owner, key.media)
         if medium is None:
             raise AssertionError(f"medium {key.media} of an upload has no row")
-        if not (media_rows.is_used(medium) if medium.original else medium.posts):
+        if not (media_rows.is_used(medium) if media_rows.has_file(medium) else medium.posts):
             delete_medium(apply, expiry.owner, key.media, medium)
             continue
         UPLOAD_EXPIRIES.delete(apply, key)
-        if medium.original:  # it was temporary
+        if media_rows.has_file(medium):  # it was temporary
             media_rows.put(apply, expiry.owner, key.media, medium, replace(medium, expires_ms=0))
             continue
         failed = replace(medium, state=FAILED, failure="its bytes did not come in time")

@@ -51,11 +51,12 @@ from storage.ids import partition_of
 
 
 class Content(NamedTuple):
-    """What a new message contains; at least one of the three."""
+    """What a new message contains; at least one of the first three."""
 
     text: str = ""
     photos: tuple[int, ...] = ()
     attachment: Attachment | None = None
+    answers: int = 0  # as in `SendMessage`
 
 
 # --- messages ------------------------------------------------------------------------------------------
@@ -94,7 +95,13 @@ async def send_message(caller: Caller, conversation_id: int, content: Content) -
     await use_allowance(caller, "", (content.text,))
     await resolve_mentions(caller, content.text)
     command = SendMessage(
-        caller.user, conversation_id, content.text, content.photos, content.attachment, notifies=True
+        caller.user,
+        conversation_id,
+        content.text,
+        content.photos,
+        content.attachment,
+        notifies=True,
+        answers=content.answers,
     )
     home = partition_of(conversation_id)
     sent = await caller.do(home, command, Sent, delivered_to=caller.home if content.photos else None)

@@ -56,6 +56,7 @@ from node.social.conversation_rows import (
     MembershipKey,
     Message,
     MessageKey,
+    MessageMarks,
     Messaging,
     MessagingKey,
     ReportedMessageKey,
@@ -107,6 +108,7 @@ class SendMessage(msgspec.Struct, array_like=True, frozen=True, tag=801):
     photos: tuple[int, ...] = ()  # media of the sender that are in no post
     attachment: Attachment | None = None
     notifies: bool = False  # older logs have commands that notified nobody
+    answers: int = 0  # as in `MessageMarks`; only from `Level.PHOTO_APPROVALS` on
 
 
 class Sent(msgspec.Struct, array_like=True, frozen=True):
@@ -318,6 +320,8 @@ def send_message(apply: Apply, command: SendMessage) -> Sent:
     message = Message(number, sender, command.text, command.photos, command.attachment)
     message_id = add_message(apply, conversation_id, conversation, message)
     photo_commands.send_photos(apply, sender, message_id, command.photos)
+    if command.answers:
+        mark_commands.put_marks(apply, conversation_id, message_id, MessageMarks(answers=command.answers))
     if number == 1 and command.notifies:  # a group begins with a line about it, so these are two people
         for member in conversation.members:
             is_request = member.request_state == REQUESTED

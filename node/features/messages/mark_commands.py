@@ -7,6 +7,7 @@ import msgspec
 
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
+from node.features.messages.photo_commands import replace_photos
 from node.social import changes, legal_copies
 from node.social.conversation_rows import (
     MESSAGE_MARKS,
@@ -52,18 +53,22 @@ class MarkMessage(msgspec.Struct, array_like=True, frozen=True, tag=2253):
     is_saved: bool | None = None
 
 
-def edit_message(apply: Apply, command: EditMessage) -> None:
+def edit_message(apply: Apply, command: EditMessage, photos: tuple[int, ...] | None = None) -> None:
+    """Other servers can also replace the `photos`, unless a report needs them."""
     conversation_id, message_id = command.conversation, command.message
     _, message = _require_content(apply, command)
     if message.sender != command.user:
         raise Refused("forbidden", f"message {message_id} is not yours")
-    if not (command.text.strip() or message.photos or message.attachment):
+    if photos is None or find_reported(apply, message_id):
+        photos = message.photos
+    if not (command.text.strip() or photos or message.attachment):
         raise Refused("invalid_field", f"text: empty, want 1 to {TEXT_MAX} characters")
     check_text("text", command.text, TEXT_MAX)
-    if command.text == message.text:
+    if (command.text, photos) == (message.text, message.photos):
         return
     legal_copies.keep_message(apply, conversation_id, message_id, message.sender, message.text, CHANGED)
-    edited = replace(message, text=command.text)
+    edited = replace(message, text=command.text, photos=photos)
+    replace_photos(apply, message.sender, message_id, message.photos, photos)
     MESSAGES_SENT.put(apply, MessageKey(conversation_id, message_id), edited)
     _show_moderators(apply, message_id, edited)
     marks = marks_of(apply, conversation_id, message_id)
@@ -92,10 +97,10 @@ def mark_message(apply: Apply, command: MarkMessage) -> None:
         return (command.user, *others) if is_set else others
 
     before = marks_of(apply, command.conversation, command.message)
-    after = MessageMarks(
-        before.edited_ms,
-        changed(before.liked_by, command.is_liked),
-        changed(before.saved_by, command.is_saved),
+    after = replace(
+        before,
+        liked_by=changed(before.liked_by, command.is_liked),
+        saved_by=changed(before.saved_by, command.is_saved),
     )
     put_marks(apply, command.conversation, command.message, after)
     if after.liked_by != before.liked_by:
@@ -130,7 +135,7 @@ def forget_marks(apply: Apply, key: MessageKey, user: int) -> None:
     liked_by, saved_by = (
         tuple(other for other in users if other != user) for users in (marks.liked_by, marks.saved_by)
     )
-    put_marks(apply, key.conversation, key.message, MessageMarks(marks.edited_ms, liked_by, saved_by))
+    put_marks(apply, key.conversation, key.message, replace(marks, liked_by=liked_by, saved_by=saved_by))
 
 
 _Functions = dict[type, Callable[..., Any]]

@@ -12,6 +12,8 @@ import msgspec
 from cluster.partition.apply import Apply
 from node.features.media.edit_commands import put_temporary
 from node.social import legal_copies, media
+from node.social.media import PhotosGone
+from node.social.media import drop_photos as drop_photos
 from node.social.records import Retracted
 from node.social.state_machine import encode
 from storage.ids import partition_of
@@ -19,14 +21,6 @@ from storage.ids import partition_of
 
 class PhotosSent(msgspec.Struct, array_like=True, frozen=True, tag=804):
     """Sent to the sender's partition: marks the photos of a message."""
-
-    owner: int
-    message: int
-    photos: tuple[int, ...]
-
-
-class PhotosGone(msgspec.Struct, array_like=True, frozen=True, tag=805):
-    """Sent to the sender's partition when the message has been deleted."""
 
     owner: int
     message: int
@@ -46,9 +40,12 @@ def send_photos(apply: Apply, owner: int, message: int, photos: tuple[int, ...])
         apply.send(partition_of(owner), encode(PhotosSent(owner, message, photos)))
 
 
-def drop_photos(apply: Apply, owner: int, message: int, photos: tuple[int, ...]) -> None:
-    if photos:
-        apply.send(partition_of(owner), encode(PhotosGone(owner, message, photos)))
+def replace_photos(
+    apply: Apply, owner: int, message: int, before: tuple[int, ...], after: tuple[int, ...]
+) -> None:
+    if before != after:
+        drop_photos(apply, owner, message, tuple(photo for photo in before if photo not in after))
+        send_photos(apply, owner, message, after)
 
 
 def return_photos(apply: Apply, owner: int, message: int, photos: tuple[int, ...]) -> None:

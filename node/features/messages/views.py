@@ -22,7 +22,9 @@ from node.features.messages.reads import (
     photos_of,
     unread_messages,
 )
-from node.features.posts.views import Renderer
+from node.features.posts.reply_photos import MessagePhoto as MessagePhoto
+from node.features.posts.reply_photos import photo_views
+from node.features.posts.viewing import signed_urls
 from node.http.pagination import PAGE_LIMIT, ListCursors
 from node.runtime.node import ReadNode
 from node.social.conversation_rows import (
@@ -36,23 +38,12 @@ from node.social.conversation_rows import (
     messaging_of,
     unread,
 )
-from node.social.media import READY
 from node.social.people import ShortUser, rfc3339, short_users
-from node.social.records import Media
 from storage.ids import time_of
 from storage.rows import Reader
 
 Event = Literal["created", "added", "left", "removed", "renamed"]
 COUNTED_MAX: Final = 99  # unread conversations; more are shown as "99+"
-
-
-class MessagePhoto(msgspec.Struct, frozen=True):
-    id: str
-    alt: str
-    width: int
-    height: int
-    small_url: str | None  # null before the photo is processed
-    large_url: str | None
 
 
 class MessageView(msgspec.Struct, frozen=True):
@@ -203,20 +194,7 @@ def view_photos(
     node: ReadNode, rows: Reader, viewer: int, message_id: int, message: Message
 ) -> tuple[MessagePhoto, ...]:
     """Return the photos of a message, with URLs that are signed for the viewer."""
-    photos = photos_of(rows, message_id, message)
-    return tuple(_view_photo(node, viewer, photo, medium) for photo, medium in photos.items())
-
-
-def _view_photo(node: ReadNode, viewer: int, photo: int, medium: Media) -> MessagePhoto:
-    """Devices keep no copy (`passing`), because the message may be deleted."""
-    small = large = None
-    if medium.state == READY and medium.variants:
-        small, large = (
-            node.get(Renderer).file_url(medium.variants[number].jpeg, "jpeg", viewer, True, now_ms())
-            + "&passing=1"
-            for number in (1, 3)
-        )
-    return MessagePhoto(str(photo), medium.alt, medium.width, medium.height, small, large)
+    return photo_views(signed_urls(node), viewer, photos_of(rows, message_id, message))
 
 
 def read_list(

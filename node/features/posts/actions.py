@@ -203,18 +203,27 @@ async def unlike(caller: Caller, post: int, *, early: bool = False) -> Likes:
 
 
 async def add_comment(
-    caller: Caller, post: int, text: str, reply_to: int = 0, *, audience: str = EVERYONE, early: bool = False
+    caller: Caller,
+    post: int,
+    text: str,
+    reply_to: int = 0,
+    *,
+    audience: str = EVERYONE,
+    is_unlisted: bool = False,
+    early: bool = False,
 ) -> AddedComment:
-    """Comment on a post, or reply to its comment `reply_to`. `audience` is that of `AddComment`, and `early`
-    that of `Database.do`."""
-    if audience:
+    """Comment on a post, or reply to its comment `reply_to`. `audience` and `is_unlisted` are those of
+    `AddComment`, and `early` is that of `Database.do`."""
+    if audience or is_unlisted:
         caller.node.database.require_level(Level.PHOTO_APPROVALS)
     if is_blank(text):
         raise Problem("invalid_field", f"text: empty, want 1 to {COMMENT_MAX} characters")
     require_opt_in(caller, post=post)
     review = await before_publishing(caller, COMMENTS, text)
     await resolve_mentions(caller, text)
-    command = AddComment(caller.user, post, text, review, reply_to, mentioned(caller.node, text), audience)
+    command = AddComment(
+        caller.user, post, text, review, reply_to, mentioned(caller.node, text), audience, is_unlisted
+    )
     added = await caller.do(partition_of(post), command, Added, delivered_to=caller.home, early=early)
     return AddedComment(
         added.comment, added.created_ms, added.first, is_held=review is not None, audience=added.audience

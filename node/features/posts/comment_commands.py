@@ -13,7 +13,12 @@ import msgspec
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
 from node.features.accounts.mention_rows import forget_mentions
-from node.features.posts.comment_mark_rows import COMMENT_MARKS, CommentMarksKey, EndCommentLikes
+from node.features.posts.comment_mark_rows import (
+    COMMENT_MARKS,
+    CommentMarksKey,
+    EndCommentLikes,
+    comment_marks,
+)
 from node.features.posts.switch_rows import ALL_ON, put_switches, switches_of
 from node.social import changes, legal_copies, mentions, stored_notifications
 from node.social.audiences import COMMENT_AUDIENCES, EVERYONE, CommentAudience, checked_audience, narrowest
@@ -29,7 +34,7 @@ from node.social.keys import (
     HeldCommentKey,
     PostKey,
 )
-from node.social.media import check_text
+from node.social.media import check_text, drop_photos
 from node.social.records import (
     COMMENT_POSTS,
     COMMENTS,
@@ -48,6 +53,7 @@ from node.social.visibility import (
     addressed_comment,
     comment_audience,
     find_post,
+    remote_among,
     reply_audience,
     require_published_post,
 )
@@ -73,6 +79,7 @@ class AddComment(msgspec.Struct, array_like=True, frozen=True, tag=170):
     # The widest audience that it may get, even if the post was opened since its author read it. Only from
     # `Level.PHOTO_APPROVALS` on.
     audience: str = EVERYONE
+    is_unlisted: bool = False  # from the same level on. Replies to such a comment are unlisted, too
 
 
 class Added(msgspec.Struct, array_like=True, frozen=True):
@@ -116,11 +123,11 @@ def add_comment(apply: Apply, command: AddComment) -> Added | tuple[int, ...]:
     return added if added.audience else (added.comment, added.created_ms, added.first)
 
 
-def make_comment(apply: Apply, command: AddComment) -> Added:
+def make_comment(apply: Apply, command: AddComment, *, has_photos: bool = False) -> Added:
     author, post_id = command.author, command.post
     post = require_published_post(apply, post_id, author)
-    require_open_comments(apply, post_id)
-    if not command.text:
+    require_open_comments(apply, post_id, post, author)
+    if not (command.text or has_photos):
         raise Refused("invalid_field", f"text: empty, want 1 to {COMMENT_MAX} characters")
     check_text("text", command.text, COMMENT_MAX)
     if command.answers and addressed_comment(apply, post_id, command.answers, author) is None:
@@ -128,6 +135,10 @@ def make_comment(apply: Apply, command: AddComment) -> Added:
     audience = new_audience(apply, post_id, post, command.audience, command.answers)
     comment_id = apply.mint()
     keep_audience(apply, post_id, comment_id, author, audience)
+    if command.is_unlisted or (
+        command.answers and comment_marks(apply, post_id, command.answers).is_unlisted
+    ):
+        change_marks(apply, post_id, comment_id, is_unlisted=True)
     comment = Comment(author, command.text, apply.now)
     COMMENT_POSTS.put(apply, CommentPostKey(comment_id), PostOf(post_id))
     first = mentions.link_comment(apply, post_id, comment_id, command.answers, command.mentions)
@@ -158,8 +169,17 @@ def keep_audience(apply: Apply, post_id: int, comment_id: int, writer: int, audi
         COMMENT_AUDIENCES.put(apply, CommentAudienceKey(post_id, comment_id), CommentAudience(kept, writer))
 
 
-def require_open_comments(apply: Apply, post_id: int) -> None:
-    if switches_of(apply, post_id).comments_off:
+def change_marks(apply: Apply, post_id: int, comment_id: int, **fields: Any) -> None:
+    before = comment_marks(apply, post_id, comment_id)
+    if (after := msgspec.structs.replace(before, **fields)) != before:
+        COMMENT_MARKS.put(apply, CommentMarksKey(post_id, comment_id), after)
+
+
+def require_open_comments(apply: Apply, post_id: int, post: Post, writer: int) -> None:
+    """Authors on other servers can always continue their own threads."""
+    if switches_of(apply, post_id).comments_off and not (
+        apply.level >= Level.PHOTO_APPROVALS and writer == post.author and remote_among(apply, [writer])
+    ):
         raise Refused("forbidden", "the author has turned off comments on this post")
 
 
@@ -221,6 +241,7 @@ def _forget(apply: Apply, post_id: int, post_author: int, comment_id: int, autho
     mentions.forget_comment(apply, post_id, post_author, comment_id, author)
     if marks := COMMENT_MARKS.get(apply, CommentMarksKey(post_id, comment_id)):
         COMMENT_MARKS.delete(apply, CommentMarksKey(post_id, comment_id))
+        drop_photos(apply, author, comment_id, marks.photos)
         if marks.likes:
             stored_notifications.withdraw(apply, author, comment_id)
             apply.add_work(encode(EndCommentLikes(post_id, comment_id)))
@@ -289,7 +310,7 @@ def end_comments(apply: Apply, post_id: int, limit: int) -> bool:
 def _has_room(apply: Apply) -> bool:
     """Return whether one more comment can be deleted. Older versions do not check it."""
     rows = ROWS_PER_COMMENT + (MARK_ROWS if apply.level >= Level.STRICT else 0)
-    rows += 1 if apply.level >= Level.PHOTO_APPROVALS else 0  # its audience
+    rows += 3 if apply.level >= Level.PHOTO_APPROVALS else 0  # its audience, and the message about its photos
     return apply.level < Level.CONVERSATIONS or apply.has_room(rows)
 
 

@@ -1,14 +1,15 @@
-"""The likes of comments, and when comments were edited. Most comments have none of these rows."""
+"""The likes, edits and photos of comments. Most comments have none of these rows."""
 
 from typing import Final
 
 import msgspec
 
+from node.features.posts.switch_rows import switches_of
 from node.social.keys import POST_ROWS, USER_ROWS
 from node.social.records import PostOf
 from storage.keys import U64, Id, Key
 from storage.records import Codec
-from storage.rows import Present, Table
+from storage.rows import Present, Reader, Table
 
 
 class CommentMarksKey(Key, kind=0x91, family=POST_ROWS):
@@ -32,6 +33,9 @@ class CommentLikeGivenKey(Key, kind=0x92, family=USER_ROWS):
 class CommentMarks(msgspec.Struct, frozen=True, omit_defaults=True):
     likes: int = 0
     edited_ms: int = 0
+    # From level 11 on:
+    is_unlisted: bool = False
+    photos: tuple[int, ...] = ()  # media of a writer on another server
 
 
 class EndCommentLikes(msgspec.Struct, array_like=True, frozen=True, tag=1310):
@@ -45,3 +49,12 @@ NO_MARKS: Final = CommentMarks()
 COMMENT_MARKS: Final = Table(CommentMarksKey, Codec(CommentMarks))
 COMMENT_LIKES: Final = Table(CommentLikeKey, Codec(Present))
 COMMENT_LIKES_GIVEN: Final = Table(CommentLikeGivenKey, Codec(PostOf))
+
+
+def comment_marks(rows: Reader, post_id: int, comment_id: int) -> CommentMarks:
+    return COMMENT_MARKS.get(rows, CommentMarksKey(post_id, comment_id)) or NO_MARKS
+
+
+def is_unlisted(rows: Reader, post_id: int, comment_id: int) -> bool:
+    """Return whether searches and public timelines must leave out a comment."""
+    return switches_of(rows, post_id).is_unlisted or comment_marks(rows, post_id, comment_id).is_unlisted

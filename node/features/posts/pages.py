@@ -8,7 +8,7 @@ from node.features.posts.choices import ALL_RIGHTS_RESERVED, usual_choices
 from node.features.posts.commands import album_max
 from node.features.posts.switch_rows import switches_of
 from node.features.posts.threads import first_comment, replies_page
-from node.features.posts.viewing import bytes_max, view_post, view_posts
+from node.features.posts.viewing import bytes_max, signed_urls, view_post, view_posts
 from node.features.posts.views import PostView
 from node.http.pagination import PAGE_LIMIT
 from node.http.request import Request, Response
@@ -76,8 +76,20 @@ def show_replies(
     comment_id: int,
 ) -> Response:
     cursors, after = list_of(node, request, f"replies/{comment_id}", int)
-    page = replies_page(rows, post_id, comment_id, viewer, after, PAGE_LIMIT, node.avatar_url, node.find_user)
-    first = first_comment(rows, post_id, comment_id, viewer, node.avatar_url, node.find_user)
+    page = replies_page(
+        rows,
+        post_id,
+        comment_id,
+        viewer,
+        after,
+        PAGE_LIMIT,
+        node.avatar_url,
+        node.find_user,
+        signed_urls(node),
+    )
+    first = first_comment(
+        rows, post_id, comment_id, viewer, node.avatar_url, node.find_user, signed_urls(node)
+    )
     return web.page(
         request, "replies.html", rows=rows, post_id=post_id, first=first, replies=page.comments,
         cursor=cursors.next(page.after),

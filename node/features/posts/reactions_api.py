@@ -8,6 +8,7 @@ import msgspec
 from node.features.posts import actions, comment_commands, reads
 from node.features.posts.reads import CommentView, LikeState
 from node.features.posts.threads import REPLIES_SHOWN, Thread, replies_page, threads_page
+from node.features.posts.viewing import signed_urls
 from node.http.callers import caller_of
 from node.http.idempotency import IdempotencyKeys
 from node.http.pagination import Page, PageQuery, Users, render_people
@@ -95,7 +96,9 @@ async def add_comment(
 )  # fmt: skip
 def comments_of(node: ReadNode, rows: Reader, viewer: int, page: Page, post_id: int) -> Response:
     after = page.open(f"comments/{post_id}", int)
-    listed = reads.comments_page(rows, post_id, viewer, after, page.limit, node.avatar_url, node.find_user)
+    listed = reads.comments_page(
+        rows, post_id, viewer, after, page.limit, node.avatar_url, node.find_user, signed_urls(node)
+    )
     return render(Comments(listed.comments, page.seal(listed.after)))
 
 
@@ -106,7 +109,9 @@ def comments_of(node: ReadNode, rows: Reader, viewer: int, page: Page, post_id: 
 )  # fmt: skip
 def threads_of(node: ReadNode, rows: Reader, viewer: int, page: Page, post_id: int) -> Response:
     after = page.open(f"threads/{post_id}", int)
-    listed = threads_page(rows, post_id, viewer, after, page.limit, node.avatar_url, node.find_user)
+    listed = threads_page(
+        rows, post_id, viewer, after, page.limit, node.avatar_url, node.find_user, signed_urls(node)
+    )
     return render(Threads(listed.threads, page.seal(listed.after)))
 
 
@@ -119,7 +124,15 @@ def replies_to(
 ) -> Response:
     after = page.open(f"replies/{comment_id}", int)
     listed = replies_page(
-        rows, post_id, comment_id, viewer, after, page.limit, node.avatar_url, node.find_user
+        rows,
+        post_id,
+        comment_id,
+        viewer,
+        after,
+        page.limit,
+        node.avatar_url,
+        node.find_user,
+        signed_urls(node),
     )
     return render(Comments(listed.comments, page.seal(listed.after)))
 

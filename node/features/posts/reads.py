@@ -18,6 +18,7 @@ from node.features.posts.comment_mark_rows import (
     CommentLikeGivenKey,
     CommentMarksKey,
 )
+from node.features.posts.reply_photos import FileUrl, MessagePhoto, comment_photos, photo_views
 from node.social import grids
 from node.social.audiences import COMMENT_AUDIENCES, NAMES, AudienceName, audience_of
 from node.social.keys import (
@@ -102,6 +103,7 @@ class CommentView(msgspec.Struct, frozen=True, omit_defaults=True):
     liked_by_me: bool = False
     edited_at: str | None = None
     unlinked_mentions: tuple[str, ...] = ()  # names in the text that belong to somebody else by now
+    photos: tuple[MessagePhoto, ...] = ()  # only from other servers; the text may then be empty
 
 
 class LikeState(msgspec.Struct, frozen=True):
@@ -201,6 +203,7 @@ def comments_page(
     limit: int,
     avatar_url: AvatarUrl,
     find_user: FindUser = no_user,
+    file_url: FileUrl | None = None,
 ) -> CommentPage:
     """Return the post's comments, newest first, without those of users who are hidden from the viewer. Raises
     Refused `not_found`."""
@@ -213,7 +216,7 @@ def comments_page(
         comment_view(place, post_id, comment, users[user], firsts.get(place, 0))
         for place, user, comment in page
     ]
-    return CommentPage(tuple(with_marks(rows, comments, viewer, find_user)), last)
+    return CommentPage(tuple(with_marks(rows, comments, viewer, find_user, file_url)), last)
 
 
 def comment_batches(
@@ -256,9 +259,14 @@ def with_mentions(rows: Reader, comment: CommentView, find_user: FindUser) -> Co
 
 
 def with_marks(
-    rows: Reader, comments: list[CommentView], viewer: int, find_user: FindUser
+    rows: Reader,
+    comments: list[CommentView],
+    viewer: int,
+    find_user: FindUser,
+    file_url: FileUrl | None = None,
 ) -> list[CommentView]:
-    """Return the comments with their audiences, likes, times of edits, and unlinked mentions."""
+    """Return the comments with their audiences, likes, times of edits, and unlinked mentions; with
+    `file_url`, also with their photos."""
     keys = [CommentMarksKey(int(comment.post_id), int(comment.id)) for comment in comments]
     stored, marked = COMMENT_MARKS.get_many(rows, keys), []
     likes = [CommentLikeGivenKey(viewer, key.comment) for key in keys] if _is_member(viewer) else []
@@ -275,6 +283,9 @@ def with_marks(
                 comment, like_count=marks.likes,
                 edited_at=rfc3339(marks.edited_ms) if marks.edited_ms else None,
             )  # fmt: skip
+            if marks.photos and file_url:
+                photos = comment_photos(rows, key.post, key.comment, int(comment.user.id))
+                comment = msgspec.structs.replace(comment, photos=photo_views(file_url, viewer, photos))
         marked.append(with_mentions(rows, comment, find_user))
     return marked
 

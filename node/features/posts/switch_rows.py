@@ -19,6 +19,7 @@ class Switches(msgspec.Struct, frozen=True, omit_defaults=True):
     comments_off: bool = False
     reposts_off: bool = False
     stays_local: bool = False  # other servers do not get it; chosen before it is published
+    is_unlisted: bool = False  # on its own server. Only from level 11 on
 
 
 ALL_ON: Final = Switches()

@@ -24,6 +24,7 @@ from node.features.posts.reads import (
     visible_users,
     with_marks,
 )
+from node.features.posts.reply_photos import FileUrl
 from node.social.keys import CommentKey
 from node.social.mentions import REPLIES, ReplyKey, first_comments
 from node.social.people import AvatarUrl, short_users
@@ -53,6 +54,7 @@ def threads_page(
     limit: int,
     avatar_url: AvatarUrl,
     find_user: FindUser = no_user,
+    file_url: FileUrl | None = None,
 ) -> ThreadPage:
     """Return the post's comments, newest first, each with its first replies. Raises Refused `not_found`."""
     author = require_visible_post(rows, post_id, viewer).author
@@ -71,7 +73,7 @@ def threads_page(
             if by in users
         ]
         view, *shown = with_marks(
-            rows, [comment_view(place, post_id, comment, users[user]), *shown], viewer, find_user
+            rows, [comment_view(place, post_id, comment, users[user]), *shown], viewer, find_user, file_url
         )
         threads.append(Thread(view, tuple(shown), has_more))
     return ThreadPage(tuple(threads), last)
@@ -86,6 +88,7 @@ def replies_page(
     limit: int,
     avatar_url: AvatarUrl,
     find_user: FindUser = no_user,
+    file_url: FileUrl | None = None,
 ) -> CommentPage:
     """Return the replies below a comment, the oldest first. Raises Refused `not_found`."""
     author = require_visible_post(rows, post_id, viewer).author
@@ -94,7 +97,7 @@ def replies_page(
     )
     users = short_users(rows, [user for _, user, _ in page], avatar_url)
     views = [comment_view(place, post_id, comment, users[user], first) for place, user, comment in page]
-    return CommentPage(tuple(with_marks(rows, views, viewer, find_user)), last)
+    return CommentPage(tuple(with_marks(rows, views, viewer, find_user, file_url)), last)
 
 
 def first_comment(
@@ -104,6 +107,7 @@ def first_comment(
     viewer: int,
     avatar_url: AvatarUrl,
     find_user: FindUser = no_user,
+    file_url: FileUrl | None = None,
 ) -> CommentView | None:
     """Return the comment above the replies, if it still exists and the viewer may see it."""
     comment = addressed_comment(rows, post_id, comment_id, viewer)
@@ -111,7 +115,9 @@ def first_comment(
     if comment is None or not visible_users(rows, viewer, {comment.author}, author):
         return None
     user = short_users(rows, [comment.author], avatar_url)[comment.author]
-    return with_marks(rows, [comment_view(comment_id, post_id, comment, user)], viewer, find_user)[0]
+    return with_marks(rows, [comment_view(comment_id, post_id, comment, user)], viewer, find_user, file_url)[
+        0
+    ]
 
 
 def _first_entries(

@@ -8,6 +8,7 @@ import msgspec
 from cluster.clock import now_ms
 from node.features.accounts import mention_reads
 from node.features.posts.reads import GridCursor, SeenPost, grid_page, post_page
+from node.features.posts.reply_photos import FileUrl
 from node.features.posts.views import PostView, Renderer
 from node.features.video import support as video_support
 from node.runtime.node import Node, ReadNode
@@ -93,3 +94,9 @@ def bytes_max(node: ReadNode) -> dict[str, Any]:
     media = node.settings.media
     video = 0 if video_support.missing() else media.video_bytes_max
     return {"photo_bytes_max": media.photo_bytes_max, "video_bytes_max": video}
+
+
+def signed_urls(node: ReadNode) -> FileUrl:
+    return lambda blob, extension, viewer: node.get(Renderer).file_url(
+        blob, extension, viewer, True, now_ms()
+    )

@@ -3,6 +3,7 @@
 import { href } from "./addresses.js";
 import { avatar, h, icon, me } from "./dom.js";
 import { linked } from "./mentions.js";
+import { sentPhoto } from "./post_view.js";
 import { t } from "./words.js";
 
 // People on other servers go by their handle, so that they cannot pass for members.
@@ -55,11 +56,6 @@ function attachedView({ kind, id, user, text, thumbnail_url }) {
   return h("a", { class: "attached", href: href(kind === "post" ? `/p/${id}` : `/stories/${id}`) }, image, names);
 }
 
-function photoView({ small_url, large_url, alt, width, height }) {
-  const image = h("img", { src: small_url, alt: alt || t("messages_photo"), width, height, loading: "lazy", decoding: "async" });
-  return small_url && h("a", { class: "sent-photo", href: large_url }, image);
-}
-
 /** A message; `talk` is the id of its conversation, in which names are shown if it is a group. */
 export function messageView(message, talk, isGroup) {
   const { id, number, user, text, deleted } = message;
@@ -80,7 +76,7 @@ export function messageView(message, talk, isGroup) {
         : h("span", { class: "unseen" }, `${user ? nameOf(user) : t("messages_somebody")}:`),
       deleted || !user ? h("p", { class: "hint" }, t(deleted ? "messages_deleted" : "messages_hidden")) : null,
       message.attachment ? attachedView(message.attachment) : null,
-      message.photos.map(photoView),
+      message.photos.map(sentPhoto),
       text ? h("p", { class: "text", dir: "auto" }, linked(text, [], message.unlinked_mentions)) : null,
       h(
         "p",

@@ -166,6 +166,15 @@ export function notificationView({ id, type, user, post_id, page, thumbnail_url,
   );
 }
 
+/** A photo or video in a message or a comment. */
+export function sentPhoto({ small_url, large_url, video_url, sensitive, alt, width, height }) {
+  if (!small_url) return null;
+  const shown = video_url
+    ? h("video", { class: "sent-photo", src: video_url, poster: large_url, "aria-label": alt, preload: "none", controls: true, playsinline: true })
+    : h("a", { class: "sent-photo", href: large_url }, h("img", { src: small_url, alt: alt || t("sent_photo"), width, height, loading: "lazy", decoding: "async" }));
+  return sensitive ? h("details", {}, h("summary", {}, t("sensitive")), shown) : shown;
+}
+
 /** A comment with its first replies, as rows of one list. */
 export function threadView({ comment, replies, has_more_replies: more }, author) {
   const rest = more && h("a", { class: "link", href: href(`/p/${comment.post_id}/comments/${comment.id}`) }, t("replies_more"));
@@ -192,6 +201,7 @@ export function commentView(comment, author) {
         " ",
         h("span", { class: "text", dir: "auto" }, linked(comment.text, [], comment.unlinked_mentions)),
       ),
+      comment.photos?.map(sentPhoto),
       h(
         "p",
         { class: "meta" },

@@ -219,7 +219,7 @@ async def test_nothing_is_restricted_while_a_cluster_is_upgraded(tmp_path, monke
         for parent in (post, public):
             note = sam.note(inReplyTo=note_of(node, parent), to=f"{actor_of(node, ada)}/followers", cc=[])
             await sam.send(node, "Create", note)
-        assert (await audiences_of(ada, post), await audiences_of(ada, public)) == ([None, None], [])
+        assert (await audiences_of(ada, post), await audiences_of(ada, public)) == ([None], [])
 
 
 async def test_moderators_read_a_restricted_comment_once_it_is_reported(node):

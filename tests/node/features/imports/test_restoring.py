@@ -51,7 +51,10 @@ FIELDS = {
         "publish_at_ms": "publish_at", "released_ms": "published_at", "imported": "key",
         "unpublished": "published_at", "place": "published_at",
     },
-    Switches: {"comments_off": "comments_off", "reposts_off": "reposts_off", "stays_local": "local_only"},
+    Switches: {
+        "comments_off": "comments_off", "reposts_off": "reposts_off", "stays_local": "local_only",
+        "is_unlisted": "only of other servers",
+    },
     Cover: {"warning": "warning", "by_moderators": MODERATED},
     PostMedia: {
         **dict.fromkeys(("media", "type", "width", "height", "placeholder", "variants"), MADE_AGAIN),
