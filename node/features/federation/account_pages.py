@@ -13,9 +13,7 @@ from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.runtime.remote_lookup import Resolved
-from node.social.keys import CommentPostKey
 from node.social.people import usernames
-from node.social.records import COMMENT_POSTS
 from node.social.visibility import account_access, find_post, withheld_comments
 from node.web.shell import Web
 from storage.ids import partition_of
@@ -97,9 +95,8 @@ def _path_of(rows: Reader, resolved: Resolved, viewer: int) -> str:
     user, post, comment = resolved
     if user:
         return f"/@{usernames(rows, {user})[user]}" if account_access(rows, user, viewer).account else ""
-    if comment:
-        parent = COMMENT_POSTS.get(rows, CommentPostKey(comment))
-        post = parent.post if parent and not withheld_comments(rows, parent.post, [comment], viewer) else 0
     if not post or find_post(rows, post, viewer) is None:
+        return ""
+    if comment and withheld_comments(rows, post, [comment], viewer):
         return ""
     return f"/p/{post}#comment-{comment}" if comment else f"/p/{post}"

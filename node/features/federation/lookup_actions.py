@@ -89,7 +89,7 @@ class Lookups:
             remote = self._actors.by_id(user)
             return None if remote and remote.may_have_returned else Resolved(user=user)
         if (own := addresses.parse(text)) is not None:
-            return Resolved(**{own.kind: own.id})
+            return await self._notes.find(text) if own.kind == "comment" else Resolved(**{own.kind: own.id})
         if remote := await self._actors.stored(text):
             return None if remote.may_have_returned else Resolved(user=remote.user)
         item = await self._notes.find(text)

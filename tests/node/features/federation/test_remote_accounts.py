@@ -204,6 +204,10 @@ async def test_the_follow_button_of_another_server_opens_the_account_or_post(sit
             assert await target(uri) == f"/@{sam.handle}"
         assert await target(actor_of(node, ada)) == await target(f"{base_of(node)}/@ada/?x") == "/@ada"
         assert await target(note_of(node, post)) == f"/p/{post['id']}"
+        reply = await ada.call(
+            "POST", "/api/v1/statuses", json={"status": "Hi", "in_reply_to_id": post["id"]}
+        )
+        assert "#comment-" in await target(f"{base_of(node)}/ap/comments/{reply['id']}")
         assert "#comment-" in await target(sam.note(inReplyTo=note_of(node, post))["id"])
         await browser.get(await target(sam.photo_note()["id"]))
         for uri in (
