@@ -210,8 +210,8 @@ class ForServers(msgspec.Struct, array_like=True, frozen=True, tag=1960):
     user: int  # the local account that acts
     other: int = 0  # an account, a post or a comment
     number: int = 0  # by kind: what tells a like, repost or block from earlier ones, a further id, or a flag
-    text: str = ""  # of a report
-    reposters: tuple[int, ...] = ()  # of a withdrawn post, whose rows are about to end
+    text: str = ""  # of a report; the id of a refused follow; the audience of a comment's post
+    reposters: tuple[int, ...] = ()  # from rows that are about to end: who spread a post, or who wrote it
 
 
 class Unknown(msgspec.Struct, frozen=True):

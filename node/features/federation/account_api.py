@@ -5,14 +5,17 @@ from typing import Annotated, Final
 from msgspec import Meta
 
 from node.features.federation.account_commands import ALIASES_MAX
-from node.features.federation.account_views import OwnFederation, own_federation
+from node.features.federation.account_views import OwnFederation, PostFederation, own_federation
 from node.features.federation.activation import Activation
 from node.features.federation.addresses import URL_MAX
+from node.features.posts import actions as posts
+from node.features.posts.recall_commands import may_have_left
 from node.http.problems import Body
-from node.http.request import Response, render
+from node.http.request import Response, empty, render
 from node.http.routes import Routes
 from node.runtime.caller import Caller
 from node.runtime.node import Node
+from node.social.visibility import require_own_post
 
 PATH: Final = "/v1/users/me/federation"
 
@@ -67,3 +70,23 @@ async def move_account(node: Node, activation: Activation, caller: Caller, body:
 async def cancel_move(node: Node, activation: Activation, caller: Caller) -> Response:
     await (await activation.require_on()).accounts.cancel_move(caller)
     return render(own_federation(node, caller.user))
+
+
+@routes.add(
+    "GET", "/v1/posts/<id:post_id>/federation", "Whether other servers may have one of your posts",
+    answers={200: PostFederation}, problems=("not_found", "forbidden"),
+)  # fmt: skip
+async def show_post_federation(node: Node, activation: Activation, viewer: int, post_id: int) -> Response:
+    await activation.require_on()
+    with node.database.read() as rows:
+        return render(PostFederation(may_have_left(rows, post_id, require_own_post(rows, post_id, viewer))))
+
+
+@routes.add(
+    "POST", "/v1/posts/<id:post_id>/resend", "Delete a post on other servers, and post it there again",
+    answers={204: None}, limit="uploads", idempotent_by_key=True, problems=("not_found", "forbidden"),
+)  # fmt: skip
+async def resend_post(activation: Activation, caller: Caller, post_id: int) -> Response:
+    await activation.require_on()
+    await posts.resend_post(caller, post_id)
+    return empty(204)

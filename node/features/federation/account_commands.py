@@ -25,7 +25,7 @@ from node.features.federation.rows import (
 )
 from node.features.follows import commands as follows
 from node.features.follows import edges
-from node.features.posts.commands import withdraw_from_servers
+from node.features.posts.recall_commands import withdraw_from_servers
 from node.social import changes
 from node.social.keys import FollowerKey, FollowingKey, PostKey, UserKey
 from node.social.media import replace

@@ -17,6 +17,12 @@ class OwnFederation(msgspec.Struct, frozen=True):
     moved_to: str | None
 
 
+class PostFederation(msgspec.Struct, frozen=True):
+    """Other servers may keep what an edit or a crop removes, unless the post is resent afterwards."""
+
+    may_have_left: bool
+
+
 def own_federation(node: Node, user: int) -> OwnFederation:
     site = node.site.view()
     with node.database.read() as rows:

@@ -17,10 +17,11 @@ from node.runtime.problems import Problem
 from storage.rows import Reader
 
 if TYPE_CHECKING:
-    from node.features.federation import serving, signatures
+    from node.features.federation import documents as rendering
+    from node.features.federation import signatures
     from node.features.federation.serving import Serving
 else:
-    serving = LateModule("node.features.federation.serving")
+    rendering = LateModule("node.features.federation.documents")
     signatures = LateModule("node.features.federation.signatures")
 
 ACTIVITY_BYTES_MAX: Final = 512 << 10  # twenty long alt texts fit
@@ -55,7 +56,7 @@ def _answer(document: dict[str, Any]) -> Response:
         ("Cache-Control", "private, no-store"),
         ("Vary", "Accept"),
     ]
-    return Response(200, serving.encoded(document), headers)
+    return Response(200, rendering.encoded(document), headers)
 
 
 def _to_page(node: Node, request: Request, path: str) -> Response | None:
@@ -120,6 +121,10 @@ async def site_outbox(node: Node, activation: Activation, request: Request) -> R
 async def outbox(
     node: Node, activation: Activation, request: Request, query: PageQuery, user: int
 ) -> Response:
+    if query.page is not None:
+        await (await activation.require_on()).serving.note_outbox(
+            _signed(node, request), request.address, user
+        )
     return await _collection(
         node, activation, request, lambda served, rows: served.outbox(rows, user, query.page)
     )
@@ -130,6 +135,14 @@ async def outbox(
 async def follow_count(node: Node, activation: Activation, request: Request, user: int) -> Response:
     name = request.path.rpartition("/")[2]
     return await _collection(node, activation, request, lambda served, rows: served.counted(rows, user, name))
+
+
+@routes.add(
+    "GET", "/ap/users/<id:user>/followers_synchronization", "The followers on the signer's server", **ANYBODY
+)
+async def followers_on_server(node: Node, activation: Activation, request: Request, user: int) -> Response:
+    served = (await activation.require_on()).serving
+    return _answer(await served.followers_on_server(_signed(node, request), request.address, user))
 
 
 @routes.add("GET", "/ap/posts/<id:post_id>/replies", "The comments on a post", query=PageQuery, **ANYBODY)

@@ -21,14 +21,15 @@ from node.features.federation.rows import (
     RemoteFollowerKey,
     local_actor,
 )
-from node.features.follows.edges import FollowState, follow_state
+from node.features.follows.edges import FollowState, follow_state, revoke
 from node.features.posts.comment_mark_rows import COMMENT_LIKES, CommentLikeKey
 from node.social import changes
+from node.social.feature_levels import Level
 from node.social.keys import CommentPostKey, CountsKey, PostKey
 from node.social.media import replace
 from node.social.records import COMMENT_POSTS, COUNTS, POSTS, Post
 from node.social.validation import DAY_MS
-from storage.ids import partition_of
+from storage.ids import partition_of, time_of
 from storage.keys import U16, U64, Key, Text
 from storage.records import Codec
 from storage.rows import Reader, Table
@@ -152,6 +153,28 @@ class NoteRecipient(msgspec.Struct, array_like=True, frozen=True, tag=1984):
     inbox: str
 
 
+class NoteAcquaintance(msgspec.Struct, array_like=True, frozen=True, tag=2322):
+    """Like `NoteRecipient`, but also updates the row (`delivery/acquaintances.py`)."""
+
+    note: NoteRecipient
+    item_ms: int
+
+
+class RefuseFollow(msgspec.Struct, array_like=True, frozen=True, tag=2323):
+    """Sent to the partition of a local author. Has a `Follow` rejected, which also ends an earlier one."""
+
+    author: int
+    viewer: int
+    follow: str  # the activity's id
+
+
+class DisownFollow(msgspec.Struct, array_like=True, frozen=True, tag=2324):
+    """Sent to the partition of a remote author. Has a follow undone that only the author's server knows."""
+
+    author: int
+    viewer: int
+
+
 class AwaitVideos(msgspec.Struct, array_like=True, frozen=True, tag=1985):
     """Has a post sent when its videos can be played."""
 
@@ -220,8 +243,29 @@ def note_recipient(apply: Apply, command: NoteRecipient) -> None:
         REMOTE_FOLLOWERS.put(apply, key, RemoteFollower("", command.actor, command.inbox, apply.now))
 
 
+def note_acquaintance(apply: Apply, command: NoteAcquaintance) -> None:
+    note = command.note
+    if COUNTS.has(apply, CountsKey(note.user)):
+        key = RemoteFollowerKey(apply.partition, note.user, note.recipient)
+        before = REMOTE_FOLLOWERS.get(apply, key) or RemoteFollower("", note.actor, note.inbox, 0)
+        at_ms = max(before.at_ms, command.item_ms)
+        REMOTE_FOLLOWERS.put(apply, key, replace(before, inbox=note.inbox, at_ms=at_ms))
+
+
+def refuse_follow(apply: Apply, command: RefuseFollow) -> None:
+    revoke(apply, command.author, command.viewer)
+    changes.for_servers(apply, "reject", command.author, command.viewer, text=command.follow)
+
+
+def disown_follow(apply: Apply, command: DisownFollow) -> None:
+    if follow_state(apply, command.author, command.viewer) is FollowState.NOTHING:
+        changes.for_servers(apply, "unfollow", command.viewer, command.author)
+
+
 def await_videos(apply: Apply, command: AwaitVideos) -> None:
-    _plan(apply, command.post, 0, Chore("videos", VIDEO_PAUSE_MS))
+    """The command is repeated while a smaller size is being made, so the pause grows with the post's age."""
+    age_ms = apply.now - time_of(command.post) if apply.level >= Level.PHOTO_APPROVALS else 0
+    _plan(apply, command.post, 0, Chore("videos", min(max(VIDEO_PAUSE_MS, age_ms // 4), VIDEO_PAUSE_MS_MAX)))
 
 
 def is_being_encoded(post: Post) -> bool:
@@ -325,6 +369,9 @@ COMMANDS: Final[dict[type, Callable[..., Any]]] = {
     NoteDeletion: note_deletion,
     NoteSent: note_sent,
     NoteRecipient: note_recipient,
+    NoteAcquaintance: note_acquaintance,
+    RefuseFollow: refuse_follow,
+    DisownFollow: disown_follow,
     AwaitVideos: await_videos,
     DoChores: do_chores,
     ForgetLater: forget_later,

@@ -10,6 +10,8 @@ from itertools import chain, islice
 from typing import Any, Final, NamedTuple
 from urllib.parse import quote
 
+import msgspec
+
 from node.features.accounts import mention_reads
 from node.features.federation import policy
 from node.features.federation.addresses import PUBLIC
@@ -77,6 +79,10 @@ class _Text(NamedTuple):
     html: str
     tags: list[Json]
     addressed: tuple[int, ...]
+
+
+def encoded(document: Json) -> bytes:
+    return msgspec.json.encode({"@context": CONTEXT, **document})
 
 
 class Documents:

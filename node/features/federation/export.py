@@ -5,6 +5,7 @@ from typing import Any
 
 from node.features.federation import delivery_commands as deliveries
 from node.features.federation import rows as tables
+from node.features.federation.order_commands import LATEST_ACTIONS
 from node.social.sections import exclude, section
 from storage.ids import partition_of
 from storage.rows import Reader
@@ -23,4 +24,5 @@ def federation(rows: Reader, user: int) -> Iterator[Any]:
 exclude("addresses on other servers", tables.KNOWN, tables.REMOTE_ACCOUNTS, tables.REMOTE_OBJECTS)
 exclude("the progress of deliveries", deliveries.POSITIONS, deliveries.SERVER_STATUSES)
 exclude("the ids of activities, and when they are checked", deliveries.SENT, deliveries.CHORES)
+exclude("the order of remote activities", LATEST_ACTIONS)
 exclude("not about a person", tables.DELETIONS, tables.SERVER_RULES)

@@ -5,31 +5,38 @@ author must have one origin. An activity that somebody else has signed is only a
 """
 
 from collections.abc import Awaitable, Callable
+from functools import partial
 from itertools import islice
-from typing import Final, NamedTuple
+from typing import Final
 
 import trio
 
-from cluster.clock import now_ms, now_s
+from cluster.clock import now_s
 from cluster.partition.commands import Refused
 from node.features.blocks import actions as blocks
 from node.features.checks.publishing import use_allowance
 from node.features.comments.actions import like_comment
 from node.features.deletion.commands import DeleteAccount
 from node.features.federation import parsing, policy, signatures
-from node.features.federation.actor_actions import Actors, Remote
+from node.features.federation.actor_actions import Actors
 from node.features.federation.actor_commands import NoteMove, RemoteFollow
+from node.features.federation.actor_keys import ActorKeys
 from node.features.federation.addresses import host_of, registered_domain, same_origin
 from node.features.federation.client import SERVERS_MAX, Budget, Client, Gone, Missing, Unreachable
 from node.features.federation.contacts import Contacts
+from node.features.federation.delivery.acquaintances import note_copy
+from node.features.federation.delivery_commands import RefuseFollow
+from node.features.federation.follower_sync import HEADER as SYNC_HEADER
+from node.features.federation.follower_sync import FollowerSync
 from node.features.federation.note_actions import Notes, is_overdue, is_temporary
-from node.features.federation.object_commands import OBJECTS, Remember
+from node.features.federation.object_commands import OBJECTS
+from node.features.federation.order_actions import Incoming, Order, is_replaced_follow
 from node.features.federation.parsing import Json, Malformed
 from node.features.federation.remote_text import plain
 from node.features.federation.rows import BLOCK, FOLLOW, LIKE, MESSAGE, REPOST, Known, local_actor
 from node.features.federation.signatures import BadSignature, SignedRequest
-from node.features.feeds import repost_actions
 from node.features.follows import actions as follows
+from node.features.follows.edges import FollowState, follow_state
 from node.features.moderation.actions import report
 from node.features.posts import actions as posts
 from node.runtime.caller import Caller
@@ -39,11 +46,10 @@ from node.runtime.problems import Problem
 from node.runtime.rate_limits import Limit, refused
 from node.social import findings
 from node.social.audiences import EVERYONE, audience_of
-from node.social.keys import CommentPostKey, PostKey
+from node.social.feature_levels import Level
+from node.social.keys import PostKey
 from node.social.newcomers import FOLLOWS
-from node.social.people import rfc3339
-from node.social.records import COMMENT_POSTS, FOLLOW_REQUESTS, FOLLOWERS, POSTS
-from node.social.validation import DAY_MS
+from node.social.records import FOLLOW_REQUESTS, FOLLOWERS, POSTS
 from node.social.visibility import comment_audience
 from storage.ids import partition_of
 
@@ -52,26 +58,11 @@ AT_ONCE_MAX: Final = 256  # activities that name keys of one registered domain
 TIMEOUT_S: Final = 25.0  # for an activity, with all its fetches
 REPORTED_MAX: Final = 20  # objects of one report
 MOVED_AT_ONCE: Final = 100  # followers that are read together
+SUSPENDED: Final = "the account is suspended here"
+_REFERENCES: Final = ("inReplyTo", "quote", "quoteUrl", "quoteUri", "to", "cc")  # of a note
 _UNDONE: Final = {"Follow": FOLLOW, "Like": LIKE, "EmojiReact": LIKE, "Announce": REPOST, "Block": BLOCK}
 
 log = get_logger("federation")
-
-
-class Incoming(NamedTuple):
-    """An activity that its actor has signed."""
-
-    json: Json
-    sender: Remote
-    caller: Caller
-    budget: Budget
-
-    @property
-    def subject(self) -> str:
-        return parsing.id_of(self.json.get("object"))
-
-    @property
-    def embedded(self) -> Json:
-        return parsing.first_object(self.json.get("object"))
 
 
 def _may_give_up(activity: Json, sender: str) -> bool:
@@ -81,17 +72,13 @@ def _may_give_up(activity: Json, sender: str) -> bool:
 
 
 class Inbox:
-    def __init__(self, node: Node, client: Client, actors: Actors, notes: Notes, contacts: Contacts) -> None:
-        self._node, self._client, self._actors, self._notes, self._contacts = (
-            node,
-            client,
-            actors,
-            notes,
-            contacts,
-        )
+    def __init__(
+        self, node: Node, client: Client, actors: Actors, notes: Notes, contacts: Contacts, keys: ActorKeys
+    ) -> None:
+        self._node, self._client, self._actors, self._notes = node, client, actors, notes
+        self._contacts, self._keys = contacts, keys
         self._rate = Limit(node.settings.federation.activities_per_s * BURST_S, BURST_S, SERVERS_MAX)
-        # Rows that only remember an id: of a reaction, or of an object that was deleted before it came.
-        self._remembered = Limit(node.settings.federation.objects_per_day, DAY_MS / 1000, SERVERS_MAX)
+        self._order, self._followers = Order(node, client, actors), FollowerSync(node, client)
         self._under_way: dict[str, int] = {}
         self._handlers: dict[str, Callable[[Incoming], Awaitable[None]]] = {
             "Create": self._create, "Update": self._update, "Delete": self._delete, "Follow": self._follow,
@@ -147,7 +134,8 @@ class Inbox:
             raise Problem("unauthenticated", "the activity is not signed by its actor")
         if not is_forwarded and identifier and not same_origin(identifier, actor):
             raise Problem("unauthenticated", "the id of the activity is not on the server of its actor")
-        self._contacts.received(host)
+        for server in {host, host_of(sender.account.inbox), host_of(sender.account.shared_inbox)} - {""}:
+            self._contacts.received(server)  # a host that only has inboxes never sends anything itself
         try:
             if is_forwarded:
                 await self._check_hint(activity, budget)
@@ -155,15 +143,27 @@ class Inbox:
                 (self._handlers[kind] for kind in sorted(kinds) if kind in self._handlers), None
             ):
                 is_profile = "Update" in kinds and parsing.id_of(activity.get("object")) == actor
-                if not (sender.is_active or is_profile or kinds & {"Delete", "Undo"}):
-                    raise Malformed("the account is suspended here")
-                await handler(Incoming(activity, sender, self._actors.caller(sender), budget))
+                if not (sender.is_active or is_profile or kinds & {"Delete", "Undo", "Follow"}):
+                    raise Malformed(SUSPENDED)
+                incoming = Incoming(activity, sender, self._actors.caller(sender), budget)
+                await self._note_copies(incoming)
+                if sender.is_active and (header := request.headers.get(SYNC_HEADER.lower())):
+                    await self._followers.compare(incoming, header)
+                await handler(incoming)
         except (Malformed, Refused, Problem, Unreachable) as error:
             if is_temporary(error) or (isinstance(error, Unreachable) and not _may_give_up(activity, host)):
                 raise
             reason = error.detail if isinstance(error, Problem) else str(error)
             self._contacts.dropped(host, f"{min(kinds)[:20]}: {reason}")
             log.info("activity_dropped", server=host, type=min(kinds)[:20], reason=reason)
+
+    async def _note_copies(self, incoming: Incoming) -> None:
+        """A server that names our post, comment or account has a copy, even if its activity is refused."""
+        addresses = policy.addresses_of(self._node.site.view())
+        named = (incoming.json.get("object"), *map(incoming.embedded.get, _REFERENCES))
+        urls = dict.fromkeys(url for value in named for url in parsing.ids(value))
+        for own in islice(filter(None, map(addresses.parse, urls)), REPORTED_MAX):
+            await note_copy(self._node, self._keys, incoming.sender, own)
 
     async def _check_hint(self, activity: Json, budget: Budget) -> None:
         """Servers pass on replies, and their deletions, to the followers of the post's author."""
@@ -210,9 +210,8 @@ class Inbox:
         document = await self._own_object(incoming)
         if parsing.id_of(document) == incoming.sender.account.actor:
             await self._actors.store(document)
-        else:
-            updated = document.get("updated") or rfc3339(now_ms())  # not all servers date their edits
-            await self._store(incoming, {**document, "updated": updated})
+        elif dated := await self._order.dated(incoming, document):
+            await self._store(incoming, dated)
 
     async def _store(self, incoming: Incoming, document: Json) -> None:
         if not parsing.values(document.get("attributedTo")):
@@ -229,11 +228,8 @@ class Inbox:
             await incoming.caller.do(incoming.caller.home, DeleteAccount(sender.user), grows=False)
         elif not same_origin(incoming.subject, sender.account.actor):
             raise Malformed("the object is not on the server of the actor")
-        elif await self._actors.known(incoming.subject) or self._may_remember(incoming.subject):
+        elif await self._actors.known(incoming.subject) or self._order.may_remember(incoming.subject):
             await self._notes.forget(incoming.subject, sender.user)
-
-    def _may_remember(self, url: str) -> bool:
-        return self._remembered.take(registered_domain(host_of(url)), now_s()).allowed
 
     # --- follows and blocks ----------------------------------------------------------------------------
     async def _local_user(self, url: str) -> int:
@@ -243,28 +239,48 @@ class Inbox:
         return users[0]
 
     async def _follow(self, incoming: Incoming) -> None:
-        author, account, site = (
-            await self._local_user(incoming.subject),
-            incoming.sender.account,
-            self._node.site.view(),
-        )
-        if not (identifier := parsing.id_of(incoming.json)):
+        own = policy.addresses_of(self._node.site.view()).parse(incoming.subject)
+        if own is None or own.kind != "user" or partition_of(own.id) >= self._node.partitions:
+            raise Malformed("there is no such account here")
+        if not parsing.id_of(incoming.json):
             raise Malformed("a follow needs an id")
+        try:
+            await self._order.do(incoming, FOLLOW, own.id, partial(self._store_follow, incoming))
+        except (Malformed, Refused, Problem) as error:
+            if not is_temporary(error):
+                await self._refuse(incoming, own.id)
+            raise
+
+    async def _store_follow(self, incoming: Incoming) -> None:
+        author, site = await self._local_user(incoming.subject), self._node.site.view()
+        viewer, account = incoming.sender.user, incoming.sender.account
+        if not incoming.sender.is_active:
+            raise Malformed(SUSPENDED)
         with self._node.database.read() as rows:
-            followed, has_moved = (
-                policy.federating(rows, site, author),
-                bool(local_actor(rows, author).moved_to),
-            )
+            followed, has_moved = policy.federating(rows, site, author), local_actor(rows, author).moved_to
+            is_new = follow_state(rows, author, viewer) is FollowState.NOTHING
         if followed is None or has_moved:
             raise Malformed("this account has moved")
-        await use_allowance(incoming.caller, FOLLOWS)
-        is_limited = self._client.rule_for(account.actor).level == policy.LIMIT
+        if is_new:
+            await use_allowance(incoming.caller, FOLLOWS)
+        is_limited = self._client.rule_for_account(account).level == policy.LIMIT
         command = RemoteFollow(
-            author, incoming.sender.user, identifier, account.actor, account.shared_inbox or account.inbox,
-            is_limited or policy.approves_followers(site, followed),
+            author, viewer, parsing.id_of(incoming.json), account.actor,
+            account.shared_inbox or account.inbox, is_limited or policy.approves_followers(site, followed),
         )  # fmt: skip
         await incoming.caller.do(partition_of(author), command)
-        await self._remember(incoming, FOLLOW, author)
+
+    async def _refuse(self, incoming: Incoming, author: int) -> None:
+        """Have a `Reject` sent, unless it would reveal an account that never took part."""
+        database, follow = self._node.database, parsing.id_of(incoming.json)
+        with database.read() as rows:
+            is_known = local_actor(rows, author).sealed_key or policy.federating(
+                rows, self._node.site.view(), author
+            )
+        if is_known and database.level >= Level.PHOTO_APPROVALS and self._order.may_remember(follow):
+            await database.do(
+                partition_of(author), RefuseFollow(author, incoming.sender.user, follow), grows=False
+            )
 
     async def _requester(self, incoming: Incoming) -> int:
         """Return the local account whose follow is answered. The id of our `Follow` begins with its actor."""
@@ -277,7 +293,12 @@ class Inbox:
         actor, _, activity = incoming.subject.partition("/activities/")
         if not follow.get("actor") and not activity.startswith("follow"):
             raise Malformed("this answers no follow")
-        return await self._local_user(parsing.id_of(follow.get("actor")) or actor)
+        requester = await self._local_user(parsing.id_of(follow.get("actor")) or actor)
+        await self._node.database.require_current(incoming.caller.home)
+        with self._node.database.read() as rows:
+            if is_replaced_follow(rows, requester, incoming.sender.user, activity):
+                raise Malformed("this answers a follow that was undone")
+        return requester
 
     async def _accept(self, incoming: Incoming) -> None:
         await follows.accept_request(incoming.caller, await self._requester(incoming))
@@ -289,8 +310,7 @@ class Inbox:
 
     async def _block(self, incoming: Incoming) -> None:
         user = await self._local_user(incoming.subject)
-        await blocks.block(incoming.caller, user)
-        await self._remember(incoming, BLOCK, user)
+        await self._order.do(incoming, BLOCK, user, partial(blocks.block, incoming.caller, user))
 
     async def _move(self, incoming: Incoming) -> None:
         """Let local followers follow the new account. If this is interrupted, the sender repeats the
@@ -333,11 +353,12 @@ class Inbox:
     async def _like(self, incoming: Incoming) -> None:
         liked = await self._notes.find(incoming.subject)
         if liked.comment:
-            await like_comment(incoming.caller, liked.comment, is_liked=True)
+            like = partial(like_comment, incoming.caller, liked.comment, is_liked=True)
+            await self._order.do(incoming, LIKE, liked.comment, like)
         elif liked.post:
-            await posts.like(incoming.caller, liked.post, early=True)
-        if liked.post:
-            await self._remember(incoming, LIKE, liked.comment or liked.post)
+            await self._order.do(
+                incoming, LIKE, liked.post, partial(posts.like, incoming.caller, liked.post, early=True)
+            )
 
     async def _announce(self, incoming: Incoming) -> None:
         """An embedded object is never believed."""
@@ -346,19 +367,12 @@ class Inbox:
             return  # groups announce the activities of their members
         shared = await (self._notes.fetch(url, incoming.budget) if is_followed else self._notes.find(url))
         if shared.post and not shared.comment:
-            await self._notes.share(incoming.sender, shared.post, incoming.json)
-            await self._remember(incoming, REPOST, shared.post)
-
-    async def _remember(self, incoming: Incoming, kind: str, target: int) -> None:
-        if (identifier := parsing.id_of(incoming.json)) and self._may_remember(identifier):
-            mark = self._actors.mark(identifier)
-            await incoming.caller.do(
-                mark.partition, Remember(mark.digest, kind, incoming.sender.user, target), early=True
-            )
+            share = partial(self._notes.share, incoming.sender, shared.post, incoming.json)
+            await self._order.do(incoming, REPOST, shared.post, share)
 
     async def _undo(self, incoming: Incoming) -> None:
         """Only what the sender did can be undone, because the actions run as the sender."""
-        undone, caller = incoming.embedded, incoming.caller
+        undone, target = incoming.embedded, 0
         if parsing.id_of(undone.get("actor")) not in ("", incoming.sender.account.actor):
             raise Malformed("only its actor undoes an activity")
         kind = next((_UNDONE[name] for name in sorted(parsing.types(undone)) if name in _UNDONE), "")
@@ -367,32 +381,12 @@ class Inbox:
             if own is None:
                 stored = await self._notes.find(url)
             target = own.id if own else stored.comment or stored.post
-        elif (
-            (entry := await self._actors.known(incoming.subject))
-            and entry.author == caller.user
-            and entry.items
-        ):
-            kind, target = entry.kind, entry.items[0][0]
-        else:
-            return
-        if not target or partition_of(target) >= self._node.partitions:
-            return
-        if kind == LIKE:
-            with self._node.database.read() as rows:
-                is_comment = COMMENT_POSTS.has(rows, CommentPostKey(target))
-            await (
-                like_comment(caller, target, is_liked=False) if is_comment else posts.unlike(caller, target)
-            )
-        elif undo := {
-            FOLLOW: follows.unfollow,
-            REPOST: repost_actions.undo_repost,
-            BLOCK: blocks.unblock,
-        }.get(kind):
-            await undo(caller, target)
+        if partition_of(target) < self._node.partitions:
+            await self._order.undo(incoming, kind, target)
 
     async def _flag(self, incoming: Incoming) -> None:
         """Report the named posts and comments, and the account if none of them can be reported."""
-        if self._client.rule_for(incoming.sender.account.actor).rejects_reports:
+        if self._client.rule_for_account(incoming.sender.account).rejects_reports:
             raise Malformed("reports of this server are rejected")
         text = plain(parsing.natural(incoming.json, "content"), findings.TEXT_MAX)
         urls = tuple(parsing.ids(incoming.json.get("object"))[:REPORTED_MAX])

@@ -39,6 +39,7 @@ from node.features.federation.rows import (
     MESSAGE,
     POST,
     Known,
+    RemoteAccount,
     RemoteObject,
     remote_account,
     remote_object,
@@ -91,6 +92,12 @@ def is_temporary(error: Exception) -> bool:
 
 def is_overdue(published_ms: int) -> bool:
     return 0 < published_ms < now_ms() - PATIENCE_MS
+
+
+def _followers_of(owner: RemoteAccount, replier: Remote) -> str:
+    """Return the collection of a post's author, unless that author claims the one of the replier."""
+    is_claimed = owner.followers == replier.account.followers and owner.actor != replier.account.actor
+    return "" if is_claimed else owner.followers
 
 
 class Notes:
@@ -205,7 +212,7 @@ class Notes:
             ):
                 await self.forget(note.id, author.user)  # this version cannot replace the stored one
                 return Resolved()
-        if self._client.rule_for(note.id).rejects_media:
+        if self._client.rule_for_account(author.account).rejects_media:
             note = note._replace(files=())
         named = await self.local_users((*note.mentions, *note.audience))
         if entry is not None and kind == POST:
@@ -217,7 +224,7 @@ class Notes:
         )
         if kind == GONE:
             has_place = parent.post and not await self._is_unverifiable(parent, author)
-            if has_place and await self._is_comment(note, parent.post, named):
+            if has_place and await self._is_comment(note, author, parent.post, named):
                 return await self._store_comment(note, author, parent, named, is_new=True)
             is_post = is_own_thread and note.files and await self._post_reaches(note, author, named)
             if is_post and (is_wanted or named or await self.is_followed(author.user)):
@@ -304,7 +311,9 @@ class Notes:
             is_remote = remote_object(rows, parent.post) is not None
             return is_remote and bool(withheld_comments(rows, parent.post, [parent.comment], author.user))
 
-    async def _is_comment(self, note: RemoteNote, post_id: int, named: tuple[int, ...]) -> bool:
+    async def _is_comment(
+        self, note: RemoteNote, author: Remote, post_id: int, named: tuple[int, ...]
+    ) -> bool:
         """A reply for its author's own followers, or for single people, must not become a comment. Nor does
         a restricted one below a public post, if one of the `named` people could read it only as a message."""
         if note.is_public or not self._is_upgraded:
@@ -317,7 +326,7 @@ class Notes:
             all_follow = all(FOLLOWERS in audiences(rows, post.author, user) for user in named)
             reaches = (EVERYONE, FOLLOWERS) if all_follow else (FOLLOWERS,)
             if remote := remote_account(rows, post.author):
-                return audience_of(post) in reaches and remote.followers in note.audience
+                return audience_of(post) in reaches and _followers_of(remote, author) in note.audience
             reach = policy.reach_of(rows, self._node.site.view(), post_id, post)
         return reach in reaches and self._addresses.followers(post.author) in note.audience
 
@@ -395,7 +404,7 @@ class Notes:
     ) -> Resolved:
         if note.is_unlisted or not note.is_public:
             await self._narrow_comment(note, author, comment_id, post_id)
-        if not await self._is_comment(note, post_id, ()):
+        if not await self._is_comment(note, author, post_id, ()):
             return Resolved()
         return await self._store_comment(note, author, Resolved(post=post_id), named, is_new=False)
 
@@ -423,7 +432,7 @@ class Notes:
             if post is None:
                 return
             remote = remote_account(rows, post.author)
-        followers = remote.followers if remote else self._addresses.followers(post.author)
+        followers = _followers_of(remote, author) if remote else self._addresses.followers(post.author)
         audience = EVERYONE if note.is_public else FOLLOWERS if followers in note.audience else ME
         await database.do(
             partition, NarrowComment(comment_id, author.user, note.updated_ms, audience, note.is_unlisted)

@@ -73,19 +73,18 @@ class RemoteAccount(_Record, frozen=True):
     shared_inbox: str = ""
     outbox: str = ""
     followers: str = ""
-    page: str = ""  # for people
+    page: str = ""  # for people; empty while its server has suspended it
     aliases: tuple[str, ...] = ()  # actors that may move to this one
     moved_to: str = ""
     # The state machine sets the rest.
     moved_ms: int = 0
     fetched_ms: int = 0
-    marks: tuple[Mark, ...] = ()  # of the actor, then of its keys
+    marks: tuple[Mark, ...] = ()  # of the actor, then of its keys, then of `other_handle`
     handle: str = ""
     handle_partition: int = 0
     # From level 11 on:
-    is_suspended: bool = False  # by its own server
     updated_ms: int = 0  # by the clock of its server; older updates are ignored
-    other_handle: str = ""
+    other_handle: str = ""  # `name@server`, if `handle` has another domain
 
 
 class RemoteObject(_Record, frozen=True):
@@ -101,8 +100,8 @@ class RemoteObject(_Record, frozen=True):
 
 
 class RemoteFollowerKey(Key, kind=0x4A):
-    """Remote accounts that follow a local one, once did or asked to, or got an activity of it: their servers
-    know the account."""
+    """Remote accounts that follow a local one, once did or asked to, or have got, fetched or answered
+    something of it: their servers know the account."""
 
     partition: U16
     author: U64
@@ -113,7 +112,7 @@ class RemoteFollower(_Record, frozen=True):
     follow: str  # the id of the latest `Follow`, which the answer embeds; empty if there was none
     actor: str
     inbox: str  # the shared one, if the server has one
-    at_ms: int
+    at_ms: int  # its server may have the posts and comments up to this time
 
 
 class LocalActorKey(Key, kind=0x4B):

@@ -28,7 +28,7 @@ class Federation:
         self.contacts = Contacts()
         self.actors = Actors(node, self.client)
         self.notes = Notes(node, self.client, self.actors)
-        self.inbox = Inbox(node, self.client, self.actors, self.notes, self.contacts)
+        self.inbox = Inbox(node, self.client, self.actors, self.notes, self.contacts, self.keys)
         self.lookups = Lookups(node, self.client, self.actors, self.notes)
         self.accounts = Accounts(node, self.keys, self.actors, self.lookups)
         self.deliveries = Deliveries(node, self.keys, self.contacts)

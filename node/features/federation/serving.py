@@ -5,19 +5,26 @@ request from a server that has one of its readers; for all others it does not ex
 """
 
 from collections.abc import Callable
+from functools import partial
 from itertools import islice
 from typing import Final
 
 import msgspec
+import trio
 
-from cluster.clock import now_s
+from cluster.clock import now_ms, now_s
 from cluster.partition.commands import Refused
+from cluster.replication.waiters import Postponed
 from node.features.federation import actor_documents, policy, signatures
-from node.features.federation.actor_actions import Actors
+from node.features.federation.actor_actions import Actors, Remote
 from node.features.federation.actor_keys import ActorKeys
-from node.features.federation.addresses import host_of, origin_of
+from node.features.federation.addresses import Own, host_of, origin_of
 from node.features.federation.client import Budget, Client, Unreachable
-from node.features.federation.documents import CONTEXT, Documents, Json, Note
+from node.features.federation.delivery.acquaintances import note_copy
+from node.features.federation.delivery.activities import READERS, Circle
+from node.features.federation.delivery.parcels import members_of
+from node.features.federation.documents import Documents, Json, Note
+from node.features.federation.follower_sync import list_url
 from node.features.federation.parsing import Malformed
 from node.features.federation.rows import (
     REMOTE_FOLLOWERS,
@@ -29,6 +36,7 @@ from node.features.federation.rows import (
 )
 from node.features.federation.signatures import BadSignature, SignedRequest
 from node.features.posts.reads import GridCursor, addressed_comments, grid_page, visible_users
+from node.runtime.logs import get_logger
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.runtime.site_settings import ALLOW_LIST
@@ -43,10 +51,10 @@ from storage.rows import Reader
 SUBSCRIBE: Final = "http://ostatus.org/schema/1.0/subscribe"  # where *Follow* on another server leads
 PAGE_POSTS: Final = 20
 PAGE_REPLIES: Final = 100
+OUTBOX_STEP_MS: Final = 60_000  # so that reading many pages causes one write
+READER_TIMEOUT_S: Final = 3.0  # for fetching the key of a server that waits for our answer
 
-
-def encoded(document: Json) -> bytes:
-    return msgspec.json.encode({"@context": CONTEXT, **document})
+log = get_logger("federation")
 
 
 class Serving:
@@ -69,7 +77,7 @@ class Serving:
             await node.database.require_current(partition_of(own.id) if own else node.partition_of_name(name))
             with node.database.read() as rows:
                 user = own.id if own and own.kind == "user" else node.find_user(rows, name) or NOBODY
-                name = self._require_account(rows, user).username
+                name = self._require_actor(rows, user).username
             page = f"{addresses.base}/@{name}"
             pages = [{"rel": "http://webfinger.net/rel/profile-page", "type": "text/html", "href": page}]
         actor = {"rel": "self", "type": "application/activity+json", "href": addresses.actor(user)}
@@ -80,6 +88,12 @@ class Serving:
 
     def _site_name(self) -> str:
         return host_of(self._node.site.view().federation_url).partition(":")[0]
+
+    def _require_actor(self, rows: Reader, user: int) -> User:
+        """Servers verify a suspension with the account's key and handle, so these stay."""
+        exists = user != NOBODY and partition_of(user) < self._node.partitions
+        suspended = policy.suspended(rows, self._node.site.view(), user) if exists else None
+        return suspended or self._require_account(rows, user)
 
     def _require_account(self, rows: Reader, user: int) -> User:
         exists = user != NOBODY and partition_of(user) < self._node.partitions
@@ -114,7 +128,7 @@ class Serving:
             await self.admit(request, address)
         await self._node.database.require_current(partition_of(user))
         with self._node.database.read() as rows:
-            name = self._require_account(rows, user).username
+            name = self._require_actor(rows, user).username
         key = await self._keys.public_key(user)
         with self._node.database.read() as rows:
             documents = Documents(self._node, rows)
@@ -125,7 +139,25 @@ class Serving:
             )
         if document is None:
             raise Problem("not_found")
+        await self._note_reader(request, address, Own("user", user))
         return document
+
+    async def note_outbox(self, request: SignedRequest, address: str, user: int) -> None:
+        """Remember a server that is about to read the user's posts."""
+        until_ms = (now_ms() // OUTBOX_STEP_MS + 1) * OUTBOX_STEP_MS
+        await self._note_reader(request, address, Own("user", user), until_ms)
+
+    async def _note_reader(self, request: SignedRequest, address: str, own: Own, until_ms: int = 0) -> bool:
+        """Remember the server that has signed a request for something public. It gets its answer even if the
+        signature cannot be verified. Returns whether anything was written."""
+        if signatures.is_signed(request.headers):
+            try:
+                with trio.fail_after(READER_TIMEOUT_S):
+                    reader = await self._signer(request, address)
+                    return await note_copy(self._node, self._keys, reader, own, until_ms)
+            except (Problem, Refused, Postponed, trio.TooSlowError) as error:
+                log.debug("reader_not_noted", reason=str(error))
+        return False
 
     async def admit(self, request: SignedRequest, address: str) -> None:
         """Check a request for something public. Without an allow list, its signature need not be verified."""
@@ -145,6 +177,9 @@ class Serving:
 
     async def _server_of(self, request: SignedRequest, address: str) -> str:
         """Return the origin of the server that has signed the request."""
+        return origin_of((await self._signer(request, address)).account.actor)
+
+    async def _signer(self, request: SignedRequest, address: str) -> Remote:
         try:
             signer = await self._actors.signer(request, self._key_id(request), address, Budget())
         except (BadSignature, Malformed, Refused) as error:
@@ -153,7 +188,7 @@ class Serving:
             raise Problem("unavailable", str(error)) from None
         if not signer.is_active:
             raise Problem("forbidden", "this account is suspended here")
-        return origin_of(signer.account.actor)
+        return signer
 
     async def note(
         self,
@@ -174,10 +209,14 @@ class Serving:
             return generation(rows, item), render(Documents(self._node, rows))
 
         present, note = await database.with_rows(read)
+        if note is not None and wanted == present and note.reach == EVERYONE:
+            own = Own("comment" if note.json.get("inReplyTo") else "post", item)
+            if await self._note_reader(request, address, own):  # an edit meanwhile has missed that server
+                present, note = await database.with_rows(read)
         if wanted < present:
             raise Problem("removed", "this was deleted")
         if note is not None and wanted == present and note.reach == EVERYONE:
-            return note.json
+            return note.json if note.json.get("inReplyTo") else await self._with_replies(item, note)
         # Missing notes take the same way as hidden ones, so that no error tells them apart.
         server = await self._server_of(request, address) if signatures.is_signed(request.headers) else ""
         if (
@@ -187,6 +226,25 @@ class Serving:
         ):
             raise Problem("not_found")
         return note.json
+
+    async def _with_replies(self, post_id: int, note: Note) -> Json:
+        first = await self._node.database.with_rows(partial(self._replies_page, post_id, 0))
+        return {**note.json, "replies": {**note.json["replies"], "first": first}}
+
+    async def followers_on_server(self, request: SignedRequest, address: str, user: int) -> Json:
+        """Return the user's followers on the server that has signed the request (`follower_sync.py`)."""
+        server, database = await self._server_of(request, address), self._node.database
+        await database.require_current(partition_of(user))
+        with database.read() as rows:
+            self._require_account(rows, user)
+        actors = [
+            follower.actor
+            async for page in members_of(database, Circle(user, READERS))
+            for follower in page
+            if origin_of(follower.actor) == server
+        ]
+        url = list_url(policy.addresses_of(self._node.site.view()), user)
+        return {"id": url, "type": "OrderedCollection", "totalItems": len(actors), "orderedItems": actors}
 
     def page_of(self, item: int, *, is_post: bool) -> str:
         """Return the path of the web page with a post, or with a comment that everybody may see."""
@@ -244,14 +302,21 @@ class Serving:
         return document
 
     def replies(self, rows: Reader, post_id: int, after: int | None) -> Json:
-        """Return the ids of the public comments on a public post, the oldest first."""
-        documents = Documents(self._node, rows)
-        note = documents.post(post_id) if partition_of(post_id) < self._node.partitions else None
+        """Return the collection of the public comments on a public post, or a page of it."""
+        note = (
+            Documents(self._node, rows).post(post_id)
+            if partition_of(post_id) < self._node.partitions
+            else None
+        )
         if note is None or note.reach != EVERYONE:
             raise Problem("not_found")
+        page = self._replies_page(post_id, after or 0, rows)
+        return page if after is not None else {"id": page["partOf"], "type": "Collection", "first": page}
+
+    def _replies_page(self, post_id: int, after: int, rows: Reader) -> Json:
+        """Return the ids of comments, the oldest first."""
+        documents = Documents(self._node, rows)
         url = f"{documents.addresses.post(post_id)}/replies"
-        if after is None:
-            return {"id": url, "type": "Collection", "first": f"{url}?after=0"}
         beyond = CommentKey(post_id, after) if after else None
         comments = list(islice(COMMENTS.scan(rows, post_id, beyond=beyond, reverse=True), PAGE_REPLIES))
         shown = visible_users(rows, NOBODY, {comment.author for _, comment in comments})

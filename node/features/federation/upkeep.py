@@ -13,17 +13,17 @@ from cluster.partition.keys import META_PARTITION
 from cluster.raft.ready import LeaderStatus
 from cluster.raft.roles import Role
 from node.features.federation import policy
-from node.features.federation.addresses import origin_of
 from node.features.federation.object_commands import OBJECTS
+from node.features.federation.order_commands import LATEST_ACTIONS, ForgetActions
 from node.features.federation.rows import (
+    ACTOR,
+    BLOCK,
     COMMENT,
-    GONE,
+    FOLLOW,
     KNOWN,
-    LIKE,
     MESSAGE,
     REMOTE_ACCOUNTS,
     REMOTE_OBJECTS,
-    REPOST,
     Known,
     RemoteObject,
     ServerRuleKey,
@@ -111,20 +111,18 @@ class Upkeep:
 
     async def set_standings(self, partitions: Iterable[int]) -> None:
         """Give the remote accounts of these partitions the standing of their servers."""
-        node, standings = self._node, dict[str, str]()
+        node = self._node
         await node.database.require_current(META_PARTITION, SITE_PARTITION)
         for partition in partitions:
             async for page in pages(node, REMOTE_ACCOUNTS, partition):
                 with node.database.read() as rows:
-                    for origin in {origin_of(account.actor) for _, account in page} - standings.keys():
-                        standings[origin] = policy.standing_of(
-                            policy.rule_for(rows, node.site.view(), origin)
-                        )
+                    site = node.site.view()
+                    standings = {
+                        key.user: policy.standing_of_account(rows, site, account) for key, account in page
+                    }
                     users = USERS.get_many(rows, [UserKey(key.user) for key, _ in page])
                 for key, user in users.items():
-                    if user.more and user.more.standing != (
-                        standing := standings[origin_of(user.more.actor)]
-                    ):
+                    if user.more and user.more.standing != (standing := standings[key.user]):
                         await node.database.do(partition, SetStanding(key.user, standing), grows=False)
             await node.database.visible(partition)
 
@@ -168,6 +166,12 @@ class Upkeep:
                 )
             if digests:
                 await database.do(partition, ForgetKnown(digests, before_ms), grows=False)
+        async for actions in pages(self._node, LATEST_ACTIONS, partition):
+            settled = [
+                (key.sender, key.target, key.action) for key, latest in actions if latest.at_ms < before_ms
+            ]
+            if settled:
+                await database.do(partition, ForgetActions(tuple(settled), before_ms), grows=False)
 
 
 def _expiry_of(rows: Reader, item: int, origin: RemoteObject) -> ExpireObject | None:
@@ -195,4 +199,4 @@ def _expiry_of(rows: Reader, item: int, origin: RemoteObject) -> ExpireObject | 
 def _names_something(rows: Reader, entry: Known) -> bool:
     if entry.kind in OBJECTS:
         return any(remote_object(rows, item) for item, _ in entry.items)
-    return entry.kind not in (GONE, LIKE, REPOST) and remote_account(rows, entry.author) is not None
+    return entry.kind in (ACTOR, FOLLOW, BLOCK) and remote_account(rows, entry.author) is not None

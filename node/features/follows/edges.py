@@ -48,6 +48,7 @@ from node.social.records import (
 from node.social.state_machine import encode
 from node.social.visibility import is_known_abroad, is_remote
 from storage.ids import partition_of
+from storage.rows import Reader
 
 
 class _Message(msgspec.Struct, array_like=True, frozen=True):
@@ -91,10 +92,10 @@ class FollowState(Enum):
 
 
 # --- the author's end ----------------------------------------------------------------------------------
-def follow_state(apply: Apply, author: int, viewer: int) -> FollowState:
-    if FOLLOWERS.has(apply, FollowerKey(author, viewer)):
+def follow_state(rows: Reader, author: int, viewer: int) -> FollowState:
+    if FOLLOWERS.has(rows, FollowerKey(author, viewer)):
         return FollowState.GRANTED
-    if FOLLOW_REQUESTS.has(apply, FollowRequestKey(author, viewer)):
+    if FOLLOW_REQUESTS.has(rows, FollowRequestKey(author, viewer)):
         return FollowState.REQUESTED
     return FollowState.NOTHING
 

@@ -29,6 +29,7 @@ from node.features.posts.commands import (
 from node.features.posts.comment_commands import COMMENT_MAX, AddComment, Added, DeleteComment
 from node.features.posts.like_commands import Like, Likes, Unlike
 from node.features.posts.preference_commands import Preferences, SetPreferences
+from node.features.posts.recall_commands import ResendPost
 from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
@@ -158,6 +159,12 @@ async def _changes_what_moderators_judge(caller: Caller, edit: EditPost) -> bool
 async def delete_post(caller: Caller, post: int, *, keeps_media: bool = False) -> None:
     command = (RetractPost if keeps_media else DeletePost)(caller.user, post)
     await caller.do(partition_of(post), command, grows=False)
+
+
+async def resend_post(caller: Caller, post: int) -> None:
+    """Have other servers delete a post with its history, and send it to them as a new one."""
+    caller.node.database.require_level(Level.PHOTO_APPROVALS)
+    await caller.do(partition_of(post), ResendPost(caller.user, post), grows=False)
 
 
 async def change_preferences(caller: Caller, choices: Choices) -> None:

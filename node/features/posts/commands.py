@@ -25,7 +25,8 @@ from node.features.posts.comment_commands import end_comments
 from node.features.posts.draft_commands import plan, planned
 from node.features.posts.guest_consent_rows import keep_earlier_reach
 from node.features.posts.like_commands import end_likes
-from node.features.posts.reposter_rows import forget_reposters, reposters_of
+from node.features.posts.recall_commands import send_for_audience, withdraw_from_servers
+from node.features.posts.reposter_rows import forget_reposters
 from node.features.posts.switch_rows import put_switches, switches_of
 from node.features.posts.warning_rows import covered, forget_cover
 from node.social import (
@@ -40,7 +41,7 @@ from node.social import (
 )
 from node.social import findings as checks
 from node.social import media as media_rows
-from node.social.audiences import EVERYONE, FOLLOWERS, audience_of
+from node.social.audiences import audience_of
 from node.social.feature_levels import Level
 from node.social.findings import Review
 from node.social.hashtags import HASHTAG_MAX, HASHTAGS_MAX
@@ -72,7 +73,7 @@ from node.social.publication import (
 )
 from node.social.records import DRAFTS, IMPORTS, POSTS, TIMELINES, UNFINISHED, USERS, Post, Retracted
 from node.social.state_machine import encode
-from node.social.visibility import is_closed, is_known_abroad, require_active_user, require_own_post, story_of
+from node.social.visibility import is_known_abroad, require_active_user, require_own_post, story_of
 
 CAPTION_MAX: Final = 2200  # characters
 LOCATION_MAX: Final = 100
@@ -331,7 +332,7 @@ def edit_post(apply: Apply, command: EditPost) -> None:
         keep_earlier_reach(apply, command.post, post)
     if post.published and audience_of(edited) != audience_of(post):
         change_audience(apply, command.post, post, edited)
-        _send_anew(apply, command.post, post, edited)
+        send_for_audience(apply, command.post, post, edited)
     if new_media != media_ids or _shows(edited) != _shows(post):
         user = require_active_user(apply, post.author)
         album = _album(apply, post.author, new_media, post)
@@ -350,25 +351,6 @@ def edit_post(apply: Apply, command: EditPost) -> None:
         if command.choices.mentions is not None:
             mentions.set_mentions(apply, command.post, command.choices.mentions)
         mentions.notify_mentioned(apply, command.post, post.author)
-
-
-def _send_anew(apply: Apply, post_id: int, before: Post, after: Post) -> None:
-    """Other servers cannot change the audience of a post, so they get a deletion and a new post."""
-    author = USERS.get(apply, UserKey(before.author))
-    if author is None or not is_known_abroad(author):
-        return
-    if not (is_closed(author) and {audience_of(before), audience_of(after)} == {EVERYONE, FOLLOWERS}):
-        withdraw_from_servers(apply, post_id, before)
-        changes.for_servers(apply, "show", before.author, post_id)
-
-
-def withdraw_from_servers(apply: Apply, post_id: int, post: Post) -> None:
-    """Have other servers delete a post, if they may have it."""
-    was_shown = post.published or (post.more is not None and post.more.place)
-    is_for_them = audience_of(post) in (EVERYONE, FOLLOWERS) and story_of(post) is None
-    if was_shown and is_for_them and not switches_of(apply, post_id).stays_local:
-        is_public, reposters = audience_of(post) == EVERYONE, reposters_of(apply, post_id).users
-        changes.for_servers(apply, "withdraw", post.author, post_id, int(is_public), reposters=reposters)
 
 
 def _shows(post: Post) -> tuple[str, ...]:

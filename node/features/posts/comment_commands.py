@@ -19,9 +19,17 @@ from node.features.posts.comment_mark_rows import (
     EndCommentLikes,
     comment_marks,
 )
+from node.features.posts.recall_commands import recall_comment
 from node.features.posts.switch_rows import ALL_ON, put_switches, switches_of
 from node.social import changes, legal_copies, mentions, stored_notifications
-from node.social.audiences import COMMENT_AUDIENCES, EVERYONE, CommentAudience, checked_audience, narrowest
+from node.social.audiences import (
+    COMMENT_AUDIENCES,
+    EVERYONE,
+    CommentAudience,
+    audience_of,
+    checked_audience,
+    narrowest,
+)
 from node.social.feature_levels import Level
 from node.social.findings import COMMENT, Review, report
 from node.social.hiding import REVIEW
@@ -294,6 +302,8 @@ def end_comments(apply: Apply, post_id: int, limit: int) -> bool:
         if not _has_room(apply):
             return False
         legal_copies.keep_comment(apply, post_id, author, key.comment, comment)
+        if post is not None:
+            recall_comment(apply, author, post_id, audience_of(post), key.comment, comment.author)
         _remove(apply, post_id, author, key.comment, comment.author)
         apply.send(partition_of(comment.author), encode(CommentGone(comment.author, key.comment)))
     held = list(islice(HELD_COMMENTS.scan(apply, post_id), limit - len(batch)))

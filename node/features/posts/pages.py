@@ -6,6 +6,7 @@ from typing import Any
 from node.features.posts import reads
 from node.features.posts.choices import ALL_RIGHTS_RESERVED, usual_choices
 from node.features.posts.commands import album_max
+from node.features.posts.recall_commands import may_have_left
 from node.features.posts.switch_rows import switches_of
 from node.features.posts.threads import first_comment, replies_page
 from node.features.posts.viewing import bytes_max, signed_urls, view_post, view_posts
@@ -16,6 +17,7 @@ from node.http.request_checks import WEB
 from node.http.routes import Routes
 from node.runtime.node import Node, ReadNode
 from node.runtime.problems import Problem
+from node.social.feature_levels import Level
 from node.web.lists import list_of
 from node.web.shell import Web
 from storage.rows import Reader
@@ -52,7 +54,11 @@ def edit_page(node: Node, web: Web, request: Request, rows: Reader, viewer: int,
         raise Problem("not_found")
     view = view_post(node, rows, viewer, seen)
     chosen = _choices_of(view) | {"local_only": switches_of(rows, post_id).stays_local}
-    return web.page(request, "edit.html", rows=rows, view=view, chosen=chosen, **_limits(node))
+    abroad = {
+        "has_left": may_have_left(rows, post_id, seen.post),
+        "can_resend": node.database.level >= Level.PHOTO_APPROVALS,
+    }
+    return web.page(request, "edit.html", rows=rows, view=view, chosen=chosen, abroad=abroad, **_limits(node))
 
 
 @routes.add("GET", "/drafts", "The user's drafts and scheduled posts")

@@ -62,7 +62,7 @@ function resized(crop, [across, down], [right, lower], ratio) {
 const moved = (crop, [right, lower]) => ({ ...crop, x: within(crop.x + right, 0, 1 - crop.width), y: within(crop.y + lower, 0, 1 - crop.height) });
 
 /** Show the whole image in a dialog. Resolves with the new edit after `act`, or with null. */
-export function chooseEdit(image, before, act) {
+export function chooseEdit(image, before, act, warning = null) {
   let rotate = before?.rotate ?? 0;
   let crop = before?.crop ?? WHOLE;
   const canvas = h("canvas", { "aria-hidden": "true" });
@@ -135,5 +135,5 @@ export function chooseEdit(image, before, act) {
   place(crop);
   draw();
   const read = () => ({ rotate, straighten: angle.valueAsNumber, crop });
-  return ask({ title: t("compose_crop"), detail: t("compose_crop_hint"), confirm: t("save"), fields: [stage, tools, said], read, act });
+  return ask({ title: t("compose_crop"), detail: !warning && t("compose_crop_hint"), confirm: t("save"), fields: [warning, stage, tools, said], read, act });
 }

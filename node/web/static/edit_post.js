@@ -81,6 +81,19 @@ class EditPost extends NewPost {
     announce(t("saved"));
   }
 
+  /** The warning about other servers, if they may have the post. A crop is meant to hide something, so its offer is ticked. */
+  cropWarning() {
+    const warning = this.querySelector(".abroad")?.cloneNode(true) ?? null;
+    const offer = warning?.querySelector("input");
+    if (offer) offer.checked = true;
+    return warning;
+  }
+
+  async resendIfChosen(warning) {
+    if (!warning?.querySelector("input")?.checked) return;
+    await call("POST", `/v1/posts/${this.dataset.post}/resend`);
+  }
+
   get wanted() {
     const { caption, location: place } = this.form.elements;
     const alts = this.pieces.filter((piece) => piece.media && piece.alt.value.trim() !== piece.before);
@@ -107,6 +120,7 @@ class EditPost extends NewPost {
       await this.upload(this.pieces);
       this.status.textContent = t("processing");
       const post = await this.save(this.changes(more));
+      await this.resendIfChosen(this.querySelector(".abroad"));
       this.saved = true;
       forgetUploads(this.pieces.map((piece) => piece.media));
       announce(t("saved"));

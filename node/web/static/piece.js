@@ -158,13 +158,17 @@ export class Piece {
   /** Let the author edit the photo. That of a post is saved at once, a new one before its post is created. */
   async changeEdit() {
     const { medium } = this;
-    const save = (body) => call("PUT", `/v1/media/${this.media}/edit`, { body });
+    const warning = medium && this.form.cropWarning();
+    const save = async (body) => {
+      await call("PUT", `/v1/media/${this.media}/edit`, { body });
+      await this.form.resendIfChosen(warning);
+    };
     if (!this.source) {
       this.edit = (await call("GET", `/v1/media/${this.media}`)).edit;
       await this.fetchSource();
     }
     const image = await loaded(this.source);
-    const edit = await chooseEdit(image, this.edit, medium ? save : undefined);
+    const edit = await chooseEdit(image, this.edit, medium ? save : undefined, warning);
     if (!edit) return;
     [this.edit, this.edited, this.point] = [edit, medium?.id, null];
     if (medium) medium.focus = null;

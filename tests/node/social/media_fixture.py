@@ -47,6 +47,7 @@ KEPT_AFTER_DELETION = {
     ),  # belong to the site
     *("HoldKey", "HeldKey", "KeptKey", "KeptFileKey", "HoldUseKey"),  # kept until a legal hold ends
     *("PositionKey", "ServerStatusKey", "SentKey", "ChoreKey"),  # of deliveries, which outlast an account
+    "LatestActionKey",  # of remote accounts; it expires
     *(
         "LocalActorKey",
         "RemoteFollowerKey",

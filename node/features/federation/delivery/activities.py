@@ -22,20 +22,22 @@ from node.features.federation.delivery_commands import (
     is_being_encoded,
 )
 from node.features.federation.documents import Documents, Json, Note
+from node.features.federation.media.attachments import Attachments
 from node.features.federation.rows import (
     DELETIONS,
     REMOTE_FOLLOWERS,
     SITE_ACTOR,
     Deletions,
     DeletionsKey,
+    RemoteFollower,
     RemoteFollowerKey,
     local_actor,
     remote_account,
     remote_object,
 )
-from node.features.feeds.repost_commands import reposts_of
+from node.features.feeds.repost_commands import UNLISTED, repost_reach, reposts_of
 from node.features.posts.comment_mark_rows import COMMENT_LIKES, CommentLikeKey
-from node.features.posts.reposter_rows import reposters_of
+from node.features.posts.recall_commands import spreaders_of
 from node.features.posts.switch_rows import switches_of
 from node.runtime.node import Node
 from node.runtime.site_settings import MEMBERS
@@ -53,7 +55,7 @@ from node.social.keys import (
     UserKey,
 )
 from node.social.mentions import COMMENT_LINKS, CommentLinksKey
-from node.social.people import rfc3339
+from node.social.people import is_suspended, rfc3339
 from node.social.publication import is_imported
 from node.social.records import BLOCKS, COMMENTS, FOLLOW_REQUESTS, LIKES, POSTS, USERS, Post
 from node.social.records import FOLLOWERS as FOLLOWER_EDGES
@@ -65,13 +67,16 @@ from storage.rows import Reader
 READERS: Final = "readers"  # followers who are not suspended here
 FOLLOWING: Final = "following"
 FORMER: Final = "former"  # also those who once followed, or asked to
-ACQUAINTED: Final = "acquainted"  # also those to whom it has sent something
+HOLDERS: Final = "holders"  # all who may have an item from `since_ms`, unless there is a block
+ACQUAINTED: Final = "acquainted"  # all who have got, fetched or answered something
+ANY_ITEM: Final = 1  # as `since_ms`: leaves out those who know only the profile
 _NO_DELETIONS: Final = Deletions((), 0)
 
 
 class Circle(NamedTuple):
     user: int
     kind: str
+    since_ms: int = 0
 
 
 class Activity(NamedTuple):
@@ -80,13 +85,14 @@ class Activity(NamedTuple):
     people: tuple[int, ...] = ()  # remote accounts
     circles: tuple[Circle, ...] = ()
     note: msgspec.Struct | None = None  # a command for the record's partition, before anything is sent
+    item: int = 0  # the post or comment that `people` get
 
 
-def _also_to(activity: Activity, reposters: Sequence[int]) -> Activity:
-    """Add the servers that have a post through reposts: those of remote reposters, and of the followers of
-    local ones."""
-    circles = (Circle(user, FOLLOWING) for user in reposters)
-    return activity._replace(people=(*activity.people, *reposters), circles=(*activity.circles, *circles))
+def _also_to(activity: Activity, spreaders: Sequence[int]) -> Activity:
+    """Add the servers that have a post through reposts and comments: those of remote accounts, and of the
+    followers of local ones."""
+    circles = (Circle(user, FOLLOWING) for user in spreaders)
+    return activity._replace(people=(*activity.people, *spreaders), circles=(*activity.circles, *circles))
 
 
 def parties(rows: Reader, change: Change | Unknown) -> tuple[int, ...]:
@@ -103,6 +109,11 @@ def parties(rows: Reader, change: Change | Unknown) -> tuple[int, ...]:
             follower = RemoteFollowerKey(partition_of(change.author), change.author, change.viewer)
             is_abroad = remote_account(rows, change.author) or REMOTE_FOLLOWERS.has(rows, follower)
             return (change.viewer,) if is_abroad else ()
+        case changes.Unfollowed(author, viewer):
+            follower = RemoteFollowerKey(partition_of(author), author, viewer)
+            return (viewer,) if REMOTE_FOLLOWERS.has(rows, follower) else ()
+        case changes.Restricted(user) if remote_account(rows, user):
+            return (user,) if is_suspended(rows, user) else ()
         case changes.Commented() | changes.CommentEdited() | changes.CommentWithdrawn():
             if remote_object(rows, change.comment):
                 return ()
@@ -126,6 +137,7 @@ class Translation:
         self._rows, self._partition, self._offset, self._at_ms = rows, partition, offset, at_ms
         self._documents = Documents(node, rows)
         self._site, self._addresses = self._documents.site, self._documents.addresses
+        self._attachments = Attachments(node, self._addresses.base)
 
     def activity(self, change: Change | Unknown) -> Activity | None:
         match change:
@@ -141,14 +153,17 @@ class Translation:
                 return self._note("Create", change.comment, self._documents.comment(change.comment))
             case changes.CommentEdited():
                 return self._note("Update", change.comment, self._documents.comment(change.comment))
-            case changes.CommentWithdrawn(_, post, comment, user):
+            case changes.CommentWithdrawn(owner, post, comment, user):
                 account = USERS.get(self._rows, UserKey(user))
                 has_left = (
                     account is not None and account.more is not None and account.more.federates is False
                 )
-                return None if has_left else self._withdrawn_comment(user, comment, post)
+                return None if has_left else self._withdrawn_comment(user, comment, post, owner)
             case ForServers("withdraw_comment", user, comment, post):
-                return self._withdrawn_comment(user, comment, post)
+                return self._withdrawn_comment(user, comment, post, user)
+            case ForServers("orphan", user, comment, post, audience, (owner,)):
+                has_left = self._has_left_with(comment, post)
+                return self._comment_deletion(user, comment, post, owner, audience) if has_left else None
             case changes.MessageSent():
                 note = self._documents.message(change.conversation, change.message)
                 return self._note("Create", change.message, note)
@@ -171,7 +186,7 @@ class Translation:
         rows, user, other, number = self._rows, change.user, change.other, change.number
         match change.kind:
             case "accept" | "reject":
-                return self._answer(change.kind.title(), user, other)
+                return self._answer(change.kind.title(), user, other, change.text)
             case "follow":
                 return self._follow(user, other, is_repeat=True)
             case "unfollow" if self._can_sign(user) and USERS.has(rows, UserKey(user)):
@@ -211,16 +226,19 @@ class Translation:
     # --- posts, comments and messages --------------------------------------------------------------------
     def _post(self, kind: str, post_id: int) -> Activity | None:
         post = POSTS.get(self._rows, PostKey(post_id))
-        if post is None or is_imported(post):
+        if post is None or (is_imported(post) and kind == "Create"):
             return None
         note = self._documents.post(post_id)
         activity = self._note(kind, post_id, note)
         if note is None or activity is None:
             return None
-        if is_being_encoded(post):
+        if is_imported(post):  # servers have it only if they have fetched it
+            holders = (Circle(post.author, HOLDERS, time_of(post_id)),)
+            return activity._replace(people=(), circles=holders) if note.reach == EVERYONE else None
+        if is_being_encoded(post) or self._attachments.awaits_smaller_video(post):
             return Activity(post.author, {}, note=AwaitVideos(post_id))
         if kind == "Update" and note.reach == EVERYONE:
-            users = reposters_of(self._rows, post_id).users
+            users = spreaders_of(self._rows, post_id)
             return _also_to(
                 activity, [one for one in users if not hidden_between(self._rows, post.author, one)]
             )
@@ -244,11 +262,13 @@ class Translation:
             unique = self._offset
         circles: tuple[Circle, ...] = ()
         if note.reach == EVERYONE:
-            circles = tuple(Circle(user, FOLLOWING) for user in dict.fromkeys((note.owner, note.author)))
+            users = dict.fromkeys((note.owner, note.author))
+            circles = tuple(Circle(user, FOLLOWING) for user in users)
+            circles += tuple(Circle(user, HOLDERS, time_of(item)) for user in users if kind == "Update")
         elif note.reach == FOLLOWERS:
             circles = (Circle(note.owner, READERS),)
         activity = self._documents.activity(kind, note.author, json, item, unique)
-        return Activity(note.author, activity, note.addressed, circles)
+        return Activity(note.author, activity, note.addressed, circles, item=item if circles else 0)
 
     def _deletions(self, item: int) -> Deletions:
         return DELETIONS.get(self._rows, DeletionsKey(self._partition, item)) or _NO_DELETIONS
@@ -274,33 +294,42 @@ class Translation:
                 return None
             if switches_of(self._rows, gone.post).stays_local:
                 return None
-        reposters = reposters_of(self._rows, gone.post).users
-        return self._post_deletion(gone.author, gone.post, reposters, is_public=gone.audience == EVERYONE)
+        spreaders = spreaders_of(self._rows, gone.post)
+        return self._post_deletion(gone.author, gone.post, spreaders, is_public=gone.audience == EVERYONE)
 
     def _post_deletion(
-        self, author: int, post: int, reposters: Sequence[int], *, is_public: bool
+        self, author: int, post: int, spreaders: Sequence[int], *, is_public: bool
     ) -> Activity | None:
-        deletion = self._deletion(author, post, (Circle(author, ACQUAINTED if is_public else FORMER),))
-        return _also_to(deletion, reposters) if deletion and is_public else deletion
+        deletion = self._deletion(
+            author, post, (Circle(author, ACQUAINTED if is_public else FORMER, ANY_ITEM),)
+        )
+        return _also_to(deletion, spreaders) if deletion and is_public else deletion
 
-    def _withdrawn_comment(self, user: int, comment: int, post_id: int) -> Activity | None:
+    def _withdrawn_comment(self, user: int, comment: int, post_id: int, owner: int) -> Activity | None:
+        """The post may have been deleted or restricted since."""
         post = POSTS.get(self._rows, PostKey(post_id))
-        if post is None or audience_of(post) not in (EVERYONE, FOLLOWERS):
-            return None
-        if remote_account(self._rows, post.author):
-            kind = ACQUAINTED if audience_of(post) == EVERYONE else ""
-            deletion = self._deletion(user, comment, (Circle(user, kind),) if kind else (), post_id)
-            return deletion and deletion._replace(people=(post.author,))
-        owner = USERS.get(self._rows, UserKey(post.author))
-        if (
-            not (owner and policy.has_opted_in(self._site, owner))
-            or switches_of(self._rows, post_id).stays_local
-        ):
-            return None
-        circles = [Circle(post.author, FORMER)]
-        if audience_of(post) == EVERYONE:
-            circles.append(Circle(user, ACQUAINTED))
-        return self._deletion(user, comment, tuple(circles), post_id)
+        if post is not None and audience_of(post) in (EVERYONE, FOLLOWERS):
+            author = USERS.get(self._rows, UserKey(post.author))
+            has_opted_in = author is not None and policy.has_opted_in(self._site, author)
+            is_sent = has_opted_in and not switches_of(self._rows, post_id).stays_local
+            if is_sent or self._has_left_with(comment, post_id):
+                return self._comment_deletion(user, comment, post_id, post.author, audience_of(post))
+        elif self._has_left_with(comment, post_id):
+            return self._comment_deletion(user, comment, post_id, owner, EVERYONE)
+        return None
+
+    def _has_left_with(self, comment: int, post_id: int) -> bool:
+        """Return whether the post is remote, or was withdrawn from other servers after this comment."""
+        return bool(remote_object(self._rows, post_id)) or time_of(comment) <= self._deletions(post_id).at_ms
+
+    def _comment_deletion(
+        self, user: int, comment: int, post_id: int, owner: int, audience: str
+    ) -> Activity | None:
+        circles = [Circle(owner, FORMER)]
+        if audience == EVERYONE:
+            circles = [Circle(one, ACQUAINTED, ANY_ITEM) for one in dict.fromkeys((owner, user))]
+        deletion = self._deletion(user, comment, tuple(circles), post_id)
+        return deletion and deletion._replace(people=(owner,))
 
     def _withdrawn_message(self, conversation_id: int, message_id: int) -> Activity | None:
         conversation = CONVERSATIONS.get(self._rows, ConversationKey(conversation_id))
@@ -341,9 +370,12 @@ class Translation:
         sent = SENT.get(self._rows, SentKey(self._partition, subject, user))
         return max((offset for offset in (sent.offsets if sent else ()) if offset < self._offset), default=0)
 
-    def _answer(self, kind: str, user: int, viewer: int) -> Activity | None:
+    def _answer(self, kind: str, user: int, viewer: int, refused: str = "") -> Activity | None:
+        """`refused`: the id of a follow that was never stored."""
         rows = self._rows
         follower = REMOTE_FOLLOWERS.get(rows, RemoteFollowerKey(self._partition, user, viewer))
+        if refused and (account := remote_account(rows, viewer)):
+            follower = RemoteFollower(refused, account.actor, account.inbox, 0)
         if follower is None or not follower.follow:
             return None
         is_granted = FOLLOWER_EDGES.has(rows, FollowerKey(user, viewer))
@@ -378,7 +410,7 @@ class Translation:
     def _repost(self, user: int, post_id: int, number: int, *, is_undone: bool = False) -> Activity | None:
         rows = self._rows
         account, post = policy.federating(rows, self._site, user), POSTS.get(rows, PostKey(post_id))
-        if account is None or post is None:
+        if account is None or post is None or (audience_of(post) != EVERYONE and not is_undone):
             return None
         is_public = policy.reach_of(rows, self._site, post_id, post) == EVERYONE
         if not (is_public or remote_object(rows, post_id) or (is_undone and self._was_public(post_id, post))):
@@ -391,6 +423,8 @@ class Translation:
             "to": [followers if is_closed else PUBLIC],
             "cc": [url for url in (author, "" if is_closed else followers) if url],
         }
+        if not is_closed and repost_reach(rows, user, post_id) == UNLISTED:
+            json |= {"to": [followers], "cc": [url for url in (PUBLIC, author) if url]}
         return Activity(user, json, (post.author,), (Circle(user, READERS if is_closed else FOLLOWING),))
 
     def _was_public(self, post_id: int, post: Post) -> bool:

@@ -1,7 +1,7 @@
 """Finds the inboxes for an activity. All servers that get a record within a moment share the result."""
 
 from collections import OrderedDict
-from collections.abc import Iterable
+from collections.abc import AsyncIterator
 from functools import partial
 from itertools import islice
 from typing import Final, NamedTuple, TypeVar
@@ -10,29 +10,34 @@ import trio
 
 from cluster.partition.keys import STREAMS, StreamKey
 from node.features.federation import policy
-from node.features.federation.addresses import host_of
+from node.features.federation.addresses import host_of, origin_of
 from node.features.federation.delivery.activities import (
     ACQUAINTED,
+    FOLLOWING,
     FORMER,
+    HOLDERS,
     READERS,
     Activity,
     Circle,
     Translation,
     parties,
 )
+from node.features.federation.documents import encoded
+from node.features.federation.follower_sync import digest_of
 from node.features.federation.rows import (
     REMOTE_FOLLOWERS,
     SITE_ACTOR,
     RemoteAccount,
+    RemoteFollower,
     RemoteFollowerKey,
     remote_account,
 )
-from node.features.federation.serving import encoded
+from node.runtime.database import Database
 from node.runtime.node import Node
 from node.runtime.site_settings import OFF, federation_on_ms
 from node.social import changes, people
-from node.social.keys import FollowerKey, UserKey
-from node.social.records import FOLLOWER_LIST, FOLLOWERS, USERS
+from node.social.keys import BlockKey, FollowerKey, UserKey
+from node.social.records import BLOCKS, FOLLOWER_LIST, FOLLOWERS, USERS
 from storage.ids import partition_of
 from storage.rows import Reader
 
@@ -52,12 +57,14 @@ class Parcel(NamedTuple):
     inboxes: dict[str, list[str]]  # by host
     recipients: dict[int, RemoteAccount]  # those of `activity.people` that get it
     is_signer_known: bool  # False: a server that lacks the key cannot fetch it any more
+    digests: dict[str, int]  # by inbox: of the signer's followers on its server, if only they may read this
 
 
 class _Inboxes(NamedTuple):
     stamp: tuple[int, ...]
     read_s: float
     urls: dict[str, str]  # with their hosts
+    digests: dict[str, int]
 
 
 class Parcels:
@@ -85,7 +92,10 @@ class Parcels:
             return None
         urls: dict[str, str] = {}
         for circle in parcel.activity.circles:
-            urls.update(await self._inboxes(circle, (partition, offset)))
+            inboxes = await self._inboxes(circle, (partition, offset))
+            urls.update(inboxes.urls)
+            if circle.user == parcel.activity.signer:
+                parcel.digests.update(inboxes.digests)
         for account in parcel.recipients.values():
             url = (parcel.activity.circles and account.shared_inbox) or account.inbox
             urls[url] = host_of(url)
@@ -105,52 +115,78 @@ class Parcels:
             return None
         accounts = ((user, remote_account(rows, user)) for user in activity.people)
         recipients = {
-            user: account for user, account in accounts if account and self._may_get(rows, account.actor)
+            user: account
+            for user, account in accounts
+            if account and policy.rule_for_account(rows, site, account).level != policy.BLOCK
         }
-        is_known = activity.signer == SITE_ACTOR or bool(policy.federating(rows, site, activity.signer))
-        return Parcel(activity, encoded(activity.json), {}, recipients, is_known)
+        signer = policy.federating(rows, site, activity.signer) or policy.suspended(
+            rows, site, activity.signer
+        )
+        is_known = activity.signer == SITE_ACTOR or signer is not None
+        return Parcel(activity, encoded(activity.json), {}, recipients, is_known, {})
 
     def _may_get(self, rows: Reader, url: str) -> bool:
         return policy.rule_for(rows, self._node.site.view(), url).level != policy.BLOCK
 
-    async def _inboxes(self, circle: Circle, record: tuple[int, int]) -> dict[str, str]:
+    async def _inboxes(self, circle: Circle, record: tuple[int, int]) -> _Inboxes:
         database = self._node.database
         stamp: tuple[int, ...] = record
-        if circle.kind not in (FORMER, ACQUAINTED):
+        if circle.kind in (READERS, FOLLOWING):
             stamp = await database.with_rows(partial(_stamp, circle.user))
         kept = self._circles.get(circle)
         if kept and kept.stamp == stamp and kept.read_s + CIRCLE_FRESH_S > trio.current_time():
-            return kept.urls
+            return kept
         urls: dict[str, str] = {}
-        after = 0
-        while True:
-            page, after = await database.with_rows(partial(self._page, circle, after))
-            urls.update(page)
-            if not after:
-                break
-            await trio.lowlevel.checkpoint()
-        _keep(self._circles, circle, _Inboxes(stamp, trio.current_time(), urls), CIRCLES_KEPT)
-        return urls
+        origins: dict[str, str] = {}  # by inbox
+        digests: dict[str, int] = {}  # by origin
+        async for page in members_of(database, circle):
+            urls.update(await database.with_rows(partial(self._allowed, page)))
+            for follower in page if circle.kind == READERS else ():
+                origin = origins[follower.inbox] = origin_of(follower.actor)
+                digests[origin] = digests.get(origin, 0) ^ digest_of([follower.actor])
+        by_inbox = {inbox: digests[origin] for inbox, origin in origins.items()}
+        inboxes = _Inboxes(stamp, trio.current_time(), urls, by_inbox)
+        _keep(self._circles, circle, inboxes, CIRCLES_KEPT)
+        return inboxes
 
-    def _page(self, circle: Circle, after: int, rows: Reader) -> tuple[dict[str, str], int]:
-        """Return some inboxes with their hosts, and the account after which more follow, or 0."""
-        user, home = circle.user, partition_of(circle.user)
-        scan = REMOTE_FOLLOWERS.scan(rows, home, user, beyond=RemoteFollowerKey(home, user, after))
-        page = {key.viewer: follower for key, follower in islice(scan, FOLLOWERS_PER_READ)}
-        members: Iterable[int] = page
-        if circle.kind == FORMER:
-            members = [viewer for viewer, follower in page.items() if follower.follow]
-        elif circle.kind != ACQUAINTED:
-            members = [key.viewer for key in FOLLOWERS.get_many(rows, [FollowerKey(user, v) for v in page])]
-        if circle.kind == READERS:
-            accounts = USERS.get_many(rows, map(UserKey, members))
-            members = [key.user for key, account in accounts.items() if account.state == "active"]
-        urls = {}
-        for follower in map(page.__getitem__, members):
-            host = host_of(follower.inbox)  # its rule is checked before each attempt
-            if host_of(follower.actor) == host or self._may_get(rows, follower.actor):
-                urls[follower.inbox] = host
-        return urls, max(page) if len(page) == FOLLOWERS_PER_READ else 0
+    def _allowed(self, followers: list[RemoteFollower], rows: Reader) -> dict[str, str]:
+        """Return inboxes with their hosts, whose rule is checked before each attempt."""
+        hosts = ((follower, host_of(follower.inbox)) for follower in followers)
+        return {
+            follower.inbox: host
+            for follower, host in hosts
+            if host_of(follower.actor) == host or self._may_get(rows, follower.actor)
+        }
+
+
+async def members_of(database: Database, circle: Circle) -> AsyncIterator[list[RemoteFollower]]:
+    """Yield the remote accounts of a circle, in pages."""
+    after = 0
+    while True:
+        page, after = await database.with_rows(partial(_page, circle, after))
+        yield page
+        if not after:
+            return
+        await trio.lowlevel.checkpoint()
+
+
+def _page(circle: Circle, after: int, rows: Reader) -> tuple[list[RemoteFollower], int]:
+    """Return some members, and the account after which more follow, or 0."""
+    user, home = circle.user, partition_of(circle.user)
+    scan = REMOTE_FOLLOWERS.scan(rows, home, user, beyond=RemoteFollowerKey(home, user, after))
+    page = {key.viewer: follower for key, follower in islice(scan, FOLLOWERS_PER_READ)}
+    members = [viewer for viewer, follower in page.items() if follower.at_ms >= circle.since_ms]
+    if circle.kind == FORMER:
+        members = [viewer for viewer in members if page[viewer].follow]
+    elif circle.kind == HOLDERS:
+        members = [viewer for viewer in members if not BLOCKS.has(rows, BlockKey(user, viewer))]
+    elif circle.kind != ACQUAINTED:
+        members = [key.viewer for key in FOLLOWERS.get_many(rows, [FollowerKey(user, v) for v in members])]
+    if circle.kind in (READERS, FOLLOWING):
+        states = ("active",) if circle.kind == READERS else ("active", "suspended")
+        accounts = USERS.get_many(rows, map(UserKey, members))
+        members = [key.user for key, account in accounts.items() if account.state in states]
+    return [page[viewer] for viewer in members], max(page) if len(page) == FOLLOWERS_PER_READ else 0
 
 
 def _stamp(user: int, rows: Reader) -> tuple[int, ...]:

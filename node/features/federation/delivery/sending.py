@@ -16,7 +16,7 @@ from cluster.partition.commands import Refused
 from cluster.partition.keys import STREAMS, StreamKey
 from cluster.replication.engine import Stopped
 from cluster.replication.waiters import Postponed
-from node.features.federation import policy
+from node.features.federation import follower_sync, policy
 from node.features.federation.actor_keys import ActorKeys
 from node.features.federation.client import ACTIVITY_JSON, user_agent
 from node.features.federation.delivery.activities import parties
@@ -196,13 +196,13 @@ class Sender:
 
     async def _post(self, client: GuardedClient, inbox: str, parcel: Parcel) -> Outcome:
         signer = parcel.activity.signer
-        key_id, key = (
-            policy.addresses_of(self._node.site.view()).key(signer),
-            await self._keys.private_key(signer),
-        )
+        addresses = policy.addresses_of(self._node.site.view())
+        key_id, key = addresses.key(signer), await self._keys.private_key(signer)
+        signed = {"Content-Type": ACTIVITY_JSON}
+        if inbox in parcel.digests:
+            signed |= follower_sync.header_of(addresses, signer, parcel.digests[inbox])
         url = quote(inbox.partition("#")[0], safe="%/:?=&@!$'()*+,;[]~")
         for with_query in (True, False):  # older servers verify without the query
-            signed = {"Content-Type": ACTIVITY_JSON}
             headers = sign(key_id, key, url, parcel.body, now_s(), signed, with_query=with_query)
             headers["User-Agent"] = user_agent(self._node)
             try:

@@ -19,10 +19,12 @@ from prometheus_client import Gauge
 from cluster.clock import now_ms
 from cluster.partition import change_stream
 from cluster.partition.change_stream import StreamRecord
+from cluster.partition.commands import Refused
 from cluster.partition.keys import META_PARTITION, STREAMS, StreamKey
 from cluster.raft.ready import LeaderStatus
 from node.features.federation.actor_keys import ActorKeys
 from node.features.federation.contacts import Contacts
+from node.features.federation.delivery.acquaintances import acquaint
 from node.features.federation.delivery.activities import parties
 from node.features.federation.delivery.parcels import Parcel, Parcels
 from node.features.federation.delivery.schedule import LAGGING_MS, Entry
@@ -34,14 +36,15 @@ from node.features.federation.delivery_commands import (
     STREAM,
     DoChores,
     ForgetLater,
-    NoteRecipient,
     Position,
     SavePositions,
     ServerStatus,
     ServerStatusKey,
     next_chore_ms,
 )
-from node.features.federation.rows import REMOTE_FOLLOWERS, SITE_ACTOR, RemoteFollowerKey
+from node.features.federation.note_actions import is_temporary
+from node.features.federation.rows import SITE_ACTOR, remote_account
+from node.features.follows.commands import Reject, RemoveFollower
 from node.features.mastodon.attachments import FULL
 from node.features.media.derived_files import DerivedFiles
 from node.features.media.derived_queue import Photo
@@ -52,8 +55,8 @@ from node.runtime.site_settings import federation_on_ms
 from node.runtime.supervision import report, supervised
 from node.social import changes, photo_sizes
 from node.social.keys import PostKey
-from node.social.records import POSTS
-from storage.ids import partition_of
+from node.social.records import FOLLOWING, POSTS
+from storage.ids import partition_of, time_of
 from storage.rows import Reader
 
 SAVE_S: Final = 1.0  # after something was sent
@@ -206,7 +209,7 @@ class Deliveries:
             ]
         for entry, change, ids in records:
             try:
-                hosts = await self._prepare(partition, entry.offset, change, ids) if ids else ()
+                hosts = await self._prepare(partition, entry, change, ids) if ids else ()
             except POSTPONED:
                 raise
             except Exception as error:  # noqa: BLE001  # one record must not stop all others
@@ -220,13 +223,17 @@ class Deliveries:
         return bool(records)
 
     async def _prepare(
-        self, partition: int, offset: int, change: object, ids: tuple[int, ...]
+        self, partition: int, entry: Entry, change: object, ids: tuple[int, ...]
     ) -> tuple[str, ...]:
         """Write what must exist before a record is sent, and return the hosts that get it."""
-        database = self._node.database
+        database, offset = self._node.database, entry.offset
         await database.require_current(META_PARTITION, *{partition_of(id) for id in ids} - {partition})
         if isinstance(change, changes.AccountDeleted):  # also while federation is off
             await database.do(partition, ForgetLater(change.user), grows=False)
+        elif isinstance(change, changes.Unfollowed):
+            await self._note_former_follower(change, entry.at_ms)
+        elif isinstance(change, changes.Restricted):
+            await self._dismiss(change.author)
         self._parcels.forget(partition, offset)
         parcel = await self._parcels.get(partition, offset)
         if parcel is None:
@@ -243,13 +250,30 @@ class Deliveries:
         return tuple(parcel.inboxes)
 
     async def _note_recipients(self, parcel: Parcel) -> None:
-        database, user = self._node.database, parcel.activity.signer
+        user, item = parcel.activity.signer, parcel.activity.item
         for recipient, account in parcel.recipients.items() if user != SITE_ACTOR else ():
-            with database.read() as rows:
-                is_noted = REMOTE_FOLLOWERS.has(rows, RemoteFollowerKey(partition_of(user), user, recipient))
-            if not is_noted:
-                note = NoteRecipient(user, recipient, account.actor, account.shared_inbox or account.inbox)
-                await database.do(partition_of(user), note, grows=False)
+            await acquaint(self._node.database, user, recipient, account, item and time_of(item))
+
+    async def _note_former_follower(self, ended: changes.Unfollowed, at_ms: int) -> None:
+        with self._node.database.read() as rows:
+            account = remote_account(rows, ended.viewer)
+        if account is not None:
+            await acquaint(self._node.database, ended.author, ended.viewer, account, at_ms)
+
+    async def _dismiss(self, viewer: int) -> None:
+        """End the follows of a remote account that moderators have suspended. Otherwise its server would
+        go on showing it the posts for followers."""
+        database = self._node.database
+        with database.read() as rows:
+            edges = list(FOLLOWING.scan(rows, viewer))
+        for key, edge in edges:
+            command = (RemoveFollower if edge.granted else Reject)(key.author, viewer)
+            try:
+                await database.do(partition_of(key.author), command, grows=False)
+            except Refused as refusal:  # the author is suspended, too
+                if is_temporary(refusal):
+                    raise
+                log.info("follow_not_ended", user=viewer, reason=str(refusal))
 
     def _request_photos(self, published: changes.Published) -> None:
         """Begin to make the large JPEGs of a new post. A request for one waits until it is there."""

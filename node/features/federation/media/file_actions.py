@@ -27,7 +27,7 @@ from node.features.federation.client import Unreachable
 from node.features.federation.media.cache import FileCache
 from node.features.federation.media.downloads import Downloads
 from node.features.federation.media_commands import DIGEST_BYTES, MeasureMedium
-from node.features.federation.parsing import Malformed
+from node.features.federation.parsing import VIDEO_BYTES_MAX, Malformed
 from node.features.video import support as video_support
 from node.features.video.parts_file import part_path
 from node.features.video.tasks import VideoTasks
@@ -44,7 +44,6 @@ from node.social.photo_sizes import RemoteName
 from node.social.records import USERS, Media, RemoteFile, Video
 from storage.ids import partition_of
 
-VIDEO_BYTES_MAX: Final = 100 << 20  # as on Mastodon
 PHOTO_BYTES_MAX: Final = 40 << 20  # as on GoToSocial
 CACHE_PART: Final = 4  # a download may take a fourth of the cache
 JOBS_MAX: Final = 1024  # media that are fetched or wait for it

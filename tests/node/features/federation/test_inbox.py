@@ -72,7 +72,9 @@ async def test_reactions_to_a_local_post_and_their_ends(site):
     assert {"follow", "like", "comment", "repost"} <= {notification["type"] for notification in notified}
     served = (await sam.get(node, url)).json()
     assert (served["likes"]["totalItems"], served["shares"]["totalItems"]) == (1, 1)
-    assert (await sam.get(node, served["replies"]["first"]["next"])).json()["items"][0] == reply["id"]
+    first = served["replies"]["first"]  # GoToSocial reads only an embedded page
+    assert (first["type"], first["items"][0]) == ("CollectionPage", reply["id"])
+    assert (await sam.get(node, first["id"])).json()["items"] == first["items"]
 
     await sam.send(node, "Update", {**reply, "content": "Very fine", "updated": now(1)})
     assert (await comments(ada, post["id"]))[1]["text"] == "Very fine"

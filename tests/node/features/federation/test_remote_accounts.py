@@ -58,6 +58,7 @@ async def test_a_suspended_account_is_hidden_until_its_server_shows_it_again(tmp
             )
 
         await update(node, sam, suspended=True)
+        await set_rule(node, peer.host, "allow")
         await sam.send(node, "Create", sam.photo_note())
         assert await sam.local(ada) is None and await shown() == (0, 0, 0)
         await update(node, sam, summary="Back")
@@ -151,6 +152,27 @@ async def test_a_handle_needs_both_domains(site):
 
     await set_rule(node, short.host, "block")
     assert await split(peer, short, "new")[0].local(ada) is None
+
+
+async def test_a_block_of_the_domain_of_a_handle_hides_its_account(site):
+    node, peer, short = site
+    ada, (sam, _) = await node.sign_up("ada"), split(peer, short)
+    await update(node, sam)
+    for level in ("block", "allow"):
+        await set_rule(node, short.host, level)
+        await update(node, sam)
+        assert bool(await sam.local(ada)) == (level == "allow")
+
+
+async def test_claiming_the_followers_of_somebody_else_reveals_no_reply(site):
+    node, peer, other = site
+    ada, kim = await node.sign_up("ada"), other.actor("kim")
+    eve = peer.actor("eve", followers=kim.followers)
+    await eve.followed_by(ada)
+    await eve.send(node, "Create", post := eve.photo_note())
+    await kim.send(node, "Create", kim.note(inReplyTo=post["id"], to=[kim.followers], cc=[]))
+    (shown,) = await ada.feed()
+    assert not (await ada.call("GET", f"/api/v1/statuses/{shown['id']}/context"))["descendants"]
 
 
 async def test_below_level_11_an_account_has_the_handle_of_its_server(tmp_path, monkeypatch):

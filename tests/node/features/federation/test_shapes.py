@@ -1,7 +1,9 @@
 """Which attachments count as media, and the shapes in which other servers accept ours."""
 
 from io import BytesIO
+from random import Random
 
+import av
 import pytest
 import trio
 from PIL import Image
@@ -94,6 +96,24 @@ async def test_a_video_in_an_album_or_over_the_limits_becomes_a_poster_and_a_lin
     single = (await peer.received("Create", 2))["object"]
     assert single["attachment"][0]["mediaType"] == "image/jpeg"
     assert (await node.http.get(single["content"].split('"')[1])).headers["content-type"] == "video/mp4"
+
+
+@pytest.mark.slow
+async def test_a_large_video_waits_for_a_size_that_fits(site, monkeypatch):
+    node, peer, _ = site
+    (ada, _), original, random = await followed(node, peer), BytesIO(), Random(1)
+    with av.open(original, "w", format="mp4") as container:
+        stream = container.add_stream("libx264", 10, width=1280, height=720, options={"preset": "ultrafast"})
+        for _ in range(20):
+            noise = Image.frombytes("RGB", (1280, 720), random.randbytes(1280 * 720 * 3))
+            container.mux(stream.encode(av.VideoFrame.from_image(noise)))
+        container.mux(stream.encode())
+    monkeypatch.setattr(attachments, "SMALL_VIDEO_BYTES_MAX", bytes_max := len(original.getvalue()) // 2)
+    await ada.call("POST", "/v1/posts", json={"media_ids": [await upload_video(ada, original.getvalue())]})
+    (file,) = (await peer.received("Create"))["object"]["attachment"]
+    data = (await node.http.get(file["url"])).content
+    with av.open(BytesIO(data)) as container:
+        assert len(data) < bytes_max and container.streams.video[0].height == file["height"] == 360
 
 
 @pytest.mark.slow

@@ -1,0 +1,223 @@
+"""Lets the latest action of a remote account win, in whatever order its activities arrive.
+
+`order_commands.py` has the rules. Below level 11, follows, likes, reposts and blocks count as they arrive.
+"""
+
+from collections.abc import Awaitable, Callable
+from typing import Final, NamedTuple
+from weakref import WeakValueDictionary
+
+import trio
+
+from cluster.clock import now_ms, now_s
+from cluster.partition.keys import STREAMS, StreamKey
+from node.features.blocks import actions as blocks
+from node.features.comments.actions import like_comment
+from node.features.federation import parsing
+from node.features.federation.actor_actions import Actors, Remote
+from node.features.federation.addresses import host_of, registered_domain
+from node.features.federation.client import SERVERS_MAX, Budget, Client, Unreachable
+from node.features.federation.delivery_commands import SENT, SentKey
+from node.features.federation.object_commands import OBJECTS, Remember
+from node.features.federation.order_commands import EDIT, LATEST_ACTIONS, UNDONE, LatestActionKey, NoteAction
+from node.features.federation.parsing import Json, Malformed
+from node.features.federation.rows import BLOCK, FOLLOW, LIKE, REPOST, Known, Mark, known, remote_object
+from node.features.feeds import repost_actions
+from node.features.follows import actions as follows
+from node.features.posts import actions as posts
+from node.runtime.caller import Caller
+from node.runtime.logs import get_logger
+from node.runtime.node import Node
+from node.runtime.rate_limits import Limit
+from node.social import changes
+from node.social.feature_levels import Level
+from node.social.keys import CommentPostKey
+from node.social.people import rfc3339
+from node.social.records import COMMENT_POSTS
+from node.social.validation import DAY_MS
+from storage.ids import partition_of
+from storage.rows import Reader
+
+# Some servers date their edits to the second, and some not at all. Such edits count as the milliseconds after
+# that second, or after the publication.
+TIED_MS_MAX: Final = 100
+_ENDINGS: Final = {FOLLOW: follows.unfollow, REPOST: repost_actions.undo_repost, BLOCK: blocks.unblock}
+
+log = get_logger("federation")
+
+
+class Incoming(NamedTuple):
+    """An activity that its actor has signed."""
+
+    json: Json
+    sender: Remote
+    caller: Caller
+    budget: Budget
+
+    @property
+    def subject(self) -> str:
+        return parsing.id_of(self.json.get("object"))
+
+    @property
+    def embedded(self) -> Json:
+        return parsing.first_object(self.json.get("object"))
+
+    @property
+    def published_ms(self) -> int:
+        return parsing.time_ms(self.json.get("published"))
+
+
+class Order:
+    def __init__(self, node: Node, client: Client, actors: Actors) -> None:
+        self._node, self._client, self._actors = node, client, actors
+        self._remembered = Limit(node.settings.federation.objects_per_day, DAY_MS / 1000, SERVERS_MAX)
+        self._locks: WeakValueDictionary[tuple[int, int], trio.Lock] = WeakValueDictionary()
+
+    def may_remember(self, url: str) -> bool:
+        """Count a row that only remembers an id against the limit of its server."""
+        return self._remembered.take(registered_domain(host_of(url)), now_s()).allowed
+
+    @property
+    def _is_kept(self) -> bool:
+        return self._node.database.level >= Level.PHOTO_APPROVALS
+
+    def _digest(self, incoming: Incoming, identifier: str) -> bytes:
+        return self._actors.mark(f"{incoming.sender.user} {identifier}").digest if identifier else b""
+
+    async def _note(self, incoming: Incoming, action: NoteAction) -> bool:
+        if not self._is_kept or not self.may_remember(incoming.sender.account.actor):
+            return True
+        return await incoming.caller.do(incoming.caller.home, action, bool, early=True, grows=False)
+
+    async def _noted(self, caller: Caller, digest: bytes) -> Known | None:
+        await self._node.database.require_current(caller.home)
+        with self._node.database.read() as rows:
+            return known(rows, Mark(caller.home, digest)) if digest else None
+
+    # --- follows, likes, reposts and blocks --------------------------------------------------------------
+    async def do(
+        self, incoming: Incoming, kind: str, target: int, act: Callable[[], Awaitable[object]]
+    ) -> None:
+        """Call `act`, unless the sender has undone or replaced this activity."""
+        caller, identifier = incoming.caller, parsing.id_of(incoming.json)
+        action = NoteAction(
+            caller.user, kind, target, self._digest(incoming, identifier), incoming.published_ms
+        )
+        async with self._locks.setdefault((caller.user, target), trio.Lock()):
+            if not await self._note(incoming, action):
+                return
+            await act()
+            if not self._is_kept:
+                if identifier and self.may_remember(identifier):
+                    mark = self._actors.mark(identifier)
+                    await caller.do(
+                        mark.partition, Remember(mark.digest, kind, caller.user, target), early=True
+                    )
+            elif not self._node.database.is_single_node:  # the `Undo` may have reached another node meanwhile
+                entry = await self._noted(caller, action.digest)
+                if (
+                    entry is not None
+                    and entry.kind.startswith(UNDONE)
+                    and self._latest(action) == action.digest
+                ):
+                    await self._end(caller, kind, target)
+
+    async def undo(self, incoming: Incoming, kind: str, target: int) -> None:
+        """End the sender's action. Without a target, the undone id must name it."""
+        caller, digest = incoming.caller, self._digest(incoming, incoming.subject)
+        published_ms = max(incoming.published_ms, parsing.time_ms(incoming.embedded.get("published")))
+        if not target:
+            kind, target = await self._named(incoming, digest)
+        if target:
+            action = NoteAction(caller.user, kind, target, digest, published_ms, is_undo=True)
+            async with self._locks.setdefault((caller.user, target), trio.Lock()):
+                if await self._note(incoming, action):
+                    await self._end(caller, kind, target)
+
+    async def _named(self, incoming: Incoming, digest: bytes) -> tuple[str, int]:
+        """Return kind and target of an undone id. It is marked first, in case its activity is under way."""
+        caller = incoming.caller
+        if not digest:
+            return "", 0
+        await self._note(incoming, NoteAction(caller.user, "", 0, digest, 0, is_undo=True))
+        entry = await self._noted(caller, digest)
+        if entry is None or not entry.items:
+            entry = await self._actors.known(incoming.subject)  # remembered below level 11
+        if entry is None or not entry.items or entry.author != caller.user:
+            return "", 0
+        return entry.kind.removeprefix(UNDONE), entry.items[0][0]
+
+    def _latest(self, action: NoteAction) -> bytes:
+        key = LatestActionKey(partition_of(action.sender), action.sender, action.target, action.kind)
+        with self._node.database.read() as rows:
+            latest = LATEST_ACTIONS.get(rows, key)
+        return latest.digest if latest else b""
+
+    async def _end(self, caller: Caller, kind: str, target: int) -> None:
+        if kind == LIKE:
+            with self._node.database.read() as rows:
+                is_comment = COMMENT_POSTS.has(rows, CommentPostKey(target))
+            await (
+                like_comment(caller, target, is_liked=False) if is_comment else posts.unlike(caller, target)
+            )
+        elif kind in _ENDINGS:
+            await _ENDINGS[kind](caller, target)
+
+    # --- edits -----------------------------------------------------------------------------------------
+    async def dated(self, incoming: Incoming, note: Json) -> Json | None:
+        """Return the note of an `Update` with a date that orders it; None if it is outdated."""
+        published_ms, named_ms = (parsing.time_ms(note.get(name)) for name in ("published", "updated"))
+        date_ms = named_ms or max(published_ms, incoming.published_ms)
+        item, stored_ms = await self._stored(incoming)
+        served = note
+        if stored_ms > date_ms:
+            served = await self._served(incoming)
+            if parsing.time_ms(served.get("updated")) > date_ms:
+                return served
+            is_precise = named_ms % 1000 > 0
+            if is_precise or stored_ms >= date_ms + TIED_MS_MAX:
+                return None
+        if not await self._is_new(incoming, item, note, served):
+            return None
+        return {**note, "updated": rfc3339(max(date_ms, stored_ms + 1))}
+
+    async def _stored(self, incoming: Incoming) -> tuple[int, int]:
+        """Return the item that an `Update` names, and the date of its version."""
+        entry = await self._actors.known(incoming.subject)
+        if entry is None or entry.kind not in OBJECTS:
+            return 0, 0
+        item = entry.items[0][0]
+        await self._node.database.require_current(partition_of(item), incoming.caller.home)
+        with self._node.database.read() as rows:
+            origin = remote_object(rows, item)
+        return item, origin.updated_ms if origin else 0
+
+    async def _is_new(self, incoming: Incoming, item: int, note: Json, served: Json) -> bool:
+        """A version is outdated if it was replaced before, or if its server still has the stored one."""
+        sent, present = (self._digest(incoming, _version(document)) for document in (note, served))
+        action = NoteAction(incoming.sender.user, EDIT, item, sent, now_ms() if sent == present else 0)
+        if sent != present and self._latest(action) == present:
+            return False
+        return await self._note(incoming, action) or sent == present
+
+    async def _served(self, incoming: Incoming) -> Json:
+        try:
+            return await self._client.fetch(incoming.subject, incoming.budget)
+        except (Malformed, Unreachable) as error:
+            log.debug("version_not_fetched", reason=str(error))
+            return {}
+
+
+def is_replaced_follow(rows: Reader, user: int, author: int, activity: str) -> bool:
+    """Return whether the user has followed the author anew since the `Follow` whose id ends like this."""
+    home, number = partition_of(author), activity.rpartition("-")[2]
+    sent = SENT.get(rows, SentKey(home, author, user))
+    if sent is None or number not in map(str, sent.offsets):
+        return False
+    later = (STREAMS.get(rows, StreamKey(home, offset)) for offset in sent.offsets if offset > int(number))
+    return any(isinstance(changes.decode(record.body), changes.Followed) for record in later if record)
+
+
+def _version(note: Json) -> str:
+    texts = (parsing.natural(note, name) for name in ("content", "summary", "name"))
+    return ascii((*texts, *map(note.get, ("id", "attachment", "sensitive", "location", "to", "cc"))))

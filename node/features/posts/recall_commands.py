@@ -1,0 +1,117 @@
+"""Takes posts and their comments back from other servers."""
+
+from collections.abc import Callable
+from itertools import islice
+from typing import Any, Final
+
+import msgspec
+
+from cluster.partition.apply import Apply
+from node.features.posts.reposter_rows import LISTED_MAX, reposters_of
+from node.features.posts.switch_rows import switches_of
+from node.social import changes
+from node.social.audiences import EVERYONE, FOLLOWERS, audience_of
+from node.social.feature_levels import Level
+from node.social.keys import CommentKey, UserKey
+from node.social.records import COMMENTS, USERS, Post
+from node.social.state_machine import encode
+from node.social.visibility import (
+    is_closed,
+    is_known_abroad,
+    is_remote,
+    require_own_post,
+    story_of,
+)
+from storage.rows import Reader
+
+COMMENTS_PER_PIECE: Final = 100
+
+
+class ResendPost(msgspec.Struct, array_like=True, frozen=True, tag=2325):
+    """Has other servers delete a post with its earlier versions, and sends it with a new id. Refused
+    `not_found`, `forbidden`."""
+
+    actor: int
+    post: int
+
+
+class RecallComments(msgspec.Struct, array_like=True, frozen=True, tag=2325):
+    """Work: has other servers delete the comments on a post whose id has ended there."""
+
+    author: int
+    post: int
+    audience: str
+    before: int  # a comment
+
+
+def _is_for_servers(rows: Reader, post_id: int, post: Post) -> bool:
+    was_shown = post.published or (post.more is not None and post.more.place)
+    is_for_them = audience_of(post) in (EVERYONE, FOLLOWERS) and story_of(post) is None
+    return bool(was_shown) and is_for_them and not switches_of(rows, post_id).stays_local
+
+
+def may_have_left(rows: Reader, post_id: int, post: Post) -> bool:
+    """Return whether other servers may have a local post."""
+    return is_known_abroad(USERS.get(rows, UserKey(post.author))) and _is_for_servers(rows, post_id, post)
+
+
+def spreaders_of(rows: Reader, post_id: int) -> tuple[int, ...]:
+    """Return the latest reposters and commenters, whose servers and followers know a public post."""
+    commenters = (comment.author for _, comment in islice(COMMENTS.scan(rows, post_id), LISTED_MAX))
+    return tuple(dict.fromkeys((*reposters_of(rows, post_id).users, *commenters)))
+
+
+def withdraw_from_servers(apply: Apply, post_id: int, post: Post) -> None:
+    """Have other servers delete a post, if they may have it."""
+    if _is_for_servers(apply, post_id, post):
+        has_commenters = apply.level >= Level.PHOTO_APPROVALS
+        users = spreaders_of(apply, post_id) if has_commenters else reposters_of(apply, post_id).users
+        is_public = audience_of(post) == EVERYONE
+        changes.for_servers(apply, "withdraw", post.author, post_id, int(is_public), reposters=users)
+
+
+def send_for_audience(apply: Apply, post_id: int, before: Post, after: Post) -> None:
+    """Other servers cannot change the audience of a post, so they get a deletion and a new post. For them,
+    all posts of a private account are for followers, except those from before it became private."""
+    author = USERS.get(apply, UserKey(before.author))
+    if author is None or not is_known_abroad(author):
+        return
+    is_same = is_closed(author) and {audience_of(before), audience_of(after)} == {EVERYONE, FOLLOWERS}
+    if not is_same or (audience_of(before) == EVERYONE and apply.level >= Level.PHOTO_APPROVALS):
+        _send_anew(apply, post_id, before)
+
+
+def resend_post(apply: Apply, command: ResendPost) -> None:
+    post = require_own_post(apply, command.post, command.actor)
+    if may_have_left(apply, command.post, post):
+        _send_anew(apply, command.post, post)
+
+
+def _send_anew(apply: Apply, post_id: int, post: Post) -> None:
+    withdraw_from_servers(apply, post_id, post)
+    changes.for_servers(apply, "show", post.author, post_id)
+    if apply.level >= Level.PHOTO_APPROVALS and post.comments and _is_for_servers(apply, post_id, post):
+        apply.add_work(encode(RecallComments(post.author, post_id, audience_of(post), apply.mint())))
+
+
+def recall_comments(apply: Apply, work: RecallComments) -> RecallComments | None:
+    scan = COMMENTS.scan(apply, work.post, beyond=CommentKey(work.post, work.before))
+    writers = {key.comment: comment.author for key, comment in islice(scan, COMMENTS_PER_PIECE)}
+    for comment_id, writer in writers.items():
+        recall_comment(apply, work.author, work.post, work.audience, comment_id, writer)
+    return msgspec.structs.replace(work, before=min(writers)) if len(writers) == COMMENTS_PER_PIECE else None
+
+
+def recall_comment(
+    apply: Apply, author: int, post_id: int, audience: str, comment_id: int, writer: int
+) -> None:
+    """On other servers, a comment is a post of its writer, which outlives the post that it answers."""
+    if apply.level >= Level.PHOTO_APPROVALS and audience in (EVERYONE, FOLLOWERS):
+        account = USERS.get(apply, UserKey(author))
+        if account is not None and (is_known_abroad(account) or is_remote(account)):
+            changes.for_servers(apply, "orphan", writer, comment_id, post_id, audience, (author,))
+
+
+_Functions = dict[type, Callable[..., Any]]
+COMMANDS: Final[_Functions] = {ResendPost: resend_post}
+WORK: Final[_Functions] = {RecallComments: recall_comments}

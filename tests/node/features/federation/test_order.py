@@ -1,0 +1,146 @@
+"""The sender's latest action wins, in whatever order its activities arrive."""
+
+import pytest
+import trio
+
+from cluster.members import meta_rows
+from tests.node.features.federation.peers import PUBLIC, actor_of, federating, note_of, now
+from tests.node.features.federation.test_delivery import eventually
+
+
+async def deliver(node, actor, *activities):
+    for activity in activities:
+        assert (await actor.post(node, activity)).status_code == 202
+    await node.settled()
+
+
+async def reaction(node, sam, kind):
+    """Return the object of an activity, and a function that says whether it is in force."""
+    ada = await node.sign_up("ada")
+    post = await ada.post_photo()
+
+    async def is_in_force():
+        if kind == "Block":
+            return await sam.local(ada) is None
+        if kind == "Follow":
+            return bool((await ada.call("GET", f"/v1/users/{ada.id}"))["follower_count"])
+        shown = await ada.call("GET", f"/api/v1/statuses/{post['id']}")
+        return bool(shown["favourites_count" if kind == "Like" else "reblogs_count"])
+
+    return actor_of(node, ada) if kind in ("Follow", "Block") else note_of(node, post), is_in_force
+
+
+@pytest.mark.parametrize("kind", ["Follow", "Like", "Announce", "Block"])
+async def test_an_undo_ends_its_own_activity_and_no_later_one(site, kind):
+    node, peer, _ = site
+    sam = peer.actor("sam")
+    subject, is_in_force = await reaction(node, sam, kind)
+    for name in (lambda done: done, lambda done: done["id"]):
+        first, second, third = (sam.activity(kind, subject, to=[PUBLIC]) for _ in range(3))
+        undo_first, undo_second, undo_third = (sam.activity("Undo", name(a)) for a in (first, second, third))
+        await deliver(node, sam, undo_first, first, first)
+        assert not await is_in_force()
+        await deliver(node, sam, second, third, undo_second, undo_first)
+        assert await is_in_force()
+        await deliver(node, sam, undo_third, third, second)
+        assert not await is_in_force()
+
+
+async def test_dates_decide_where_ids_cannot(site):
+    node, peer, _ = site
+    sam = peer.actor("sam")
+    subject, is_in_force = await reaction(node, sam, "Like")
+    old, new = (sam.activity("Like", subject, published=now(at)) for at in (-9, -5))
+    await deliver(node, sam, new, sam.activity("Undo", old), old)
+    assert await is_in_force()
+    await deliver(node, sam, sam.activity("Undo", new), new)
+    assert not await is_in_force()
+    await deliver(node, sam, {**new, "published": now()})
+    assert await is_in_force()
+
+
+async def test_an_undo_at_the_same_moment_wins_but_not_that_of_another_actor(site):
+    node, peer, _ = site
+    sam, kim = peer.actor("sam"), peer.actor("kim")
+    subject, is_in_force = await reaction(node, sam, "Follow")
+    for is_embedded in (True, False) * 2:
+        follow = sam.activity("Follow", subject)
+        async with trio.open_nursery() as nursery:
+            for activity in (follow, sam.activity("Undo", follow if is_embedded else follow["id"])):
+                nursery.start_soon(deliver, node, sam, activity)
+        assert not await is_in_force()
+    follow = sam.activity("Follow", subject)
+    await kim.send(node, "Undo", follow["id"])
+    await deliver(node, sam, follow)
+    assert await is_in_force()
+
+
+@pytest.mark.parametrize("level", [10, 11])
+async def test_pixelfed_undoes_an_id_that_it_never_sent_and_uses_ids_again(tmp_path, monkeypatch, level):
+    monkeypatch.setattr(meta_rows, "supported_level", lambda _: level)
+    async with federating(tmp_path) as (node, peer):
+        sam = peer.actor("sam")
+        subject, is_in_force = await reaction(node, sam, "Follow")
+        follow = sam.activity("Follow", subject, id=f"{sam.id}#follow/1")
+        undo = sam.activity("Undo", {**follow, "id": f"{sam.id}#follows/1"})
+        for ending in (undo, undo, sam.activity("Undo", follow["id"])):
+            await deliver(node, sam, follow)
+            assert await is_in_force()
+            await deliver(node, sam, ending)
+            assert not await is_in_force()
+
+
+async def test_an_update_without_a_date_brings_no_text_back(site):
+    node, peer, _ = site
+    ada, sam = await node.sign_up("ada"), peer.actor("sam")
+    await sam.followed_by(ada)
+    note = sam.photo_note("Call 555", published=now(-600))
+    await sam.send(node, "Create", note)
+
+    async def caption_after(text, *, is_served=False, **fields):
+        version = {**note, "content": text, **fields}
+        await sam.send(node, "Update", peer.publish(version) if is_served else version)
+        return (await ada.feed())[0]["caption"]
+
+    assert [await caption_after(text) for text in ("One", "Two", "One")] == ["One", "Two", "Two"]
+    assert await caption_after("One", is_served=True) == "One"
+    assert await caption_after("Overtaken") == "One"
+    assert await caption_after("No number", updated=now(-300)) == "No number"
+    assert await caption_after("Call 555") == "No number"
+    second = now(-200)[:19] + "Z"
+    assert [await caption_after(text, updated=second) for text in ("A", "B", "A")] == ["A", "B", "B"]
+    await sam.send(node, "Update", {**note, "content": "Dated by its activity"}, published=now())
+    assert await caption_after("Call 555") == "Dated by its activity"
+
+
+async def test_the_answer_to_an_undone_follow_does_not_decide_the_next(site):
+    node, peer, _ = site
+    ada, sam = await node.sign_up("ada"), peer.actor("sam")
+    await sam.send(node, "Update", sam.document)
+    account = (await sam.local(ada))["id"]
+    await ada.call("POST", "/v1/follows", json={"followed_id": account})
+    first = await peer.received("Follow")
+    await ada.call("DELETE", f"/v1/follows/{account}")
+    await ada.call("POST", "/v1/follows", json={"followed_id": account})
+    second = await peer.received("Follow", 2)
+    await sam.send(node, "Accept", first)
+    assert not (await sam.local(ada))["followed_by_me"]
+    await sam.send(node, "Accept", second)
+    await sam.send(node, "Reject", first)
+    assert (await sam.local(ada))["followed_by_me"]
+
+
+@pytest.mark.slow
+async def test_the_order_of_old_actions_is_forgotten(tmp_path):
+    async with federating(tmp_path, "federation.keep_days=0.00001") as (node, peer):
+        sam = peer.actor("sam")
+        subject, is_in_force = await reaction(node, sam, "Like")
+        await sam.send(node, "Follow", actor_of(node, await node.sign_up("bob")))  # keeps the account
+        like = sam.activity("Like", subject, published=now(-9))
+        await sam.send(node, "Undo", like, published=now())
+
+        async def counts_again():
+            await deliver(node, sam, {**like, "id": sam.activity("Like", subject)["id"]})
+            return await is_in_force()
+
+        await eventually(counts_again)

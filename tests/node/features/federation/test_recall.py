@@ -1,0 +1,107 @@
+"""Edits and deletions reach every server that is known to have the post or comment."""
+
+import pytest
+
+from cluster.members import meta_rows
+from tests.node.features.federation.peers import PUBLIC, actor_of, federating, note_of
+from tests.node.features.federation.test_delivery import followed
+from tests.node.node_fixture import PASSWORD
+
+CROP = {"crop": {"x": 0, "y": 0, "width": 0.5, "height": 1}}
+
+
+async def comments(node, sam, ada, url):
+    await sam.send(node, "Create", sam.note(inReplyTo=url))
+
+
+async def liked(node, sam, ada, url):
+    await sam.send(node, "Undo", await sam.send(node, "Like", url))
+
+
+async def reposted(node, sam, ada, url):
+    await sam.send(node, "Undo", await sam.send(node, "Announce", url, to=[PUBLIC]))
+
+
+async def fetches(node, sam, ada, url):
+    assert (await sam.get(node, url)).status_code == 200
+
+
+async def reads_the_outbox(node, sam, ada, url):
+    await fetches(node, sam, ada, f"{actor_of(node, ada)}/outbox?page=1")
+
+
+@pytest.mark.parametrize(
+    ("contact", "level"),
+    [(comments, 10), *((contact, 11) for contact in (comments, liked, reposted, fetches, reads_the_outbox))],
+)
+async def test_a_server_without_followers_gets_edits_and_deletions(tmp_path, monkeypatch, contact, level):
+    monkeypatch.setattr(meta_rows, "supported_level", lambda _: level)
+    async with federating(tmp_path, peers=2) as (node, peer, other):
+        ada = await node.sign_up("ada")
+        post = await ada.post_photo()
+        path, url = f"/v1/posts/{post['id']}", note_of(node, post)
+        await contact(node, peer.actor("sam"), ada, url)
+        await ada.call("PATCH", path, json={"caption": "No number"})
+        assert (await peer.received("Update"))["object"]["content"] == "<p>No number</p>"
+        await ada.call("DELETE", path)
+        assert (await peer.received("Delete"))["object"]["id"] == url
+        await ada.call("POST", "/v1/users/me/delete", json={"password": PASSWORD})
+        assert (await peer.received("Delete", 2))["object"] == actor_of(node, ada)
+        assert other.requests == peer.activities("Create") == []
+
+
+async def test_a_former_follower_gets_only_the_edits_of_public_posts_that_it_has(site):
+    node, peer, other = site
+    ada, sam = await followed(node, peer)
+    await other.actor("kim").get(node, actor_of(node, ada))
+    public, restricted = await ada.post_photo(), await ada.post_photo(audience="followers")
+    await peer.received("Create", 2)
+    await sam.send(node, "Undo", sam.activity("Follow", actor_of(node, ada)))
+    for post in (await ada.post_photo(), restricted, public):
+        await ada.call("PATCH", f"/v1/posts/{post['id']}", json={"caption": "Edited"})
+    assert (await peer.received("Update"))["object"]["id"] == note_of(node, public)
+    await ada.call("DELETE", f"/v1/posts/{public['id']}")
+    await ada.call("PATCH", "/v1/users/me", json={"bio": "No number"})
+    await other.received("Update")
+    assert [activity["object"]["id"] for activity in other.activities()] == [actor_of(node, ada)]
+
+
+@pytest.mark.parametrize(("method", "body"), [("DELETE", None), ("PATCH", {"audience": "close_friends"})])
+async def test_comments_are_withdrawn_with_their_post(site, method, body):
+    node, peer, other = site
+    (ada, _), (bob, _) = await followed(node, peer), await followed(node, other, "bob")
+    post = await ada.post_photo()
+    await bob.call("POST", f"/v1/posts/{post['id']}/comments", json={"text": "Is that Kim?"})
+    comment = (await other.received("Create"))["object"]["id"]
+    await ada.call(method, f"/v1/posts/{post['id']}", json=body)
+    for server in (peer, other):
+        deleted = [(await server.received("Delete", number))["object"]["id"] for number in (1, 2)]
+        assert deleted == [note_of(node, post), comment]
+
+
+async def test_a_private_member_can_recall_a_post_that_was_public(site):
+    node, peer, _ = site
+    ada = await node.sign_up("ada")
+    post = await ada.post_photo()
+    await fetches(node, peer.actor("sam"), ada, note_of(node, post))
+    await ada.call("PATCH", "/v1/users/me", json={"private": True})
+    await ada.call("PATCH", f"/v1/posts/{post['id']}", json={"audience": "followers"})
+    assert (await peer.received("Delete"))["object"]["id"] == note_of(node, post)
+
+
+async def test_a_cropped_post_can_be_deleted_and_sent_again(site):
+    node, peer, _ = site
+    (ada, sam), bob = await followed(node, peer), await node.sign_up("bob")
+    post, local = await ada.post_photo(), await ada.post_photo(local_only="true")
+    whole, path = (await peer.received("Create"))["object"], f"/v1/posts/{post['id']}"
+    states = [await ada.call("GET", f"/v1/posts/{own['id']}/federation") for own in (post, local)]
+    assert states == [{"may_have_left": True}, {"may_have_left": False}]
+    await sam.send(node, "Like", whole["id"])
+    await ada.call("PUT", f"/v1/media/{post['media'][0]['id']}/edit", json=CROP)
+    assert (await bob.ask("POST", f"{path}/resend")).status_code == 403
+    await ada.call("POST", f"{path}/resend")
+    again = (await peer.received("Create", 2))["object"]
+    assert [deletion["object"]["id"] for deletion in peer.activities("Delete")] == [whole["id"]]
+    assert again["attachment"][0]["width"] == whole["attachment"][0]["width"] // 2
+    assert [(await sam.get(node, note["id"])).status_code for note in (whole, again)] == [410, 200]
+    assert (await ada.call("GET", path))["like_count"] == 1
