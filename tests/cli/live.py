@@ -19,11 +19,11 @@ LIMITS = ("sign_up", "sign_in", "writes", "uploads", "reads")
 
 
 @contextmanager
-def running(data, *settings, is_small=True):
+def running(data, *settings, is_small=True, port=0):
     """Run a node on `data` with free ports, and yield its URL. A small node has few partitions and no reader
     processes. It is stopped with SIGTERM and must exit with 0."""
     command = [*HELIOGRAPH, "node", "run", "--data", str(data)]
-    command += ["--http", "127.0.0.1:0", "--admin", "127.0.0.1:0", "--set", "logs.format=json"]
+    command += ["--http", f"127.0.0.1:{port}", "--admin", "127.0.0.1:0", "--set", "logs.format=json"]
     limits = (f"limits.{name}_count=100000" for name in LIMITS)
     command += ["--set", "http.processes=1"] if is_small else []
     for setting in (*CHEAP_PASSWORDS, *limits, *NO_LIMITS_FOR_NEW_ACCOUNTS, *settings):

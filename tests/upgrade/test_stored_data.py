@@ -98,6 +98,15 @@ def is_still_there(before, now):
     return before == now
 
 
+def corrected(document):
+    """Return a recorded actor or note in the shape that Pixelfed and GoToSocial accept."""
+    if document.get("type") == "Person":
+        return {**document, "summary": document["summary"] or "<p></p>"}
+    if isinstance(first := document.get("replies", {}).get("first"), str):
+        return {**document, "replies": {**document["replies"], "first": {"id": first}}}
+    return document
+
+
 def sign_in(node):
     return [Person(node.url, name) for name in PASSWORDS]
 
@@ -110,7 +119,10 @@ def check_views(people, seen, expired=()):
             if path in expired:
                 continue
             answer = view(person, path)
-            assert is_still_there(before, lasting(answer)), f"{person.name} {path}:\n{before}\n{answer.text}"
+            expected = [before[0], corrected(before[1])] if path.startswith("/ap/") else before
+            assert is_still_there(expected, lasting(answer)), (
+                f"{person.name} {path}:\n{expected}\n{answer.text}"
+            )
             photos |= {address.partition("?")[0]: (person, address) for address in photos_in(answer.text)}
     assert len(photos) > 20
     return photos
