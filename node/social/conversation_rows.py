@@ -80,7 +80,7 @@ class GroupNamesKey(Key, kind=0x05, family=CONVERSATION_ROWS):
 
 
 class MessageMarksKey(Key, kind=0x06, family=CONVERSATION_ROWS):
-    """Only messages that are edited, liked, saved or answer a remote note have this row. Newest first."""
+    """Only messages that are edited, liked, saved or answer across servers have this row. Newest first."""
 
     conversation: Id
     message: Descending
@@ -144,7 +144,7 @@ class MessageMarks(msgspec.Struct, array_like=True, frozen=True):
     edited_ms: int = 0
     liked_by: tuple[int, ...] = ()
     saved_by: tuple[int, ...] = ()  # no member learns this about the others
-    answers: int = 0  # the message, comment or post of another server to which it replies
+    answers: int = 0  # the message, comment or post to which it replies, on another server than its sender
 
 
 class Membership(msgspec.Struct, array_like=True, frozen=True):

@@ -140,7 +140,7 @@ def processed(apply: Apply, owner: int, media_id: int, medium: Media, checks: Pi
     for post_id in medium.posts:
         hold_post(apply, post_id, [why])
     if not medium.posts:  # it may become an avatar, or a part of an album
-        report(apply, USER, owner, owner, why)
+        _report_without_post(apply, owner, medium, why)
 
 
 def classified(apply: Apply, command: Classified) -> None:
@@ -155,7 +155,14 @@ def classified(apply: Apply, command: Classified) -> None:
         for post_id in medium.posts:
             report(apply, POST, post_id, request.owner, why)
         if not medium.posts:
-            report(apply, USER, request.owner, request.owner, why)
+            _report_without_post(apply, request.owner, medium, why)
+
+
+def _report_without_post(apply: Apply, owner: int, medium: Media, why: Review) -> None:
+    """Report the comment that contains a medium, or else its owner."""
+    file, comment = media_rows.remote_file(medium), media_rows.message_of(medium)
+    kind, subject = (COMMENT, comment) if file and file.is_in_comment and comment else (USER, owner)
+    report(apply, kind, subject, owner, why)
 
 
 class Source(NamedTuple):

@@ -362,6 +362,7 @@ class RemoteFile(_More, frozen=True):
     # Of a file in a comment or a message, from level 11 on:
     within: int = 0  # the post or the conversation
     is_sensitive: bool = False
+    is_in_comment: bool = False
 
 
 class Retracted(_More, frozen=True):

@@ -52,6 +52,7 @@ StoredKind = Literal[
     "seats_offered",
     "event_cancelled",
     "site_is_copy",  # only from Level.PHOTO_APPROVALS on
+    "private_reply",  # from the same level on: a message of another server in place of a comment
     LaterKind,
 ]  # fmt: skip
 # Nobody is named as having acted: `by` is stored as 0, after blocks and mutes were checked.

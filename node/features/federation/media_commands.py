@@ -61,6 +61,7 @@ class AddReplyFiles(msgspec.Struct, array_like=True, frozen=True, tag=2300):
     within: int  # the post or the conversation
     files: tuple[NewFile, ...]
     is_sensitive: bool
+    is_in_comment: bool = False
 
 
 def add_reply_files(apply: Apply, command: AddReplyFiles) -> tuple[int, ...]:
@@ -70,8 +71,9 @@ def add_reply_files(apply: Apply, command: AddReplyFiles) -> tuple[int, ...]:
     for media_id, file in zip(media_ids, files, strict=True):
         if medium := media.get(apply, owner, media_id):
             remote = RemoteFile(
-                file.url, file.poster, within=command.within, is_sensitive=command.is_sensitive
-            )
+                file.url, file.poster, within=command.within, is_sensitive=command.is_sensitive,
+                is_in_comment=command.is_in_comment,
+            )  # fmt: skip
             put_temporary(apply, owner, media_id, medium, media.with_more(medium, remote=remote))
     return media_ids
 

@@ -16,7 +16,7 @@ from typing import Final
 
 from cluster.clock import now_ms, now_s
 from cluster.partition.commands import Refused
-from node.features.checks.publishing import before_publishing, screen_text
+from node.features.checks.publishing import before_publishing, screen_text, use_allowance
 from node.features.federation import parsing, policy
 from node.features.federation.actor_actions import Actors, Remote
 from node.features.federation.addresses import Addresses, host_of, registered_domain, same_origin
@@ -60,16 +60,24 @@ from node.runtime.rate_limits import Limit, refused
 from node.runtime.remote_lookup import Resolved
 from node.social import people
 from node.social.audiences import EVERYONE, FOLLOWERS, ME, audience_of, narrowest
-from node.social.conversation_rows import PHOTOS_MAX, TEXT_MAX, Attachment
+from node.social.conversation_rows import (
+    MESSAGES_SENT,
+    PHOTOS_MAX,
+    TEXT_MAX,
+    Attachment,
+    MessageKey,
+    marks_of,
+    pair_id,
+)
 from node.social.conversation_rows import POST as ATTACHED_POST
 from node.social.feature_levels import Level
 from node.social.hashtags import hashtags
-from node.social.keys import CommentPostKey, PostKey
+from node.social.keys import CommentPostKey, PostKey, UserKey
 from node.social.mentions import MENTIONS_MAX
 from node.social.newcomers import COMMENTS
-from node.social.records import COMMENT_POSTS, FOLLOW_REQUESTS, POSTS
+from node.social.records import COMMENT_POSTS, FOLLOW_REQUESTS, POSTS, USERS
 from node.social.validation import DAY_MS, is_blank
-from node.social.visibility import audiences, find_post, withheld_comments
+from node.social.visibility import addressed_comment, audiences, find_post, is_limited, withheld_comments
 from storage.ids import partition_of
 
 # Older posts are only shown in the grid. A delivery may be days late; a fetched post was not meant for feeds.
@@ -230,7 +238,7 @@ class Notes:
             if is_post and (is_wanted or named or await self.is_followed(author.user)):
                 return await self._store_post(note, author, named, is_new=True, is_wanted=is_wanted)
         if not is_wanted and (recipients := named or await self._owner(document, parent.post)):
-            await self._store_messages(note, author, recipients, parent.post, entry)
+            await self._store_messages(note, author, recipients, parent, entry)
         return Resolved()
 
     async def _is_later(self, note: RemoteNote, item: int) -> bool:
@@ -439,18 +447,22 @@ class Notes:
         )
 
     async def _store_messages(
-        self, note: RemoteNote, author: Remote, named: tuple[int, ...], post_id: int, entry: Known | None
+        self, note: RemoteNote, author: Remote, named: tuple[int, ...], parent: Resolved, entry: Known | None
     ) -> None:
-        screen_text(self._node, self._text(note, TEXT_MAX), *(file.alt for file in note.files))
+        caller, parent = self._actors.caller(author), await self._subject_of(note, author, parent)
+        review = screen_text(self._node, self._text(note, TEXT_MAX), *(file.alt for file in note.files))
         stored = {within: item for item, within in entry.items} if entry else {}
         refusals = []
         for user in named[:ITEMS_MAX]:
             try:
-                conversation = await open_pair(self._actors.caller(author), user)
-                is_new = conversation not in stored
+                is_new = pair_id(author.user, user) not in stored
+                if is_comment := is_new and review is None and self._could_comment(author, parent, user):
+                    await use_allowance(caller, COMMENTS, (note.text,))
+                conversation = await open_pair(caller, user, for_comment=is_comment)
                 if is_new or await self._is_later(note, stored[conversation]):
                     origin = self._origin(MESSAGE, note, author, conversation, is_new=is_new)
-                    await self._store_message(note, origin, user, post_id)
+                    answers = (parent.comment or parent.post) if is_comment else 0
+                    await self._store_message(note, origin, user, parent.post, answers)
             except Refused as refusal:  # the other recipients may still get it
                 if is_temporary(refusal):
                     raise
@@ -458,13 +470,46 @@ class Notes:
         if refusals:
             raise refusals[0]
 
-    async def _store_message(self, note: RemoteNote, origin: RemoteObject, user: int, post_id: int) -> None:
+    async def _subject_of(self, note: RemoteNote, author: Remote, parent: Resolved) -> Resolved:
+        """Return the parent, or what the author's earlier private reply answers if the note continues it."""
+        entry = await self._actors.known(note.in_reply_to) if note.in_reply_to and not parent.post else None
+        if entry is None or (entry.kind, entry.author) != (MESSAGE, author.user):
+            return parent
+        await self._node.database.require_current(*(partition_of(item) for item, _ in entry.items))
+        with self._node.database.read() as rows:
+            for item, conversation in entry.items:
+                message = MESSAGES_SENT.get(rows, MessageKey(conversation, item))
+                if message and message.attachment:
+                    post_id, answered = message.attachment.id, marks_of(rows, conversation, item).answers
+                    return Resolved(post=post_id, comment=0 if answered == post_id else answered)
+        return parent
+
+    def _could_comment(self, author: Remote, parent: Resolved, user: int) -> bool:
+        """Return whether a comment in this place would be accepted, and notify the user of an answer."""
+        if not (parent.post and self._is_upgraded):
+            return False
+        with self._node.database.read() as rows:
+            post, account = find_post(rows, parent.post, author.user), USERS.get(rows, UserKey(author.user))
+            if post is None or account is None or is_limited(account):
+                return False
+            if switches_of(rows, parent.post).comments_off or not find_post(rows, parent.post, user):
+                return False
+            if not parent.comment:
+                return user == post.author
+            comment = addressed_comment(rows, parent.post, parent.comment, author.user)
+        return comment is not None and user in (post.author, comment.author)
+
+    async def _store_message(
+        self, note: RemoteNote, origin: RemoteObject, user: int, post_id: int, answers: int
+    ) -> None:
         unique = self._actors.mark(f"{note.id} {user}").digest
         with self._node.database.read() as rows:
             post = Attachment(ATTACHED_POST, post_id) if post_id and find_post(rows, post_id, user) else None
         if self._is_upgraded:
             photos = await self._add_files(note, origin)
-            command = StoreMessage(origin, self._text(note, TEXT_MAX), unique, photos, post, updates=True)
+            command = StoreMessage(
+                origin, self._text(note, TEXT_MAX), unique, photos, post, updates=True, answers=answers
+            )
         else:
             link = f"\n\n{self._addresses.base}/p/{post_id}" if post else ""
             command = StoreMessage(origin, self._text(note, TEXT_MAX - len(link)) + link, unique)
@@ -473,7 +518,9 @@ class Notes:
     async def _add_files(self, note: RemoteNote, origin: RemoteObject) -> tuple[int, ...]:
         if not (note.files and self._is_upgraded):
             return ()
-        command = AddReplyFiles(origin.author, origin.within, note.files[:PHOTOS_MAX], note.is_sensitive)
+        command = AddReplyFiles(
+            origin.author, origin.within, note.files[:PHOTOS_MAX], note.is_sensitive, origin.kind == COMMENT
+        )
         return (await self._node.database.do(partition_of(origin.author), command, tuple[int, ...])).result
 
     def _text(self, note: RemoteNote, length_max: int) -> str:

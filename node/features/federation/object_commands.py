@@ -101,6 +101,7 @@ class StoreMessage(msgspec.Struct, array_like=True, frozen=True, tag=1972):
     photos: tuple[int, ...] = ()  # from `AddReplyFiles`
     attachment: Attachment | None = None  # the post below which it was written
     updates: bool = False  # an earlier version of the message
+    answers: int = 0  # that post or its comment, if the message is to arrive like a comment
 
 
 class Remember(msgspec.Struct, array_like=True, frozen=True, tag=1973):
@@ -215,9 +216,11 @@ def store_message(apply: Apply, command: StoreMessage) -> int:
             )
         return message_id
     new = messages.SendMessage(
-        origin.author, origin.within, command.text, command.photos, command.attachment, notifies=True
-    )
-    return _register(apply, messages.send_message(apply, new).message, origin, command.unique)
+        origin.author, origin.within, command.text, command.photos, command.attachment, notifies=True,
+        answers=command.answers,
+    )  # fmt: skip
+    sent = messages.send_message(apply, new, is_comment=bool(command.answers))
+    return _register(apply, sent.message, origin, command.unique)
 
 
 def _stored(apply: Apply, origin: RemoteObject, digest: bytes) -> int:

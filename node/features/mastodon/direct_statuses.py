@@ -1,6 +1,7 @@
 """Renders messages as direct statuses. A conversation is one thread: each message replies to the one before.
 
-Lines about a group and deleted messages are no statuses.
+A private reply from another server replies to its post or comment. Lines about a group and deleted messages
+are no statuses.
 """
 
 from collections.abc import Callable, Iterator
@@ -15,11 +16,12 @@ from cluster.clock import now_ms
 from node.features.accounts import mention_reads
 from node.features.mastodon.entities import Status, StatusMention
 from node.features.mastodon.paging import Entry
-from node.features.mastodon.rendering import Rendering
+from node.features.mastodon.rendering import Answered, Rendering
 from node.features.messages.attachments import view_attachment
 from node.features.messages.reads import (
     Listed,
     Located,
+    commented_item,
     conversations_of,
     find_readable,
     is_visible,
@@ -61,6 +63,9 @@ class Thread:
         node, rows, viewer = rendering.node, rendering.rows, rendering.viewer
         url, marks = f"{rendering.base}/messages/{listed.id}", marks_of(rows, listed.id, message_id)
         previous = next(readable_messages(rows, listed, message_id), None)
+        answered = Answered(previous.id, previous.message.sender) if previous else None
+        if commented := self._commented(located):
+            answered = commented[-1]
         unlinked = mention_reads.in_fixed_text(rows, node.find_user, message_id, message.text)
         mentions = tuple(
             StatusMention(member.id, member.username, member.acct, member.url)
@@ -73,14 +78,23 @@ class Thread:
             created_at=rfc3339(time_of(message_id)), visibility="direct",
             edited_at=rfc3339(marks.edited_ms) if marks.edited_ms else None,
             content=rendering.html(message.text, (), unlinked) + self._shared_link(message),
-            in_reply_to_id=str(previous.id) if previous else None,
-            in_reply_to_account_id=str(previous.message.sender) if previous else None,
+            in_reply_to_id=str(answered.status) if answered else None,
+            in_reply_to_account_id=str(answered.author) if answered else None,
             replies_count=int(any(readable_messages(rows, listed, message_id, are_later=True))),
             account=Raw(rendering.author(message.sender)), mentions=mentions,
             media_attachments=rendering.photos(message_id, photos), sensitive=any_sensitive(photos.values()),
             favourites_count=len(likers(rows, viewer, marks)), favourited=viewer in marks.liked_by,
             bookmarked=viewer in marks.saved_by, reblogged=False, muted=listed.me.muted_until_ms > now_ms(),
         )  # fmt: skip
+
+    def _commented(self, located: Located) -> list[Answered]:
+        """Return the post of a private reply, and the answered comment, as far as the reader sees them."""
+        rendering, shared = self._rendering, located.message.attachment
+        item = commented_item(rendering.rows, located.listed.id, located.id, located.message)
+        if not (item and shared and rendering.visible_post(shared.id)):
+            return []
+        post, comment = rendering.encoded(shared.id), rendering.visible_comment(shared.id, item)
+        return [Answered(post.id, post.author), *([Answered(item, comment.author)] if comment else [])]
 
     def _shared_link(self, message: Message) -> str:
         """Return a link to the attached post or story, if the reader may see it."""
@@ -103,11 +117,14 @@ class Thread:
         others = (member.acct for member in self._members if member.id != viewer)
         return "".join(f"@{name} " for name in others if name.lower() not in named) + text
 
-    def context(self, message_id: int) -> dict[str, list[Status]]:
+    def context(self, opened: Located) -> dict[str, list[Any]]:
         def around(are_later: bool) -> list[Status]:
-            messages = readable_messages(self._rendering.rows, self._listed, message_id, are_later=are_later)
+            messages = readable_messages(self._rendering.rows, self._listed, opened.id, are_later=are_later)
             return [self.status(located) for located in islice(messages, AROUND_MAX)]
 
+        if (post := opened.message.attachment) and (commented := self._commented(opened)):
+            above = (self._rendering.comment(post.id, comment.status) for comment in commented[1:])
+            return {"ancestors": [self._rendering.post(post.id), *above], "descendants": around(True)}
         return {"ancestors": around(False)[::-1], "descendants": around(True)}
 
     def conversation(self) -> dict[str, Any]:

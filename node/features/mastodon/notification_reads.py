@@ -9,11 +9,11 @@ from collections.abc import Callable, Iterator
 from itertools import islice, takewhile
 from typing import Final, NamedTuple
 
-from node.features.messages.reads import conversations_of, is_visible, message_page
+from node.features.messages.reads import commented_item, conversations_of, is_visible, message_page
 from node.features.notifications.marker_commands import markers_of
-from node.features.notifications.reads import all_events, is_shown
+from node.features.notifications.reads import PRIVATE_REPLY, all_events, is_shown
 from node.features.posts.reads import visible_users
-from node.social.conversation_rows import ACCEPTED
+from node.social.conversation_rows import ACCEPTED, pair_id
 from node.social.keys import FollowerKey, FollowRequestKey, FollowRequestListKey
 from node.social.records import FOLLOW_REQUEST_LIST, FOLLOW_REQUESTS, FOLLOWERS
 from storage.ids import ID_MAX, time_of
@@ -23,7 +23,7 @@ EVENTS_READ_MAX: Final = 5000  # for one page
 CONVERSATIONS_READ_MAX: Final = 30  # the newest ones
 MESSAGES_READ_MAX: Final = 20  # of each of them, for one page
 TYPE_OF: Final = {  # by our kind; apps have no type for the other kinds
-    **dict.fromkeys(("comment", "mention", "reply", "tag", "message"), "mention"),
+    **dict.fromkeys(("comment", "mention", "reply", "tag", "message", PRIVATE_REPLY), "mention"),
     **dict.fromkeys(("like", "comment_like"), "favourite"),
     "repost": "reblog",
     "follow": "follow",
@@ -37,7 +37,7 @@ class Event(NamedTuple):
     user: int  # who acted
     post: int = 0
     comment: int = 0
-    conversation: int = 0  # of a message, whose id is that of the event
+    conversation: int = 0  # of a message, whose id is `comment` for a private reply, or that of the event
 
 
 def events_page(
@@ -84,9 +84,9 @@ def _notifications(rows: Reader, user: int, below: int, above: int) -> Iterator[
     """Those that are not shown have no type."""
     for event in takewhile(lambda event: event.place > above, all_events(rows, user, below)):
         is_known = event.kind in TYPE_OF and is_shown(rows, user, event) is not None
-        yield Event(
-            event.place, TYPE_OF[event.kind] if is_known else "", event.user, event.post, event.subject
-        )
+        conversation = pair_id(user, event.user) if event.kind == PRIVATE_REPLY else 0
+        type_ = TYPE_OF[event.kind] if is_known else ""
+        yield Event(event.place, type_, event.user, event.post, event.subject, conversation)
 
 
 def _requests(rows: Reader, user: int, below: int) -> Iterator[Event]:
@@ -106,6 +106,7 @@ def _messages(rows: Reader, user: int, below: int, above: int) -> Iterator[Event
         events += [
             Event(message_id, "mention", message.sender, conversation=listed.id)
             for message_id, message in message_page(rows, listed, below, MESSAGES_READ_MAX).messages
-            if not (message.gone or message.event) and me.muted_until_ms <= time_of(message_id)
+            if not (message.gone or message.event or commented_item(rows, listed.id, message_id, message))
+            and me.muted_until_ms <= time_of(message_id)
         ]
     return iter(sorted(events, reverse=True))

@@ -22,7 +22,9 @@ def notification(rendering: Rendering, event: Event) -> dict[str, Any] | None:
         "account": Raw(rendering.author(event.user)),
     }
     if event.conversation:
-        located = find_readable(rendering.rows, rendering.viewer, event.conversation, event.id)
+        located = find_readable(
+            rendering.rows, rendering.viewer, event.conversation, event.comment or event.id
+        )
         shown["status"] = direct_status(rendering, located) if located else None
     elif event.comment:
         shown["status"] = rendering.comment(event.post, event.comment)

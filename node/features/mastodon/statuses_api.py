@@ -162,7 +162,7 @@ def context(node: Node, rows: Reader, request: Request, status_id: int) -> Respo
     rendering = rendering_for(node, rows, request)
     target, _ = _visible(rendering, status_id)
     if target.direct:
-        return render(Thread(rendering, target.direct.listed).context(status_id))
+        return render(Thread(rendering, target.direct.listed).context(target.direct))
     return render(status_lists.context(rendering, target))
 
 

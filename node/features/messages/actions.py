@@ -222,7 +222,7 @@ async def set_read_receipts(caller: Caller, *, are_shown: bool) -> None:
 
 
 # --- conversations -------------------------------------------------------------------------------------
-async def open_pair(caller: Caller, other: int) -> int:
+async def open_pair(caller: Caller, other: int, *, for_comment: bool = False) -> int:
     """Return the id of the conversation with somebody else, which is created if there is none."""
     conversation_id = pair_id(caller.user, other)
     await _require_visible(caller, [other])
@@ -231,7 +231,7 @@ async def open_pair(caller: Caller, other: int) -> int:
             return conversation_id
     require_opt_in(caller, user=other)
     await _require_room(caller, [caller.user, other], is_group=False)
-    command = OpenConversation(caller.user, other, _new_ms(caller))
+    command = OpenConversation(caller.user, other, _new_ms(caller), for_comment)
     if not await _deliver(caller, command, conversation_id, int):
         raise Problem("unavailable", "the conversation is being created; try again in a moment")
     return conversation_id

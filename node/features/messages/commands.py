@@ -96,6 +96,7 @@ class OpenConversation(msgspec.Struct, array_like=True, frozen=True, tag=800):
     user: int
     other: int
     new_ms: int  # how long an account is new
+    for_comment: bool = False  # the limits of comments replace those of requests. Only from level 11 on
 
 
 class SendMessage(msgspec.Struct, array_like=True, frozen=True, tag=801):
@@ -228,7 +229,10 @@ def open_conversation(apply: Apply, command: OpenConversation) -> int:
     if MEMBERSHIPS.has(apply, MembershipKey(user, conversation)):
         return conversation
     require_room(apply, user)
-    request_state = introduce(apply, account, user, other, command.new_ms)
+    if command.for_comment and not FOLLOWERS.has(apply, FollowerKey(user, other)):
+        request_state = REQUESTED
+    else:
+        request_state = introduce(apply, account, user, other, command.new_ms)
     apply.send(partition_of(conversation), encode(Opened(conversation, user, other, request_state)))
     return conversation
 
@@ -302,7 +306,8 @@ def joined(apply: Apply, _: int, message: Joined) -> None:
 
 
 # --- writing -------------------------------------------------------------------------------------------
-def send_message(apply: Apply, command: SendMessage) -> Sent:
+def send_message(apply: Apply, command: SendMessage, *, is_comment: bool = False) -> Sent:
+    """A message in place of a comment on the attached post arrives whether or not requests are accepted."""
     sender, conversation_id = command.sender, command.conversation
     conversation, me = require_member(apply, conversation_id, sender)
     if conversation.blocked_by:
@@ -314,7 +319,10 @@ def send_message(apply: Apply, command: SendMessage) -> Sent:
         raise Refused("invalid_field", f"media_ids: want at most {PHOTOS_MAX} different ones")
     if command.attachment is not None and command.attachment.kind not in ATTACHMENTS:
         raise Refused("invalid_field", f"attachment: want one of {', '.join(ATTACHMENTS)}")
-    require_accepted(apply, conversation, sender)
+    if is_comment:
+        conversation = _requested_again(conversation)
+    else:
+        require_accepted(apply, conversation, sender)
     number = conversation.number + 1
     conversation = with_member(conversation, replace(me, request_state=ACCEPTED, read=number))
     message = Message(number, sender, command.text, command.photos, command.attachment)
@@ -322,7 +330,11 @@ def send_message(apply: Apply, command: SendMessage) -> Sent:
     photo_commands.send_photos(apply, sender, message_id, command.photos)
     if command.answers:
         mark_commands.put_marks(apply, conversation_id, message_id, MessageMarks(answers=command.answers))
-    if number == 1 and command.notifies:  # a group begins with a line about it, so these are two people
+    if is_comment and (post := command.attachment):
+        for member in conversation.members:
+            if member.muted_until_ms <= apply.now:
+                notify(apply, member.user, "private_reply", by=sender, post=post.id, subject=message_id)
+    elif number == 1 and command.notifies:  # a group begins with a line about it, so these are two people
         for member in conversation.members:
             is_request = member.request_state == REQUESTED
             notify(
@@ -333,6 +345,16 @@ def send_message(apply: Apply, command: SendMessage) -> Sent:
                 subject=conversation_id,
             )
     return Sent(message_id, number)
+
+
+def _requested_again(conversation: Conversation) -> Conversation:
+    """Return a declined conversation as a request, whose present messages stay hidden."""
+    for member in conversation.members:
+        if member.request_state == DECLINED:
+            number = conversation.number
+            requested = replace(member, request_state=REQUESTED, hidden=number, read=number)
+            conversation = with_member(conversation, requested)
+    return conversation
 
 
 def require_accepted(apply: Apply, conversation: Conversation, sender: int) -> None:

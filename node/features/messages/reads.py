@@ -37,6 +37,7 @@ from node.social.conversation_rows import (
     MessageMarks,
     find_member,
     last_shown,
+    marks_of,
     not_found,
     require_member,
     unread,
@@ -44,7 +45,7 @@ from node.social.conversation_rows import (
 from node.social.keys import BlockKey, MediaKey, UserKey
 from node.social.media import message_of
 from node.social.records import BLOCKS, MEDIA, USERS, Media
-from node.social.visibility import muted
+from node.social.visibility import muted, remote_among
 from storage.ids import partition_of
 from storage.rows import Reader
 
@@ -298,6 +299,12 @@ def photos_of(rows: Reader, message_id: int, message: Message) -> dict[int, Medi
         and message_of(media[photo]) in (0, message_id)  # 0: it was sent a moment ago
         and not listed_category(rows, photo)
     }
+
+
+def commented_item(rows: Reader, conversation_id: int, message_id: int, message: Message) -> int:
+    """Return the answered post or comment, if the message is a private reply from another server; or 0."""
+    answered = marks_of(rows, conversation_id, message_id).answers if message.attachment else 0
+    return answered if answered and remote_among(rows, [message.sender]) else 0
 
 
 def likers(rows: Reader, user: int, marks: MessageMarks) -> list[int]:

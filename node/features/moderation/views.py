@@ -27,6 +27,8 @@ from node.features.moderation.decision_log_commands import Logged
 from node.features.moderation.notices import Notice, NoticeItem
 from node.features.moderation.reads import concerns, find_comment, require_case, username
 from node.features.moderation.report_commands import Report, reports_of
+from node.features.posts.reply_photos import comment_photos, photo_views
+from node.features.posts.viewing import signed_urls
 from node.features.posts.views import MediaView, PostView, Renderer
 from node.http.media_files import MODERATORS
 from node.http.problems import checked_id
@@ -53,6 +55,7 @@ from node.social.records import (
     TIMELINE_HEADS,
     TIMELINES,
     USERS,
+    Media,
     User,
 )
 from node.social.visibility import account_access, is_addressed, is_limited, story_of, withheld_comments
@@ -186,6 +189,7 @@ class ReportedItem(msgspec.Struct, frozen=True):
     waiting_texts: WaitingTexts | None = None  # of a profile
     messages: tuple[SeenMessage, ...] = ()  # a reported message with those around it, the oldest first
     event: SeenEvent | None = None  # None also if it does not exist any more
+    comment_photos: tuple[MessagePhoto, ...] = ()  # also forbidden ones
 
 
 class CaseView(msgspec.Struct, frozen=True):
@@ -362,6 +366,7 @@ class Moderated:
         reporters, reports = [by for by, _ in attributed], [report for _, report in attributed]
         post = comment = appeal = waiting = event = None
         guest_photos: tuple[GuestPhotoView, ...] = ()
+        photos: dict[int, Media] = {}
         if item.kind == POST:
             post, guest_photos = self.post(item_id), self._guest_photos(item_id)
         elif item.kind == GUEST_PHOTO:
@@ -375,6 +380,8 @@ class Moderated:
         elif item.kind == COMMENT:
             post_id, stored = find_comment(self._rows, item_id)
             post, comment = self._related_post(post_id, reporters), stored.text if stored else None
+            if stored is not None:
+                photos = comment_photos(self._rows, post_id, item_id, stored.author, with_forbidden=True)
         elif item.kind == EVENT:
             booked = BOOKING_EVENTS.get(self._rows, EventKey(item_id))
             if booked is not None:
@@ -403,6 +410,7 @@ class Moderated:
             waiting_texts=waiting,
             messages=self._messages(item_id) if item.kind == MESSAGE else (),
             event=event,
+            comment_photos=photo_views(signed_urls(self._node), MODERATORS, photos),
         )
 
     def _messages(self, message_id: int) -> tuple[SeenMessage, ...]:

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator
 from typing import Final, NamedTuple
 
 from node.features.accounts.push_subscription_commands import MESSAGES_MAX
-from node.features.messages.reads import conversations_of, is_visible, unread_messages
+from node.features.messages.reads import commented_item, conversations_of, is_visible, unread_messages
 from node.features.notifications.groups import entries, first_id, read_state
 from node.features.notifications.reads import Notification
 from node.features.notifications.setting_commands import NotificationSettings
@@ -28,7 +28,7 @@ PATIENCE_MS: Final = 600_000  # between two messages that are only about these
 TOPIC_OF: Final = {
     **dict.fromkeys(("message", "message_request"), "messages"),
     **dict.fromkeys(("mention", "share", "tag", "tag_request"), "mentions"),
-    **dict.fromkeys(("comment", "reply"), "comments"),
+    **dict.fromkeys(("comment", "reply", "private_reply"), "comments"),
     **dict.fromkeys(("follow", "request", "accepted"), "follows"),
     **dict.fromkeys(("story_reaction", "story_reply"), "stories"),
     **dict.fromkeys(("like", "comment_like", "repost"), "likes"),
@@ -154,8 +154,12 @@ def _messages(rows: Reader, user: int, device: PushSubscription, now_ms: int) ->
             or not is_visible(rows, user, conversation)
         ):
             continue
-        new = [message for message in unread_messages(rows, user, listed) if not message[1].event]
-        if not new or new[0][1].number <= known:  # only the group has changed
+        new = [
+            message
+            for message in unread_messages(rows, user, listed)
+            if not (message[1].event or commented_item(rows, listed.id, *message))
+        ]
+        if not new or new[0][1].number <= known:  # only the group has changed, or a notification is sent
             continue
         place, message = new[0]
         yield News(

@@ -13,11 +13,13 @@ from typing import Any, Final, Literal, NamedTuple, TypeVar, cast, get_args
 
 from node.features.archives.commands import ARCHIVE_NEWS
 from node.features.copies.reads import is_copy
+from node.features.messages.reads import find_readable
 from node.features.moderation.decision_commands import NOTICES
 from node.features.moderation.notices import Notice
 from node.features.moderation.removal_commands import REMOVALS, Removal
 from node.features.moderation.report_commands import ANSWERS, Answer
 from node.features.posts.reads import visible_entries
+from node.social.conversation_rows import pair_id
 from node.social.findings import COMMENT, POST
 from node.social.hiding import DELETE, REMOVE
 from node.social.people import NOBODY
@@ -51,6 +53,7 @@ T = TypeVar("T")
 OF_OTHERS: Final = frozenset(("follow", "like", "comment", *STORED_KINDS)) - {*IMPERSONAL}
 ABOUT_COMMENTS: Final = ("mention", "reply", "comment_like")  # if they have a subject
 REACTION: Final = "story_reaction"
+PRIVATE_REPLY: Final = "private_reply"  # stored with its message as the subject, shown with its conversation
 # The page to which a notification leads, with its subject.
 PAGES: Final = {
     "archive": "/settings/archives",
@@ -58,7 +61,7 @@ PAGES: Final = {
     REACTION: "/stories/{}",
     **dict.fromkeys(("seats_offered", "event_moved", "seats_taken_back", "seats_expired"), "/events/{}"),
     **dict.fromkeys(("album_invited", "album_photos", "album_photo_removed"), "/albums/{}"),
-    **dict.fromkeys(("first_message", "message_request", "group_added"), "/messages/{}"),
+    **dict.fromkeys(("first_message", "message_request", "group_added", PRIVATE_REPLY), "/messages/{}"),
     "role_moderator": "/admin/queue",
     "site_is_copy": "/admin",
     **dict.fromkeys(
@@ -187,6 +190,11 @@ def is_shown(rows: Reader, user: int, notification: Notification) -> Notificatio
         if comment is None:
             return None
         notification = notification._replace(text=comment.text)
+    if notification.kind == PRIVATE_REPLY:
+        located = find_readable(rows, user, pair_id(user, notification.user), notification.subject)
+        if located is None:
+            return None
+        notification = notification._replace(text=located.message.text, subject=located.listed.id)
     if notification.kind == REACTION:  # it may have been taken back, or changed
         view = STORY_VIEWS.get(rows, StoryViewKey(notification.subject, notification.user))
         if view is None or not view.reaction:

@@ -26,12 +26,14 @@ class MessagePhoto(msgspec.Struct, frozen=True, omit_defaults=True):
     sensitive: bool = False  # clients cover it until the reader uncovers it
 
 
-def comment_photos(rows: Reader, post_id: int, comment_id: int, writer: int) -> dict[int, Media]:
-    """Return the photos of a comment, in order. Forbidden pictures are left out."""
+def comment_photos(
+    rows: Reader, post_id: int, comment_id: int, writer: int, *, with_forbidden: bool = False
+) -> dict[int, Media]:
+    """Return the photos of a comment, in order."""
     return {
         photo: medium
         for photo in comment_marks(rows, post_id, comment_id).photos
-        if (medium := media.get(rows, writer, photo)) and not listed_category(rows, photo)
+        if (medium := media.get(rows, writer, photo)) and (with_forbidden or not listed_category(rows, photo))
     }
 
 

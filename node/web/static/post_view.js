@@ -140,7 +140,7 @@ export function personView(user, kind) {
 }
 
 const OF_OTHERS = ["follow", "like", "comment", "accepted", "mention", "reply", "share", "tag", "tag_request", "comment_like", "repost", "story_reaction", "story_reply",
-  "album_invited", "album_photos", "first_message", "message_request"];
+  "album_invited", "album_photos", "first_message", "message_request", "private_reply"];
 
 export function notificationView({ id, type, user, post_id, page, thumbnail_url, text, created_at, removed, others, unread }) {
   const did = others ? t(`did_${type}_more`, { count: others }) : t(`did_${type}`);
