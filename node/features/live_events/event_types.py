@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 import msgspec
 
 from node.features.posts.reads import visible_entries
+from node.features.posts.reply_photos import FileUrl
 from node.social.people import AvatarUrl, ShortUser, short_users
 from storage.rows import Reader
 
@@ -29,6 +30,7 @@ class View(NamedTuple):
 
     rows: Reader
     avatar_url: AvatarUrl
+    file_url: FileUrl | None = None
 
     def person(self, user: int, viewer: int) -> ShortUser | None:
         """Return the user as lists show them to the viewer; None if they are hidden from each other."""

@@ -3,6 +3,7 @@
 from node.features.installation import App
 from node.features.live_events import api, social_events
 from node.features.live_events.service import LiveEvents
+from node.features.posts.viewing import signed_urls
 from node.runtime.tokens import event_secret
 
 
@@ -11,7 +12,7 @@ def install(app: App) -> None:
     holdings = node.database.holdings
     events = LiveEvents(
         node.database.read, node.avatar_url, event_secret(app.secret), node.partitions,
-        http.event_streams_max, holdings, node.database.is_reachable,
+        http.event_streams_max, holdings, node.database.is_reachable, signed_urls(node),
     )  # fmt: skip
     events.add_types(*social_events.EVENT_TYPES)
     app.add(events)

@@ -30,6 +30,7 @@ from node.features.live_events.missed_events import TooMuch, find_missed
 from node.features.live_events.positions import EventIds, Positions
 from node.features.live_events.post_counts import INTERVAL_S, NAME, ChangedPosts, counts_of
 from node.features.live_events.recent_events import RecentEvent, RecentEvents
+from node.features.posts.reply_photos import FileUrl
 from node.runtime.activity import sleep_until_next
 from node.runtime.logs import get_logger
 from node.runtime.problems import Problem
@@ -85,6 +86,7 @@ class LiveEvents:
         streams_max: int,
         holdings: Holdings | None = None,
         is_reachable: Callable[[int], bool] = lambda _: True,
+        file_url: FileUrl | None = None,
     ) -> None:
         self.streams_max = streams_max
         self.listeners: list[Callable[[Any], Awaitable[None]]] = []  # get each change while streams are open
@@ -92,6 +94,7 @@ class LiveEvents:
         self._holdings = holdings or Holdings()
         self._is_reachable = is_reachable
         self._avatar_url = avatar_url
+        self._file_url = file_url
         self._ids = EventIds(secret, partitions)
         self._positions = Positions([1] * partitions)
         self._id: bytes | None = None  # the line with the id of the present positions, once it is needed
@@ -265,7 +268,7 @@ class LiveEvents:
             if at:
                 await trio.lowlevel.checkpoint()
             with self._read() as rows:
-                view = View(rows, self._avatar_url)
+                view = View(rows, self._avatar_url, self._file_url)
                 for user in users[at : at + RECIPIENTS_PER_TURN]:
                     try:
                         self._deliver(view, event, user)
@@ -316,7 +319,7 @@ class LiveEvents:
         users = await self.connected_followers(author)
         for at in range(0, len(users), RECIPIENTS_PER_TURN):
             with self._read() as rows:
-                view = View(rows, self._avatar_url)
+                view = View(rows, self._avatar_url, self._file_url)
                 for user in users[at : at + RECIPIENTS_PER_TURN]:
                     with errors_logged():  # the next count replaces this one
                         self._send_count(view, post, user)
@@ -474,7 +477,7 @@ class LiveEvents:
         # Further events may come while rows are fetched from other nodes.
         while missed := self._recent.after(since, stream.user, following):
             with self._read() as rows:
-                view = View(rows, self._avatar_url)
+                view = View(rows, self._avatar_url, self._file_url)
                 for event in missed:
                     self._send_missed(view, stream, since, event)
         ahead = {
@@ -512,7 +515,7 @@ class LiveEvents:
                 self._tell_to_reload(stream)
                 return
             with self._read() as rows:
-                view = View(rows, self._avatar_url)
+                view = View(rows, self._avatar_url, self._file_url)
                 for event in missed:
                     self._send_missed(view, stream, since, event)
             for partition, offset in enumerate(until.offsets):

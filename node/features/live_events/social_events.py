@@ -6,6 +6,7 @@ import msgspec
 
 from node.features.live_events.event_types import EventType, FollowersOf, View
 from node.features.posts.reads import CommentView, comment_view
+from node.features.posts.reply_photos import comment_photos, photo_views
 from node.social import changes
 from node.social.audiences import restriction_name
 from node.social.keys import CommentKey, FollowerKey, FollowRequestKey, LikeKey, UserKey
@@ -116,6 +117,8 @@ def _commented(view: View, change: changes.Commented, viewer: int) -> CommentEve
         return None
     audience = restriction_name(comment_audience(view.rows, change.post, change.comment))
     shown = comment_view(change.comment, change.post, comment, user)
+    if view.file_url and (photos := comment_photos(view.rows, change.post, change.comment, change.user)):
+        shown = msgspec.structs.replace(shown, photos=photo_views(view.file_url, viewer, photos))
     return CommentEvent(msgspec.structs.replace(shown, audience=audience), post.comments)
 
 
