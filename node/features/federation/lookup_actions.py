@@ -1,6 +1,7 @@
 """Fetches what members search for, and fills in the posts and replies of what they open."""
 
 import re
+from collections import deque
 from collections.abc import AsyncGenerator
 from contextlib import aclosing
 from typing import Any, Final
@@ -134,15 +135,30 @@ class Lookups:
         try:
             with trio.move_on_after(FILL_TIMEOUT_S):
                 budget = Budget(FILL_FETCHES)
-                if collection := await self._collection_of(subject, budget):
-                    entries = await self._entries(collection, budget)
+                if not self._actors.by_id(subject):
+                    await self._fill_replies(subject, budget)
+                elif collection := await self._collection_of(subject, budget):
                     # Apps order posts by their ids, and an outbox begins with the newest.
-                    for entry in reversed(entries) if self._actors.by_id(subject) else entries:
+                    for entry in reversed(await self._entries(collection, budget)):
                         await self._store_entry(entry, collection, budget)
         except FAILURES as error:
             log.info("fill_failed", subject=subject, reason=str(error))
         finally:
             self._filling.pop(subject).set()
+
+    async def _fill_replies(self, post_id: int, budget: Budget) -> None:
+        """Most servers list only direct replies, so those of the comments are read too, level by level."""
+        pending, visited, room = deque([post_id]), {""}, FILLED_MAX
+        while pending and room and budget.fetches > 0:
+            if (collection := await self._collection_of(pending.popleft(), budget)) in visited:
+                continue
+            visited.add(collection)
+            entries = (await self._entries(collection, budget))[:room]
+            room -= len(entries)
+            for entry in entries:
+                stored = await self._store_entry(entry, collection, budget)
+                if stored.comment and stored.post == post_id:
+                    pending.append(stored.comment)
 
     async def _entries(self, collection: str, budget: Budget) -> list[Any]:
         """Return the entries up to the first page that fails."""
@@ -176,23 +192,25 @@ class Lookups:
                 url, page = await self._client.fetch_any(parsing.id_of(reference), budget)
                 if not same_origin(url, collection):
                     return
+                if parsing.id_of(page.get("replies")) == collection:  # its id is a fragment of its note
+                    page = parsing.first_object(page["replies"])
             for entry in parsing.items(page):
                 if (count := count + 1) > FILLED_MAX:
                     return
                 yield entry
             reference = page.get("next") or (None if parsing.items(page) else page.get("first"))
 
-    async def _store_entry(self, entry: Any, collection: str, budget: Budget) -> None:
+    async def _store_entry(self, entry: Any, collection: str, budget: Budget) -> Resolved:
         """Only an entry of the collection's own server is believed; all others are fetched."""
         try:
             if isinstance(entry, dict) and "Create" in parsing.types(entry):
                 entry = entry.get("object")
             document, url = parsing.first_object(entry), parsing.id_of(entry)
             if parsing.types(document) and not parsing.types(document) & parsing.NOTE_TYPES:
-                return
+                return Resolved()
             if parsing.types(document) and same_origin(url, collection):
-                await self._notes.store(document, budget, is_wanted=True, parents=0)
-            else:
-                await self._notes.fetch(url, budget, parents=0)
+                return await self._notes.store(document, budget, is_wanted=True, parents=0)
+            return await self._notes.fetch(url, budget, parents=0)
         except FAILURES as error:
             log.debug("entry_not_stored", reason=str(error))
+            return Resolved()

@@ -136,3 +136,11 @@ async def test_nothing_is_widened_during_an_upgrade(tmp_path, monkeypatch):
         assert talk["unread"] == 2 and photo["url"] in text and text.endswith(f"/p/{post['id']}")
         reply = {"status": "Yes", "in_reply_to_id": post["id"], "visibility": "unlisted"}
         assert (await ada.ask("POST", STATUSES, json=reply)).status_code == 422
+
+
+async def test_an_unlisted_repost_of_a_member_is_sent_as_unlisted(site):
+    node, peer, _ = site
+    (ada, _), post = await followed(node, peer), await (await node.sign_up("ben")).post_photo()
+    await ada.call("POST", f"{STATUSES}/{post['id']}/reblog", json={"visibility": "unlisted"})
+    boost = await peer.received("Announce")
+    assert boost["to"] == [f"{actor_of(node, ada)}/followers"] and PUBLIC in boost["cc"]

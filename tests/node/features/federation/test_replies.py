@@ -1,6 +1,7 @@
 """Replies of other servers keep their place and their photos."""
 
 import hashlib
+import json
 
 import pytest
 import trio
@@ -14,14 +15,23 @@ from node.features.media.upload_commands import ExpireUploads
 from node.social.records import MEDIA
 from tests.node.features.comments.test_audiences import STATUSES, say, set_audience
 from tests.node.features.federation.peers import actor_of, note_of, now
+from tests.node.features.federation.test_admin import set_rule, until
 from tests.node.features.federation.test_delivery import followed
 from tests.node.features.federation.test_media import film, photo
 from tests.node.features.federation.test_reaches import requested, visited
+from tests.node.features.federation.test_shown import collection
 from tests.node.web.visitors import Visitor
 
 
 async def comments_on(node, post):
     return (await visited(node, f"/v1/posts/{post['id']}/comments"))["comments"]
+
+
+async def reported(node):
+    """Return the id of the only case, and its only item."""
+    [case] = (await node.admin.get("/v1/admin/cases")).json()["cases"]
+    [item] = (await node.admin.get(f"/v1/admin/cases/{case['id']}")).json()["items"]
+    return case["id"], item
 
 
 async def codes(node, *urls):
@@ -113,6 +123,8 @@ async def test_a_listed_picture_leaves_its_comment(site):
     assert await codes(node, comment["photos"][0]["small_url"]) == {404}
     await node.settled()
     assert "photos" not in (await comments_on(node, post))[0]
+    _, item = await reported(node)
+    assert item["id"] == comment["id"] and await codes(node, item["comment_photos"][0]["small_url"]) == {200}
 
 
 def test_the_files_of_a_reply_end_with_it_or_expire_if_it_was_not_stored(network, ann, bob):
@@ -161,3 +173,77 @@ async def test_a_comment_names_what_it_answers_and_its_public_replies(site):
     await say(ada, post, "Thanks", reply_to=(await comments_on(node, post))[0]["id"])
     assert (await peer.received("Create", 3))["object"]["inReplyTo"] == public["id"]
     assert (await sam.get(node, question)).json()["replies"]["first"]["items"] == [public["id"]]
+
+
+@pytest.mark.slow
+async def test_only_moderators_see_the_photos_of_a_held_comment(site):
+    node, peer, _ = site
+    ada, sam = await node.sign_up("ada"), peer.actor("sam")
+    post, words = await ada.post_photo(), [{"entry": "numbat", "action": "hold"}]
+    await node.admin.post("/v1/admin/forbidden-words", json={"words": words})
+    note = sam.note("", inReplyTo=note_of(node, post), attachment=peer.photo(name="A numbat"))
+    await sam.send(node, "Create", note)
+    case, item = await reported(node)
+    url = item["comment_photos"][0]["large_url"]
+    assert await codes(node, url) == {200} and await codes(node, url.partition("?")[0]) == {404}
+    assert not await comments_on(node, post)
+    (
+        await node.admin.post(f"/v1/admin/accounts/{ada.id}/role", json={"role": "moderator"})
+    ).raise_for_status()
+    async with Visitor(node) as browser:
+        await browser.sign_in("ada")
+        assert 'alt="A numbat"' in (await browser.get(f"/admin/queue/{case}")).text
+
+
+@pytest.mark.slow
+async def test_the_event_about_a_comment_has_its_photos(site):
+    node, peer, _ = site
+    ada, sam = await node.sign_up("ada"), peer.actor("sam")
+    post, signed = await ada.post_photo(), {"Authorization": f"Bearer {ada.access_token}"}
+    async with node.http.stream("GET", "/v1/events", headers=signed) as stream:
+        lines = stream.aiter_lines()
+        while not (await anext(lines)).startswith("id: "):
+            pass
+        await sam.send(node, "Create", sam.photo_note(inReplyTo=note_of(node, post)))
+        while await anext(lines) != "event: comment":
+            pass
+        event = json.loads((await anext(lines)).removeprefix("data: "))
+    assert await codes(node, event["comment"]["photos"][0]["small_url"]) == {200}
+
+
+@pytest.mark.slow
+async def test_a_rule_against_media_covers_replies(site):
+    node, peer, _ = site
+    ada, sam = await node.sign_up("ada"), peer.actor("sam")
+    post = await ada.post_photo()
+    await sam.send(node, "Create", sam.photo_note(inReplyTo=note_of(node, post)))
+    await set_rule(node, peer.host, "allow", rejects_media=True)
+    for audience in ({}, {"to": actor_of(node, ada)}):
+        await sam.send(node, "Create", sam.photo_note(inReplyTo=note_of(node, post), **audience))
+    later, earlier = await comments_on(node, post)
+    for reply in (later, *await requested(ada)):
+        assert reply["text"] == "A bridge" and not reply.get("photos")
+    assert await codes(node, earlier["photos"][0]["small_url"]) == {404}
+    assert not [path for path in peer.fetched() if path.startswith("/files")]
+
+
+@pytest.mark.slow
+async def test_opening_a_post_reads_the_replies_of_its_comments(site):
+    node, peer, other = site
+    ada, sam, kim = await node.sign_up("ada"), peer.actor("sam"), other.actor("kim")
+    await sam.followed_by(ada)
+    note = sam.photo_note(replies=f"{peer.url}/replies")
+    first = kim.note("1", inReplyTo=note["id"], replies=f"{other.url}/replies")
+    second = sam.note("2", inReplyTo=first["id"])
+    third = kim.note("3", inReplyTo=second["id"], replies=first["replies"])
+    peer.publish({**second, "replies": {"id": f"{second['id']}#r", "first": {"items": [third["id"]]}}})
+    collection(peer, note["replies"], [first["id"]])
+    collection(other, first["replies"], [second["id"], first["id"], note["id"]])
+    await sam.send(node, "Create", note)
+    [post] = await ada.feed()
+
+    async def is_filled():
+        return len((await ada.call("GET", f"{STATUSES}/{post['id']}/context"))["descendants"]) == 3
+
+    await until(is_filled)
+    assert other.fetched().count("/replies") == peer.fetched().count("/replies") == 1
