@@ -211,6 +211,8 @@ class Actors:
         except Malformed:  # some servers answer only for the handle that they prefer
             if candidate in ("", actor.acct):
                 raise
+            named = handle = ""
+        if not handle and candidate not in ("", actor.acct):
             named, handle = await self._client.webfinger(candidate, budget, host_of(url))
         if (
             named != url

@@ -100,8 +100,10 @@ async def test_inbox_and_collections_may_be_on_another_host(site):
     urls = {name: f"{hoster.url}/sites/1/{name}" for name in ("inbox", "outbox", "followers")}
     ada, sam = await node.sign_up("ada"), peer.actor("sam", endpoints=None, **urls)
     collection(hoster, urls["outbox"], [{**sam.photo_note("True"), "content": "Forged"}])
-    user = await sam.followed_by(ada)
-    assert (await hoster.received("Follow"))["object"] == sam.id
+    await update(node, sam)
+    user = (await ada.call("GET", f"/api/v1/accounts/lookup?acct={sam.handle}"))["id"]
+    await ada.call("POST", "/v1/follows", json={"followed_id": user})
+    await sam.send(node, "Accept", await hoster.received("Follow"))
     await sam.send(node, "Create", sam.photo_note("Closed", to=urls["followers"], cc=[]))
     statuses = await ada.call("GET", f"/api/v1/accounts/{user}/statuses")
     assert {status["content"] for status in statuses} == {"<p>True</p>", "<p>Closed</p>"}
@@ -243,3 +245,24 @@ async def test_the_follow_button_of_another_server_opens_the_account_or_post(sit
         await set_mode(node, "off")
         assert "connected to other servers" in (await browser.get(page + sam.id, 404)).text
     assert not peer.activities()
+
+
+async def test_a_server_that_names_no_subject_can_confirm_a_handle(site):
+    node, peer, short = site
+    ada, sam, handle = await node.sign_up("ada"), peer.actor("sam"), f"sam@{short.host}"
+    finger(short, handle, sam, handle)
+    assert await found(ada, handle) == (sam.id, sam.handle)
+    finger(peer, handle, sam, handle)
+    assert await found(ada, handle) == (sam.id, handle)
+
+
+async def test_an_inbox_on_a_blocked_host_gets_nothing(site):
+    node, peer, hoster = site
+    ada = await node.sign_up("ada")
+    await set_rule(node, hoster.host, "block")
+    for actor in (peer.actor("sam", endpoints=None, inbox=f"{hoster.url}/inbox"), peer.actor("tom")):
+        await actor.send(node, "Follow", actor_of(node, ada))
+    await ada.post_photo()
+    await peer.received("Create")
+    await node.settled()
+    assert not hoster.requests
