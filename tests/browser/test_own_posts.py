@@ -9,11 +9,13 @@ import pytest
 from playwright.sync_api import expect
 
 from node.images import probe
-from tests.browser.api_users import photographs
+from tests.browser.api_users import Newcomers, photographs
 from tests.browser.conftest import DESK, PHONE
 from tests.browser.menus import unfold
 from tests.browser.test_journeys import jpeg
 from tests.browser.test_quality import serious_findings
+from tests.cli.live import Person, running
+from tests.node.features.federation.peers import reserved_port
 from tests.node.features.media.test_edits import has_red
 from tests.node.images.test_more_formats import XMP, animation, halves, raw_file, saved
 
@@ -211,3 +213,40 @@ def test_raw_files_and_animations_on_a_phone(visit, people, url):
         expect(page.locator("video-player")).to_have_attribute("data-state", "playing")
     square = ada.call("GET", f"/v1/media/{ada.feed()[0]['media'][1]['id']}")
     assert abs(square["width"] - square["height"]) <= 1 and square["edit"]["crop"]["x"] == 0
+
+
+@pytest.fixture
+def open_site(tmp_path):
+    with reserved_port() as holder:
+        data, port = tmp_path / "data", holder.getsockname()[1]
+        with running(data, f"http.public_url=http://127.0.0.1:{port}", port=port) as url:
+            Person(url, tmp_path / "operator").type("site", "set", "--federation", "open", "--data", data)
+            yield url
+
+
+def test_an_author_is_warned_before_a_crop_and_can_post_again(visit, open_site):
+    url, offer = open_site, "Delete it on other servers and post it again"
+    with visit(PHONE, at=url) as browser:
+        ada = Newcomers(url)("ada")
+        ada.call("GET", f"/ap/users/{ada.id}")
+        local, post = ada.post(local_only="true"), ada.post()
+        page = browser.sign_in(ada, f"/p/{local['id']}/edit")
+        page.get_by_role("button", name="Crop and rotate").click()
+        expect(page.get_by_text("Others never get what you crop away")).to_be_visible()
+        expect(page.get_by_label(offer)).to_have_count(0)
+
+        page.goto(f"{url}/p/{post['id']}/edit")
+        expect(page.get_by_label(offer)).not_to_be_checked()
+        page.get_by_role("button", name="Crop and rotate").click()
+        expect(page.get_by_role("dialog").get_by_text("Other servers may have a copy")).to_be_visible()
+        expect(page.get_by_text("Others never get what you crop away")).to_have_count(0)
+        page.get_by_role("button", name="Lower right corner").press("Shift+ArrowUp")
+        assert serious_findings(page) == []
+        take(page, "crop-warning")
+        with page.expect_response("**/resend") as resent:
+            save(page)
+        assert resent.value.status == 204
+        page.get_by_label(offer).check()
+        with page.expect_request("**/resend"):
+            page.get_by_role("button", name="Save").click()
+        page.wait_for_url(f"{url}/p/{post['id']}")

@@ -13,6 +13,7 @@ from cluster.partition.commands import Refused
 from node.features.follows import edges as follow_edges
 from node.features.messages import commands as conversations
 from node.social import changes
+from node.social.feature_levels import Level
 from node.social.keys import BlockKey, BlockListKey, CountsKey, UserKey
 from node.social.records import BLOCK_LIST, BLOCKS, COUNTS, USERS, Block, EdgeEnd
 from node.social.state_machine import encode
@@ -59,11 +60,18 @@ class BlockGone(_Record, frozen=True, tag=42):
 _NONE = Block(False, False, 0)
 
 
+def _require_blocker(apply: Apply, user: int) -> None:
+    """A remote account that is suspended here still acts on its own server."""
+    account = USERS.get(apply, UserKey(user))
+    if account is None or not is_remote(account) or apply.level < Level.PHOTO_APPROVALS:
+        require_active_user(apply, user)
+
+
 def block_user(apply: Apply, command: BlockUser) -> None:
     user, other = command.user, command.other
     if user == other:
         raise Refused("invalid_field", "one cannot block oneself")
-    require_active_user(apply, user)
+    _require_blocker(apply, user)
     block = BLOCKS.get(apply, BlockKey(user, other)) or _NONE
     if block.by_user:
         return
@@ -80,7 +88,7 @@ def block_user(apply: Apply, command: BlockUser) -> None:
 
 def unblock_user(apply: Apply, command: UnblockUser) -> None:
     user, other = command.user, command.other
-    require_active_user(apply, user)
+    _require_blocker(apply, user)
     block = BLOCKS.get(apply, BlockKey(user, other))
     if block is None or not block.by_user:
         return

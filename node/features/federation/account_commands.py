@@ -23,10 +23,12 @@ from node.features.federation.rows import (
     local_actor,
     remote_account,
 )
+from node.features.feeds.repost_commands import reposts_of
 from node.features.follows import commands as follows
 from node.features.follows import edges
 from node.features.posts.recall_commands import withdraw_from_servers
 from node.social import changes
+from node.social.feature_levels import Level
 from node.social.keys import FollowerKey, FollowingKey, PostKey, UserKey
 from node.social.media import replace
 from node.social.records import COMMENTS_MADE, FOLLOWERS, FOLLOWING, POSTS, TIMELINES, USERS, UserMore
@@ -124,6 +126,8 @@ def _leave(apply: Apply, user: int) -> None:
             withdraw_from_servers(apply, entry.post, post)
     for key, of in list(islice(COMMENTS_MADE.scan(apply, user, reverse=True), WITHDRAWN_MAX)):
         apply.send(partition_of(of.post), encode(WithdrawComment(user, of.post, key.comment)))
+    for version, post_id in reposts_of(apply, user) if apply.level >= Level.PHOTO_APPROVALS else ():
+        changes.for_servers(apply, "unrepost", user, post_id, version)
     apply.add_work(encode(EndRemoteFollowers(user, 0)))
 
 

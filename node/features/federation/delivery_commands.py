@@ -23,6 +23,7 @@ from node.features.federation.rows import (
 )
 from node.features.follows.edges import FollowState, follow_state, revoke
 from node.features.posts.comment_mark_rows import COMMENT_LIKES, CommentLikeKey
+from node.features.posts.recall_commands import recall_if_withheld
 from node.social import changes
 from node.social.feature_levels import Level
 from node.social.keys import CommentPostKey, CountsKey, PostKey
@@ -36,6 +37,7 @@ from storage.rows import Reader, Table
 
 STREAM: Final = "*"  # in place of a host: all servers that have no position of their own
 CHANGES_MAX: Final = 1000  # rows per command
+ACQUAINTANCES_MAX: Final = 50  # per command; each has two URLs
 GIVE_UP_MS: Final = 7 * DAY_MS
 SETTLED_MS: Final = 8 * DAY_MS  # afterwards the change stream has lost a record, so nobody waits for it
 KEPT_MS: Final = 30 * DAY_MS  # between two checks whether a row is still needed
@@ -153,10 +155,10 @@ class NoteRecipient(msgspec.Struct, array_like=True, frozen=True, tag=1984):
     inbox: str
 
 
-class NoteAcquaintance(msgspec.Struct, array_like=True, frozen=True, tag=2322):
-    """Like `NoteRecipient`, but also updates the row (`delivery/acquaintances.py`)."""
+class NoteAcquaintances(msgspec.Struct, array_like=True, frozen=True, tag=2322):
+    """Like `NoteRecipient`, but also updates the rows (`delivery/acquaintances.py`)."""
 
-    note: NoteRecipient
+    notes: tuple[NoteRecipient, ...]
     item_ms: int
 
 
@@ -223,6 +225,7 @@ def note_deletion(apply: Apply, command: NoteDeletion) -> None:
         offsets = (*before.offsets, command.offset)
         earlier = before.earlier + len(offsets[:-OFFSETS_KEPT])
         DELETIONS.put(apply, key, Deletions(offsets[-OFFSETS_KEPT:], apply.now, earlier))
+        recall_if_withheld(apply, command.item)
 
 
 def note_sent(apply: Apply, command: NoteSent) -> None:
@@ -243,13 +246,13 @@ def note_recipient(apply: Apply, command: NoteRecipient) -> None:
         REMOTE_FOLLOWERS.put(apply, key, RemoteFollower("", command.actor, command.inbox, apply.now))
 
 
-def note_acquaintance(apply: Apply, command: NoteAcquaintance) -> None:
-    note = command.note
-    if COUNTS.has(apply, CountsKey(note.user)):
-        key = RemoteFollowerKey(apply.partition, note.user, note.recipient)
-        before = REMOTE_FOLLOWERS.get(apply, key) or RemoteFollower("", note.actor, note.inbox, 0)
-        at_ms = max(before.at_ms, command.item_ms)
-        REMOTE_FOLLOWERS.put(apply, key, replace(before, inbox=note.inbox, at_ms=at_ms))
+def note_acquaintances(apply: Apply, command: NoteAcquaintances) -> None:
+    for note in command.notes[:ACQUAINTANCES_MAX]:
+        if COUNTS.has(apply, CountsKey(note.user)):
+            key = RemoteFollowerKey(apply.partition, note.user, note.recipient)
+            before = REMOTE_FOLLOWERS.get(apply, key) or RemoteFollower("", note.actor, note.inbox, 0)
+            at_ms = max(before.at_ms, command.item_ms)
+            REMOTE_FOLLOWERS.put(apply, key, replace(before, inbox=note.inbox, at_ms=at_ms))
 
 
 def refuse_follow(apply: Apply, command: RefuseFollow) -> None:
@@ -369,7 +372,7 @@ COMMANDS: Final[dict[type, Callable[..., Any]]] = {
     NoteDeletion: note_deletion,
     NoteSent: note_sent,
     NoteRecipient: note_recipient,
-    NoteAcquaintance: note_acquaintance,
+    NoteAcquaintances: note_acquaintances,
     RefuseFollow: refuse_follow,
     DisownFollow: disown_follow,
     AwaitVideos: await_videos,

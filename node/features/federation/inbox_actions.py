@@ -13,7 +13,7 @@ import trio
 
 from cluster.clock import now_s
 from cluster.partition.commands import Refused
-from node.features.blocks import actions as blocks
+from node.features.blocks.commands import BlockUser
 from node.features.checks.publishing import use_allowance
 from node.features.comments.actions import like_comment
 from node.features.deletion.commands import DeleteAccount
@@ -24,7 +24,7 @@ from node.features.federation.actor_keys import ActorKeys
 from node.features.federation.addresses import host_of, registered_domain, same_origin
 from node.features.federation.client import SERVERS_MAX, Budget, Client, Gone, Missing, Unreachable
 from node.features.federation.contacts import Contacts
-from node.features.federation.delivery.acquaintances import note_copy
+from node.features.federation.delivery.acquaintances import note_copy, note_new_inbox
 from node.features.federation.delivery_commands import RefuseFollow
 from node.features.federation.follower_sync import HEADER as SYNC_HEADER
 from node.features.federation.follower_sync import FollowerSync
@@ -44,6 +44,7 @@ from node.runtime.logs import get_logger
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.runtime.rate_limits import Limit, refused
+from node.runtime.remote_lookup import Resolved
 from node.social import findings
 from node.social.audiences import EVERYONE, audience_of
 from node.social.feature_levels import Level
@@ -58,8 +59,11 @@ AT_ONCE_MAX: Final = 256  # activities that name keys of one registered domain
 TIMEOUT_S: Final = 25.0  # for an activity, with all its fetches
 REPORTED_MAX: Final = 20  # objects of one report
 MOVED_AT_ONCE: Final = 100  # followers that are read together
+NO_ACCOUNT: Final = "there is no such account here"
 SUSPENDED: Final = "the account is suspended here"
 _REFERENCES: Final = ("inReplyTo", "quote", "quoteUrl", "quoteUri", "to", "cc")  # of a note
+# What ends something must outlast the suspension, and a follow gets its `Reject`.
+_WHILE_SUSPENDED: Final = frozenset({"Delete", "Undo", "Block", "Reject", "Follow"})
 _UNDONE: Final = {"Follow": FOLLOW, "Like": LIKE, "EmojiReact": LIKE, "Announce": REPOST, "Block": BLOCK}
 
 log = get_logger("federation")
@@ -143,7 +147,7 @@ class Inbox:
                 (self._handlers[kind] for kind in sorted(kinds) if kind in self._handlers), None
             ):
                 is_profile = "Update" in kinds and parsing.id_of(activity.get("object")) == actor
-                if not (sender.is_active or is_profile or kinds & {"Delete", "Undo", "Follow"}):
+                if not (sender.is_active or is_profile or kinds & _WHILE_SUSPENDED):
                     raise Malformed(SUSPENDED)
                 incoming = Incoming(activity, sender, self._actors.caller(sender), budget)
                 await self._note_copies(incoming)
@@ -204,23 +208,26 @@ class Inbox:
         return await self._client.fetch(incoming.subject, incoming.budget)
 
     async def _create(self, incoming: Incoming) -> None:
-        await self._store(incoming, await self._own_object(incoming))
+        document = await self._own_object(incoming)
+        if (await self._store(incoming, document)).post:
+            await self._order.note_first_version(incoming, document)
 
     async def _update(self, incoming: Incoming) -> None:
         document = await self._own_object(incoming)
         if parsing.id_of(document) == incoming.sender.account.actor:
-            await self._actors.store(document)
+            if await self._order.is_latest_profile(incoming):
+                await note_new_inbox(self._node.database, incoming.sender, await self._actors.store(document))
         elif dated := await self._order.dated(incoming, document):
             await self._store(incoming, dated)
 
-    async def _store(self, incoming: Incoming, document: Json) -> None:
+    async def _store(self, incoming: Incoming, document: Json) -> Resolved:
         if not parsing.values(document.get("attributedTo")):
             document = {**document, "attributedTo": incoming.sender.account.actor}
         if parsing.author_of(document) != incoming.sender.account.actor:
             raise Malformed("the actor is not the author of the object")
         if not any(name in document for name in ("to", "cc")):
             document = {**document, "to": incoming.json.get("to"), "cc": incoming.json.get("cc")}
-        await self._notes.store(document, incoming.budget)
+        return await self._notes.store(document, incoming.budget)
 
     async def _delete(self, incoming: Incoming) -> None:
         sender = incoming.sender
@@ -232,23 +239,30 @@ class Inbox:
             await self._notes.forget(incoming.subject, sender.user)
 
     # --- follows and blocks ----------------------------------------------------------------------------
+    def _user_of(self, url: str) -> int:
+        own = policy.addresses_of(self._node.site.view()).parse(url)
+        if own is None or own.kind != "user" or partition_of(own.id) >= self._node.partitions:
+            raise Malformed(NO_ACCOUNT)
+        return own.id
+
     async def _local_user(self, url: str) -> int:
-        users = await self._notes.local_users((url,))
-        if not users:
-            raise Malformed("there is no such account here")
-        return users[0]
+        """Return an account that other servers know, even while it is suspended."""
+        user, site = self._user_of(url), self._node.site.view()
+        await self._node.database.require_current(partition_of(user))
+        with self._node.database.read() as rows:
+            if policy.federating(rows, site, user) or policy.suspended(rows, site, user):
+                return user
+        raise Malformed(NO_ACCOUNT)
 
     async def _follow(self, incoming: Incoming) -> None:
-        own = policy.addresses_of(self._node.site.view()).parse(incoming.subject)
-        if own is None or own.kind != "user" or partition_of(own.id) >= self._node.partitions:
-            raise Malformed("there is no such account here")
+        author = self._user_of(incoming.subject)
         if not parsing.id_of(incoming.json):
             raise Malformed("a follow needs an id")
         try:
-            await self._order.do(incoming, FOLLOW, own.id, partial(self._store_follow, incoming))
+            await self._order.do(incoming, FOLLOW, author, partial(self._store_follow, incoming))
         except (Malformed, Refused, Problem) as error:
             if not is_temporary(error):
-                await self._refuse(incoming, own.id)
+                await self._refuse(incoming, author)
             raise
 
     async def _store_follow(self, incoming: Incoming) -> None:
@@ -260,7 +274,7 @@ class Inbox:
             followed, has_moved = policy.federating(rows, site, author), local_actor(rows, author).moved_to
             is_new = follow_state(rows, author, viewer) is FollowState.NOTHING
         if followed is None or has_moved:
-            raise Malformed("this account has moved")
+            raise Malformed("this account has moved, or is suspended")
         if is_new:
             await use_allowance(incoming.caller, FOLLOWS)
         is_limited = self._client.rule_for_account(account).level == policy.LIMIT
@@ -305,12 +319,17 @@ class Inbox:
 
     async def _reject(self, incoming: Incoming) -> None:
         requester = await self._requester(incoming)
-        await follows.reject_request(incoming.caller, requester)
-        await follows.remove_follower(incoming.caller, requester)
+        if incoming.sender.is_active:
+            await follows.reject_request(incoming.caller, requester)
+            await follows.remove_follower(incoming.caller, requester)
+        else:
+            await follows.unfollow(Caller.on_behalf_of(self._node, requester), incoming.sender.user)
 
     async def _block(self, incoming: Incoming) -> None:
         user = await self._local_user(incoming.subject)
-        await self._order.do(incoming, BLOCK, user, partial(blocks.block, incoming.caller, user))
+        caller = incoming.caller
+        block = partial(caller.do, caller.home, BlockUser(caller.user, user), delivered_to=partition_of(user))
+        await self._order.do(incoming, BLOCK, user, block)
 
     async def _move(self, incoming: Incoming) -> None:
         """Let local followers follow the new account. If this is interrupted, the sender repeats the

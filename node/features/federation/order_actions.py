@@ -3,6 +3,7 @@
 `order_commands.py` has the rules. Below level 11, follows, likes, reposts and blocks count as they arrive.
 """
 
+import re
 from collections.abc import Awaitable, Callable
 from typing import Final, NamedTuple
 from weakref import WeakValueDictionary
@@ -19,7 +20,14 @@ from node.features.federation.addresses import host_of, registered_domain
 from node.features.federation.client import SERVERS_MAX, Budget, Client, Unreachable
 from node.features.federation.delivery_commands import SENT, SentKey
 from node.features.federation.object_commands import OBJECTS, Remember
-from node.features.federation.order_commands import EDIT, LATEST_ACTIONS, UNDONE, LatestActionKey, NoteAction
+from node.features.federation.order_commands import (
+    EDIT,
+    LATEST_ACTIONS,
+    UNDONE,
+    EndLike,
+    LatestActionKey,
+    NoteAction,
+)
 from node.features.federation.parsing import Json, Malformed
 from node.features.federation.rows import BLOCK, FOLLOW, LIKE, REPOST, Known, Mark, known, remote_object
 from node.features.feeds import repost_actions
@@ -41,6 +49,7 @@ from storage.rows import Reader
 # Some servers date their edits to the second, and some not at all. Such edits count as the milliseconds after
 # that second, or after the publication.
 TIED_MS_MAX: Final = 100
+_PROFILE_UPDATE: Final = re.compile(r"#updates/([0-9]{10})$")
 _ENDINGS: Final = {FOLLOW: follows.unfollow, REPOST: repost_actions.undo_repost, BLOCK: blocks.unblock}
 
 log = get_logger("federation")
@@ -71,6 +80,7 @@ class Order:
     def __init__(self, node: Node, client: Client, actors: Actors) -> None:
         self._node, self._client, self._actors = node, client, actors
         self._remembered = Limit(node.settings.federation.objects_per_day, DAY_MS / 1000, SERVERS_MAX)
+        self._ordered = Limit(node.settings.federation.objects_per_day, DAY_MS / 1000, SERVERS_MAX)
         self._locks: WeakValueDictionary[tuple[int, int], trio.Lock] = WeakValueDictionary()
 
     def may_remember(self, url: str) -> bool:
@@ -85,7 +95,11 @@ class Order:
         return self._actors.mark(f"{incoming.sender.user} {identifier}").digest if identifier else b""
 
     async def _note(self, incoming: Incoming, action: NoteAction) -> bool:
-        if not self._is_kept or not self.may_remember(incoming.sender.account.actor):
+        if not self._is_kept:
+            return True
+        domain = registered_domain(host_of(incoming.sender.account.actor))
+        if not self._ordered.take(domain, now_s()).allowed:
+            log.debug("order_not_kept", server=domain)
             return True
         return await incoming.caller.do(incoming.caller.home, action, bool, early=True, grows=False)
 
@@ -157,28 +171,53 @@ class Order:
         if kind == LIKE:
             with self._node.database.read() as rows:
                 is_comment = COMMENT_POSTS.has(rows, CommentPostKey(target))
-            await (
-                like_comment(caller, target, is_liked=False) if is_comment else posts.unlike(caller, target)
-            )
+            if is_comment:
+                await like_comment(caller, target, is_liked=False)
+            elif self._is_kept:
+                await caller.do(partition_of(target), EndLike(caller.user, target), grows=False)
+            else:
+                await posts.unlike(caller, target)
         elif kind in _ENDINGS:
             await _ENDINGS[kind](caller, target)
 
     # --- edits -----------------------------------------------------------------------------------------
+    async def is_latest_profile(self, incoming: Incoming) -> bool:
+        """Few actors have a date, so this goes by the activity. Mastodon's has the time in its id."""
+        user, identifier = incoming.sender.user, parsing.id_of(incoming.json)
+        numbered = _PROFILE_UPDATE.search(identifier)
+        date_ms = incoming.published_ms or (int(numbered[1]) * 1000 if numbered else 0)
+        return await self._note(
+            incoming, NoteAction(user, EDIT, user, self._digest(incoming, identifier), date_ms)
+        )
+
+    async def note_first_version(self, incoming: Incoming, note: Json) -> None:
+        digest = self._digest(incoming, _version(note))
+        await self._note(incoming, NoteAction(incoming.sender.user, EDIT, 0, digest, 0))
+
     async def dated(self, incoming: Incoming, note: Json) -> Json | None:
-        """Return the note of an `Update` with a date that orders it; None if it is outdated."""
+        """Return the note of an `Update` with a date that orders it; None if it is outdated. Where dates do
+        not decide, a version loses if it was replaced before, or if its server still has the stored one."""
         published_ms, named_ms = (parsing.time_ms(note.get(name)) for name in ("published", "updated"))
-        date_ms = named_ms or max(published_ms, incoming.published_ms)
+        date_ms, sent = (
+            named_ms or max(published_ms, incoming.published_ms),
+            self._digest(incoming, _version(note)),
+        )
         item, stored_ms = await self._stored(incoming)
-        served = note
-        if stored_ms > date_ms:
+        action = NoteAction(incoming.sender.user, EDIT, item, sent, now_ms())
+        is_repeat = await self._noted(incoming.caller, sent) is not None
+        if stored_ms > date_ms or (is_repeat and not named_ms):
             served = await self._served(incoming)
-            if parsing.time_ms(served.get("updated")) > date_ms:
+            if parsing.time_ms(served.get("updated")) > named_ms:
                 return served
-            is_precise = named_ms % 1000 > 0
-            if is_precise or stored_ms >= date_ms + TIED_MS_MAX:
+            present = self._digest(incoming, _version(served))
+            if named_ms % 1000 or stored_ms >= date_ms + TIED_MS_MAX:  # its date is earlier
+                is_outdated = bool(named_ms) or is_repeat or sent != present or not self._is_kept
+            else:
+                latest = self._latest(action)
+                is_outdated = sent not in (present, latest) and (is_repeat or present == latest)
+            if is_outdated:
                 return None
-        if not await self._is_new(incoming, item, note, served):
-            return None
+        await self._note(incoming, action)
         return {**note, "updated": rfc3339(max(date_ms, stored_ms + 1))}
 
     async def _stored(self, incoming: Incoming) -> tuple[int, int]:
@@ -187,18 +226,10 @@ class Order:
         if entry is None or entry.kind not in OBJECTS:
             return 0, 0
         item = entry.items[0][0]
-        await self._node.database.require_current(partition_of(item), incoming.caller.home)
+        await self._node.database.require_current(partition_of(item))
         with self._node.database.read() as rows:
             origin = remote_object(rows, item)
         return item, origin.updated_ms if origin else 0
-
-    async def _is_new(self, incoming: Incoming, item: int, note: Json, served: Json) -> bool:
-        """A version is outdated if it was replaced before, or if its server still has the stored one."""
-        sent, present = (self._digest(incoming, _version(document)) for document in (note, served))
-        action = NoteAction(incoming.sender.user, EDIT, item, sent, now_ms() if sent == present else 0)
-        if sent != present and self._latest(action) == present:
-            return False
-        return await self._note(incoming, action) or sent == present
 
     async def _served(self, incoming: Incoming) -> Json:
         try:

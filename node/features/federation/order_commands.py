@@ -12,7 +12,12 @@ import msgspec
 
 from cluster.partition.apply import Apply
 from node.features.federation.rows import KNOWN, Known, KnownKey
+from node.features.posts.like_commands import TakeBackLike, Unliked, take_back_like
+from node.social.keys import LikeKey
+from node.social.records import LIKES
+from node.social.state_machine import encode
 from node.social.validation import DAY_MS
+from storage.ids import partition_of
 from storage.keys import U16, U64, Key, Text
 from storage.records import Codec
 from storage.rows import Table
@@ -58,6 +63,13 @@ class ForgetActions(msgspec.Struct, array_like=True, frozen=True, tag=2321):
     before_ms: int
 
 
+class EndLike(msgspec.Struct, array_like=True, frozen=True, tag=2326):
+    """Unlike `Unlike`, this also works while the post is hidden from the sender, who will not repeat it."""
+
+    sender: int
+    post: int
+
+
 def note_action(apply: Apply, action: NoteAction) -> bool:
     key = LatestActionKey(apply.partition, action.sender, action.target, action.kind)
     latest = LATEST_ACTIONS.get(apply, key) or _NO_ACTION
@@ -95,6 +107,13 @@ def _is_latest(action: NoteAction, before: Known | None, latest: LatestAction, n
     return action.is_undo or not before.kind.startswith(UNDONE) or before.at_ms + REPEATED_MS <= now_ms
 
 
+def end_like(apply: Apply, command: EndLike) -> None:
+    sender, post = command.sender, command.post
+    if like := LIKES.get(apply, LikeKey(post, sender)):
+        take_back_like(apply, apply.partition, TakeBackLike(post, sender, like.version))
+        apply.send(partition_of(sender), encode(Unliked(sender, post, like.version)))
+
+
 def forget_actions(apply: Apply, command: ForgetActions) -> None:
     for action in command.actions[:FORGOTTEN_AT_ONCE_MAX]:
         key = LatestActionKey(apply.partition, *action)
@@ -102,4 +121,8 @@ def forget_actions(apply: Apply, command: ForgetActions) -> None:
             LATEST_ACTIONS.delete(apply, key)
 
 
-COMMANDS: Final[dict[type, Callable[..., Any]]] = {NoteAction: note_action, ForgetActions: forget_actions}
+COMMANDS: Final[dict[type, Callable[..., Any]]] = {
+    NoteAction: note_action,
+    EndLike: end_like,
+    ForgetActions: forget_actions,
+}

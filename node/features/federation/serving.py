@@ -144,6 +144,10 @@ class Serving:
 
     async def note_outbox(self, request: SignedRequest, address: str, user: int) -> None:
         """Remember a server that is about to read the user's posts."""
+        with self._node.database.read() as rows:
+            account = USERS.get(rows, UserKey(user)) if partition_of(user) < self._node.partitions else None
+        if account is None or policy.approves_followers(self._node.site.view(), account):
+            return
         until_ms = (now_ms() // OUTBOX_STEP_MS + 1) * OUTBOX_STEP_MS
         await self._note_reader(request, address, Own("user", user), until_ms)
 
@@ -240,7 +244,7 @@ class Serving:
         actors = [
             follower.actor
             async for page in members_of(database, Circle(user, READERS))
-            for follower in page
+            for follower in page.values()
             if origin_of(follower.actor) == server
         ]
         url = list_url(policy.addresses_of(self._node.site.view()), user)

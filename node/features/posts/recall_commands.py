@@ -12,8 +12,8 @@ from node.features.posts.switch_rows import switches_of
 from node.social import changes
 from node.social.audiences import EVERYONE, FOLLOWERS, audience_of
 from node.social.feature_levels import Level
-from node.social.keys import CommentKey, UserKey
-from node.social.records import COMMENTS, USERS, Post
+from node.social.keys import CommentKey, PostKey, UserKey
+from node.social.records import COMMENTS, POSTS, USERS, Post
 from node.social.state_machine import encode
 from node.social.visibility import (
     is_closed,
@@ -55,8 +55,11 @@ def may_have_left(rows: Reader, post_id: int, post: Post) -> bool:
     return is_known_abroad(USERS.get(rows, UserKey(post.author))) and _is_for_servers(rows, post_id, post)
 
 
-def spreaders_of(rows: Reader, post_id: int) -> tuple[int, ...]:
+def spreaders_of(rows: Reader, post_id: int, author: int) -> tuple[int, ...]:
     """Return the latest reposters and commenters, whose servers and followers know a public post."""
+    account = USERS.get(rows, UserKey(author))
+    if account is None or is_closed(account):  # only a repost proves that the post was ever public
+        return reposters_of(rows, post_id).users
     commenters = (comment.author for _, comment in islice(COMMENTS.scan(rows, post_id), LISTED_MAX))
     return tuple(dict.fromkeys((*reposters_of(rows, post_id).users, *commenters)))
 
@@ -65,7 +68,11 @@ def withdraw_from_servers(apply: Apply, post_id: int, post: Post) -> None:
     """Have other servers delete a post, if they may have it."""
     if _is_for_servers(apply, post_id, post):
         has_commenters = apply.level >= Level.PHOTO_APPROVALS
-        users = spreaders_of(apply, post_id) if has_commenters else reposters_of(apply, post_id).users
+        users = (
+            spreaders_of(apply, post_id, post.author)
+            if has_commenters
+            else reposters_of(apply, post_id).users
+        )
         is_public = audience_of(post) == EVERYONE
         changes.for_servers(apply, "withdraw", post.author, post_id, int(is_public), reposters=users)
 
@@ -90,6 +97,17 @@ def resend_post(apply: Apply, command: ResendPost) -> None:
 def _send_anew(apply: Apply, post_id: int, post: Post) -> None:
     withdraw_from_servers(apply, post_id, post)
     changes.for_servers(apply, "show", post.author, post_id)
+    _recall_comments_later(apply, post_id, post)
+
+
+def recall_if_withheld(apply: Apply, item: int) -> None:
+    """Recall the comments of a post that stays here, because it is hidden or its author has opted out."""
+    post = POSTS.get(apply, PostKey(item))
+    if post is not None and not post.deleting and not (post.published and may_have_left(apply, item, post)):
+        _recall_comments_later(apply, item, post)
+
+
+def _recall_comments_later(apply: Apply, post_id: int, post: Post) -> None:
     if apply.level >= Level.PHOTO_APPROVALS and post.comments and _is_for_servers(apply, post_id, post):
         apply.add_work(encode(RecallComments(post.author, post_id, audience_of(post), apply.mint())))
 
@@ -108,7 +126,7 @@ def recall_comment(
     """On other servers, a comment is a post of its writer, which outlives the post that it answers."""
     if apply.level >= Level.PHOTO_APPROVALS and audience in (EVERYONE, FOLLOWERS):
         account = USERS.get(apply, UserKey(author))
-        if account is not None and (is_known_abroad(account) or is_remote(account)):
+        if account and account.more and (account.more.federates is not None or is_remote(account)):
             changes.for_servers(apply, "orphan", writer, comment_id, post_id, audience, (author,))
 
 

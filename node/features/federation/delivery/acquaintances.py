@@ -8,13 +8,13 @@ from node.features.federation import policy
 from node.features.federation.actor_actions import Remote
 from node.features.federation.actor_keys import ActorKeys
 from node.features.federation.addresses import Own
-from node.features.federation.delivery_commands import NoteAcquaintance, NoteRecipient
-from node.features.federation.rows import REMOTE_FOLLOWERS, RemoteAccount, RemoteFollowerKey
+from node.features.federation.delivery_commands import ACQUAINTANCES_MAX, NoteAcquaintances, NoteRecipient
+from node.features.federation.rows import REMOTE_FOLLOWERS, RemoteAccount, RemoteFollower, RemoteFollowerKey
 from node.runtime.database import Database
 from node.runtime.node import Node
 from node.social.feature_levels import Level
 from node.social.keys import CommentKey, CommentPostKey, PostKey
-from node.social.records import COMMENT_POSTS, COMMENTS, POSTS
+from node.social.records import COMMENT_POSTS, COMMENTS, FOLLOWING, POSTS
 from storage.ids import partition_of, time_of
 
 
@@ -45,13 +45,36 @@ async def _owners_of(node: Node, own: Own) -> list[tuple[int, int]]:
 async def acquaint(database: Database, user: int, viewer: int, account: RemoteAccount, item_ms: int) -> bool:
     """Note that the viewer's server has a post or comment of the user from that time; with 0, only the
     profile. Returns whether that is new."""
-    home, inbox = partition_of(user), account.shared_inbox or account.inbox
+    contact = RemoteFollower("", account.actor, account.shared_inbox or account.inbox, 0)
+    return await acquaint_all(database, user, {viewer: contact}, item_ms)
+
+
+async def acquaint_all(
+    database: Database, user: int, contacts: dict[int, RemoteFollower], item_ms: int
+) -> bool:
+    home, can_update, notes = partition_of(user), database.level >= Level.PHOTO_APPROVALS, []
+    keys = [RemoteFollowerKey(home, user, viewer) for viewer in contacts]
     with database.read() as rows:
-        noted = REMOTE_FOLLOWERS.get(rows, RemoteFollowerKey(home, user, viewer))
-    can_update = database.level >= Level.PHOTO_APPROVALS
-    if noted is not None and (not can_update or (noted.at_ms >= item_ms and noted.inbox == inbox)):
-        return False
-    note = NoteRecipient(user, viewer, account.actor, inbox)
-    await database.do(home, NoteAcquaintance(note, item_ms) if can_update else note, grows=False)
-    await database.require_visible(home)
-    return True
+        noted = REMOTE_FOLLOWERS.get_many(rows, keys)
+    for key in keys:
+        old, new = noted.get(key), contacts[key.viewer]
+        if old is None or (can_update and (old.at_ms < item_ms or old.inbox != new.inbox)):
+            notes.append(NoteRecipient(user, key.viewer, new.actor, new.inbox))
+    starts = range(0, len(notes), ACQUAINTANCES_MAX)
+    batches = [NoteAcquaintances(tuple(notes[at : at + ACQUAINTANCES_MAX]), item_ms) for at in starts]
+    for command in batches if can_update else notes:
+        await database.do(home, command, grows=False)
+        await database.require_visible(home)
+    return bool(notes)
+
+
+async def note_new_inbox(database: Database, before: Remote, after: Remote) -> None:
+    """Update the rows of the accounts that it follows. Others learn the inbox with its next activity."""
+    if (before.account.inbox, before.account.shared_inbox) != (
+        after.account.inbox,
+        after.account.shared_inbox,
+    ):
+        with database.read() as rows:
+            authors = [key.author for key, _ in FOLLOWING.scan(rows, after.user)]
+        for author in authors:
+            await acquaint(database, author, after.user, after.account, 0)

@@ -59,7 +59,7 @@ from node.social.people import is_suspended, rfc3339
 from node.social.publication import is_imported
 from node.social.records import BLOCKS, COMMENTS, FOLLOW_REQUESTS, LIKES, POSTS, USERS, Post
 from node.social.records import FOLLOWERS as FOLLOWER_EDGES
-from node.social.visibility import hidden_between
+from node.social.visibility import hidden_between, is_remote
 from storage.ids import partition_of, time_of
 from storage.rows import Reader
 
@@ -86,6 +86,8 @@ class Activity(NamedTuple):
     circles: tuple[Circle, ...] = ()
     note: msgspec.Struct | None = None  # a command for the record's partition, before anything is sent
     item: int = 0  # the post or comment that `people` get
+    # Local accounts that the circles of others get to know, each with the time of its post, or 0.
+    introduced: tuple[tuple[int, int], ...] = ()
 
 
 def _also_to(activity: Activity, spreaders: Sequence[int]) -> Activity:
@@ -150,18 +152,16 @@ class Translation:
             case ForServers("withdraw", author, post, is_public):
                 return self._post_deletion(author, post, change.reposters, is_public=bool(is_public))
             case changes.Commented() if not self._was_imported(change):
-                return self._note("Create", change.comment, self._documents.comment(change.comment))
+                return self._comment(change)
             case changes.CommentEdited():
                 return self._note("Update", change.comment, self._documents.comment(change.comment))
-            case changes.CommentWithdrawn(owner, post, comment, user):
-                account = USERS.get(self._rows, UserKey(user))
-                has_left = (
-                    account is not None and account.more is not None and account.more.federates is False
-                )
-                return None if has_left else self._withdrawn_comment(user, comment, post, owner)
+            case changes.CommentWithdrawn(owner, post, comment, user) if not self._has_opted_out(user):
+                return self._withdrawn_comment(user, comment, post, owner)
             case ForServers("withdraw_comment", user, comment, post):
                 return self._withdrawn_comment(user, comment, post, user)
-            case ForServers("orphan", user, comment, post, audience, (owner,)):
+            case ForServers("orphan", user, comment, post, audience, (owner,)) if not self._has_opted_out(
+                user
+            ):
                 has_left = self._has_left_with(comment, post)
                 return self._comment_deletion(user, comment, post, owner, audience) if has_left else None
             case changes.MessageSent():
@@ -189,7 +189,9 @@ class Translation:
                 return self._answer(change.kind.title(), user, other, change.text)
             case "follow":
                 return self._follow(user, other, is_repeat=True)
-            case "unfollow" if self._can_sign(user) and USERS.has(rows, UserKey(user)):
+            case "unfollow" if self._federates(user) or (
+                self._can_sign(user) and USERS.has(rows, UserKey(user))
+            ):
                 return self._undo(self._to_account("Follow", user, other, self._sent(user, other)))
             case "unlike" if origin := remote_object(rows, other):
                 return self._undo(self._like(user, other, origin.author, number))
@@ -219,6 +221,16 @@ class Translation:
     def _federates(self, user: int) -> bool:
         return policy.federating(self._rows, self._site, user) is not None
 
+    def _has_opted_out(self, user: int) -> bool:
+        account = USERS.get(self._rows, UserKey(user))
+        return account is not None and account.more is not None and account.more.federates is False
+
+    def _is_closed(self, user: int) -> bool:
+        account = USERS.get(self._rows, UserKey(user))
+        return (
+            account is not None and not is_remote(account) and policy.approves_followers(self._site, account)
+        )
+
     def _can_sign(self, user: int) -> bool:
         """Accounts that have left, or are suspended or deleted, can still take back what they have sent."""
         return bool(local_actor(self._rows, user).sealed_key)
@@ -226,7 +238,7 @@ class Translation:
     # --- posts, comments and messages --------------------------------------------------------------------
     def _post(self, kind: str, post_id: int) -> Activity | None:
         post = POSTS.get(self._rows, PostKey(post_id))
-        if post is None or (is_imported(post) and kind == "Create"):
+        if post is None or (is_imported(post) and kind == "Create" and not self._deletions(post_id).offsets):
             return None
         note = self._documents.post(post_id)
         activity = self._note(kind, post_id, note)
@@ -238,11 +250,19 @@ class Translation:
         if is_being_encoded(post) or self._attachments.awaits_smaller_video(post):
             return Activity(post.author, {}, note=AwaitVideos(post_id))
         if kind == "Update" and note.reach == EVERYONE:
-            users = spreaders_of(self._rows, post_id)
+            users = spreaders_of(self._rows, post_id, post.author)
             return _also_to(
                 activity, [one for one in users if not hidden_between(self._rows, post.author, one)]
             )
         return activity
+
+    def _comment(self, commented: changes.Commented) -> Activity | None:
+        activity = self._note("Create", commented.comment, self._documents.comment(commented.comment))
+        introduced = ((commented.user, 0), *self._author_of(commented.post, commented.author))
+        return activity and activity._replace(introduced=introduced)
+
+    def _author_of(self, post_id: int, author: int) -> tuple[tuple[int, int], ...]:
+        return ((author, time_of(post_id)),) if self._federates(author) else ()
 
     def _was_imported(self, commented: changes.Commented) -> bool:
         """Comments that an archive brings along are older than the id of their post."""
@@ -294,16 +314,23 @@ class Translation:
                 return None
             if switches_of(self._rows, gone.post).stays_local:
                 return None
-        spreaders = spreaders_of(self._rows, gone.post)
+        spreaders = spreaders_of(self._rows, gone.post, gone.author)
         return self._post_deletion(gone.author, gone.post, spreaders, is_public=gone.audience == EVERYONE)
 
     def _post_deletion(
         self, author: int, post: int, spreaders: Sequence[int], *, is_public: bool
     ) -> Activity | None:
-        deletion = self._deletion(
-            author, post, (Circle(author, ACQUAINTED if is_public else FORMER, ANY_ITEM),)
-        )
-        return _also_to(deletion, spreaders) if deletion and is_public else deletion
+        deletion = self._deletion(author, post, self._circles_with(author, post, is_public=is_public))
+        is_spread = is_public and self._site.readers != MEMBERS
+        return _also_to(deletion, spreaders) if deletion and is_spread else deletion
+
+    def _circles_with(self, author: int, post: int, *, is_public: bool) -> tuple[Circle, ...]:
+        """Return the circles that may have a post. That of a private account may have been public before."""
+        if not is_public:
+            return (Circle(author, FORMER),)
+        if self._is_closed(author):
+            return Circle(author, FORMER), Circle(author, ACQUAINTED, time_of(post))
+        return (Circle(author, ACQUAINTED, ANY_ITEM),)
 
     def _withdrawn_comment(self, user: int, comment: int, post_id: int, owner: int) -> Activity | None:
         """The post may have been deleted or restricted since."""
@@ -325,10 +352,12 @@ class Translation:
     def _comment_deletion(
         self, user: int, comment: int, post_id: int, owner: int, audience: str
     ) -> Activity | None:
-        circles = [Circle(owner, FORMER)]
-        if audience == EVERYONE:
-            circles = [Circle(one, ACQUAINTED, ANY_ITEM) for one in dict.fromkeys((owner, user))]
-        deletion = self._deletion(user, comment, tuple(circles), post_id)
+        origin = remote_object(self._rows, post_id)  # an edit since the comment may have narrowed it
+        is_public = audience == EVERYONE or (origin is not None and origin.updated_ms > time_of(comment))
+        circles = self._circles_with(owner, post_id, is_public=is_public)
+        if is_public and not self._is_closed(owner):
+            circles += (Circle(user, ACQUAINTED, ANY_ITEM),)
+        deletion = self._deletion(user, comment, circles, post_id)
         return deletion and deletion._replace(people=(owner,))
 
     def _withdrawn_message(self, conversation_id: int, message_id: int) -> Activity | None:
@@ -409,7 +438,9 @@ class Translation:
 
     def _repost(self, user: int, post_id: int, number: int, *, is_undone: bool = False) -> Activity | None:
         rows = self._rows
-        account, post = policy.federating(rows, self._site, user), POSTS.get(rows, PostKey(post_id))
+        if not (self._can_sign(user) if is_undone else self._federates(user)):
+            return None
+        account, post = USERS.get(rows, UserKey(user)), POSTS.get(rows, PostKey(post_id))
         if account is None or post is None or (audience_of(post) != EVERYONE and not is_undone):
             return None
         is_public = policy.reach_of(rows, self._site, post_id, post) == EVERYONE
@@ -425,7 +456,13 @@ class Translation:
         }
         if not is_closed and repost_reach(rows, user, post_id) == UNLISTED:
             json |= {"to": [followers], "cc": [url for url in (PUBLIC, author) if url]}
-        return Activity(user, json, (post.author,), (Circle(user, READERS if is_closed else FOLLOWING),))
+        if is_undone:
+            former = (Circle(user, FORMER),) if not is_closed or self._has_opted_out(user) else ()
+            return Activity(user, json, (post.author,), (Circle(user, FOLLOWING), *former))
+        circle = Circle(user, READERS if is_closed else FOLLOWING)
+        return Activity(
+            user, json, (post.author,), (circle,), introduced=self._author_of(post_id, post.author)
+        )
 
     def _was_public(self, post_id: int, post: Post) -> bool:
         """Return whether other servers could read a local post when it was reposted. They keep it if its

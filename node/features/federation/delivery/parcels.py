@@ -1,7 +1,7 @@
 """Finds the inboxes for an activity. All servers that get a record within a moment share the result."""
 
 from collections import OrderedDict
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Collection
 from functools import partial
 from itertools import islice
 from typing import Final, NamedTuple, TypeVar
@@ -58,6 +58,7 @@ class Parcel(NamedTuple):
     recipients: dict[int, RemoteAccount]  # those of `activity.people` that get it
     is_signer_known: bool  # False: a server that lacks the key cannot fetch it any more
     digests: dict[str, int]  # by inbox: of the signer's followers on its server, if only they may read this
+    contacts: dict[int, dict[int, RemoteFollower]]  # by the user of each circle
 
 
 class _Inboxes(NamedTuple):
@@ -65,6 +66,7 @@ class _Inboxes(NamedTuple):
     read_s: float
     urls: dict[str, str]  # with their hosts
     digests: dict[str, int]
+    contacts: dict[int, RemoteFollower]  # one account for each inbox
 
 
 class Parcels:
@@ -94,6 +96,7 @@ class Parcels:
         for circle in parcel.activity.circles:
             inboxes = await self._inboxes(circle, (partition, offset))
             urls.update(inboxes.urls)
+            parcel.contacts[circle.user] = inboxes.contacts
             if circle.user == parcel.activity.signer:
                 parcel.digests.update(inboxes.digests)
         for account in parcel.recipients.values():
@@ -123,7 +126,7 @@ class Parcels:
             rows, site, activity.signer
         )
         is_known = activity.signer == SITE_ACTOR or signer is not None
-        return Parcel(activity, encoded(activity.json), {}, recipients, is_known, {})
+        return Parcel(activity, encoded(activity.json), {}, recipients, is_known, {}, {})
 
     def _may_get(self, rows: Reader, url: str) -> bool:
         return policy.rule_for(rows, self._node.site.view(), url).level != policy.BLOCK
@@ -137,19 +140,23 @@ class Parcels:
         if kept and kept.stamp == stamp and kept.read_s + CIRCLE_FRESH_S > trio.current_time():
             return kept
         urls: dict[str, str] = {}
+        contacts: dict[int, RemoteFollower] = {}
         origins: dict[str, str] = {}  # by inbox
         digests: dict[str, int] = {}  # by origin
         async for page in members_of(database, circle):
-            urls.update(await database.with_rows(partial(self._allowed, page)))
-            for follower in page if circle.kind == READERS else ():
+            allowed = await database.with_rows(partial(self._allowed, page.values()))
+            for viewer, follower in page.items():
+                if follower.inbox in allowed and follower.inbox not in urls:
+                    urls[follower.inbox], contacts[viewer] = allowed[follower.inbox], follower
+            for follower in page.values() if circle.kind == READERS else ():
                 origin = origins[follower.inbox] = origin_of(follower.actor)
                 digests[origin] = digests.get(origin, 0) ^ digest_of([follower.actor])
         by_inbox = {inbox: digests[origin] for inbox, origin in origins.items()}
-        inboxes = _Inboxes(stamp, trio.current_time(), urls, by_inbox)
+        inboxes = _Inboxes(stamp, trio.current_time(), urls, by_inbox, contacts)
         _keep(self._circles, circle, inboxes, CIRCLES_KEPT)
         return inboxes
 
-    def _allowed(self, followers: list[RemoteFollower], rows: Reader) -> dict[str, str]:
+    def _allowed(self, followers: Collection[RemoteFollower], rows: Reader) -> dict[str, str]:
         """Return inboxes with their hosts, whose rule is checked before each attempt."""
         hosts = ((follower, host_of(follower.inbox)) for follower in followers)
         return {
@@ -159,7 +166,7 @@ class Parcels:
         }
 
 
-async def members_of(database: Database, circle: Circle) -> AsyncIterator[list[RemoteFollower]]:
+async def members_of(database: Database, circle: Circle) -> AsyncIterator[dict[int, RemoteFollower]]:
     """Yield the remote accounts of a circle, in pages."""
     after = 0
     while True:
@@ -170,7 +177,7 @@ async def members_of(database: Database, circle: Circle) -> AsyncIterator[list[R
         await trio.lowlevel.checkpoint()
 
 
-def _page(circle: Circle, after: int, rows: Reader) -> tuple[list[RemoteFollower], int]:
+def _page(circle: Circle, after: int, rows: Reader) -> tuple[dict[int, RemoteFollower], int]:
     """Return some members, and the account after which more follow, or 0."""
     user, home = circle.user, partition_of(circle.user)
     scan = REMOTE_FOLLOWERS.scan(rows, home, user, beyond=RemoteFollowerKey(home, user, after))
@@ -186,7 +193,7 @@ def _page(circle: Circle, after: int, rows: Reader) -> tuple[list[RemoteFollower
         states = ("active",) if circle.kind == READERS else ("active", "suspended")
         accounts = USERS.get_many(rows, map(UserKey, members))
         members = [key.user for key, account in accounts.items() if account.state in states]
-    return [page[viewer] for viewer in members], max(page) if len(page) == FOLLOWERS_PER_READ else 0
+    return {viewer: page[viewer] for viewer in members}, max(page) if len(page) == FOLLOWERS_PER_READ else 0
 
 
 def _stamp(user: int, rows: Reader) -> tuple[int, ...]:

@@ -24,7 +24,7 @@ from cluster.partition.keys import META_PARTITION, STREAMS, StreamKey
 from cluster.raft.ready import LeaderStatus
 from node.features.federation.actor_keys import ActorKeys
 from node.features.federation.contacts import Contacts
-from node.features.federation.delivery.acquaintances import acquaint
+from node.features.federation.delivery.acquaintances import acquaint, acquaint_all
 from node.features.federation.delivery.activities import parties
 from node.features.federation.delivery.parcels import Parcel, Parcels
 from node.features.federation.delivery.schedule import LAGGING_MS, Entry
@@ -253,6 +253,11 @@ class Deliveries:
         user, item = parcel.activity.signer, parcel.activity.item
         for recipient, account in parcel.recipients.items() if user != SITE_ACTOR else ():
             await acquaint(self._node.database, user, recipient, account, item and time_of(item))
+        for author, item_ms in parcel.activity.introduced:
+            for owner in parcel.contacts.keys() - {author}:
+                if parcel.contacts[owner]:
+                    await self._keys.public_key(author)
+                    await acquaint_all(self._node.database, author, parcel.contacts[owner], item_ms)
 
     async def _note_former_follower(self, ended: changes.Unfollowed, at_ms: int) -> None:
         with self._node.database.read() as rows:

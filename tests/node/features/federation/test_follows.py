@@ -120,3 +120,21 @@ async def test_follows_are_repaired_by_the_list_of_the_authors_server(site):
     assert [bool(await user.feed()) for user in (removed, waiting, gone)] == [False, True, False]
     undone = (await peer.received("Undo"))["object"]
     assert (undone["type"], undone["actor"], undone["object"]) == ("Follow", listed[1], sam.id)
+
+
+@pytest.mark.parametrize("kind", ["Block", "Reject"])
+@pytest.mark.parametrize("is_member", [True, False])
+async def test_what_ends_during_a_suspension_does_not_return(site, kind, is_member):
+    node, peer, _ = site
+    ada, bob, sam = await node.sign_up("ada"), await node.sign_up("bob"), peer.actor("sam")
+    account, post = await sam.followed_by(ada), await ada.post_photo()
+    like = await sam.send(node, "Like", note_of(node, post))
+    decision = await suspend(node, ada.id if is_member else account)
+    await node.settled()
+    follow = {"type": "Follow", "actor": actor_of(node, ada), "object": sam.id}
+    await sam.send(node, kind, follow if kind == "Reject" else follow["actor"])
+    await sam.send(node, "Undo", like)
+    await node.admin.post(f"/v1/admin/decisions/{decision}/undo", json={})
+    await node.settled()
+    assert (await bob.call("GET", f"/v1/users/{ada.id}"))["following_count"] == 0
+    assert (await bob.call("GET", f"/v1/posts/{post['id']}"))["like_count"] == 0

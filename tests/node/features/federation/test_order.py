@@ -104,9 +104,11 @@ async def test_an_update_without_a_date_brings_no_text_back(site):
 
     assert [await caption_after(text) for text in ("One", "Two", "One")] == ["One", "Two", "Two"]
     assert await caption_after("One", is_served=True) == "One"
-    assert await caption_after("Overtaken") == "One"
+    assert await caption_after("Overtaken") == await caption_after("Call 555") == "One"
     assert await caption_after("No number", updated=now(-300)) == "No number"
     assert await caption_after("Call 555") == "No number"
+    assert await caption_after("Call 555", published=now()) == "No number"
+    assert await caption_after("Confirmed", is_served=True) == "Confirmed"
     second = now(-200)[:19] + "Z"
     assert [await caption_after(text, updated=second) for text in ("A", "B", "A")] == ["A", "B", "B"]
     await sam.send(node, "Update", {**note, "content": "Dated by its activity"}, published=now())
@@ -144,3 +146,19 @@ async def test_the_order_of_old_actions_is_forgotten(tmp_path):
             return await is_in_force()
 
         await eventually(counts_again)
+
+
+async def test_a_late_update_of_a_profile_is_ignored(site):
+    node, peer, _ = site
+    ada, sam = await node.sign_up("ada"), peer.actor("sam")
+    old, new = (sam.activity("Update", {**sam.document, "summary": bio}) for bio in ("Call 555", "No number"))
+    for updates in (
+        (old, new, old),
+        ({**new, "id": f"{sam.id}#updates/1700000009"}, {**old, "id": f"{sam.id}#updates/1700000001"}),
+        (
+            {**new, "id": f"{sam.id}#2", "published": now()},
+            {**old, "id": f"{sam.id}#1", "published": now(-9)},
+        ),
+    ):
+        await deliver(node, sam, *updates)
+        assert (await sam.local(ada))["bio"] == "No number"

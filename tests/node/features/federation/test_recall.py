@@ -4,7 +4,7 @@ import pytest
 
 from cluster.members import meta_rows
 from tests.node.features.federation.peers import PUBLIC, actor_of, federating, note_of
-from tests.node.features.federation.test_delivery import followed
+from tests.node.features.federation.test_delivery import OWN, followed
 from tests.node.node_fixture import PASSWORD
 
 CROP = {"crop": {"x": 0, "y": 0, "width": 0.5, "height": 1}}
@@ -66,19 +66,6 @@ async def test_a_former_follower_gets_only_the_edits_of_public_posts_that_it_has
     assert [activity["object"]["id"] for activity in other.activities()] == [actor_of(node, ada)]
 
 
-@pytest.mark.parametrize(("method", "body"), [("DELETE", None), ("PATCH", {"audience": "close_friends"})])
-async def test_comments_are_withdrawn_with_their_post(site, method, body):
-    node, peer, other = site
-    (ada, _), (bob, _) = await followed(node, peer), await followed(node, other, "bob")
-    post = await ada.post_photo()
-    await bob.call("POST", f"/v1/posts/{post['id']}/comments", json={"text": "Is that Kim?"})
-    comment = (await other.received("Create"))["object"]["id"]
-    await ada.call(method, f"/v1/posts/{post['id']}", json=body)
-    for server in (peer, other):
-        deleted = [(await server.received("Delete", number))["object"]["id"] for number in (1, 2)]
-        assert deleted == [note_of(node, post), comment]
-
-
 async def test_a_private_member_can_recall_a_post_that_was_public(site):
     node, peer, _ = site
     ada = await node.sign_up("ada")
@@ -105,3 +92,71 @@ async def test_a_cropped_post_can_be_deleted_and_sent_again(site):
     assert again["attachment"][0]["width"] == whole["attachment"][0]["width"] // 2
     assert [(await sam.get(node, note["id"])).status_code for note in (whole, again)] == [410, 200]
     assert (await ada.call("GET", path))["like_count"] == 1
+
+
+async def commented(node, peer, other):
+    """Return two members with followers on different servers, a post of the first, and a comment on it."""
+    (ada, _), (bob, _) = await followed(node, peer), await followed(node, other, "bob")
+    post = await ada.post_photo()
+    await bob.call("POST", f"/v1/posts/{post['id']}/comments", json={"text": "Is that Kim?"})
+    return ada, bob, post, (await other.received("Create"))["object"]["id"]
+
+
+@pytest.mark.parametrize("way", ["deletion", "audience", "moderators", "opt out"])
+async def test_comments_are_withdrawn_with_their_post(site, way):
+    node, peer, other = site
+    ada, _, post, comment = await commented(*site)
+    if way == "moderators":
+        decision = {"kind": "post", "id": post["id"], "actions": ["remove"], "reason": "Rule 1"}
+        await node.admin.post("/v1/admin/decisions", json=decision)
+    elif way == "opt out":
+        await ada.call("PATCH", OWN, json={"federates": False})
+    elif way == "audience":
+        await ada.call("PATCH", f"/v1/posts/{post['id']}", json={"audience": "close_friends"})
+    else:
+        await ada.call("DELETE", f"/v1/posts/{post['id']}")
+    for server in (peer, other):
+        deleted = [(await server.received("Delete", number))["object"]["id"] for number in (1, 2)]
+        assert deleted == [note_of(node, post), comment]
+
+
+async def test_the_servers_of_a_reposters_followers_learn_of_every_end(site):
+    node, peer, _ = site
+    ada, (bob, _) = await node.sign_up("ada"), await followed(node, peer, "bob")
+    await bob.call("PUT", f"/v1/posts/{(await ada.post_photo())['id']}/repost")
+    announce = await peer.received("Announce")
+    await bob.call("PATCH", OWN, json={"federates": False})
+    assert (await peer.received("Undo"))["object"]["id"] == announce["id"]
+    await ada.call("POST", "/v1/users/me/delete", json={"password": PASSWORD})
+    assert (await peer.received("Delete"))["object"] == actor_of(node, ada)
+
+
+async def test_deletions_reveal_neither_private_posts_nor_members_who_opted_out(site):
+    node, peer, other = site
+    ada, bob, _, _ = await commented(*site)
+    cem = await node.sign_up("cem")
+    await node.http.get(actor_of(node, cem))
+    await cem.call("PATCH", OWN, json={"federates": False})
+    for follower in (bob, cem):
+        await follower.follow(ada)
+    await ada.call("PATCH", "/v1/users/me", json={"private": True})
+    await reads_the_outbox(node, other.actor("eve"), ada, "")
+    path = f"/v1/posts/{(await ada.post_photo())['id']}"
+    for follower in (bob, cem):
+        await follower.call("POST", f"{path}/comments", json={"text": "Between us"})
+    await ada.call("DELETE", path)
+    await node.settled()
+    await ada.call("PATCH", "/v1/users/me", json={"bio": "The last activity"})
+    for server, signers in ((peer, [ada, bob]), (other, [])):
+        await server.received("Update", 2)
+        assert [sent["actor"] for sent in server.activities("Delete")] == [actor_of(node, u) for u in signers]
+
+
+async def test_a_deletion_goes_to_a_followers_new_inbox(site):
+    node, peer, _ = site
+    ada, sam = await followed(node, peer)
+    post = await ada.post_photo()
+    await sam.send(node, "Update", {**sam.document, "endpoints": {"sharedInbox": f"{peer.url}/new"}})
+    await ada.call("DELETE", f"/v1/posts/{post['id']}")
+    await peer.received("Delete")
+    assert peer.requests[-1][1] == "/new"
