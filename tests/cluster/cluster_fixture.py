@@ -196,7 +196,9 @@ class Cluster:
         await self.until(known)
 
     async def level(self):
-        """Return when all living nodes have applied the same entries."""
+        """Return when all living nodes show the same entries, including all whose results were returned."""
+        for node in self.living:
+            await node.engine.visible(*range(PARTITIONS))
 
         def is_level():
             return all(
