@@ -86,18 +86,20 @@ def send_for_audience(apply: Apply, post_id: int, before: Post, after: Post) -> 
     is_same = is_closed(author) and {audience_of(before), audience_of(after)} == {EVERYONE, FOLLOWERS}
     if not is_same or (audience_of(before) == EVERYONE and apply.level >= Level.PHOTO_APPROVALS):
         _send_anew(apply, post_id, before)
+        if audience_of(after) != EVERYONE:
+            _recall_comments_later(apply, post_id, before)
 
 
 def resend_post(apply: Apply, command: ResendPost) -> None:
     post = require_own_post(apply, command.post, command.actor)
     if may_have_left(apply, command.post, post):
         _send_anew(apply, command.post, post)
+        _recall_comments_later(apply, command.post, post)
 
 
 def _send_anew(apply: Apply, post_id: int, post: Post) -> None:
     withdraw_from_servers(apply, post_id, post)
     changes.for_servers(apply, "show", post.author, post_id)
-    _recall_comments_later(apply, post_id, post)
 
 
 def recall_if_withheld(apply: Apply, item: int) -> None:

@@ -14,7 +14,15 @@ from tests.node.node_fixture import PASSWORD, picture
 
 KEY = {"Idempotency-Key": "the-same"}
 # These need what others, or several steps, make first. Their own tests repeat the requests.
-OTHERS = ("/guest-photos/", "/decisions/", "/invitations", "/imports", "/groups/", "/me/federation")
+OTHERS = (
+    "/guest-photos/",
+    "/decisions/",
+    "/invitations",
+    "/imports",
+    "/groups/",
+    "/me/federation",
+    "/resend",
+)
 TOKENS = "/v1/booking/events/{event_id}/token"  # changes nothing, and returns another token each time
 OWN = ("/v1/users/me", "/v1/feed", "/v1/notifications", "/v1/conversations")
 # These are endless, have a new secret each time, or list every request for seats.

@@ -100,8 +100,8 @@ async def test_limited_blocking_and_suspended_members(tmp_path):
         await other.received("Block")
         assert (await kim.get(node, note["id"])).status_code == 404
         await decide(node, "user", eve.id, "suspend")
-        for url in (file, actor_of(node, eve)):
-            assert (await node.http.get(url)).status_code == 404
+        assert (await node.http.get(file)).status_code == 404
+        assert (await node.http.get(actor_of(node, eve))).json()["suspended"]
 
 
 @pytest.mark.slow

@@ -86,7 +86,8 @@ async def test_a_cropped_post_can_be_deleted_and_sent_again(site):
     await sam.send(node, "Like", whole["id"])
     await ada.call("PUT", f"/v1/media/{post['media'][0]['id']}/edit", json=CROP)
     assert (await bob.ask("POST", f"{path}/resend")).status_code == 403
-    await ada.call("POST", f"{path}/resend")
+    for _ in range(2):
+        await ada.call("POST", f"{path}/resend", headers={"Idempotency-Key": "the-same"})
     again = (await peer.received("Create", 2))["object"]
     assert [deletion["object"]["id"] for deletion in peer.activities("Delete")] == [whole["id"]]
     assert again["attachment"][0]["width"] == whole["attachment"][0]["width"] // 2
