@@ -1,6 +1,7 @@
 """The ids of our actors and objects, and the parts of other servers' URLs; pure."""
 
 import re
+from functools import lru_cache
 from typing import Final, NamedTuple
 from urllib.parse import urlsplit
 
@@ -12,6 +13,7 @@ from node.social.text_links import ascii_host
 URL_MAX: Final = 2048  # characters
 PUBLIC: Final = "https://www.w3.org/ns/activitystreams#Public"
 KEY_ENDING: Final = "#main-key"
+ORIGINS_KEPT: Final = 512  # the checks of one activity ask about the same few URLs many times
 MARK_BYTES: Final = 16
 _URL: Final = re.compile(
     r"(https?)://([a-z0-9](?:[a-z0-9.-]{0,252}))(?::([0-9]{1,5}))?(?:[/?#][^\x00-\x20\x7f\\]*)?", re.I | re.A
@@ -26,7 +28,12 @@ _STANDARD_PORTS: Final = {"https": 443, "http": 80}
 
 def origin_of(url: str) -> str:
     """Return scheme, host and port in one spelling; empty if this is not the URL of a server."""
-    match = _URL.fullmatch(url) if len(url) <= URL_MAX else None
+    return _origin_of(url) if len(url) <= URL_MAX else ""
+
+
+@lru_cache(ORIGINS_KEPT)
+def _origin_of(url: str) -> str:
+    match = _URL.fullmatch(url)
     if match is None or int(match[3] or 1) not in range(1, 65536):
         return ""
     scheme, host = match[1].lower(), match[2].lower().rstrip(".")

@@ -24,7 +24,7 @@ from node.features.federation.actor_keys import ActorKeys
 from node.features.federation.addresses import host_of, registered_domain, same_origin
 from node.features.federation.client import SERVERS_MAX, Budget, Client, Gone, Missing, Unreachable
 from node.features.federation.contacts import Contacts
-from node.features.federation.delivery.acquaintances import note_copy, note_new_inbox
+from node.features.federation.delivery.acquaintances import Acquaintances, note_new_inbox
 from node.features.federation.delivery_commands import RefuseFollow
 from node.features.federation.follower_sync import HEADER as SYNC_HEADER
 from node.features.federation.follower_sync import FollowerSync
@@ -80,7 +80,7 @@ class Inbox:
         self, node: Node, client: Client, actors: Actors, notes: Notes, contacts: Contacts, keys: ActorKeys
     ) -> None:
         self._node, self._client, self._actors, self._notes = node, client, actors, notes
-        self._contacts, self._keys = contacts, keys
+        self._contacts, self._acquaintances = contacts, Acquaintances(node, keys)
         self._rate = Limit(node.settings.federation.activities_per_s * BURST_S, BURST_S, SERVERS_MAX)
         self._order, self._followers = Order(node, client, actors), FollowerSync(node, client)
         self._under_way: dict[str, int] = {}
@@ -167,7 +167,7 @@ class Inbox:
         named = (incoming.json.get("object"), *map(incoming.embedded.get, _REFERENCES))
         urls = dict.fromkeys(url for value in named for url in parsing.ids(value))
         for own in islice(filter(None, map(addresses.parse, urls)), REPORTED_MAX):
-            await note_copy(self._node, self._keys, incoming.sender, own)
+            await self._acquaintances.note_copy(incoming.sender, own)
 
     async def _check_hint(self, activity: Json, budget: Budget) -> None:
         """Servers pass on replies, and their deletions, to the followers of the post's author."""

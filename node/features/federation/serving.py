@@ -20,7 +20,7 @@ from node.features.federation.actor_actions import Actors, Remote
 from node.features.federation.actor_keys import ActorKeys
 from node.features.federation.addresses import Own, host_of, origin_of
 from node.features.federation.client import Budget, Client, Unreachable
-from node.features.federation.delivery.acquaintances import note_copy
+from node.features.federation.delivery.acquaintances import Acquaintances
 from node.features.federation.delivery.activities import READERS, Circle
 from node.features.federation.delivery.parcels import members_of
 from node.features.federation.documents import Documents, Json, Note
@@ -62,6 +62,7 @@ class Serving:
 
     def __init__(self, node: Node, client: Client, actors: Actors, keys: ActorKeys) -> None:
         self._node, self._client, self._actors, self._keys = node, client, actors, keys
+        self._acquaintances = Acquaintances(node, keys)
 
     async def webfinger(self, resource: str) -> Json:
         node, site = self._node, self._node.site.view()
@@ -158,7 +159,7 @@ class Serving:
             try:
                 with trio.fail_after(READER_TIMEOUT_S):
                     reader = await self._signer(request, address)
-                    return await note_copy(self._node, self._keys, reader, own, until_ms)
+                    return await self._acquaintances.note_copy(reader, own, until_ms)
             except (Problem, Refused, Postponed, trio.TooSlowError) as error:
                 log.debug("reader_not_noted", reason=str(error))
         return False

@@ -4,6 +4,8 @@ There is no row per post. `RemoteFollower.at_ms` says up to when the account's p
 reached the remote account's server, and is only written again for a newer one.
 """
 
+from typing import Final
+
 from node.features.federation import policy
 from node.features.federation.actor_actions import Remote
 from node.features.federation.actor_keys import ActorKeys
@@ -17,29 +19,47 @@ from node.social.keys import CommentKey, CommentPostKey, PostKey
 from node.social.records import COMMENT_POSTS, COMMENTS, FOLLOWING, POSTS
 from storage.ids import partition_of, time_of
 
-
-async def note_copy(node: Node, keys: ActorKeys, holder: Remote, own: Own, until_ms: int = 0) -> bool:
-    """Note that the holder's server has a post, comment or profile, and its author's items up to a time.
-    Returns whether that is new."""
-    is_new = False
-    for user, item_ms in await _owners_of(node, own) if partition_of(own.id) < node.partitions else ():
-        await keys.public_key(user)  # only accounts with a key send deletions
-        is_new |= await acquaint(node.database, user, holder.user, holder.account, max(item_ms, until_ms))
-    return is_new
+NOTED_KEPT: Final = 10_000
 
 
-async def _owners_of(node: Node, own: Own) -> list[tuple[int, int]]:
-    """Return the federating authors of a post, or of a comment and its post, each with the item's time."""
-    await node.database.require_current(partition_of(own.id))
-    with node.database.read() as rows:
-        owners = [(own.id, 0)] if own.kind == "user" else []
-        of = COMMENT_POSTS.get(rows, CommentPostKey(own.id)) if own.kind == "comment" else None
-        post_id = of.post if of else own.id
-        if of and (comment := COMMENTS.get(rows, CommentKey(post_id, own.id))):
-            owners.append((comment.author, time_of(own.id)))
-        if post := POSTS.get(rows, PostKey(post_id)):
-            owners.append((post.author, time_of(post_id)))
-        return [owner for owner in owners if policy.federating(rows, node.site.view(), owner[0])]
+class Acquaintances:
+    def __init__(self, node: Node, keys: ActorKeys) -> None:
+        self._node, self._keys = node, keys
+        # The written times by user and inbox, so that a server's other accounts need no rows.
+        self._noted: dict[tuple[int, str], int] = {}
+
+    async def note_copy(self, holder: Remote, own: Own, until_ms: int = 0) -> bool:
+        """Note that the holder's server has a post, comment or profile, and its author's items up to a time.
+        Returns whether that is new."""
+        database, account, is_new = self._node.database, holder.account, False
+        if partition_of(own.id) >= self._node.partitions:
+            return False
+        if not (owners := self._owners_of(own)):
+            await database.require_current(partition_of(own.id))
+        for user, item_ms in owners or self._owners_of(own):
+            pair, at_ms = (user, account.shared_inbox or account.inbox), max(item_ms, until_ms)
+            if self._noted.get(pair, -1) < at_ms and self._federates(user):
+                await self._keys.public_key(user)  # only accounts with a key send deletions
+                is_new |= await acquaint(database, user, holder.user, account, at_ms)
+                if len(self._noted) >= NOTED_KEPT:
+                    self._noted.clear()
+                self._noted[pair] = at_ms
+        return is_new
+
+    def _federates(self, user: int) -> bool:
+        with self._node.database.read() as rows:
+            return policy.federating(rows, self._node.site.view(), user) is not None
+
+    def _owners_of(self, own: Own) -> list[tuple[int, int]]:
+        """Return the authors of a post, or of a comment and its post, each with the item's time."""
+        if own.kind == "user":
+            return [(own.id, 0)]
+        with self._node.database.read() as rows:
+            of = COMMENT_POSTS.get(rows, CommentPostKey(own.id)) if own.kind == "comment" else None
+            post_id = of.post if of else own.id
+            comment = COMMENTS.get(rows, CommentKey(post_id, own.id)) if of else None
+            items = (own.id, comment), (post_id, POSTS.get(rows, PostKey(post_id)))
+        return [(row.author, time_of(item)) for item, row in items if row]
 
 
 async def acquaint(database: Database, user: int, viewer: int, account: RemoteAccount, item_ms: int) -> bool:
