@@ -50,6 +50,7 @@ from node.social.audiences import EVERYONE, audience_of
 from node.social.feature_levels import Level
 from node.social.keys import PostKey
 from node.social.newcomers import FOLLOWS
+from node.social.people import is_suspended
 from node.social.records import FOLLOW_REQUESTS, FOLLOWERS, POSTS
 from node.social.visibility import comment_audience
 from storage.ids import partition_of
@@ -62,7 +63,7 @@ MOVED_AT_ONCE: Final = 100  # followers that are read together
 NO_ACCOUNT: Final = "there is no such account here"
 SUSPENDED: Final = "the account is suspended here"
 _REFERENCES: Final = ("inReplyTo", "quote", "quoteUrl", "quoteUri", "to", "cc")  # of a note
-# What ends something must outlast the suspension, and a follow gets its `Reject`.
+# A suspended sender does not repeat these later. Its `Follow` is read only to be rejected.
 _WHILE_SUSPENDED: Final = frozenset({"Delete", "Undo", "Block", "Reject", "Follow"})
 _UNDONE: Final = {"Follow": FOLLOW, "Like": LIKE, "EmojiReact": LIKE, "Announce": REPOST, "Block": BLOCK}
 
@@ -340,10 +341,12 @@ class Inbox:
         if policy.addresses_of(self._node.site.view()).is_own(url):
             new = await self._local_user(url)
             with database.read() as rows:
-                aliases = local_actor(rows, new).aliases
+                aliases, is_active = local_actor(rows, new).aliases, not is_suspended(rows, new)
         else:
             remote = await self._actors.fetch(url, incoming.budget)
-            new, aliases = remote.user, remote.account.aliases
+            new, aliases, is_active = remote.user, remote.account.aliases, remote.is_active
+        if not is_active:  # the followers would lose the old account, and could not follow the new one
+            raise Malformed("the new account is suspended")
         if old.account.actor not in aliases:
             raise Malformed("the new account does not name the old one in alsoKnownAs")
         await incoming.caller.do(incoming.caller.home, NoteMove(old.user, url))

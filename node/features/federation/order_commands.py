@@ -53,7 +53,7 @@ class NoteAction(msgspec.Struct, array_like=True, frozen=True, tag=2320):
     sender: int
     kind: str
     target: int  # 0 if an `Undo` names nothing that is known
-    digest: bytes  # of sender and id, for an `Undo` of the undone id; empty if there is none
+    digest: bytes  # of sender and id, for an `Undo` of the undone id; empty without an id
     published_ms: int  # 0 if unknown
     is_undo: bool = False
 

@@ -7,8 +7,9 @@ from hashlib import sha256
 
 import pytest
 
+from cluster.members import meta_rows
 from node.features.federation import signatures
-from tests.node.features.federation.peers import actor_of, base_of, note_of
+from tests.node.features.federation.peers import actor_of, base_of, federating, note_of
 from tests.node.features.federation.test_delivery import OWN, assert_all_signed, followed
 from tests.node.node_fixture import PASSWORD
 
@@ -138,3 +139,34 @@ async def test_what_ends_during_a_suspension_does_not_return(site, kind, is_memb
     await node.settled()
     assert (await bob.call("GET", f"/v1/users/{ada.id}"))["following_count"] == 0
     assert (await bob.call("GET", f"/v1/posts/{post['id']}"))["like_count"] == 0
+
+
+async def test_a_move_to_a_suspended_account_ends_no_follow(site):
+    node, peer, other = site
+    ada, bob, sam = await node.sign_up("ada"), await node.sign_up("bob"), peer.actor("sam")
+    await sam.followed_by(ada)
+    await bob.call("PATCH", OWN, json={"aliases": [sam.handle]})
+    await sam.get(node, actor_of(node, bob))
+    await suspend(node, bob.id)
+    for target in (actor_of(node, bob), other.actor("sam", alsoKnownAs=[sam.id], suspended=True).id):
+        await sam.send(node, "Move", sam.id, target=target)
+        assert (await sam.local(ada))["followed_by_me"]
+
+
+async def test_below_level_11_follows_are_repaired_but_not_rejected_and_no_post_is_resent(
+    tmp_path, monkeypatch
+):
+    monkeypatch.setattr(meta_rows, "supported_level", lambda _: 10)
+    async with federating(tmp_path) as (node, peer):
+        (ada, sam), kim, url = await followed(node, peer), peer.actor("kim"), f"{peer.url}/listed"
+        await sam.followed_by(ada)
+        peer.publish({"id": url, "orderedItems": []})
+        await send_with_digest(node, sam, url)
+        assert not (await sam.local(ada))["followed_by_me"]
+        await kim.send(node, "Block", actor_of(node, ada))
+        await kim.send(node, "Follow", actor_of(node, ada))
+        post = await ada.post_photo()
+        await peer.received("Create")
+        assert peer.activities("Reject") == []
+        assert not (await ada.ask("POST", f"/v1/posts/{post['id']}/resend")).is_success
+        assert "delete the post and post it again" in (await ada.ask("GET", f"/p/{post['id']}/edit")).text
